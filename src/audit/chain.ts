@@ -61,6 +61,7 @@ export interface ChainIdentity {
 const KINDS: Readonly<Record<Exclude<TrailKind, 0>, EventKind>> = {
   [TrailKind.granted]: 'granted',
   [TrailKind.renewed]: 'renewed',
+  [TrailKind.downgraded]: 'downgraded',
   [TrailKind.released]: 'released',
   [TrailKind.expired]: 'expired',
   [TrailKind.forced]: 'forced',
@@ -217,6 +218,7 @@ export class Chain {
     }
     if (record.mode !== Mode.exclusive) out.ascii(`,"mode":"${MODE_NAMES[record.mode]}"`);
     if (record.limit > 0) out.ascii(`,"limit":${record.limit}`);
+    if (record.permits > 1) out.ascii(`,"permits":${record.permits}`);
     if (record.ttlMs > 0) {
       out.phrase(BEFORE.ttlMs);
       out.number(record.ttlMs);

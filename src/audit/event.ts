@@ -15,6 +15,7 @@ export const EVENT_VERSION = 1;
 export const EVENT_KINDS = [
   'granted',
   'renewed',
+  'downgraded',
   'released',
   'expired',
   'forced',
@@ -57,7 +58,8 @@ const schema = z
     fencingToken: count.optional().describe('fencing token of the claim; a waiter has none yet'),
     mode: z.enum(['shared', 'semaphore']).optional().describe('absent: exclusive'),
     limit: count.optional().describe('permits of a semaphore'),
-    ttlMs: count.optional().describe('granted, renewed, session_opened'),
+    permits: count.optional().describe('permits of the claim or waiter; absent: 1'),
+    ttlMs: count.optional().describe('granted, renewed, downgraded, session_opened'),
     principal: z.string().optional().describe('principal that the claim, waiter or session belongs to'),
     owner: z.string().optional().describe('label supplied by the client'),
     session: z

@@ -17,7 +17,7 @@ import type { Outcome } from './outcome.ts';
 import { grantWaiting, isGrantable, positionOf } from './queue.ts';
 import { RowKind } from './table/row-kinds.ts';
 import { endExpired } from './end-expired.ts';
-import { addRow, findToken, matchesMode } from './transitions.ts';
+import { addRow, findToken, matchesMode, permitsOf } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
 export function acquire(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -69,6 +69,7 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
     !claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength) ||
     claims.mode(row) !== op.mode ||
     claims.limit(row) !== op.limit ||
+    claims.permits(row) !== permitsOf(op) ||
     !hasSameSession(decision, row, op) ||
     hasOtherOwner(decision, row, op)
   )

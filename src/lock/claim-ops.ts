@@ -1,8 +1,8 @@
 /**
- * Ops on existing claims, in all their forms: renew, release, get, verify, cancel
- * and force. A token is valid only together with its principal.
+ * Ops on existing claims, in all their forms: renew, downgrade, release, get, verify,
+ * cancel and force. A token is valid only together with its principal.
  */
-import type { Op } from '../platform/op.ts';
+import { Mode, type Op } from '../platform/op.ts';
 import { reportLock } from './acquire.ts';
 import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
 import { countHolders, holdersOf } from './lock-view.ts';
@@ -11,7 +11,7 @@ import { grantWaiting, leaveQueue } from './queue.ts';
 import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { endExpired } from './end-expired.ts';
 import type { Slot } from './slot.ts';
-import { findToken } from './transitions.ts';
+import { findToken, makeShared } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
 export function renew(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -43,6 +43,30 @@ export function renewRow(decision: Decision, row: number, op: Op): void {
   if (withMetadata) claims.setMetadata(row, op.bytes, op.metadataAt, op.metadataLength);
   decision.nextNumber();
   effects.renewed(slot, row, withMetadata);
+}
+
+/**
+ * Turns an exclusive claim into a shared one, and admits the shared waiters at the head of the queue.
+ * A claim that is shared already stays as it is, so a retry succeeds.
+ */
+export function downgrade(decision: Decision, found: number, op: Op, out: Outcome): void {
+  const { slot, effects } = decision;
+  const { claims } = slot;
+  const row = visibleHolder(slot, findByToken(decision, found, op))[0];
+  if (row === undefined) return out.reject('not_held');
+  if (claims.mode(row) === Mode.semaphore) {
+    out.reject('mode_conflict');
+    return reportLock(decision, row, out);
+  }
+  out.status = 200;
+  out.setClaim(claims, row);
+  if (claims.mode(row) === Mode.shared) return;
+  makeShared(slot, row);
+  decision.nextNumber();
+  effects.downgraded(slot, row);
+  decision.notifyWatchers(row);
+  const contendedLock = slot.contendedLockOf(row);
+  if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
 }
 
 /** Releases a claim. A waiter leaves the queue. */

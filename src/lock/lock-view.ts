@@ -41,6 +41,13 @@ export function countHolders(slot: Slot, row: number): number {
   return count;
 }
 
+/** Whether any visible holder of the lock of `row` has more than one permit. */
+export function hasWeightedHolder(slot: Slot, row: number): boolean {
+  if (row === 0 || slot.claims.limit(oldestHolder(slot, row) || row) === 0) return false;
+  for (const holder of holdersOf(slot, row)) if (slot.claims.permits(holder) > 1) return true;
+  return false;
+}
+
 export function queueLength(slot: Slot, row: number): number {
   return slot.contendedLockOf(row)?.waiters.size ?? 0;
 }

@@ -13,7 +13,7 @@ export class Outcome {
   code = 0;
   /**
    * The row that the response describes, 0 = none:
-   * - acquire, renew: the claim that was granted or renewed, also by an earlier attempt
+   * - acquire, renew, downgrade: the claim that was granted or changed, also by an earlier attempt
    * - lock_held, mode_conflict, get, verify: the oldest holder, or the claim that
    *   the op names
    * - ops on sessions and stubs: its row

@@ -9,7 +9,8 @@
  *
  * Two waiters conflict unless both are shared, or both want the same semaphore and
  * it has permits for both. A detached waiter keeps its position. Later waiters pass it
- * only if they do not conflict with it.
+ * only if they do not conflict with it. So a request for many permits is not starved
+ * by smaller ones.
  */
 import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
@@ -19,7 +20,7 @@ import { SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
 import { closeWithClaims } from './endings.ts';
 import { EndReason, WithdrawReason } from './table/row-kinds.ts';
 import type { Slot } from './slot.ts';
-import { endDelay, promote, withdraw } from './transitions.ts';
+import { endDelay, permitsOf, promote, withdraw } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
 /**
@@ -29,24 +30,24 @@ import { type Decision, listen } from './decision.ts';
 export function isGrantable({ claims, extras }: Slot, row: number, op: Op): boolean {
   if (row === 0) return true;
   const contendedLock = claims.isContended(row) ? extras.contendedLocks.get(row)! : undefined;
-  if (contendedLock === undefined) return canShare(claims.mode(row), 1, op);
+  if (contendedLock === undefined) return canShare(claims.mode(row), claims.permits(row), op);
   if (contendedLock.delay !== 0) return false;
   let reserved = 0;
   for (const waiter of contendedLock.waiters) {
     if (op.mode === Mode.exclusive || extras.attached.has(waiter) || claims.mode(waiter) === Mode.exclusive)
       return false;
-    reserved++;
+    reserved += claims.permits(waiter);
   }
-  if (op.mode === Mode.semaphore) return contendedLock.holders.size + reserved < op.limit;
+  if (op.mode === Mode.semaphore) return contendedLock.heldPermits + reserved + permitsOf(op) <= op.limit;
   return (
     contendedLock.holders.size === 0 ||
-    canShare(claims.mode(contendedLock.oldestRow()), contendedLock.holders.size, op)
+    canShare(claims.mode(contendedLock.oldestRow()), contendedLock.heldPermits, op)
   );
 }
 
-/** Whether `op` can hold the lock together with `held` ≥ 1 holders of this mode. */
+/** Whether `op` can hold the lock together with holders of this mode that have `held` ≥ 1 permits. */
 function canShare(mode: number, held: number, op: Op): boolean {
-  if (op.mode === Mode.semaphore) return held < op.limit;
+  if (op.mode === Mode.semaphore) return held + permitsOf(op) <= op.limit;
   return op.mode === Mode.shared && mode === Mode.shared;
 }
 
@@ -93,7 +94,7 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
     const verdict = checkWaiter(slot, contendedLock, row, reserved);
     if (verdict === BLOCKED) return;
     if (verdict === GRANTED) grant(decision, row);
-    else reserved++;
+    else reserved += claims.permits(row);
   }
 }
 
@@ -118,7 +119,7 @@ function checkWaiter(
         return BLOCKED;
       return isAttached ? GRANTED : SKIPPED;
     default:
-      if (held + reserved >= claims.limit(row)) return BLOCKED;
+      if (contendedLock.heldPermits + reserved + claims.permits(row) > claims.limit(row)) return BLOCKED;
       return isAttached ? GRANTED : SKIPPED;
   }
 }

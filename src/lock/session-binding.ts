@@ -141,6 +141,7 @@ const source = {
   principalAt: 0,
   principalLength: 0,
   limit: 0,
+  permits: 0,
 };
 
 /**

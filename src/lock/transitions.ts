@@ -17,6 +17,11 @@ export interface RowSource extends ClaimSource {
   readonly lockDelayMs: number;
 }
 
+/** The permits that a new claim or waiter takes. */
+export function permitsOf({ permits }: RowSource): number {
+  return permits === 0 ? 1 : permits;
+}
+
 /**
  * Adds a claim or waiter to the lock with this key, as the last of its holders or waiters.
  *
@@ -65,12 +70,16 @@ export function findToken(slot: Slot, row: number, bytes: Uint8Array, at: number
 export function promote(slot: Slot, row: number, fencingToken: number): void {
   const { claims } = slot;
   const contendedLock = slot.extras.contendedLocks.get(row)!;
-  contendedLock.waiters.delete(row);
-  contendedLock.holders.add(row);
+  contendedLock.promote(claims, row);
   claims.becomeHolder(row, fencingToken);
   claims.waiting--;
   claims.held++;
   dropIfUncontended(slot, contendedLock);
+}
+
+/** Turns an exclusive claim into a shared one. It keeps its fencing token and its times. */
+export function makeShared({ claims }: Slot, row: number): void {
+  claims.setFlags(row, claims.flags(row) | (Mode.shared * MODE_UNIT));
 }
 
 /**

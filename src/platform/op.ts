@@ -42,12 +42,15 @@ export const Kind = {
   stubEnd: 18,
   /** Grants the claims of an atomic batch in one step. `fencingToken` is the number of claims. */
   confirm: 19,
+
+  /** Turns an exclusive claim into a shared one. Public; it is last because kinds are never renumbered. */
+  downgrade: 20,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
 /** The gap in `Kind` between `list` and `cancel`. The front handles pings, so no op has this kind. */
 export const PING = 7;
-export const KIND_MAX = Kind.confirm;
+export const KIND_MAX = Kind.downgrade;
 
 /** The name of each kind in metrics and logs. */
 export const KIND_NAMES = [
@@ -71,6 +74,7 @@ export const KIND_NAMES = [
   'stub.renew',
   'stub.end',
   'confirm',
+  'downgrade',
 ] as const;
 
 export const Mode = { exclusive: 0, shared: 1, semaphore: 2 } as const;
@@ -119,7 +123,7 @@ export const OpFlag = {
 } as const;
 
 /** The acquire options among the fields of `Op`. protocol/acquire-options.ts declares their rules. */
-export type OptionName = 'mode' | 'limit' | 'waitMs' | 'lockDelayMs';
+export type OptionName = 'mode' | 'limit' | 'waitMs' | 'lockDelayMs' | 'permits';
 
 const EMPTY = new Uint8Array(0);
 
@@ -166,6 +170,8 @@ export class Op {
   /** Acquire: how long to wait for the lock; 0 = don't wait. */
   waitMs = 0;
   lockDelayMs = 0;
+  /** How many of a semaphore's permits the claim takes. The parsers store the default of 1 as 0. */
+  permits = 0;
 
   // ---- the other optional fields
   /** The socket that receives the claim's events, as numbered by the front that accepted the socket. */
@@ -198,7 +204,7 @@ export class Op {
    * options instead of looping over them. A test compares both with the declaration.
    */
   get hasOptions(): boolean {
-    return (this.mode | this.limit | this.waitMs | this.lockDelayMs) !== 0;
+    return (this.mode | this.limit | this.waitMs | this.lockDelayMs | this.permits) !== 0;
   }
 
   clearOptions(): void {
@@ -206,6 +212,12 @@ export class Op {
     this.limit = 0;
     this.waitMs = 0;
     this.lockDelayMs = 0;
+    this.permits = 0;
+  }
+
+  /** Whether the op's effect can be stored only in format 2 of claims (storage/slots/formats.ts). */
+  get needsClaimFormat2(): boolean {
+    return this.permits !== 0 || this.kind === Kind.downgrade;
   }
 
   /** Whether the op has none of the optional fields. */

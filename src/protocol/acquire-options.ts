@@ -42,7 +42,8 @@ const DECLARATIONS: Readonly<Record<OptionName, Declaration>> = {
     max: LIMITS.holdersMax,
     isSemaphoreOnly: true,
     isStored: true,
-    description: 'The maximum number of holders. Required in the mode semaphore, not allowed in other modes',
+    description:
+      'The number of permits of the semaphore. Required in the mode semaphore, not allowed in other modes',
   },
   waitMs: {
     min: 0,
@@ -58,6 +59,13 @@ const DECLARATIONS: Readonly<Record<OptionName, Declaration>> = {
     default: 0,
     isStored: true,
     description: 'How long the lock stays unavailable after the claim ends without a release',
+  },
+  permits: {
+    min: 1,
+    max: LIMITS.holdersMax,
+    isSemaphoreOnly: true,
+    isStored: true,
+    description: 'How many permits the claim takes, at most limit. Default 1. Only in the mode semaphore',
   },
 };
 
@@ -85,11 +93,18 @@ export function checkOptionRanges(op: Op): string {
 export function findOptionConflict(op: Op): { name: OptionName; detail: string } | undefined {
   if (!op.hasOptions) return undefined;
   if (op.mode === Mode.semaphore) {
-    if (op.limit !== 0) return undefined;
-    return { name: 'limit', detail: `missing: the limit of a semaphore, from 1 to ${LIMITS.holdersMax}` };
+    if (op.limit === 0)
+      return { name: 'limit', detail: `missing: the limit of a semaphore, from 1 to ${LIMITS.holdersMax}` };
+    if (op.permits <= op.limit) return undefined;
+    return { name: 'permits', detail: `permits must be at most the limit of ${op.limit}, not ${op.permits}` };
   }
   for (const { name, isSemaphoreOnly } of ACQUIRE_OPTIONS) {
     if (isSemaphoreOnly && op[name] !== 0) return { name, detail: `only a semaphore can have ${name}` };
   }
   return undefined;
+}
+
+/** Call after validation. `permits: 1` is the default, and must work beside versions without the option. */
+export function dropDefaultPermits(op: Op): void {
+  if (op.permits === 1) op.permits = 0;
 }

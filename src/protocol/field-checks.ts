@@ -100,6 +100,11 @@ export function isSessionKind(kind: number): boolean {
   return kind >= Kind.sessionOpen && kind <= Kind.sessionGet;
 }
 
+/** Whether ops of this kind must present the lock token of a claim. */
+export function needsLockToken(kind: number): boolean {
+  return kind === Kind.renew || kind === Kind.release || kind === Kind.downgrade;
+}
+
 export function checkOwner(bytes: Uint8Array, at: number, length: number): string {
   return length <= LIMITS.ownerBytesMax && isPlainText(bytes, at, length) ? '' : OWNER;
 }

@@ -55,6 +55,26 @@ describe('a chain of events', () => {
     expect(verifySlot(texts.slice(0, -1), lastHash).problems).toHaveLength(1);
   });
 
+  it('shows permits and downgrades', () => {
+    const entries = new Entries();
+    const chain = newChain();
+    const weighted = { name: 's', token: 'uuid:1', mode: 'semaphore', limit: 5, permits: 3 } as const;
+    const events = [
+      { kind: 'acquire', ...weighted } as const,
+      { kind: 'release', name: 's', token: 'uuid:1' } as const,
+      { kind: 'acquire', name: 'a', token: 'uuid:2' } as const,
+      { kind: 'downgrade', name: 'a', token: 'uuid:2' } as const,
+    ].flatMap((op) => chain.add('s0', entries.run(op)).map(eventOf));
+    expect(
+      events.map(({ event, fencingToken, mode, permits }) => [event, fencingToken, mode, permits]),
+    ).toEqual([
+      ['granted', 1, 'semaphore', 3],
+      ['released', 1, 'semaphore', 3],
+      ['granted', 3, undefined, undefined],
+      ['downgraded', 3, 'shared', undefined],
+    ]);
+  });
+
   it('includes renewals that change nothing only if configured', () => {
     for (const hasAllRenewals of [false, true]) {
       const entries = new Entries(hasAllRenewals);

@@ -28,6 +28,7 @@ export interface OpWords {
   readonly fencingToken?: number;
   readonly mode?: (typeof MODE_NAMES)[number];
   readonly limit?: number;
+  readonly permits?: number;
   readonly waitMs?: number;
   readonly lockDelayMs?: number;
   readonly session?: string;
@@ -62,10 +63,15 @@ function namespaceOf(name: string): string {
   return name.slice(0, name.indexOf('\0') + 1);
 }
 
+/** Whether the op is about a session, or about the stub of a session or batch. */
+export function isOnStub({ kind }: OpWords): boolean {
+  return Kind[kind] >= Kind.sessionOpen && Kind[kind] <= Kind.confirm;
+}
+
 /** The key of the lock, session or batch that the op is about. */
 export function keyOf(words: OpWords): Uint8Array {
   const kind = Kind[words.kind];
-  if (kind < Kind.sessionOpen) return encoder.encode(words.name);
+  if (!isOnStub(words)) return encoder.encode(words.name);
   const isStub = kind >= Kind.stubRenew;
   const [mark, id] =
     words.batch === undefined
@@ -79,7 +85,7 @@ const NOTHING = new Uint8Array(0);
 /** Builds an op with other bytes before it, as in a batch. */
 export function opOf(words: OpWords): Op {
   const op = new Op();
-  const isStub = Kind[words.kind] >= Kind.sessionOpen;
+  const isStub = isOnStub(words);
   const key = keyOf(words);
   const texts = [
     key,
@@ -112,6 +118,7 @@ function setNumbers(op: Op, words: OpWords): void {
   op.fencingToken = words.fencingToken ?? 0;
   op.mode = Mode[words.mode ?? 'exclusive'];
   op.limit = words.limit ?? 0;
+  op.permits = words.permits ?? 0;
   op.waitMs = words.waitMs ?? 0;
   op.lockDelayMs = words.lockDelayMs ?? 0;
   op.connection = words.connection ?? 0;

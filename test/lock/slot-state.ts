@@ -22,6 +22,7 @@ export interface RowWords extends ClaimWords {
   readonly principal: string;
   readonly mode: string;
   readonly limit: number;
+  readonly permits: number;
   readonly lockDelayMs: number;
   readonly keyed: boolean;
   /** Numbers of the stubs that the row is bound to. */
@@ -51,6 +52,7 @@ export function rowInWords(slot: Slot, row: number): RowWords {
     principal: text(claims.principalAt(row), claims.principalLength(row)),
     mode: MODE_NAMES[claims.mode(row)],
     limit: claims.limit(row),
+    permits: claims.permits(row),
     lockDelayMs: slot.extras.lockDelays.get(row) ?? 0,
     keyed: (claims.flags(row) & KEYED) !== 0,
     session: claims.stub(row) === 0 ? 0 : claims.fencingToken(claims.stub(row)),
@@ -86,9 +88,10 @@ export function durableState(slot: Slot): unknown {
   const rows = rowsOf(slot).map(({ promisedUntil: _promised, freeAt: _free, ...rest }) => rest);
   const numbers = (of: Iterable<number>): number[] => [...of].map((row) => claims.fencingToken(row));
   const locks = [...new Set(slot.extras.contendedLocks.values())]
-    .map(({ holders, waiters, delay, first }) => ({
+    .map(({ holders, heldPermits, waiters, delay, first }) => ({
       name: rowInWords(slot, first).name,
       holders: numbers(holders),
+      heldPermits,
       waiters: numbers(waiters),
       delay: delay === 0 ? 0 : claims.fencingToken(delay),
     }))

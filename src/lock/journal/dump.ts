@@ -30,6 +30,8 @@ export interface ClaimDescription {
   /** Absent: exclusive. */
   readonly mode?: string;
   readonly limit?: number;
+  /** Absent: 1. */
+  readonly permits?: number;
   readonly owner?: string;
   readonly principal?: string;
   readonly lockDelayMs?: number;
@@ -63,7 +65,7 @@ export type EffectDescription = { readonly slot: number; readonly number: number
   | ({ readonly fencingToken: number; readonly hash: string } & (
       | { readonly effect: 'renewed'; readonly ttlMs: number; readonly metadata?: string }
       | { readonly effect: 'ended' | 'withdrawn' | 'closed'; readonly reason: string }
-      | { readonly effect: 'promoted' | 'confirmed' }
+      | { readonly effect: 'promoted' | 'confirmed' | 'downgraded' }
       | {
           readonly effect: 'cleared';
           readonly all: boolean;
@@ -131,6 +133,8 @@ function describeEffect(effect: Effect): EffectDescription {
       return { ...where, effect: 'promoted', ...meant };
     case EffectKind.confirmed:
       return { ...where, effect: 'confirmed', ...meant };
+    case EffectKind.downgraded:
+      return { ...where, effect: 'downgraded', ...meant };
     case EffectKind.cleared:
       return { ...where, effect: 'cleared', ...meant, ...describeCleared(effect) };
     default:
@@ -164,6 +168,7 @@ function describeClaim(claim: ClaimRecord): ClaimDescription {
     tokenFingerprint: fingerprintText(claim.hash, claim.bytes, claim.tokenAt, claim.tokenLength),
     ...(claim.mode === Mode.exclusive ? {} : { mode: MODE_NAMES[claim.mode] }),
     ...(claim.limit === 0 ? {} : { limit: claim.limit }),
+    ...(claim.permits === 0 ? {} : { permits: claim.permits }),
     ...describeOwner(claim),
     ...describePrincipal(claim),
     ...(claim.lockDelayMs === 0 ? {} : { lockDelayMs: claim.lockDelayMs }),

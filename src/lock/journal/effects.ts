@@ -15,6 +15,7 @@
  *   closed    := meant                                      flags = reason
  *   confirmed := meant                                      a batch
  *   joined    := meant slot:varint                          a slot of a session
+ *   downgraded := meant                                     an exclusive claim becomes shared
  *   meant     := hash:u32 back:varint
  *
  * An effect states the result of a decision, not the request. So a replay needs none of
@@ -58,6 +59,8 @@ export const EffectKind = {
   closed: 9,
   confirmed: 10,
   joined: 11,
+  /** Readers of format 1 of claims reject this kind. */
+  downgraded: 12,
 } as const;
 
 export const ClearedFlag = {
@@ -168,6 +171,12 @@ export class EffectWriter extends ByteWriter {
     const length = claims.metadataLength(row);
     this.varint(length);
     this.copyWords(claims.arena.view, claims.metadataAt(row), length);
+  }
+
+  /** Call this after the row has become shared. */
+  downgraded(slot: Slot, row: number): void {
+    this.trail?.downgraded(slot, row);
+    this.meant(EffectKind.downgraded, slot, row);
   }
 
   ended(slot: Slot, row: number, reason: EndReason): void {
@@ -316,6 +325,7 @@ function readEffect(): void {
       return readReason(flags, EndReason.expired, headAt);
     case EffectKind.promoted:
     case EffectKind.confirmed:
+    case EffectKind.downgraded:
       rejectFlags(flags, headAt);
       return readMeant();
     case EffectKind.cleared:

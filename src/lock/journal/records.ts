@@ -3,8 +3,8 @@
  * (docs/internals/journal.md).
  *
  *   claim := [more:u8] hash:u32 ttlMs:varint keyLength:varint [tokenLength:u8] [ownerLength:varint]
- *            [metadataLength:varint] [limit:varint] [lockDelayMs:varint] [principalLength:varint]
- *            [stub:varint] [batch:varint] key token owner metadata principal
+ *            [metadataLength:varint] [limit:varint] [permits:varint] [lockDelayMs:varint]
+ *            [principalLength:varint] [stub:varint] [batch:varint] key token owner metadata principal
  *   stub  := hash:u32 ttlMs:varint keyLength:varint [ownerLength:varint] [principalLength:varint]
  *            key owner principal
  *
@@ -44,12 +44,12 @@ export const MoreFlag = {
   stub: 0x20,
   /** The claim is a pending part of an atomic batch. */
   batch: 0x40,
-  /** Reserved for a later version. Readers of version 1 reject it. */
-  reserved: 0x80,
+  /** The claim takes more than one permit. Readers of format 1 of claims reject this flag. */
+  permits: 0x80,
 } as const;
 
 const LIMIT_MAX = 0xffff;
-const MORE_BYTES_MAX = 1 + 3 + 5 + 1 + 8 + 8 + LIMITS.principalBytesMax;
+const MORE_BYTES_MAX = 1 + 3 + 3 + 5 + 1 + 8 + 8 + LIMITS.principalBytesMax;
 
 /** The most bytes that writeClaim may append. */
 export const CLAIM_BYTES_MAX =
@@ -91,6 +91,8 @@ export class ClaimRecord implements RowSource {
   principalLength = 0;
   mode: number = Mode.exclusive;
   limit = 0;
+  /** 0 for a single permit. */
+  permits = 0;
   lockDelayMs = 0;
   keyed = false;
   /** Numbers of the session's stub and the batch's stub that the row is bound to; 0 = none. */
@@ -117,7 +119,8 @@ function moreFlags(slot: Slot, row: number): number {
     (lockDelayMs(slot, row) > 0 ? MoreFlag.lockDelay : 0) |
     (flags & RowFlag.principal ? MoreFlag.principal : 0) |
     (flags & RowFlag.bound ? MoreFlag.stub : 0) |
-    (flags & RowFlag.pending ? MoreFlag.batch : 0)
+    (flags & RowFlag.pending ? MoreFlag.batch : 0) |
+    (slot.claims.permits(row) > 1 ? MoreFlag.permits : 0)
   );
 }
 
@@ -147,6 +150,7 @@ function writeMore(writer: ByteWriter, slot: Slot, row: number, more: number): v
   const { claims } = slot;
   const number = claims.fencingToken(row);
   if ((more & MoreFlag.mode) === Mode.semaphore) writer.varint(claims.limit(row));
+  if (more & MoreFlag.permits) writer.varint(claims.permits(row));
   if (more & MoreFlag.lockDelay) writer.varint(lockDelayMs(slot, row));
   if (more & MoreFlag.principal) writer.varint(claims.principalLength(row));
   if (more & MoreFlag.stub) writer.varint(number - claims.fencingToken(claims.stub(row)));
@@ -158,9 +162,10 @@ export function readClaim(reader: ByteReader, flags: number, into: ClaimRecord):
   const moreAt = reader.at;
   const more = flags & ClaimFlag.more ? reader.u8() : 0;
   if (flags & ClaimFlag.more && more === 0) reader.fail('the byte of further flags is 0', moreAt);
-  if (more & MoreFlag.reserved) reader.fail('the claim has flags of a later version', moreAt);
   into.mode = more & MoreFlag.mode;
   if (into.mode > Mode.semaphore) reader.fail(`unknown mode ${into.mode}`, moreAt);
+  if (more & MoreFlag.permits && into.mode !== Mode.semaphore)
+    reader.fail('the claim has flags of a later version', moreAt);
   into.keyed = (more & MoreFlag.keyed) !== 0;
   // As in Op.setBytes.
   if (into.bytes !== reader.bytes) into.bytes = reader.bytes;
@@ -181,6 +186,7 @@ export function readClaim(reader: ByteReader, flags: number, into: ClaimRecord):
 function readMore(reader: ByteReader, more: number, into: ClaimRecord): void {
   const older = into.fencingToken - 1;
   into.limit = into.mode === Mode.semaphore ? reader.varint('limit', 1, LIMIT_MAX) : 0;
+  into.permits = more & MoreFlag.permits ? reader.varint('permits', 2, into.limit) : 0;
   into.lockDelayMs = more & MoreFlag.lockDelay ? reader.varint('lockDelayMs', 1, TTL_MS_MAX) : 0;
   into.principalLength = more & MoreFlag.principal ? readPrincipalLength(reader) : 0;
   into.stub = more & MoreFlag.stub ? into.fencingToken - reader.varint('stub', 1, older) : 0;
@@ -220,6 +226,7 @@ export function readStub(reader: ByteReader, flags: number, into: ClaimRecord): 
   into.metadataLength = 0;
   into.mode = Mode.exclusive;
   into.limit = 0;
+  into.permits = 0;
   into.lockDelayMs = 0;
   into.keyed = false;
   into.stub = 0;

@@ -18,8 +18,10 @@ import {
   endClaim,
   endDelay,
   endBoundRow,
+  makeShared,
   matchesMode,
   openStub,
+  permitsOf,
   promote,
   setSessionSlot,
   type StubKind,
@@ -131,13 +133,18 @@ function applyToRow(slot: Slot, row: number, effect: Effect, now: number): boole
       if (effect.metadataLength > 0)
         claims.setMetadata(row, effect.bytes, effect.metadataAt, effect.metadataLength);
       return true;
+    case EffectKind.downgraded:
+      if (kind !== RowKind.claim || claims.mode(row) !== Mode.exclusive) return false;
+      makeShared(slot, row);
+      return true;
     case EffectKind.ended:
       if (kind === RowKind.delay) endDelay(slot, row);
       else if (kind === RowKind.claim) endClaim(slot, row, effect.reason as EndReason, now);
       else return false;
       return true;
     case EffectKind.promoted:
-      if (kind !== RowKind.waiter || conflicts(slot, row, claims.mode(row))) return false;
+      if (kind !== RowKind.waiter || conflicts(slot, row, claims.mode(row), claims.permits(row)))
+        return false;
       promote(slot, row, effect.number);
       return true;
     case EffectKind.withdrawn:
@@ -175,7 +182,7 @@ export function loadRow(
   const { fencingToken: number, ttlMs, keyed } = record;
   const other = claims.find(record.bytes, record.keyAt, record.keyLength, record.hash | 0);
   if (other !== 0) {
-    if (kind === RowKind.claim && conflicts(slot, other, record.mode))
+    if (kind === RowKind.claim && conflicts(slot, other, record.mode, permitsOf(record)))
       return `grants a lock that claim ${claims.fencingToken(other)} holds`;
     const isUsed = slot.contendedLockOf(other)?.isUsed ?? true;
     if (
@@ -206,13 +213,13 @@ function stubWithNumber({ claims }: Slot, number: number, kind: StubKind): numbe
   return row !== 0 && claims.kind(row) === kind ? row : -1;
 }
 
-/** Whether this mode conflicts with the holders of the lock of `row`. */
-function conflicts(slot: Slot, row: number, mode: number): boolean {
+/** Whether a claim with this mode and these permits conflicts with the holders of the lock of `row`. */
+function conflicts(slot: Slot, row: number, mode: number, permits: number): boolean {
   const contendedLock = slot.contendedLockOf(row);
-  const count = contendedLock === undefined ? 1 : contendedLock.holders.size;
-  if (count === 0) return false;
+  const held = contendedLock?.heldPermits ?? slot.claims.permits(row);
+  if (held === 0) return false;
   if (mode === Mode.exclusive) return true;
   const oldest = contendedLock === undefined ? row : contendedLock.oldestRow();
   if (mode === Mode.shared) return slot.claims.mode(oldest) !== Mode.shared;
-  return slot.claims.mode(oldest) === Mode.semaphore && count >= slot.claims.limit(oldest);
+  return slot.claims.mode(oldest) === Mode.semaphore && held + permits > slot.claims.limit(oldest);
 }

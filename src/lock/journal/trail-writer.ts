@@ -121,6 +121,11 @@ export class TrailWriter {
     else this.write(slot, row, TrailKind.renewed, slot.claims.ttlMs(row));
   }
 
+  /** Unlike the other effects, this one has already changed the row, so the record shows the new mode. */
+  downgraded(slot: Slot, row: number): void {
+    this.write(slot, row, TrailKind.downgraded, slot.claims.effectiveTtlMs(row));
+  }
+
   ended(slot: Slot, row: number, reason: EndReason): void {
     const { claims } = slot;
     const kind = reason === EndReason.expired ? TrailKind.expired : TrailKind.released;
@@ -234,6 +239,7 @@ export class TrailWriter {
     const { claims } = slot;
     return (
       claims.mode(row) |
+      (claims.permits(row) === 1 ? 0 : TrailMore.permits) |
       (why === TrailWhy.none ? 0 : TrailMore.why) |
       (claims.stub(row) === 0 ? 0 : TrailMore.session) |
       (op === undefined || op.metadataLength === 0 ? 0 : TrailMore.reason) |
@@ -255,6 +261,7 @@ export class TrailWriter {
     const id = session === 0 ? 0 : idOffset(slot, session);
     const idLength = session === 0 ? 0 : claims.keyLength(session) - id;
     if (claims.mode(row) === Mode.semaphore) out.varint(claims.limit(row));
+    if (more & TrailMore.permits) out.varint(claims.permits(row));
     if (more & TrailMore.why) out.u8(why);
     if (more & TrailMore.session) out.u8(idLength);
     if (more & TrailMore.reason) out.varint(op!.metadataLength);

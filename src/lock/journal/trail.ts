@@ -7,8 +7,8 @@
  *   entry  := version:u8 time:u32 timeHigh:u32 clock:u32 record*
  *   record := head:u8 slot:varint number:varint [body]        head = kind | flags; no body for `none`
  *   body   := more:u8 back:varint value:varint keyLength:varint [ownerLength:varint] [principalLength:u8]
- *             [limit:varint] [why:u8] [sessionLength:u8] [reasonLength:varint] [byLength:u8] [addressLength:u8]
- *             key owner principal session reason by address
+ *             [limit:varint] [permits:varint] [why:u8] [sessionLength:u8] [reasonLength:varint] [byLength:u8]
+ *             [addressLength:u8] key owner principal session reason by address
  *
  * Every effect has a record, if only one of kind `none`. A reader can therefore detect missing records.
  */
@@ -32,6 +32,7 @@ export const TrailKind = {
   withdrawn: 7,
   sessionOpened: 8,
   sessionEnded: 9,
+  downgraded: 10,
 } as const;
 export type TrailKind = (typeof TrailKind)[keyof typeof TrailKind];
 
@@ -65,6 +66,7 @@ export const TrailMore = {
   reason: 0x10,
   by: 0x20,
   address: 0x40,
+  permits: 0x80,
 } as const;
 
 /** The grant time recorded for a claim that an earlier owner of the slot granted. */
@@ -83,12 +85,13 @@ export class TrailRecord {
   isUnfinished = false;
   /** For a waiter: its number in the queue. */
   fencingToken = 0;
-  /** For granted, renewed, queued and sessionOpened. */
+  /** For granted, renewed, downgraded, queued and sessionOpened. */
   ttlMs = 0;
   /** For released, expired and forced; −1: not known. */
   heldMs = -1;
   mode = 0;
   limit = 0;
+  permits = 1;
   why: TrailWhy = TrailWhy.none;
   keyAt = 0;
   keyLength = 0;
@@ -132,7 +135,7 @@ function readRecord(clock: number): void {
   const headAt = reader.at;
   const head = reader.u8();
   record.kind = (head & TrailFlag.kind) as TrailKind;
-  if (record.kind > TrailKind.sessionEnded || head > 0x7f) reader.fail('unknown kind of record', headAt);
+  if (record.kind > TrailKind.downgraded || head > 0x7f) reader.fail('unknown kind of record', headAt);
   record.isUnfinished = (head & TrailFlag.unfinished) !== 0;
   record.slot = reader.varint('slot', 0, SLOT_MAX);
   record.number = reader.varint('number', 1, Number.MAX_SAFE_INTEGER);
@@ -142,18 +145,20 @@ function readRecord(clock: number): void {
 function readBody(head: number, clock: number): void {
   const { kind } = record;
   const more = reader.u8();
-  if (more > 0x7f || (more & TrailMore.mode) > Mode.semaphore) reader.fail('unknown flags', reader.at - 1);
   const has = (flag: number): boolean => (more & flag) !== 0;
+  record.mode = more & TrailMore.mode;
+  if (record.mode > Mode.semaphore || (has(TrailMore.permits) && record.mode !== Mode.semaphore))
+    reader.fail('unknown flags', reader.at - 1);
   record.fencingToken = record.number - reader.varint('back', 0, record.number - 1);
   const value = reader.varint('value', 0, VALUE_MAX);
   const isEnd = kind === TrailKind.released || kind === TrailKind.expired || kind === TrailKind.forced;
   record.ttlMs = isEnd ? 0 : value;
   record.heldMs = isEnd ? heldMs(value, clock) : -1;
-  record.mode = more & TrailMore.mode;
   record.keyLength = reader.varint('keyLength', 1, KEY_BYTES_MAX);
   record.ownerLength = head & TrailFlag.owner ? reader.varint('ownerLength', 1, LIMITS.ownerBytesMax) : 0;
   record.principalLength = head & TrailFlag.principal ? reader.u8() : 0;
   record.limit = record.mode === Mode.semaphore ? reader.varint('limit', 1, SLOT_MAX) : 0;
+  record.permits = has(TrailMore.permits) ? reader.varint('permits', 2, record.limit) : 1;
   record.why = has(TrailMore.why) ? readWhy() : TrailWhy.none;
   record.sessionLength = has(TrailMore.session) ? reader.u8() : 0;
   record.reasonLength = has(TrailMore.reason) ? reader.varint('reasonLength', 1, LIMITS.reasonBytesMax) : 0;

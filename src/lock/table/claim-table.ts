@@ -52,6 +52,8 @@ export interface ClaimSource {
   readonly principalAt: number;
   readonly principalLength: number;
   readonly limit: number;
+  /** 0 for a single permit. */
+  readonly permits: number;
 }
 
 export class ClaimTable extends RowFields {
@@ -197,7 +199,7 @@ export class ClaimTable extends RowFields {
     if (from.ownerLength > 0) to = copyWords(source, from.ownerAt, from.ownerLength, view, to);
     if (from.principalLength > 0) copyWords(source, from.principalAt, from.principalLength, view, to);
     const row = arena.base + at;
-    if (flags & WITH_WORDS) this.setWords(row, stub, batch, from.limit);
+    if (flags & WITH_WORDS) this.setWords(row, stub, batch, from);
     arena.indexRow(this.cell(flags & RowFlag.byNumber ? number : from.hash), row);
     this.count++;
     this.textBytes += stringBytes;
@@ -310,11 +312,11 @@ export class ClaimTable extends RowFields {
     return cellOf(hash, this.tableIndex);
   }
 
-  private setWords(row: number, stub: number, batch: number, limit: number): void {
+  private setWords(row: number, stub: number, batch: number, { limit, permits }: ClaimSource): void {
     const { u32 } = this.arena;
     const at = this.wordsAt(row);
     u32[at + STUB] = stub;
     u32[at + BATCH] = batch;
-    u32[at + LIMIT] = limit;
+    u32[at + LIMIT] = limit | (permits << 16);
   }
 }

@@ -15,6 +15,8 @@ const LINEAR_SEARCH_MAX = 8;
 export class ContendedLock {
   readonly holders = new Set<number>();
   readonly waiters = new Set<number>();
+  /** The sum of the holders' permits. */
+  heldPermits = 0;
   /** The row of the lock delay, 0 = none. */
   delay = 0;
   /** The one row that the lock's key finds. */
@@ -48,12 +50,20 @@ export class ContendedLock {
       this.delay = row;
       return;
     }
-    (kind === RowKind.waiter ? this.waiters : this.holders).add(row);
+    if (kind === RowKind.waiter) this.waiters.add(row);
+    else this.addHolder(claims, row);
     this.byToken?.set(tokenOf(claims, row), row);
+  }
+
+  /** Moves a waiter to the end of the holders. */
+  promote(claims: ClaimTable, row: number): void {
+    this.waiters.delete(row);
+    this.addHolder(claims, row);
   }
 
   remove(claims: ClaimTable, row: number): void {
     if (this.delay === row) this.delay = 0;
+    if (this.holders.has(row)) this.heldPermits -= claims.permits(row);
     if (this.holders.delete(row) || this.waiters.delete(row)) this.byToken?.delete(tokenOf(claims, row));
   }
 
@@ -66,6 +76,11 @@ export class ContendedLock {
     for (const row of this.holders) if (claims.hasToken(row, bytes, at, length)) return row;
     for (const row of this.waiters) if (claims.hasToken(row, bytes, at, length)) return row;
     return 0;
+  }
+
+  private addHolder(claims: ClaimTable, row: number): void {
+    this.holders.add(row);
+    this.heldPermits += claims.permits(row);
   }
 
   private index(claims: ClaimTable): Map<string, number> {

@@ -138,7 +138,14 @@ export abstract class RowFields {
   }
   /** The limit of a semaphore, else 0. */
   limit(row: number): number {
-    return (this.flags(row) & RowFlag.mode) === SEMAPHORE ? this.arena.u32[this.wordsAt(row) + LIMIT] : 0;
+    return (this.flags(row) & RowFlag.mode) === SEMAPHORE
+      ? this.arena.u32[this.wordsAt(row) + LIMIT] & 0xffff
+      : 0;
+  }
+  /** The permits that the row takes from its semaphore; 1 in other modes. */
+  permits(row: number): number {
+    if ((this.flags(row) & RowFlag.mode) !== SEMAPHORE) return 1;
+    return this.arena.u32[this.wordsAt(row) + LIMIT] >>> 16 || 1;
   }
   /** The row of the session's stub that this row is bound to, 0 = none. */
   stub(row: number): number {

@@ -18,7 +18,8 @@
  * socket is in this process. Other listeners are in a hash table (listeners.ts).
  *
  * Rows that are bound to a stub, and rows of a semaphore, have three more words after
- * their strings, at the next multiple of 4: stub, batch, limit.
+ * their strings, at the next multiple of 4: stub, batch, and limit (16 bits) with permits
+ * (16 bits, 0 for a single permit).
  *
  * Hot modules destructure these objects into their own constants: V8 folds a module's
  * own constants into the code, but loads imported ones at every use.

@@ -3,7 +3,9 @@
  * section is `aged` (response.ts).
  */
 import {
+  addPermits,
   OpResponse,
+  permitsOfEntry,
   RESPONSE_HEAD_BYTES,
   RESPONSE_ID_AT,
   RESPONSE_STATUS_AT,
@@ -28,8 +30,8 @@ export function readAge({ sections, detailBytes, detailAt, detailLength }: OpRes
   return new DataView(detailBytes.buffer, detailBytes.byteOffset).getUint32(detailAt + 4, true);
 }
 
-/** Appends the age after the last entry of the state that began at `start`, and ends the response. */
-export function endAged(out: GrowingBytes, start: number, delayLeftMs: number, ageMs: number): void {
+/** Appends the age after the last entry of the state that began at `start`. */
+export function addAge(out: GrowingBytes, start: number, delayLeftMs: number, ageMs: number): void {
   out.ensure(4 + AGED_BYTES);
   const { view, length } = out;
   view.setUint8(start + RESPONSE_HEAD_BYTES - 1, Section.state | Section.detail);
@@ -37,7 +39,6 @@ export function endAged(out: GrowingBytes, start: number, delayLeftMs: number, a
   view.setUint32(length + 4, delayLeftMs, true);
   view.setUint32(length + 8, ageMs, true);
   out.length += 4 + AGED_BYTES;
-  endResponse(out, start);
 }
 
 /**
@@ -77,6 +78,9 @@ export function appendAged(
     out.view.setUint32(time, out.view.getUint32(time, true) - ageMs, true);
     entry = readClaimEntry(out, entry, out.length, response);
   }
-  endAged(out, start, delayLeftMs, ageMs);
+  addAge(out, start, delayLeftMs, ageMs);
+  if (response.permitsAt !== 0)
+    for (let i = 0; i < holderCount; i++) addPermits(out, permitsOfEntry(source, response, i));
+  endResponse(out, start);
   return true;
 }

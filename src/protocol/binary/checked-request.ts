@@ -29,6 +29,7 @@ const FIELDS = Array.from({ length: KIND_MAX + 1 }, () => ALL as number);
 FIELDS[Kind.acquire] = Field.ttl | Field.token | Field.owner | Field.metadata;
 FIELDS[Kind.renew] = Field.ttl | Field.token | Field.metadata;
 FIELDS[Kind.release] = Field.token;
+FIELDS[Kind.downgrade] = Field.token;
 FIELDS[Kind.get] = 0;
 FIELDS[Kind.verify] = Field.fencing | Field.token;
 FIELDS[Kind.watch] = 0;

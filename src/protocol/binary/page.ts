@@ -3,8 +3,10 @@
  * `page` section of a response. Clients receive it as JSON.
  *
  *   page  := next:u32 count:u32 entry* cover           little-endian
- *   entry := slot:u16 keyLength:u16 key state          (state as in response.ts)
+ *   entry := slot:u16 keyLength:u16 key state permits?     as in response.ts
  *   cover := from:u16 bits:u8*                         to the end of the page
+ *
+ * The top bit of `keyLength` is set if the entry has `permits`.
  *
  * Entries are ordered by slot, then by the bytes of the key. `next` is the slot where
  * the next page begins, or the number of slots at the end of the list. If the last entry
@@ -20,10 +22,11 @@
  * maximum number of entries, fencingToken is the first slot, and metadata is the key after which to
  * resume in that slot (empty to start at its first key).
  */
-import { copyBytes, type GrowingBytes, ProtocolError, type ByteSource } from '../bytes.ts';
+import { copyBytes, type GrowingBytes, need, ProtocolError, type ByteSource } from '../bytes.ts';
 import {
   addClaimEntry,
   type OpResponse,
+  PERMITS_BYTES,
   readState,
   Section,
   STATE_HEAD_BYTES,
@@ -32,6 +35,7 @@ import {
 
 const PAGE_HEAD_BYTES = 8;
 const ENTRY_HEAD_BYTES = 4;
+const HAS_PERMITS = 0x8000;
 
 /** Begins a new page in `page` and discards its old content. */
 export function beginListPage(page: GrowingBytes): void {
@@ -56,7 +60,7 @@ export function addToListPage(
 
 /**
  * Begins the entry of a lock with any number of holders. Then call addClaimEntry (response.ts) once for
- * each of the `state.holderCount` holders.
+ * each of the `state.holderCount` holders, and if `hasPermits` is set, addPermits for each.
  */
 export function beginListEntry(
   page: GrowingBytes,
@@ -65,11 +69,12 @@ export function beginListEntry(
   keyAt: number,
   keyLength: number,
   state: OpResponse,
+  hasPermits = false,
 ): void {
   page.ensure(ENTRY_HEAD_BYTES + keyLength + STATE_HEAD_BYTES);
   const at = page.length;
   page.view.setUint16(at, slot, true);
-  page.view.setUint16(at + 2, keyLength, true);
+  page.view.setUint16(at + 2, keyLength | (hasPermits ? HAS_PERMITS : 0), true);
   const stateAt = copyBytes(keys, keyAt, keyLength, page.bytes, at + ENTRY_HEAD_BYTES);
   page.length = writeStateHead(page, stateAt, state);
   state.entriesAt = page.length;
@@ -137,10 +142,13 @@ export function readListEntry(
 ): number {
   if (at + ENTRY_HEAD_BYTES > end) throw new ProtocolError(`entry at ${at}: incomplete head`);
   page.slot = source.view.getUint16(at, true);
-  page.keyLength = source.view.getUint16(at + 2, true);
+  const lengthAndFlag = source.view.getUint16(at + 2, true);
+  page.keyLength = lengthAndFlag & ~HAS_PERMITS;
   page.keyAt = at + ENTRY_HEAD_BYTES;
   page.stateAt = page.keyAt + page.keyLength;
-  return readState(source, page.stateAt, end, state);
+  const next = readState(source, page.stateAt, end, state);
+  state.permitsAt = lengthAndFlag & HAS_PERMITS ? next : 0;
+  return state.permitsAt === 0 ? next : need(next, state.holderCount * PERMITS_BYTES, end);
 }
 
 /** The slots that the page includes. `at` is the end of its last entry, `end` is the end of the page. */

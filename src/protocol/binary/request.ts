@@ -16,12 +16,13 @@
  *     force  (10) := fencingToken:u64 nameLength:u16 reasonLength:u16 name reason
  *     session.open                 (11) := ttlMs:u32 idLength:u8 ownerLength:u16 id owner
  *     session.keepalive, end, get (12–14) := idLength:u8 id
+ *     downgrade (20) := nameLength:u16 tokenLength:u8 name token
  *
  * If the sizes in a frame do not add up, the whole frame is rejected before any request is parsed. An
  * invalid request in a valid frame is rejected individually.
  */
 import { Kind, type Op, OpFlag, PING } from '../../platform/op.ts';
-import { checkOptionRanges, findOptionConflict } from '../acquire-options.ts';
+import { checkOptionRanges, dropDefaultPermits, findOptionConflict } from '../acquire-options.ts';
 import { copyBytes, type GrowingBytes, readU64 } from '../bytes.ts';
 import type { CallerBytes } from '../caller.ts';
 import { REQUEST_HEAD_BYTES, writeCheckedRequest, writeRequestHead } from './checked-request.ts';
@@ -53,7 +54,29 @@ const ACQUIRE_BYTES = 19;
 const OPTIONAL_LENGTHS_BYTES = 2;
 const OPEN_BYTES = 15;
 /** Size of the head and the fixed fields, by op; 0 = unknown op. */
-const FIXED_BYTES = [0, ACQUIRE_BYTES, 17, 11, 10, 19, 0, 8, 8, 10, 20, OPEN_BYTES, 9, 9, 9] as const;
+const FIXED_BYTES = [
+  0,
+  ACQUIRE_BYTES,
+  17,
+  11,
+  10,
+  19,
+  0,
+  8,
+  8,
+  10,
+  20,
+  OPEN_BYTES,
+  9,
+  9,
+  9,
+  0,
+  0,
+  0,
+  0,
+  0,
+  11,
+] as const;
 const OPS_MAX = FIXED_BYTES.length - 1;
 
 /** Returns the number of requests, or -1 if the frame is empty or their sizes do not add up to its length. */
@@ -122,6 +145,7 @@ const SHORT = 'the request is shorter than the fixed fields of its op';
 function flagsOf(kind: number): number {
   if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events;
   if (kind === Kind.get) return Flag.cached;
+  if (kind === Kind.downgrade) return Flag.labels;
   return kind === Kind.renew ? Flag.labels | Flag.events : 0;
 }
 
@@ -143,6 +167,7 @@ function parseBody(
     case Kind.renew:
       return parseRenew(view, at, size, op);
     case Kind.release:
+    case Kind.downgrade:
       op.keyLength = view.getUint16(at + 8, true);
       op.tokenLength = view.getUint8(at + 10);
       return checkStrings(view, op, at + size) || checkLockToken(op);
@@ -201,6 +226,7 @@ function parseOptional(
     checkOptionRanges(op) ||
     (findOptionConflict(op)?.detail ?? '');
   if (error !== '') return error;
+  dropDefaultPermits(op);
   op.sessionAt = op.metadataAt + op.metadataLength;
   const keyAt = op.sessionAt + op.sessionLength;
   if (op.sessionLength !== 0) {

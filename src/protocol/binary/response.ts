@@ -5,7 +5,7 @@
  * A request gets exactly one final response. Responses with a status below 200 are events: some precede
  * the final response (queued, changed), others belong to no request (lost, contended).
  *
- *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section*      little-endian
+ *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section* permits?      little-endian
  *     1 claim   := fencingToken:u64 ttlMs:u32 waitedMs:u32 expiresInMs:u32
  *     2 token   := length:u8 bytes
  *     4 labels  := mode:u8 limit:u16 ownerLength:u16 owner sessionLength:u8 session
@@ -19,10 +19,13 @@
  *       aged    := 8:u32 delayLeftMs:u32 ageMs:u32    after a state that is up to ageMs old
  *       waiting := length:u32 delayLeftMs:u32 json    after a state: its waiters, as JSON members
  *       page    := length:u32 bytes         in other responses without a code: page.ts, internal
+ *   permits  := value:u16*                  one for `labels`, for `holder`, or for each entry of `state`
  *
- * The sections are in this order; `sections` is the sum of the numbers of those present.
+ * The sections are in this order; `sections` is the sum of the numbers of those present. `permits` is
+ * present only if a value is not 1. It comes last and has no bit, so clients that don't know it skip it.
  */
 import { LIMITS } from '../../platform/limits.ts';
+import { Mode } from '../../platform/op.ts';
 import {
   copyBytes,
   flagAt,
@@ -84,12 +87,14 @@ export const VERDICT_EXPIRES_AT = 21;
 export const STATE_REVISION_AT = 20;
 
 /** Size of all sections together, without strings. */
-const FIXED_BYTES = 120;
+const FIXED_BYTES = 122;
 /** Size of a state section without its entries, and of an entry without its strings. */
 export const STATE_HEAD_BYTES = 18;
 export const CLAIM_ENTRY_BYTES = 17;
 /** Size of a `delay`. */
 const DELAY_BYTES = 8;
+/** Size of one value of `permits`. */
+export const PERMITS_BYTES = 2;
 
 export { GrowingBytes as ResponseBytes } from '../bytes.ts';
 
@@ -116,6 +121,10 @@ export class OpResponse {
   expiresInMs = 0;
   mode = 0;
   limit = 0;
+  /** The permits of the claim in `labels` or `holder`, or of the first holder in `state`. */
+  permits = 1;
+  /** Offset of `permits` in the buffer that was last read; 0 = every claim has one permit. */
+  permitsAt = 0;
   queueLength = 0;
   retryAfterMs = 0;
   revision = 0;
@@ -185,9 +194,32 @@ export function writeResponse(out: GrowingBytes, response: OpResponse): number {
     at += 13;
   }
   if (sections & Section.detail) at = writeDetail(out, at, response);
+  if (response.permits > 1 && semaphoreClaims(response) > 0) {
+    view.setUint16(at, response.permits, true);
+    at += PERMITS_BYTES;
+  }
   view.setUint32(start, at - start, true);
   out.length = at;
   return start;
+}
+
+/** The number of values in the response's `permits`, if it has them. */
+function semaphoreClaims({ mode, sections, holderCount }: OpResponse): number {
+  if (mode !== Mode.semaphore) return 0;
+  if (sections & Section.state) return holderCount;
+  return sections & (Section.labels | Section.holder) ? 1 : 0;
+}
+
+/** Appends the permits of one holder of a state. Call it for all holders or none, after the last section. */
+export function addPermits(out: GrowingBytes, permits: number): void {
+  out.ensure(PERMITS_BYTES);
+  out.view.setUint16(out.length, permits, true);
+  out.length += PERMITS_BYTES;
+}
+
+/** The permits of the `index`th holder of the state that was last read from `source`. */
+export function permitsOfEntry({ view }: ByteSource, { permitsAt }: OpResponse, index: number): number {
+  return permitsAt === 0 ? 1 : view.getUint16(permitsAt + index * PERMITS_BYTES, true);
 }
 
 function writeHead({ view, length }: GrowingBytes, response: OpResponse, sections: number): number {
@@ -386,7 +418,13 @@ export function readResponse(source: ByteSource, at: number, response: OpRespons
     response.expiresInMs = view.getUint32(from + 9, true);
   }
   if (sections & Section.detail) next = readDetail(source, next, end, response);
-  if (next !== end) throw new ProtocolError(`response at ${at}: ${end - next} bytes after its last section`);
+  response.permits = 1;
+  response.permitsAt = 0;
+  if (next === end) return end;
+  if (end - next !== semaphoreClaims(response) * PERMITS_BYTES)
+    throw new ProtocolError(`response at ${at}: ${end - next} bytes after its last section`);
+  response.permits = view.getUint16(next, true);
+  response.permitsAt = next;
   return end;
 }
 

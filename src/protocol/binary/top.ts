@@ -31,6 +31,8 @@ export interface TopHolder {
   readonly owner: string;
   readonly fencingToken: number;
   readonly mode: string;
+  /** Absent if 1. */
+  readonly permits?: number;
   readonly expiresInMs: number;
 }
 

@@ -22,6 +22,7 @@ export const JSON_OPS: ReadonlyMap<string, number> = new Map([
   ['release', Kind.release],
   ['get', Kind.get],
   ['verify', Kind.verify],
+  ['downgrade', Kind.downgrade],
 ]);
 
 /** The ops of a WebSocket that become an Op. The socket handles `ping` and `cancel` itself. */
@@ -38,6 +39,7 @@ export const SOCKET_OPS: ReadonlyMap<string, number> = new Map([
 const ACQUIRE = 1 << Kind.acquire;
 const RENEW = 1 << Kind.renew;
 const RELEASE = 1 << Kind.release;
+const DOWNGRADE = 1 << Kind.downgrade;
 const GET = 1 << Kind.get;
 const VERIFY = 1 << Kind.verify;
 const WATCH = (1 << Kind.watch) | (1 << Kind.cancel);
@@ -60,8 +62,8 @@ const BODY: Readonly<Record<string, number>> = {
 /** Batch items have these fields too. */
 const SOCKET: Readonly<Record<string, number>> = {
   ...BODY,
-  name: ACQUIRE | RENEW | RELEASE | GET | VERIFY | WATCH,
-  lockToken: ACQUIRE | RENEW | RELEASE | VERIFY,
+  name: ACQUIRE | RENEW | RELEASE | DOWNGRADE | GET | VERIFY | WATCH,
+  lockToken: ACQUIRE | RENEW | RELEASE | DOWNGRADE | VERIFY,
   sessionId: ACQUIRE | OPEN | SESSION,
   idempotencyKey: ACQUIRE,
 };

@@ -24,6 +24,7 @@ const LOCK_TOKEN = new Phrase(',"lockToken":"');
 const FENCING_TOKEN = new Phrase('","fencingToken":');
 const MODES = MODE_NAMES.map((name) => new Phrase(`,"mode":"${name}"`));
 const LIMIT = new Phrase(',"limit":');
+const PERMITS = new Phrase(',"permits":');
 const OWNER = new Phrase(',"owner":');
 const TTL = new Phrase(',"ttlMs":');
 const EXPIRES = new Phrase(',"expiresInMs":');
@@ -134,6 +135,10 @@ function writeClaim(out: TextWriter, response: OpResponse): void {
   if (response.limit !== 0) {
     out.phrase(LIMIT);
     out.number(response.limit);
+  }
+  if (response.permits !== 1) {
+    out.phrase(PERMITS);
+    out.number(response.permits);
   }
   if (response.ownerLength !== 0) {
     out.phrase(OWNER);

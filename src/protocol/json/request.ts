@@ -6,7 +6,12 @@
 import type { Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
-import { type AcquireOption, findOptionConflict, OPTIONS_BY_NAME } from '../acquire-options.ts';
+import {
+  type AcquireOption,
+  dropDefaultPermits,
+  findOptionConflict,
+  OPTIONS_BY_NAME,
+} from '../acquire-options.ts';
 import { ANONYMOUS, type CallerBytes } from '../caller.ts';
 import { fieldRejection, type Fields, type Place } from './fields.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
@@ -22,6 +27,7 @@ import {
   checkSessionId,
   checkToken,
   isSessionKind,
+  needsLockToken,
   readQuotedString,
   tokenText,
   UUID_BYTES,
@@ -74,7 +80,7 @@ export class OpBuilder {
     op.clear();
     op.bytes = this.scratch.bytes;
     op.kind = kind;
-    op.flags = kind === Kind.acquire || kind === Kind.renew ? OpFlag.full : 0;
+    op.flags = kind === Kind.acquire || kind === Kind.renew || kind === Kind.downgrade ? OpFlag.full : 0;
     this.quotedName = '';
     this.lockToken = '';
     this.sessionId = '';
@@ -216,7 +222,7 @@ export class OpBuilder {
     } else if (op.isCachedRead && (op.flags & OpFlag.waiters) !== 0) {
       // The cache does not store waiters, and a strong read always satisfies a cached one.
       op.flags &= ~OpFlag.cached;
-    } else if ((op.kind === Kind.renew || op.kind === Kind.release) && op.tokenLength === 0) {
+    } else if (needsLockToken(op.kind) && op.tokenLength === 0) {
       this.problem(this.at('lockToken'), 'missing: the lock token of the claim');
     }
   }
@@ -250,6 +256,7 @@ export class OpBuilder {
     const { op } = this;
     const conflict = findOptionConflict(op);
     if (conflict !== undefined) this.problem(this.at(conflict.name), conflict.detail);
+    dropDefaultPermits(op);
     if (op.sessionLength !== 0 && op.ttlMs !== 0) {
       this.problem(this.at('ttlMs'), 'a claim in a session lasts as long as the session and has no ttlMs');
     }

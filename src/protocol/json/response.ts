@@ -7,6 +7,7 @@ import { CODES, codeOfWire, type ErrorCode, type Problem } from '../../platform/
 import { Kind, MODE_NAMES } from '../../platform/op.ts';
 import {
   type OpResponse,
+  permitsOfEntry,
   readDelay,
   readClaimEntry,
   Section,
@@ -35,7 +36,7 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
   too_large: 'The request is too large.',
   unsupported_media_type: 'The body must be application/json in UTF-8.',
   idempotency_mismatch:
-    'This token or Idempotency-Key belongs to a claim with a different mode, limit or session, or to another client. ' +
+    'This token or Idempotency-Key belongs to a claim with a different mode, limit, permits or session, or to another client. ' +
     'Use a new one for each attempt.',
   rate_limited: 'Too many requests. Try again after retryAfterMs.',
   quota_exceeded: 'The quota is exhausted. Nothing was changed.',
@@ -48,6 +49,9 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
     'The shard did not respond in time, so the request may have taken effect. Retry it with the same lockToken.',
   shards_refused: 'This change to the shards is not possible right now. Nothing was changed.',
   shards_changed: 'The shards were changed in the meantime. Review their current state and try again.',
+  mixed_versions:
+    'Weighted permits and downgrades need version 0.3.0 or later in every process, and GET /v1/cluster shows an ' +
+    'older one. Nothing was changed; finish the upgrade first.',
   internal: 'Unexpected error in Holdfast. The log has the details under this request id.',
   not_owner: 'Another process owns the slot of this lock.',
 };
@@ -71,6 +75,7 @@ export function renderOutcome(source: ByteSource, response: OpResponse, request:
   switch (request.kind) {
     case Kind.acquire:
     case Kind.renew:
+    case Kind.downgrade:
       return renderClaim(response, request);
     case Kind.get:
       return renderState(source, response, request.quotedName);
@@ -91,6 +96,7 @@ function renderClaim(response: OpResponse, request: JsonRequest): string {
   let text = `"name":${request.quotedName},"lockToken":"${request.lockToken}","fencingToken":${response.fencingToken}`;
   text += `,"mode":"${MODE_NAMES[response.mode]}"`;
   if (response.limit !== 0) text += `,"limit":${response.limit}`;
+  text += renderPermits(response.permits);
   if (response.ownerLength !== 0)
     text += `,"owner":${quote(response.ownerBytes, response.ownerAt, response.ownerLength)}`;
   if (response.sessionLength !== 0) {
@@ -118,7 +124,7 @@ function renderRejection(response: OpResponse, request: JsonRequest): string {
     ? decodeText(response.detailBytes, response.detailAt, response.detailLength)
     : detailOf(code);
   let text = renderFault({ code, detail, problems: [], retryAfterMs: 0 });
-  if (response.sections & Section.holder) text += `,"holder":{${renderHolder(response)}}`;
+  if (response.sections & Section.holder) text += `,"holder":{${renderHolder(response, response.permits)}}`;
   if (response.sections & Section.queue) {
     if (WITH_QUEUE_LENGTH.has(code)) text += `,"queueLength":${response.queueLength}`;
     if (response.retryAfterMs !== 0) text += `,"retryAfterMs":${response.retryAfterMs}`;
@@ -175,7 +181,7 @@ export function renderState(source: ByteSource, response: OpResponse, quotedName
   let at = response.entriesAt;
   for (let i = 0; i < holderCount; i++) {
     at = readClaimEntry(source, at, source.length, response);
-    text += `${i > 0 ? ',' : ''}{${renderHolder(response)}`;
+    text += `${i > 0 ? ',' : ''}{${renderHolder(response, permitsOfEntry(source, response, i))}`;
     if (response.metadataLength !== 0) {
       text += `,"metadata":${decodeText(response.metadataBytes, response.metadataAt, response.metadataLength)}`;
     }
@@ -193,10 +199,14 @@ function renderWaiting({ sections, detailBytes, detailAt, detailLength }: OpResp
   return `,${decodeText(detailBytes, detailAt + WAITERS_JSON_AT, detailLength - WAITERS_JSON_AT)}`;
 }
 
-function renderHolder(response: OpResponse): string {
+function renderPermits(permits: number): string {
+  return permits === 1 ? '' : `,"permits":${permits}`;
+}
+
+function renderHolder(response: OpResponse, permits: number): string {
   const owner = quote(response.ownerBytes, response.ownerAt, response.ownerLength);
   const mode = MODE_NAMES[response.mode];
-  return `"owner":${owner},"fencingToken":${response.fencingToken},"mode":"${mode}","expiresInMs":${response.expiresInMs}`;
+  return `"owner":${owner},"fencingToken":${response.fencingToken},"mode":"${mode}"${renderPermits(permits)},"expiresInMs":${response.expiresInMs}`;
 }
 
 function renderVerdict(response: OpResponse): string {

@@ -101,7 +101,7 @@ const FIELDS = Object.entries({
   owner: OWNER,
 }).map(([name, word]) => ({ name: new Literal(`"${name}":`), word }));
 const OPS = [...JSON_OPS]
-  .filter(([, kind]) => kind !== Kind.verify)
+  .filter(([, kind]) => kind !== Kind.verify && kind !== Kind.downgrade)
   .map(([name, kind]) => ({ name: new Literal(`"${name}"`), kind }));
 
 class JsonScan {

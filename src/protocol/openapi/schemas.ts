@@ -69,11 +69,11 @@ const idempotencyKey = text(1, LIMITS.idempotencyKeyBytesMax);
 const renewFields = { ttlMs: ttlMs.optional(), metadata: metadata.optional() };
 const verifyFields = { fencingToken: fencingToken.optional(), lockToken: lockToken.optional() };
 
-/** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema. */
+/** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema, except that it can't compare `permits` with `limit`. */
 function fieldsFitTogether(acquire: Readonly<Record<string, unknown>>): boolean {
   return (
     (acquire.mode === 'semaphore'
-      ? acquire.limit !== undefined
+      ? acquire.limit !== undefined && Number(acquire.permits ?? 1) <= Number(acquire.limit)
       : SEMAPHORE_ONLY.every((field) => acquire[field] === undefined)) &&
     (acquire.sessionId === undefined || acquire.ttlMs === undefined) &&
     (acquire.idempotencyKey === undefined || acquire.lockToken === undefined)
@@ -124,6 +124,7 @@ export const batchItem = z.discriminatedUnion('op', [
     .meta(ACQUIRE_RULES),
   item('renew', { ...renewFields, lockToken }),
   item('release', { lockToken }),
+  item('downgrade', { lockToken }),
   item('get', { consistency: z.enum(['strong', 'cached']).optional(), waiters: z.boolean().optional() }),
   item('verify', verifyFields).meta(VERIFY_RULES),
 ]);
@@ -140,7 +141,8 @@ export const batchBody = z
   .meta(conditional(has('atomic', true), { properties: { ops: { items: has('op', 'acquire') } } }));
 
 const mode = z.enum(MODE_NAMES);
-const holder = z.object({ owner: z.string(), fencingToken, mode, expiresInMs: durationMs });
+const permits = z.int().min(2).optional().describe('The permits of a claim on a semaphore; absent if 1');
+const holder = z.object({ owner: z.string(), fencingToken, mode, permits, expiresInMs: durationMs });
 
 export const claim = z.object({
   name,
@@ -148,6 +150,7 @@ export const claim = z.object({
   fencingToken,
   mode,
   limit: z.int().optional(),
+  permits,
   owner: z.string().optional(),
   sessionId: z.string().optional(),
   ttlMs,
@@ -167,7 +170,7 @@ export const released = z.object({
   released: z.int().min(0).describe('How many claims were ended'),
 });
 
-const waiter = z.object({ owner: z.string(), mode, waitedMs: durationMs.optional() });
+const waiter = z.object({ owner: z.string(), mode, permits, waitedMs: durationMs.optional() });
 
 export const lockState = z.object({
   name,

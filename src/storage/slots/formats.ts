@@ -25,6 +25,11 @@ export interface Formats {
    * write them.
    */
   readonly ttls?: number;
+  /**
+   * Claims in journals, checkpoints, the audit trail and forwards. Format 2 adds permits and downgrades.
+   * If missing, the process reads format 1, and rejects data that uses either.
+   */
+  readonly claims?: number;
 }
 
 /** The formats that this version reads. */
@@ -36,6 +41,7 @@ export const READABLE_FORMATS: Required<Formats> = {
   forwards: 1,
   lost: 1,
   ttls: 1,
+  claims: 2,
 };
 
 /** The formats that a process reads if its term record has no `formats` yet. */
@@ -47,11 +53,12 @@ const DEFAULT_FORMATS: Formats = {
   forwards: 0,
   lost: 0,
   ttls: 0,
+  claims: 1,
 };
 
 /** Returns the newest formats that this version and the processes of all `living` terms can read. */
 export function writableFormats(living: Iterable<{ readonly formats?: Formats }>): Required<Formats> {
-  let { journal, checkpoint, records, moves, forwards, lost, ttls } = READABLE_FORMATS;
+  let { journal, checkpoint, records, moves, forwards, lost, ttls, claims } = READABLE_FORMATS;
   for (const { formats = DEFAULT_FORMATS } of living) {
     journal = Math.min(journal, formats.journal);
     checkpoint = Math.min(checkpoint, formats.checkpoint);
@@ -60,6 +67,7 @@ export function writableFormats(living: Iterable<{ readonly formats?: Formats }>
     forwards = Math.min(forwards, formats.forwards ?? 0);
     lost = Math.min(lost, formats.lost ?? 0);
     ttls = Math.min(ttls, formats.ttls ?? 0);
+    claims = Math.min(claims, formats.claims ?? 1);
   }
-  return { journal, checkpoint, records, moves, forwards, lost, ttls };
+  return { journal, checkpoint, records, moves, forwards, lost, ttls, claims };
 }

@@ -132,6 +132,7 @@ function describe(slot: Slot, op: Op, notifications: NotificationWriter): number
   switch (op.kind) {
     case Kind.acquire:
     case Kind.renew:
+    case Kind.downgrade:
       return (
         ResponseFlag.hasEffect |
         describeClaim(response, slot, outcome.row, op.flags) |

@@ -4,13 +4,21 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { heldFor } from '../../lock/claim-ops.ts';
-import { delayLeftMs, findLock, holdersOf, oldestHolder, queueLength } from '../../lock/lock-view.ts';
+import {
+  delayLeftMs,
+  findLock,
+  hasWeightedHolder,
+  holdersOf,
+  oldestHolder,
+  queueLength,
+} from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
 import { MODE_NAMES, type Op, OpFlag } from '../../platform/op.ts';
-import { endAged } from '../../protocol/binary/aged-response.ts';
+import { addAge } from '../../protocol/binary/aged-response.ts';
 import {
   addDelay,
   addClaimEntry,
+  addPermits,
   addWaiting,
   OpResponse,
   beginStateResponse,
@@ -47,6 +55,7 @@ export function describeClaim(response: OpResponse, slot: Slot, row: number, opF
     response.sections |= Section.labels;
     response.mode = claims.mode(row);
     response.limit = claims.limit(row);
+    response.permits = claims.permits(row);
     describeOwner(response, slot, row);
     describeSession(response, slot, row);
   }
@@ -90,6 +99,7 @@ export function describeHolder(response: OpResponse, slot: Slot, row: number): n
   response.sections |= Section.holder;
   response.fencingToken = claims.fencingToken(row);
   response.mode = claims.mode(row);
+  response.permits = claims.permits(row);
   response.expiresInMs = 0;
   describeOwner(response, slot, row);
   return ResponseFlag.hasTimes;
@@ -153,6 +163,7 @@ export function describeClaimEntry(response: OpResponse, slot: Slot, row: number
   response.fencingToken = claims.fencingToken(row);
   response.expiresInMs = 0;
   response.mode = claims.mode(row);
+  response.permits = claims.permits(row);
   describeOwner(response, slot, row);
   response.metadataBytes = claims.bytes;
   response.metadataAt = claims.metadataAt(row);
@@ -183,7 +194,14 @@ export function writeLock(
   const delayMs = delayLeftMs(slot, row, now);
   if (withWaiters) addWaiting(out, start, delayMs, encoder.encode(describeWaiting(slot, row, now)));
   else if (delayMs > 0) addDelay(out, start, delayMs);
+  addHolderPermits(out, slot, row);
   return endResponse(out, start);
+}
+
+/** Appends the permits of each holder of the lock of `row`, unless all have one. */
+export function addHolderPermits(out: GrowingBytes, slot: Slot, row: number): void {
+  if (!hasWeightedHolder(slot, row)) return;
+  for (const holder of holdersOf(slot, row)) addPermits(out, slot.claims.permits(holder));
 }
 
 /** Describes how long the oldest claim has been held, and who waits, as members of a JSON object. */
@@ -196,6 +214,7 @@ function describeWaiting(slot: Slot, row: number, now: number): string {
     return {
       owner: decodeText(claims.bytes, claims.ownerAt(waiter), claims.ownerLength(waiter)),
       mode: MODE_NAMES[claims.mode(waiter)],
+      permits: claims.permits(waiter) === 1 ? undefined : claims.permits(waiter),
       waitedMs: since === undefined ? undefined : Math.max(0, Math.floor(now - since)),
     };
   });
@@ -218,6 +237,7 @@ export function writeAgedLock(out: GrowingBytes, slot: Slot, op: Op, now: number
     aged.expiresInMs = Math.max(0, Math.floor(slot.claims.promisedUntil(holder) - now));
     addClaimEntry(out, aged);
   }
-  endAged(out, start, delayLeftMs(slot, row, now), Math.ceil(ageMs));
-  return start;
+  addAge(out, start, delayLeftMs(slot, row, now), Math.ceil(ageMs));
+  addHolderPermits(out, slot, row);
+  return endResponse(out, start);
 }

@@ -6,14 +6,14 @@
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
-import { heldLocks, holdersOf } from '../../lock/lock-view.ts';
+import { hasWeightedHolder, heldLocks, holdersOf } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
 import type { Op } from '../../platform/op.ts';
 import { addClaimEntry, OpResponse, writeResponse } from '../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../protocol/bytes.ts';
 import { beginListEntry, beginListPage, endListPage } from '../../protocol/binary/page.ts';
-import { describeLock, describeClaimEntry } from './describe.ts';
+import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { Round } from './round.ts';
 
@@ -114,12 +114,22 @@ function isFull(): boolean {
 function addRow(slot: Slot, row: number, now: number): void {
   const { claims } = slot;
   describeLock(response, slot, row);
-  beginListEntry(page, slot.number, claims.bytes, claims.keyAt(row), claims.keyLength(row), response);
+  const hasPermits = hasWeightedHolder(slot, row);
+  beginListEntry(
+    page,
+    slot.number,
+    claims.bytes,
+    claims.keyAt(row),
+    claims.keyLength(row),
+    response,
+    hasPermits,
+  );
   for (const holder of holdersOf(slot, row)) {
     describeClaimEntry(response, slot, holder);
     response.expiresInMs = Math.max(0, Math.floor(claims.promisedUntil(holder) - now));
     addClaimEntry(page, response);
   }
+  if (hasPermits) addHolderPermits(page, slot, row);
 }
 
 function keyOf(slot: Slot, row: number): Uint8Array {

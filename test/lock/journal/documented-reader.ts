@@ -15,6 +15,7 @@ interface ClaimRead {
   readonly principal: string;
   readonly mode: number;
   readonly limit: number;
+  readonly permits: number;
   readonly lockDelayMs: number;
   readonly keyed: boolean;
   /** Numbers of the stubs, 0 = none. */
@@ -36,7 +37,7 @@ export type EffectRead = { readonly slot: number; readonly number: number } & (
   | { readonly kind: 8; readonly stub: StubRead }
   | ({ readonly of: number; readonly hash: string } & (
       | { readonly kind: 2; readonly ttlMs: number; readonly metadata: string }
-      | { readonly kind: 3 | 5 | 6 | 9 | 10; readonly reason: number }
+      | { readonly kind: 3 | 5 | 6 | 9 | 10 | 12; readonly reason: number }
       | { readonly kind: 7; readonly one: boolean; readonly reason: string; readonly principal: string }
       | { readonly kind: 11; readonly sessionSlot: number; readonly active: boolean }
     ))
@@ -99,6 +100,7 @@ function readClaim(bytes: Bytes, flags: number, number: number): ClaimRead {
   const ownerLength = flags & 0x20 ? bytes.varint() : 0;
   const metadataLength = flags & 0x40 ? bytes.varint() : 0;
   const limit = (more & 3) === 2 ? bytes.varint() : 0;
+  const permits = more & 0x80 ? bytes.varint() : 1;
   const lockDelayMs = more & 8 ? bytes.varint() : 0;
   const principalLength = more & 0x10 ? bytes.varint() : 0;
   const stub = more & 0x20 ? number - bytes.varint() : 0;
@@ -108,7 +110,16 @@ function readClaim(bytes: Bytes, flags: number, number: number): ClaimRead {
   const owner = bytes.take(ownerLength).toString();
   const metadata = bytes.take(metadataLength).toString();
   const principal = bytes.take(principalLength).toString();
-  const numbers = { number, hash, ttlMs, mode: more & 3, limit, lockDelayMs, keyed: (more & 4) !== 0 };
+  const numbers = {
+    number,
+    hash,
+    ttlMs,
+    mode: more & 3,
+    limit,
+    permits,
+    lockDelayMs,
+    keyed: (more & 4) !== 0,
+  };
   return { ...numbers, stub, batch, key, token, owner, metadata, principal };
 }
 
@@ -159,6 +170,7 @@ function readEffect(bytes: Bytes): EffectRead {
     case 6:
     case 9:
     case 10:
+    case 12:
       return { ...meant, kind, reason: head & 0xf0 };
     default:
       throw new Error(`kind ${kind}`);

@@ -92,6 +92,7 @@ const NOWHERE = {
   principalAt: 0,
   principalLength: 0,
   limit: 0,
+  permits: 0,
 };
 
 function sourceOf(made: Made) {
@@ -108,7 +109,16 @@ function sourceOf(made: Made) {
     metadataLength: metadata.length,
     principalLength: principal.length,
   };
-  return { bytes, hash, ...places, ...lengths, mode, lockDelayMs, limit: mode === 2 ? made.limit : 0 };
+  return {
+    bytes,
+    hash,
+    ...places,
+    ...lengths,
+    mode,
+    lockDelayMs,
+    limit: mode === 2 ? made.limit : 0,
+    permits: 0,
+  };
 }
 
 /** Creates a row and writes one effect about it. Returns what a reader should see. */
@@ -177,6 +187,9 @@ function writeEnd(writer: EffectWriter, slot: Slot, row: number, made: Made, see
       return { ...seen, reason: closed };
     case EffectKind.promoted:
       writer.promoted(slot, row);
+      return { ...seen, reason: 0 };
+    case EffectKind.downgraded:
+      writer.downgraded(slot, row);
       return { ...seen, reason: 0 };
     default:
       writer.confirmed(slot, row);

@@ -30,7 +30,14 @@ const REASONS: Readonly<Record<number, readonly string[]>> = {
   6: ['', 'released', 'cancelled', 'wait_timeout', 'lost'],
   9: ['', 'released', 'expired'],
 };
-const NAMES = { 3: 'ended', 5: 'promoted', 6: 'withdrawn', 9: 'closed', 10: 'confirmed' } as const;
+const NAMES = {
+  3: 'ended',
+  5: 'promoted',
+  6: 'withdrawn',
+  9: 'closed',
+  10: 'confirmed',
+  12: 'downgraded',
+} as const;
 const page = readFileSync(new URL('../../../docs/internals/journal.md', import.meta.url), 'utf8');
 
 /**
@@ -80,6 +87,7 @@ function inWords(effect: EffectRead): unknown {
       return { ...meant, effect: 'joined', ...joinedInWords(effect) };
     case 5:
     case 10:
+    case 12:
       return { ...meant, effect: NAMES[kind] };
     default:
       return { ...meant, effect: NAMES[kind], reason: REASONS[kind][effect.reason >> 4] };
@@ -98,6 +106,7 @@ function claimInWords(claim: Extract<EffectRead, { kind: 1 | 4 }>['claim']): obj
     tokenFingerprint: fingerprint(hash, token),
     ...(mode && { mode }),
     ...(limit && { limit }),
+    ...(claim.permits > 1 && { permits: claim.permits }),
     ...(owner && { owner }),
     ...(principal && { principal }),
     ...(lockDelayMs && { lockDelayMs }),

@@ -71,6 +71,8 @@ const mode = fc.constantFrom(
   { mode: 'semaphore' as const, limit: 2 },
   { mode: 'semaphore' as const, limit: 2 },
   { mode: 'semaphore' as const, limit: 3 },
+  { mode: 'semaphore' as const, limit: 2, permits: 2 },
+  { mode: 'semaphore' as const, limit: 3, permits: 2 },
 );
 const who = fc.oneof(
   { weight: 4, arbitrary: fc.record({ connection: fc.nat(1), attempt: fc.integer({ min: 1, max: 3 }) }) },
@@ -161,6 +163,7 @@ const richOp: fc.Arbitrary<OpWords> = fc.oneof(
       .map((words): OpWords => withoutUndefined(words)),
   },
   { weight: 5, arbitrary: fc.record({ kind: kind('release'), name: few, token: fewTokens, principal }) },
+  { weight: 2, arbitrary: fc.record({ kind: kind('downgrade'), name: few, token: fewTokens, principal }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('get'), name: few }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('verify'), name: few, token: fewTokens, principal }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('verify'), name: few, fencingToken }) },
@@ -196,7 +199,7 @@ const detach = fc.record({ do: fc.constant('detach' as const), connection: fc.na
 const move = fc.record({ do: fc.constantFrom('takeOver' as const, 'handOver' as const) });
 
 /**
- * With waits, modes, sessions, batches, forced releases, delays and principals.
+ * With waits, modes, permits, downgrades, sessions, batches, forced releases, delays and principals.
  * `moves`: also with new owners.
  */
 export function richHistory(moves: boolean): fc.Arbitrary<Step[]> {

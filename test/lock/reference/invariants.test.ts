@@ -16,7 +16,7 @@ import { SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
 
 interface Member {
-  readonly claim: ClaimDescription;
+  claim: ClaimDescription;
   readonly lock: Lock;
   pending: boolean;
 }
@@ -34,7 +34,8 @@ class Lock {
     const modes = [...holders, ...ahead].map((member) => member.claim.mode ?? 'exclusive');
     if (claim.mode === 'shared') return modes.every((mode) => mode === 'shared');
     if (claim.mode !== 'semaphore') return modes.length === 0;
-    return modes.every((mode) => mode === 'semaphore') && modes.length < claim.limit!;
+    const taken = [...holders, ...ahead].reduce((sum, member) => sum + (member.claim.permits ?? 1), 0);
+    return modes.every((mode) => mode === 'semaphore') && taken + (claim.permits ?? 1) <= claim.limit!;
   }
 }
 
@@ -90,6 +91,8 @@ class Watch {
       case 'renewed':
         this.expectToken(this.find(effect.fencingToken), op);
         return;
+      case 'downgraded':
+        return this.downgraded(this.find(effect.fencingToken)!, op);
       case 'withdrawn':
         this.find(effect.fencingToken)!.lock.waiters.delete(effect.fencingToken);
         return;
@@ -108,7 +111,7 @@ class Watch {
   }
 
   /**
-   * Checks that there is at most one exclusive holder or N holders of a semaphore,
+   * Checks that there is at most one exclusive holder or N permits of a semaphore taken,
    * and never both; that nobody is overtaken; and that no lock delay is cut short.
    */
   private hold(number: number, member: Member, place: number): void {
@@ -118,6 +121,13 @@ class Watch {
     for (const other of lock.holders.keys()) expect(number).toBeGreaterThan(other);
     lock.holders.set(number, member);
     this.granted++;
+  }
+
+  private downgraded(member: Member, op: OpWords | undefined): void {
+    expect([op?.kind, member.claim.mode, member.pending]).toEqual(['downgrade', undefined, false]);
+    expect([...member.lock.holders.values()]).toEqual([member]);
+    this.expectToken(member, op);
+    member.claim = { ...member.claim, mode: 'shared' };
   }
 
   private ended(number: number, reason: string, op: OpWords | undefined): void {

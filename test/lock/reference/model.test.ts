@@ -10,7 +10,7 @@ import { holdersOf } from '../../../src/lock/lock-view.ts';
 import { drive, FEW_TOKENS, history, NAMES, richHistory, type Step, TOKENS } from './histories.ts';
 import { hashOf, tokenBytes } from '../op-words.ts';
 import { Reference } from './ops.ts';
-import { clockOf, limitOf, type Member, modeOf } from './rows.ts';
+import { clockOf, limitOf, type Member, modeOf, permitsOf } from './rows.ts';
 import { ENDED_KEEP_MS, type Notification, SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
 
@@ -94,7 +94,8 @@ class Pair {
     const rows = rowsOf(slot);
     const holders = [...holdersOf(slot, row)].map((holder) => {
       const number = slot.claims.fencingToken(holder);
-      return `${number} ${rows.find(({ fencingToken }) => fencingToken === number)!.metadata}`;
+      const { mode, metadata } = rows.find(({ fencingToken }) => fencingToken === number)!;
+      return `${number} ${mode} ${metadata}`;
     });
     return `${holders.join()} ${this.waitersOf(WATCHED).length}`;
   }
@@ -111,9 +112,9 @@ function rowsOfRig(rig: SlotRig): Row[] {
     const isStub = kind === 'session' || kind === 'stub' || kind === 'batch';
     if (isStub) return { kind, number, text: JSON.stringify({ ttlMs, principal, promisedUntil, freeAt }) };
     if (kind === 'delay') return { kind, number, text: JSON.stringify({ ttlMs, freeAt }) };
-    const { name, token, owner, metadata, mode, limit, lockDelayMs, keyed, session, batch } = row;
+    const { name, token, owner, metadata, mode, limit, permits, lockDelayMs, keyed, session, batch } = row;
     const promised = kind === 'claim' ? promisedUntil : 0;
-    const texts = { name, token, owner, metadata, principal, mode, limit, lockDelayMs, keyed };
+    const texts = { name, token, owner, metadata, principal, mode, limit, permits, lockDelayMs, keyed };
     return { kind, number, text: JSON.stringify({ ...texts, session, batch, ttlMs, promised, freeAt }) };
   });
 }
@@ -142,7 +143,16 @@ function rowOf(kind: string, member: Member, promised: number, freeAt: number): 
   const token = Buffer.from(tokenBytes(member.token)).toString('latin1');
   const { owner = '', principal = '', lockDelayMs = 0 } = op;
   const keyed = op.flags?.includes('keyed') ?? false;
-  const texts = { name, token, owner, metadata, principal, mode: modeOf(op), limit: limitOf(op) };
+  const texts = {
+    name,
+    token,
+    owner,
+    metadata,
+    principal,
+    mode: modeOf(op),
+    limit: limitOf(op),
+    permits: permitsOf(op),
+  };
   const bindings = { session: member.session?.number ?? 0, batch: member.batch?.number ?? 0 };
   return {
     kind,

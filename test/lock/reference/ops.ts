@@ -2,8 +2,7 @@
  * The ops of the reference model. Each method has the documented rules of one op, in
  * the order in which they apply.
  */
-import { Kind } from '../../../src/platform/op.ts';
-import { keyOf, type OpWords } from '../op-words.ts';
+import { isOnStub, keyOf, type OpWords } from '../op-words.ts';
 import { limitOf, type Lock, mayHave, type Member, modeOf, newTimes, type Stub } from './rows.ts';
 import { isSame, ReferenceSlot } from './slot.ts';
 import type { OpResult } from '../slot-rig.ts';
@@ -14,7 +13,7 @@ export class Reference extends ReferenceSlot {
   run(words: OpWords): OpResult {
     const before = this.counter;
     const op = { receivedAt: this.now, ...words };
-    const response = Kind[op.kind] >= Kind.sessionOpen ? this.session(op) : this.decide(op);
+    const response = isOnStub(op) ? this.session(op) : this.decide(op);
     const result = { ...response, changed: this.counter > before };
     this.work();
     return result;
@@ -26,6 +25,8 @@ export class Reference extends ReferenceSlot {
         return this.acquire(op);
       case 'renew':
         return this.renew(op);
+      case 'downgrade':
+        return this.downgrade(op);
       case 'release':
         return this.release(op);
       case 'get': {
@@ -167,6 +168,18 @@ export class Reference extends ReferenceSlot {
     const { number } = member;
     this.willLand(member.times, ttlMs, () => !lock.holders.includes(member) || member.number !== number);
     return { ...say(200), ...tell(member), armable: true };
+  }
+
+  private downgrade(op: OpWords): OpResponse {
+    const { lock, member } = this.mine(op);
+    if (member === undefined || !lock.shown.includes(member)) return say(410, 'not_held');
+    if (modeOf(member.op) === 'semaphore') return { ...say(409, 'mode_conflict'), ...this.tellLock(lock) };
+    if (modeOf(member.op) === 'exclusive') {
+      this.counter++;
+      member.op = { ...member.op, mode: 'shared' };
+      this.grantWaiting(op.name);
+    }
+    return { ...say(200), ...tell(member) };
   }
 
   private release(op: OpWords): OpResponse {

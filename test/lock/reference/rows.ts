@@ -29,7 +29,8 @@ export interface Attachment {
 
 /** A holder or a waiter. */
 export interface Member {
-  readonly op: OpWords;
+  /** The acquire. A downgrade changes its mode. */
+  op: OpWords;
   readonly name: string;
   readonly token: string;
   readonly session: Stub | undefined;
@@ -64,6 +65,7 @@ export class Lock {
 
 export const modeOf = (op: OpWords): string => op.mode ?? 'exclusive';
 export const limitOf = (op: OpWords): number => op.limit ?? 0;
+export const permitsOf = (op: OpWords): number => op.permits ?? 1;
 
 export function newTimes(): Times {
   return { promisedUntil: 0, freeAt: Infinity, away: 1 };
@@ -89,5 +91,6 @@ export function mayHave(op: OpWords, lock: Lock, ahead: readonly Member[]): bool
     const others = [...lock.holders, ...ahead];
     return others.every((other) => modeOf(other.op) === 'shared');
   }
-  return lock.holders.length + ahead.length < limitOf(op);
+  const taken = [...lock.holders, ...ahead].reduce((sum, other) => sum + permitsOf(other.op), 0);
+  return taken + permitsOf(op) <= limitOf(op);
 }

@@ -11,6 +11,7 @@ import {
   type Member,
   modeOf,
   newTimes,
+  permitsOf,
   type Stub,
   type Times,
 } from './rows.ts';
@@ -369,6 +370,7 @@ export function isSame(member: Member, op: OpWords, sessionKey: string | undefin
     (member.op.principal ?? '') === (op.principal ?? '') &&
     modeOf(member.op) === modeOf(op) &&
     limitOf(member.op) === limitOf(op) &&
+    permitsOf(member.op) === permitsOf(op) &&
     member.session?.key === sessionKey &&
     (!op.flags?.includes('keyed') || (member.op.owner ?? '') === (op.owner ?? ''))
   );

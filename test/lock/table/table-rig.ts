@@ -30,6 +30,7 @@ export function source(fields: Fields): ClaimSource {
     principalAt: 0,
     principalLength: 0,
     limit: 0,
+    permits: 0,
   };
 }
 

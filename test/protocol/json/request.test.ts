@@ -72,6 +72,7 @@ const good: Readonly<Record<string, Fields>> = {
   acquire: { name: 'a' },
   renew: { name: 'a', lockToken: TOKEN },
   release: { name: 'a', lockToken: TOKEN },
+  downgrade: { name: 'a', lockToken: TOKEN },
   get: { name: 'a' },
   verify: { name: 'a', fencingToken: 1 },
 };
@@ -221,6 +222,7 @@ const FIELDS = [
   'ttlMs',
   'mode',
   'limit',
+  'permits',
   'sessionId',
   'idempotencyKey',
   'waitMs',

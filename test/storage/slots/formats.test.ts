@@ -10,6 +10,7 @@ describe('what may be written', () => {
     forwards: READABLE_FORMATS.forwards + 1,
     lost: READABLE_FORMATS.lost + 1,
     ttls: READABLE_FORMATS.ttls + 1,
+    claims: READABLE_FORMATS.claims + 1,
   };
 
   it('is what this version reads, if no other term lives or all read newer formats', () => {
@@ -36,6 +37,12 @@ describe('what may be written', () => {
       forwards: 0,
       lost: 0,
       ttls: 0,
+      claims: 1,
     });
+  });
+
+  it('has no permits or downgrades while a term lives whose formats lack claims', () => {
+    const { claims: _, ...formats } = READABLE_FORMATS;
+    expect(writableFormats([{ formats }, { formats: next }]).claims).toBe(1);
   });
 });
