@@ -19,8 +19,10 @@ export interface AcquireOptions {
   readonly waitMs?: number | undefined;
   /** Default `exclusive`. */
   readonly mode?: LockMode | undefined;
-  /** The maximum number of holders of a semaphore: 1–10,000. Only for the mode `semaphore`. */
+  /** The number of permits of a semaphore: 1–10,000. Only for the mode `semaphore`. */
   readonly limit?: number | undefined;
+  /** How many of the semaphore's permits to take, all at once: 1 to `limit`. Default 1. */
+  readonly permits?: number | undefined;
   /** A human-readable label, at most 256 bytes. Default: the label of the client. */
   readonly owner?: string | undefined;
   /** Data for anyone who reads the lock's state: an object of at most 1,024 bytes as JSON. */
@@ -43,6 +45,7 @@ export interface AcquireOptions {
 export const INTEGER_RANGES = {
   limit: [1, SEMAPHORE_LIMIT_MAX],
   lockDelayMs: [0, LOCK_DELAY_MS_MAX],
+  permits: [1, SEMAPHORE_LIMIT_MAX],
 } as const satisfies { [Name in keyof AcquireOptions]?: readonly [number, number] };
 
 export type IntegerOption = keyof typeof INTEGER_RANGES;

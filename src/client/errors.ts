@@ -9,7 +9,7 @@ const CODES = (
   ' bad_request unauthenticated forbidden not_found method_not_allowed lock_held wait_timeout mode_conflict ' +
   'session_bound cancelled not_held session_ended too_large unsupported_media_type idempotency_mismatch ' +
   'rate_limited quota_exceeded queue_full internal shard_unavailable overloaded moving draining outcome_unknown ' +
-  'not_owner shards_refused shards_changed'
+  'not_owner shards_refused shards_changed mixed_versions'
 ).split(' ');
 
 /**
@@ -122,11 +122,16 @@ export class UnavailableError extends HoldfastError {
 export function errorOf(response: OpResponse, name: string): HoldfastError {
   const { code, status } = response;
   if (code === 'lock_held') return new LockHeldError(name, response);
-  const held = code === 'mode_conflict' ? `The lock ${quote(name)} is in use in another mode` : code;
-  const message = response.detail === '' ? held : `${code}: ${response.detail}`;
+  const message = response.detail === '' ? defaultMessage(code, name) : `${code}: ${response.detail}`;
   const error = new HoldfastError(code, message, { retryable: isRetryable(code, status) });
   error.requestId = response.requestId;
   return error;
+}
+
+function defaultMessage(code: string, name: string): string {
+  if (code === 'mode_conflict') return `The lock ${quote(name)} is in use in another mode`;
+  if (code !== 'mixed_versions') return code;
+  return `${code}: permits and downgrades need version 0.3.0 or later in every process of the service`;
 }
 
 /** The caller passed a value that the service would reject. */

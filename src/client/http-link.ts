@@ -51,6 +51,7 @@ const BATCHED: Readonly<Record<number, string>> = {
   [Op.acquire]: 'acquire',
   [Op.renew]: 'renew',
   [Op.release]: 'release',
+  [Op.downgrade]: 'downgrade',
   [Op.get]: 'get',
   [Op.verify]: 'verify',
 };

@@ -139,5 +139,14 @@ export function termsOf(options: AcquireOptions, defaults: Terms): Terms {
     const [min, max] = INTEGER_RANGES[name];
     terms[name] = integerOf(name, options[name], min, max) ?? 0;
   }
+  if (terms.permits > terms.limit) {
+    throw wrong(
+      'permits',
+      limit ? `at most the limit of ${limit}` : 'given only for a semaphore',
+      terms.permits,
+    );
+  }
+  // The default is not sent, because older services don't know the option.
+  if (terms.permits === 1) terms.permits = 0;
   return terms;
 }

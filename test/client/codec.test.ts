@@ -45,6 +45,7 @@ const call = fc
     terms: fc.record({
       mode: fc.constantFrom(0, 1),
       limit: fc.constant(0),
+      permits: fc.constant(0),
       lockDelayMs: fc.integer({ min: 0, max: 300_000 }),
       owner,
       metadata: fc.constantFrom('', '{"a":"ü"}'),
@@ -65,12 +66,12 @@ const textOf = (op: ServerOp, at: number, length: number) =>
 function expectUnderstood(op: ServerOp, call: Call): void {
   expect([op.kind, op.id]).toEqual([call.op, call.id]);
   if (call.op === Op.ping || call.op === Op.cancel) return;
-  const isSession = call.op >= Op.sessionOpen;
+  const isSession = call.op >= Op.sessionOpen && call.op <= Op.sessionEnd;
   const key = isSession ? String.fromCharCode(SESSION_KEY) + call.token : call.name;
   expect(textOf(op, op.keyAt, op.keyLength)).toBe(key);
   if (([Op.acquire, Op.renew, Op.sessionOpen] as number[]).includes(call.op))
     expect(op.ttlMs).toBe(call.ttlMs);
-  if (([Op.acquire, Op.renew, Op.release] as number[]).includes(call.op)) {
+  if (([Op.acquire, Op.renew, Op.downgrade, Op.release] as number[]).includes(call.op)) {
     expect(textOf(op, op.tokenAt, op.tokenLength)).toBe(call.token);
   }
   if (call.op === Op.acquire || call.op === Op.renew) {

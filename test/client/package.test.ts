@@ -11,7 +11,7 @@ import { ROOT } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);
 const MINIFIED_BYTES_MAX = 42_000;
-const GZIPPED_BYTES_MAX = 14_000;
+const GZIPPED_BYTES_MAX = 14_500;
 let folder: string;
 
 /** The package as it is installed: with its own package.json, and dist/ built for this test. */

@@ -67,6 +67,7 @@ export class HeldLock implements KeptLock {
   #cause: HoldfastError | undefined;
   #release: Promise<void> | undefined;
   #aborter: AbortController | undefined;
+  #mayBeDowngraded = false;
   #events: EventTarget | undefined;
 
   /** `call` is the granted acquire, the renewal that adopted the lock, or the request that opened the session. */
@@ -89,6 +90,11 @@ export class HeldLock implements KeptLock {
 
   get isDetached(): boolean {
     return this.#release === DETACHED;
+  }
+
+  /** Whether a downgrade was sent, so that the lock may be shared by now. */
+  get mayBeDowngraded(): boolean {
+    return this.#mayBeDowngraded;
   }
 
   get signal(): AbortSignal {
@@ -121,6 +127,23 @@ export class HeldLock implements KeptLock {
       this.#schedule();
     }
     const error = await new Promise((done) => this.#renew(ttlMs, metadata, done));
+    if (this.#loss ?? error) throw this.#loss ?? error;
+  }
+
+  async downgrade(): Promise<void> {
+    this.assertHeld();
+    this.#mayBeDowngraded = true;
+    const { connection, host, timeoutMs } = this.#keeper;
+    const error = await new Promise<HoldfastError | undefined>((done) => {
+      const call = new Call(Op.downgrade, this.name, this.#token, host.now() + timeoutMs);
+      call.failed = done;
+      call.responded = (response) => {
+        if (isGone(response.code)) this.lose(response.code);
+        done(response.code === '' ? undefined : errorOf(response, this.name));
+      };
+      connection.submit(call);
+    });
+    this.#check();
     if (this.#loss ?? error) throw this.#loss ?? error;
   }
 

@@ -65,6 +65,12 @@ export interface Lock extends AsyncDisposable {
   /** Renews the lock now. Rejects with a `LockLostError` if it was lost. */
   renew(options?: RenewOptions): Promise<void>;
   /**
+   * Turns an exclusive lock into a shared one without releasing it. Readers may get the lock as soon as
+   * this is called, even if the call fails, so finish writing first. The fencing token stays the same.
+   * Does nothing to a shared lock. Rejects for a semaphore, and with a `LockLostError` if the lock was lost.
+   */
+  downgrade(): Promise<void>;
+  /**
    * Releases the lock. Further calls return the same promise. Rejects with a
    * `LockLostError` if the lock was lost before, because another client may have held it
    * meanwhile.

@@ -112,8 +112,8 @@ export class Locks {
   }
 
   /**
-   * A lock with `limit` permits (1–10,000): up to `limit` clients hold it at once. All clients must use
-   * the same limit.
+   * A lock with `limit` permits (1–10,000): each holder takes one, or as many as its `permits` option says.
+   * All clients must use the same limit.
    */
   semaphore(name: string, limit: number): Semaphore {
     const permit = (options: AcquireOptions = {}): AcquireOptions =>

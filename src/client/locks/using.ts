@@ -101,8 +101,12 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
   termsOf(options, PLAIN_TERMS);
   options.signal?.throwIfAborted();
   lock.assertHeld();
-  if (options.limit !== outer.limit || (outer.mode === 'shared' && options.mode !== 'shared')) {
+  const isShared = outer.mode === 'shared' || (lock.mayBeDowngraded && outer.mode !== 'semaphore');
+  if (options.limit !== outer.limit || (isShared && options.mode !== 'shared')) {
     throw new HoldfastError('mode_conflict', `The outer call holds ${quote(lock.name)} in another mode`);
+  }
+  if ((options.permits ?? 1) > (outer.permits ?? 1)) {
+    throw new HoldfastError('mode_conflict', `The outer call holds fewer permits of ${quote(lock.name)}`);
   }
 }
 

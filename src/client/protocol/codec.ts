@@ -3,7 +3,7 @@
  * are UTF-8. A frame contains consecutive requests or responses, without padding.
  *
  *   request := size:u16 op:u8 flags:u8 id:u32 body          the bodies: BODIES
- *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section*
+ *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section* permits:u16*
  */
 import { INTEGER_OPTIONS } from '../acquire-options.ts';
 import { type OpResponse, type Holder, MODES } from './response.ts';
@@ -18,6 +18,7 @@ const BODIES: Readonly<Record<number, number>> = {
   [Op.acquire]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.OWNER + Wire.METADATA,
   [Op.renew]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.METADATA,
   [Op.release]: Wire.NAME + Wire.TOKEN,
+  [Op.downgrade]: Wire.NAME + Wire.TOKEN,
   [Op.get]: Wire.NAME,
   [Op.verify]: Wire.FENCING_TOKEN + Wire.NAME + Wire.TOKEN,
   [Op.ping]: 0,
@@ -101,7 +102,9 @@ export function readResponses(frame: Uint8Array, response: OpResponse, take: (id
     response.status = reader.u16();
     const wire = reader.u8();
     response.code = wire === 0 ? '' : codeOf(wire, response.status);
-    readSections(reader, response, reader.u8());
+    const sections = reader.u8();
+    readSections(reader, response, sections);
+    if (reader.at < next) readPermits(reader, response, sections, next);
     take(id);
   }
 }
@@ -133,9 +136,21 @@ function readSections(reader: Reader, response: OpResponse, sections: number): v
 
 /** Reads the remaining lock delay that follows a state (0 if none). Later bytes concern only cached reads. */
 function readDelay(reader: Reader, response: OpResponse): void {
-  reader.u32();
+  const end = reader.u32() + reader.at;
   const delayEndsInMs = reader.u32();
+  reader.at = end;
   if (delayEndsInMs > 0) response.state = { ...response.state!, delayEndsInMs };
+}
+
+/** Reads the permits that follow the last section if a holder has more than one. */
+function readPermits(reader: Reader, response: OpResponse, sections: number, end: number): void {
+  const withPermits = (holder: Holder): Holder => {
+    const permits = holder.mode === 'semaphore' && reader.at + 2 <= end ? reader.u16() : 1;
+    return permits > 1 ? { ...holder, permits } : holder;
+  };
+  if (sections & Wire.HOLDER) response.holder = withPermits(response.holder!);
+  if (sections & Wire.STATE)
+    response.state = { ...response.state!, holders: response.state!.holders.map(withPermits) };
 }
 
 function readHolder(reader: Reader, hasMetadata: boolean): Holder {

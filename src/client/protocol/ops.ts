@@ -14,3 +14,4 @@ export const force = 10;
 export const sessionOpen = 11;
 export const sessionKeepAlive = 12;
 export const sessionEnd = 13;
+export const downgrade = 20;

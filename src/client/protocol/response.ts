@@ -3,7 +3,7 @@
  * responses, so callers must copy what they need before they return.
  */
 
-/** exclusive: one holder. shared: any number. semaphore: up to `limit`. */
+/** exclusive: one holder. shared: any number. semaphore: holders with up to `limit` permits in total. */
 export type LockMode = 'exclusive' | 'shared' | 'semaphore';
 
 /** In the order of their numbers in the binary protocol. */
@@ -15,6 +15,8 @@ export interface Holder {
   readonly owner: string;
   readonly fencingToken: number;
   readonly mode: LockMode;
+  /** The permits that the holder has of a semaphore. Absent if 1. */
+  readonly permits?: number;
   /** Milliseconds until the claim ends if it is not renewed. Can be 0. */
   readonly expiresInMs: number;
   readonly metadata?: Readonly<Record<string, unknown>>;

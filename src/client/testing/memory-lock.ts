@@ -15,7 +15,7 @@ export interface Lease {
 
 export interface Claim {
   readonly token: string;
-  readonly terms: Terms;
+  terms: Terms;
   readonly fencingToken: number;
   readonly lease: Lease;
   metadata: string;
@@ -52,10 +52,12 @@ export class MemoryLock {
   }
 
   /** Whether a claim with these terms can join the holders now. Ignores the queue. */
-  admits({ mode, limit }: Terms): boolean {
+  admits(terms: Terms): boolean {
+    const { mode, limit } = terms;
     const { holders } = this;
     if (this.#delayMs() > 0) return false;
-    if (MODES[mode] === 'semaphore') return holders.length < limit;
+    if (MODES[mode] === 'semaphore')
+      return holders.reduce((sum, claim) => sum + permitsOf(claim.terms), permitsOf(terms)) <= limit;
     return holders.length === 0 || (MODES[mode] === 'shared' && holders[0].terms.mode === mode);
   }
 
@@ -99,12 +101,22 @@ export class MemoryLock {
 
   #holderOf({ terms, fencingToken, lease }: Claim): Holder {
     const expiresInMs = leftMsOf(lease, this.#now());
-    return { owner: terms.owner, fencingToken, mode: MODES[terms.mode], expiresInMs };
+    return {
+      owner: terms.owner,
+      fencingToken,
+      mode: MODES[terms.mode],
+      ...(terms.permits && { permits: terms.permits }),
+      expiresInMs,
+    };
   }
 
   #delayMs(): number {
     return Math.max(0, Math.ceil(this.delayedUntil - this.#now()));
   }
+}
+
+function permitsOf({ permits }: Terms): number {
+  return permits || 1;
 }
 
 export function leftMsOf({ endsAt }: Lease, now: number): number {

@@ -7,9 +7,10 @@
 import type { Host } from '../host.ts';
 import { TTL_MS, WAITERS_MAX } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
+import { MODES } from '../protocol/response.ts';
 import { CONTENDED, EXPIRED, FORCED, SESSION_ENDED } from '../protocol/wire.ts';
 import { type Claim, type Lease, leftMsOf, MemoryLock, type Waiter } from './memory-lock.ts';
-import { type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
+import { isOnSession, type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
 
 export type ServiceClock = Pick<Host, 'now' | 'after'>;
 
@@ -42,13 +43,15 @@ export class MemoryService {
 
   /** Returns a function that withdraws the request, if it is a wait or a watch. */
   handle(request: MemoryRequest, respond: Respond): (() => void) | void {
-    if (request.op >= Op.sessionOpen) return respond(this.#handleSession(request));
+    if (isOnSession(request.op)) return respond(this.#handleSession(request));
     const lock = this.lock(request.name);
     switch (request.op) {
       case Op.acquire:
         return this.#acquire(lock, { request, respond, receivedAt: this.#clock.now() });
       case Op.renew:
         return respond(this.#renew(lock, request));
+      case Op.downgrade:
+        return respond(this.#downgrade(lock, request));
       case Op.release:
         return respond(this.#release(lock, request));
       case Op.verify:
@@ -120,6 +123,17 @@ export class MemoryService {
     if (terms.metadata) {
       claim.metadata = terms.metadata;
       lock.changed();
+    }
+    return this.#grantOf(200, claim);
+  }
+
+  #downgrade(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
+    const claim = lock.holders.find((one) => one.token === token);
+    if (!claim) return rejection('not_held');
+    if (MODES[claim.terms.mode] === 'semaphore') return rejection('mode_conflict');
+    if (MODES[claim.terms.mode] === 'exclusive') {
+      claim.terms = { ...claim.terms, mode: MODES.indexOf('shared') };
+      this.#serveQueue(lock);
     }
     return this.#grantOf(200, claim);
   }

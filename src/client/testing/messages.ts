@@ -1,4 +1,5 @@
 /** The requests and responses of the in-memory service. */
+import * as Op from '../protocol/ops.ts';
 import type { Terms } from '../transport/call.ts';
 import type { JsonResponse } from '../transport/http.ts';
 
@@ -13,6 +14,10 @@ export interface MemoryRequest {
   readonly terms: Terms;
   /** Receives the events of the claim that this request acquires or renews. */
   readonly listener?: Respond;
+}
+
+export function isOnSession(op: number): boolean {
+  return op >= Op.sessionOpen && op <= Op.sessionEnd;
 }
 
 /** Has the fields of the HTTP API. A status below 200 is an event. */

@@ -7,7 +7,7 @@ import {
   TOKEN_CHARACTERS_MIN,
 } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
-import type { MemoryRequest } from './messages.ts';
+import { isOnSession, type MemoryRequest } from './messages.ts';
 
 const TOKEN = new RegExp(`^[\\w-]{${TOKEN_CHARACTERS_MIN},${TOKEN_CHARACTERS_MAX}}$`);
 const CONTROL = /\p{Cc}/u;
@@ -16,10 +16,11 @@ const ENCODER = new TextEncoder();
 /** Returns what is wrong with the request, or undefined if it is valid. */
 export function problemOf({ op, name, token, terms }: MemoryRequest): string | undefined {
   const { owner, metadata, reason, fencingToken } = terms;
-  if (op < Op.sessionOpen && (!isLine(name, NAME_CHARACTERS_MAX) || name === '.' || name === '..')) {
+  if (!isOnSession(op) && (!isLine(name, NAME_CHARACTERS_MAX) || name === '.' || name === '..')) {
     return `A name has 1 to ${NAME_CHARACTERS_MAX} bytes without control characters, and is not "." or "..".`;
   }
-  const needsToken = op === Op.renew || op === Op.release || (op === Op.verify && fencingToken === 0);
+  const needsToken =
+    op === Op.renew || op === Op.release || op === Op.downgrade || (op === Op.verify && fencingToken === 0);
   if (needsToken && !TOKEN.test(token)) {
     return `A lock token has ${TOKEN_CHARACTERS_MIN} to ${TOKEN_CHARACTERS_MAX} letters, digits, "-" or "_".`;
   }

@@ -25,6 +25,76 @@ describe.concurrent.each(services)('%s', (_, service) => {
     expect(await holdfast.get(name)).toMatchObject({ mode: 'shared', holders: [{}, {}], queueLength: 0 });
   });
 
+  test('counts permits, and lets no small request overtake a large one', async () => {
+    const holdfast = service.client();
+    const name = 'rules/permits';
+    const semaphore = holdfast.semaphore(name, 5);
+    const [one, three] = [await semaphore.acquire({ permits: 1 }), await semaphore.acquire({ permits: 3 })];
+    expect((await holdfast.get(name)).holders.map(({ permits }) => permits)).toEqual([undefined, 3]);
+    expect(await semaphore.tryAcquire({ permits: 2 })).toBeNull();
+    const large = semaphore.acquire({ permits: 5, waitMs: 60_000 });
+    await until(async () => (await holdfast.get(name)).queueLength === 1);
+    await one.release();
+    await expect(semaphore.acquire()).rejects.toMatchObject({ code: 'lock_held', holder: { permits: 3 } });
+    await three.release();
+    await large;
+    expect((await holdfast.list({ prefix: name })).locks).toMatchObject([{ holders: [{ permits: 5 }] }]);
+  });
+
+  test.each([
+    { permits: 1 },
+    { mode: 'shared', permits: 2 },
+    ...[0, 1.5, 4].map((permits) => ({ mode: 'semaphore', limit: 3, permits })),
+  ])('rejects the options %j', async (options) => {
+    const attempt = service.client().acquire('rules/invalid-permits', options as AcquireOptions);
+    await expect(attempt).rejects.toThrow(/^permits must be/);
+  });
+
+  test('a downgrade admits the readers at the head of the queue, and keeps the lock', async () => {
+    const holdfast = service.client();
+    const name = 'rules/downgrade';
+    const lock = await holdfast.acquire(name);
+    const [reader, writer] = (['shared', 'exclusive'] as const).map((mode) =>
+      holdfast.acquire(name, { mode, waitMs: 60_000 }),
+    );
+    await until(async () => (await holdfast.get(name)).queueLength === 2);
+    await lock.downgrade();
+    await lock.downgrade();
+    const holders = [lock, await reader].map(({ fencingToken }) => ({ fencingToken, mode: 'shared' }));
+    expect(await holdfast.get(name)).toMatchObject({ mode: 'shared', holders, queueLength: 1 });
+    await lock.renew();
+    await Promise.all([lock.release(), (await reader).release(), writer]);
+    await expect(lock.downgrade()).rejects.toMatchObject({ code: 'lock_lost', reason: 'released' });
+  });
+
+  test('a downgrade fails for a semaphore, and reports a claim that has ended', async () => {
+    const holdfast = service.client();
+    const permit = await holdfast.semaphore('rules/downgrade-permit', 2).acquire();
+    await expect(permit.downgrade()).rejects.toMatchObject({ code: 'mode_conflict' });
+    permit.assertHeld();
+    const lock = await holdfast.acquire('rules/downgrade-lost');
+    await holdfast.release(lock.name, lock.lockToken);
+    await expect(lock.downgrade()).rejects.toMatchObject({ code: 'lock_lost' });
+    expect(lock.signal.aborted).toBe(true);
+  });
+
+  test('a nested call gets neither a downgraded lock as exclusive, nor more permits', async () => {
+    const holdfast = service.client();
+    const conflict = { code: 'mode_conflict' };
+    await holdfast.using('rules/nested-downgrade', { reentrant: true }, async (lock) => {
+      await lock.downgrade();
+      await holdfast.using(lock.name, { reentrant: true, mode: 'shared' }, () => {});
+      await expect(holdfast.using(lock.name, { reentrant: true }, () => {})).rejects.toMatchObject(conflict);
+    });
+    const semaphore = holdfast.semaphore('rules/nested-permits', 5);
+    await semaphore.using({ reentrant: true, permits: 2 }, async () => {
+      await semaphore.using({ reentrant: true }, () => {});
+      await expect(semaphore.using({ reentrant: true, permits: 3 }, () => {})).rejects.toMatchObject(
+        conflict,
+      );
+    });
+  });
+
   test('delays a lock after a loss, but not after a release', async () => {
     const holdfast = service.client();
     const name = 'rules/delay';
