@@ -11,6 +11,7 @@ import { retries } from './idempotency.ts';
 import { listAndBatch } from './list-and-batch.ts';
 import { mainJob } from './main-job.ts';
 import { modes } from './modes.ts';
+import { permitsAndDowngrades } from './permits-and-downgrades.ts';
 import { process } from './process.ts';
 import { restarts } from './restarts.ts';
 import { sessions } from './sessions.ts';
@@ -33,6 +34,7 @@ const sharedServer: Suite = (stage) => {
   describe('listing and batches', () => listAndBatch(stage));
   describe('a lock over HTTP', TOGETHER, () => mainJob(stage));
   describe('modes', TOGETHER, () => modes(stage));
+  describe('permits and downgrades', TOGETHER, () => permitsAndDowngrades(stage));
   describe('waiting for a lock', TOGETHER, () => waiting(stage));
   describe('expiry', TOGETHER, () => expiry(stage));
   describe('events', () => events(stage));

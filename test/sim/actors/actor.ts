@@ -13,6 +13,7 @@
 import type { PendingRequest, Client } from './client.ts';
 import { type Claim, PLAIN, type Target } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
+import { CROWDS } from './desired-state.ts';
 import type { Reply } from './request.ts';
 
 const TTLS_MS = [1_000, 1_000, 1_000, 1_500, 1_500, 2_500, 2_500, 6_000, 15_000];
@@ -155,6 +156,8 @@ export class Actor {
     const { random, clock } = this.client;
     const left = this.deadline - clock.now();
     if (this.client.stopped) return this.release(3);
+    if (this.target.mode === 'exclusive' && CROWDS.includes(this.name) && random.chance(0.4))
+      this.downgrade();
     const what = random.next();
     if (what < 0.15) this.look();
     if (what < 0.4 && renewals < 4) {
@@ -166,6 +169,13 @@ export class Actor {
       // The client lets the TTL expire. Its next action comes just before or after the deadline.
       this.client.after(Math.max(0, left + random.between(-20, 400)), () => this.tooLate());
     }
+  }
+
+  /** Doesn't wait for the response, so the downgrade races with the next renewal or release. It may be a retry. */
+  private downgrade(): void {
+    const claim = this.claim!;
+    claim.downgradeSentAt = Math.min(claim.downgradeSentAt, this.client.now);
+    this.client.ask({ op: 'downgrade', name: this.name, claim }, () => undefined);
   }
 
   private renew(renewals: number): void {

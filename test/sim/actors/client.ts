@@ -126,7 +126,7 @@ export class Client {
     this.timers.after(delayMs, run);
   }
 
-  newClaim(name: string, { mode, limit, waitMs, session }: Target = PLAIN): Claim {
+  newClaim(name: string, { mode, limit, permits, waitMs, session }: Target = PLAIN): Claim {
     const { random } = this;
     const token = this.newToken();
     const isMade = waitMs > 0 && session === '' && !token.startsWith('t~') && random.chance(0.3);
@@ -137,6 +137,7 @@ export class Client {
       client: this.name,
       mode,
       limit,
+      permits,
       session,
       isMade,
       firstSentAt: this.now,
@@ -144,6 +145,7 @@ export class Client {
       promisedUntil: 0,
       ownedUntilAtLeast: this.now,
       releaseSentAt: Infinity,
+      downgradeSentAt: Infinity,
       beliefs: [],
     };
     this.history.addClaim(claim);
@@ -307,7 +309,7 @@ export class Client {
   }
 
   private newRecord(op: OpName, request: Request, patienceMs: number, { wire, copies }: Way): OpRecord {
-    const { name, token, fencingToken, mode, limit, waitMs, lockDelayMs, session } = request;
+    const { name, token, fencingToken, mode, limit, permits, waitMs, lockDelayMs, session } = request;
     const id = this.history.ops.length + 1;
     const key = `${wire} ${name}`;
     // A copy may take effect in any order relative to other ops, and so may a request that needs several ops.
@@ -321,7 +323,7 @@ export class Client {
       op,
       token,
       fencingToken,
-      target: { mode, limit, waitMs, lockDelayMs, session },
+      target: { mode, limit, permits, waitMs, lockDelayMs, session },
       sentAt: this.now,
       patienceMs,
       endedAt: Infinity,

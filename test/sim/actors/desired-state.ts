@@ -1,6 +1,6 @@
 /**
  * The locks of a run and the options with which clients acquire them: with or
- * without a wait, the mode, and the lock delay.
+ * without a wait, the mode, the permits, and the lock delay.
  */
 import { PLAIN, type Target } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
@@ -41,6 +41,8 @@ export function targetsFor(name: string, waits: number): (random: Random) => Tar
     const isOdd = random.chance(0.03);
     if (name.startsWith('places/') === isOdd)
       return { ...PLAIN, mode: random.chance(0.35) ? 'exclusive' : 'shared', waitMs, lockDelayMs };
-    return { ...PLAIN, mode: 'semaphore', limit: Number(name.slice(-1)), waitMs, lockDelayMs };
+    const limit = Number(name.slice(-1));
+    const permits = random.chance(0.4) ? 1 + random.below(limit) : 1;
+    return { ...PLAIN, mode: 'semaphore', limit, permits, waitMs, lockDelayMs };
   };
 }

@@ -45,6 +45,7 @@ export interface Reply {
 const KINDS: Readonly<Record<OpName | SessionOpName, number>> = {
   acquire: Kind.acquire,
   renew: Kind.renew,
+  downgrade: Kind.downgrade,
   release: Kind.release,
   get: Kind.get,
   verify: Kind.verify,
@@ -83,6 +84,7 @@ export function fillOp(op: Op, request: Request): void {
   op.fencingToken = request.fencingToken;
   op.mode = Mode[request.mode];
   op.limit = request.limit;
+  op.permits = request.permits === 1 ? 0 : request.permits;
   op.waitMs = request.waitMs;
   op.lockDelayMs = request.lockDelayMs;
   op.sessionAt = op.metadataAt + metadata.length;

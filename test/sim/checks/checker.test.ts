@@ -38,6 +38,7 @@ class Script {
       client: 'c',
       mode: 'exclusive',
       limit: 0,
+      permits: 1,
       session: '',
       isMade: false,
       firstSentAt: 0,
@@ -45,6 +46,7 @@ class Script {
       promisedUntil: 0,
       ownedUntilAtLeast: 0,
       releaseSentAt: Infinity,
+      downgradeSentAt: Infinity,
       beliefs: [],
       ...more,
     };
@@ -418,4 +420,55 @@ it('decides a history with many ops without a response', () => {
   script.granted('a', 1_000, 50).released('a', 1_100).granted('b', 1_200, 52);
   const { ops, claims } = script.history;
   expect(linearize(ops, [...claims.values()])).toBe('ok');
+});
+
+describe('permits and downgrades', () => {
+  const rulesOf = ({ history }: Script): Set<Rule> =>
+    new Set(checkHistory(history, { honestClocks: true }).map(({ rule }) => rule));
+  const held = (from: number) => ({
+    beliefs: [{ from, until: 100 }],
+    promisedUntil: 100,
+    ownedUntilAtLeast: 100,
+  });
+
+  it.each([
+    [1, []],
+    [2, ['exclusion', 'linearizability']],
+  ])('a claim with %i permits beside one with 2 of 3 breaks the rules %j', (permits, broken) => {
+    const script = new Script();
+    const three = { mode: 'semaphore', limit: 3 } as const;
+    script.claim('a', { ...three, permits: 2, ...held(2) });
+    script.claim('b', { ...three, permits, ...held(4) });
+    script.op(
+      'acquire',
+      'a',
+      1,
+      2,
+      { status: 201, fencingToken: 1 },
+      { target: { ...PLAIN, ...three, permits: 2 } },
+    );
+    script.op(
+      'acquire',
+      'b',
+      3,
+      4,
+      { status: 201, fencingToken: 2 },
+      { target: { ...PLAIN, ...three, permits } },
+    );
+    expect(rulesOf(script)).toEqual(new Set(broken));
+  });
+
+  it.each([
+    ['before', 3, { fencingToken: 1 }, []],
+    ['without a response before', 3, undefined, []],
+    ['after', 20, { fencingToken: 1 }, ['exclusion', 'freed early', 'stale token', 'linearizability']],
+  ])('a downgrade %s the grant to a reader', (_, sentAt, seen, broken) => {
+    const script = new Script();
+    script.claim('writer', { downgradeSentAt: sentAt, ...held(2) });
+    script.claim('reader', { mode: 'shared', ...held(11) });
+    script.op('acquire', 'writer', 1, 2, { status: 201, fencingToken: 1 });
+    script.op('downgrade', 'writer', sentAt, sentAt + 1, seen);
+    script.op('acquire', 'reader', 10, 11, { status: 201, fencingToken: 3 }, { target: SHARED });
+    expect(rulesOf(script)).toEqual(new Set(broken));
+  });
 });

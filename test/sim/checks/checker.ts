@@ -5,7 +5,7 @@
  * Linearizability implies most of these rules for a single lock. A separate rule
  * names the fault and the ops, which a failed search can't.
  */
-import type { Claim, History, OpRecord, Violation } from './history.ts';
+import type { Claim, History, ModeName, OpRecord, Violation } from './history.ts';
 import { linearize } from './linearize.ts';
 
 export interface CheckOptions {
@@ -84,7 +84,7 @@ function learnFencingTokens(history: History, violations: Violation[]): void {
     for (const { owner, fencingToken } of seen.holders)
       observed.push([history.claimOfOwner(owner), fencingToken]);
     const own = history.claims.get(op.token);
-    const showsOwn = op.op === 'acquire' || op.op === 'renew' || (op.op === 'verify' && seen.yes);
+    const showsOwn = ['acquire', 'renew', 'downgrade'].includes(op.op) || (op.op === 'verify' && seen.yes);
     if (seen.status < 300 && seen.fencingToken > 0 && showsOwn) observed.push([own, seen.fencingToken]);
     for (const [claim, fencingToken] of observed) {
       if (claim === undefined) continue;
@@ -104,7 +104,8 @@ function checkExclusion(name: string, claims: readonly Claim[], violations: Viol
   for (const span of spans) {
     if (span.until <= span.from) continue;
     believed = believed.filter(({ claim, until }) => claim !== span.claim && span.from < until - INSTANT_MS);
-    const last = believed.find(({ claim }) => !isBeside(span.claim, claim, believed.length));
+    const taken = believed.reduce((sum, { claim }) => sum + claim.permits, 0);
+    const last = believed.find(({ claim }) => !isBeside(span.claim, claim, taken, span.from));
     if (last !== undefined) {
       const text =
         `${name}: ${last.claim.owner} (${last.claim.fencingToken}) believed it from ${ms(last.from)} to ${ms(last.until)}, ` +
@@ -115,10 +116,16 @@ function checkExclusion(name: string, claims: readonly Claim[], violations: Viol
   }
 }
 
-/** Whether the first claim may hold the lock together with `count` others, of which `other` is one. */
-function isBeside({ mode, limit }: Claim, other: Claim, count: number): boolean {
-  if (mode === 'semaphore') return other.mode === mode && other.limit === limit && count < limit;
-  return mode === 'shared' && other.mode === 'shared';
+/** Whether the first claim may hold the lock at the time `at` together with others, of which `other` is one, that have `taken` permits. */
+function isBeside(claim: Claim, other: Claim, taken: number, at: number): boolean {
+  const { mode, limit, permits } = claim;
+  if (mode === 'semaphore') return other.mode === mode && other.limit === limit && taken + permits <= limit;
+  return modeAt(claim, at) === 'shared' && modeAt(other, at) === 'shared';
+}
+
+/** The weakest mode that the claim may have at this time. */
+function modeAt({ mode, downgradeSentAt }: Claim, at: number): ModeName {
+  return downgradeSentAt <= at ? 'shared' : mode;
 }
 
 /**
@@ -136,7 +143,7 @@ function checkFreedEarly(
     const { fencingToken } = op.seen;
     for (const claim of claims) {
       if (claim.token === op.token || claim.fencingToken === 0 || claim.fencingToken > fencingToken) continue;
-      if (op.target.mode !== 'exclusive' && op.target.mode === claim.mode) continue;
+      if (op.target.mode !== 'exclusive' && op.target.mode === modeAt(claim, op.endedAt)) continue;
       if (claim.releaseSentAt < op.endedAt || claim.promisedUntil <= op.endedAt + INSTANT_MS) continue;
       const text = `${name}: ${claim.owner} (${claim.fencingToken}) was promised it until ${ms(claim.promisedUntil)}, but ${describe(op)}`;
       violations.push({ rule: 'freed early', text });
@@ -224,10 +231,10 @@ function checkStale(
   for (const claim of claims) {
     if (claim.fencingToken === 0) continue;
     const successors = grants.filter(
-      ({ seen, token, target }) =>
+      ({ seen, token, target, endedAt }) =>
         token !== claim.token &&
         seen!.fencingToken > claim.fencingToken &&
-        (target.mode === 'exclusive' || target.mode !== claim.mode),
+        (target.mode === 'exclusive' || target.mode !== modeAt(claim, endedAt)),
     );
     for (const successor of successors) over(claim.token, successor.endedAt);
   }

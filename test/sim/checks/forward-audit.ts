@@ -19,6 +19,9 @@ const FORWARD_HEAD_BYTES = 11;
 const MORE_HEAD_BYTES = 22;
 /** Flag: the request has fields that most ops don't have. */
 const HAS_MORE = 0x80;
+const FIXED_OPTIONS_BYTES = 11;
+/** Flag in the mode: a count and that many further options follow the fixed ones. */
+const HAS_EXTENSION = 0x80;
 /** Replaces the term in a group that lists wanted slots. */
 const NO_TERM = 0xffff_ffff_ffff_ffffn;
 /** Type of the message that ends a handshake. Messages up to it are not frames. */
@@ -41,7 +44,10 @@ function countForwards(frame: Uint8Array): number {
 /** The number of bytes before the request of the forward at `at`, including its three optional strings. */
 function headBytes(view: DataView, at: number): number {
   if ((view.getUint8(at + FORWARD_HEAD_BYTES - 1) & HAS_MORE) === 0) return FORWARD_HEAD_BYTES;
-  const head = FORWARD_HEAD_BYTES + MORE_HEAD_BYTES;
+  const optionsAt = at + FORWARD_HEAD_BYTES;
+  const hasExtension = (view.getUint8(optionsAt) & HAS_EXTENSION) !== 0;
+  const extensionBytes = hasExtension ? 1 + 4 * view.getUint8(optionsAt + FIXED_OPTIONS_BYTES) : 0;
+  const head = FORWARD_HEAD_BYTES + MORE_HEAD_BYTES + extensionBytes;
   let stringBytes = 0;
   for (let i = 1; i <= 3; i++) stringBytes += view.getUint8(at + head - i);
   return head + stringBytes;

@@ -4,7 +4,7 @@
  */
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 
-export type OpName = 'acquire' | 'renew' | 'release' | 'get' | 'verify' | 'force';
+export type OpName = 'acquire' | 'renew' | 'downgrade' | 'release' | 'get' | 'verify' | 'force';
 /** Requests about a session itself. */
 export type SessionOpName = 'open' | 'keepalive' | 'end';
 export type ModeName = 'exclusive' | 'shared' | 'semaphore';
@@ -34,6 +34,8 @@ export interface Target {
   readonly mode: ModeName;
   /** For a semaphore, else 0. */
   readonly limit: number;
+  /** 1, unless a semaphore's claim takes more. */
+  readonly permits: number;
   /** 0: do not wait. */
   readonly waitMs: number;
   readonly lockDelayMs: number;
@@ -41,7 +43,14 @@ export interface Target {
   readonly session: string;
 }
 
-export const PLAIN: Target = { mode: 'exclusive', limit: 0, waitMs: 0, lockDelayMs: 0, session: '' };
+export const PLAIN: Target = {
+  mode: 'exclusive',
+  limit: 0,
+  permits: 1,
+  waitMs: 0,
+  lockDelayMs: 0,
+  session: '',
+};
 
 export interface OpRecord {
   readonly id: number;
@@ -95,8 +104,10 @@ export interface Claim {
   readonly owner: string;
   readonly name: string;
   readonly client: string;
+  /** The mode in which it was acquired. */
   readonly mode: ModeName;
   readonly limit: number;
+  readonly permits: number;
   readonly session: string;
   /** The server created the token for a wait, so the client knows it only from the response. */
   readonly isMade: boolean;
@@ -112,6 +123,8 @@ export interface Claim {
    * this claim. Infinity: never.
    */
   releaseSentAt: number;
+  /** When the first downgrade was sent. From then on the client relies only on a shared claim. Infinity: never. */
+  downgradeSentAt: number;
   /** When the client relied on the claim. */
   beliefs: { from: number; until: number }[];
 }

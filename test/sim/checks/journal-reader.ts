@@ -5,13 +5,13 @@
  *   entry     := version:u8 effect*
  *   effect    := head:u8 slot:varint number:varint body
  *   granted, queued := [more:u8] hash:u32 ttlMs:varint keyLength:varint [tokenLength:u8] [ownerLength:varint]
- *                [metadataLength:varint] [limit:varint] [lockDelayMs:varint] [principalLength:varint]
- *                [stub:varint] [batch:varint] key token owner metadata principal
+ *                [metadataLength:varint] [limit:varint] [permits:varint] [lockDelayMs:varint]
+ *                [principalLength:varint] [stub:varint] [batch:varint] key token owner metadata principal
  *   opened    := hash:u32 ttlMs:varint keyLength:varint [ownerLength:varint] [principalLength:varint] key owner principal
  *   renewed   := meant ttlMs:varint [metadataLength:varint metadata]
  *   cleared   := meant [reasonLength:varint] [principalLength:varint] reason principal
  *   joined    := meant slot:varint
- *   ended, promoted, withdrawn, closed, confirmed := meant
+ *   ended, promoted, withdrawn, closed, confirmed, downgraded := meant
  *   meant     := hash:u32 back:varint
  */
 import { Buffer } from 'node:buffer';
@@ -32,6 +32,7 @@ export interface JournalRow {
   readonly ttlMs: number;
   readonly mode: number;
   readonly limit: number;
+  readonly permits: number;
   readonly lockDelayMs: number;
   /** Numbers of the stubs that the row is bound to, 0 = none. */
   readonly stub: number;
@@ -47,6 +48,7 @@ export type JournalEffect = Numbered &
     | { readonly kind: 'closed'; readonly reason: number }
     | { readonly kind: 'promoted' }
     | { readonly kind: 'confirmed' }
+    | { readonly kind: 'downgraded' }
     | { readonly kind: 'cleared'; readonly onlyOne: boolean }
     | { readonly kind: 'opened'; readonly name: string; readonly ttlMs: number }
     | { readonly kind: 'joined'; readonly to: number; readonly active: boolean }
@@ -66,6 +68,7 @@ const KINDS = [
   'closed',
   'confirmed',
   'joined',
+  'downgraded',
 ] as const;
 const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
 
@@ -144,6 +147,7 @@ class EntryReader {
     const metadataLength = head & FLAG[2] ? this.varint() : 0;
     const mode = more & 3;
     const limit = mode === 2 ? this.varint() : 0;
+    const permits = more & 0x80 ? this.varint() : 1;
     const lockDelayMs = more & 0x08 ? this.varint() : 0;
     const principalLength = more & 0x10 ? this.varint() : 0;
     const stub = more & 0x20 ? number - this.varint() : 0;
@@ -152,7 +156,7 @@ class EntryReader {
     const token = this.take(tokenLength).toString('hex');
     const owner = this.take(ownerLength).toString();
     this.take(metadataLength + principalLength);
-    return { hash, name, token, owner, ttlMs, mode, limit, lockDelayMs, stub, batch };
+    return { hash, name, token, owner, ttlMs, mode, limit, permits, lockDelayMs, stub, batch };
   }
 
   private stub(head: number): { hash: number; name: string; ttlMs: number } {

@@ -39,6 +39,7 @@ function enters(
     token: `t${number}`,
     owner: '',
     ttlMs: 1_000,
+    permits: 1,
     lockDelayMs: 0,
     stub: 0,
     batch: 0,
@@ -51,6 +52,30 @@ const ends = (of: number, reason = RELEASED, at?: number) => write({ kind: 'ende
 const promotes = (of: number, at?: number) => write({ kind: 'promoted', of }, at);
 
 describe('a holder', () => {
+  it('of a semaphore counts with its permits', () => {
+    enters('granted', 'semaphore', { limit: 3, permits: 2 });
+    enters('granted', 'semaphore', { limit: 3 });
+    expect(rules).toEqual([]);
+    enters('granted', 'semaphore', { limit: 3 });
+    expect(rules).toEqual(['exclusion']);
+  });
+
+  it('must not take permits that an earlier waiter needs', () => {
+    enters('granted', 'semaphore', { limit: 3 });
+    enters('queued', 'semaphore', { limit: 3, permits: 3 });
+    enters('granted', 'semaphore', { limit: 3 });
+    expect(rules).toEqual(['queue']);
+  });
+
+  it('admits readers after a downgrade, which happens only once', () => {
+    const writer = enters('granted');
+    write({ kind: 'downgraded', of: writer });
+    enters('granted', 'shared');
+    expect(rules).toEqual([]);
+    write({ kind: 'downgraded', of: writer });
+    expect(rules).toEqual(['exclusion']);
+  });
+
   it('holds alone, or with compatible holders up to the limit', () => {
     enters('granted', 'shared');
     enters('granted', 'shared');

@@ -3,7 +3,7 @@
  * waiters in order, and lock delays. Reports each effect that breaks a rule:
  *
  *   exclusion  one exclusive holder; shared ones only with each other; of a
- *              semaphore at most its limit
+ *              semaphore at most its limit of permits; only an exclusive claim is downgraded
  *   queue      no grant before an earlier waiter that conflicts with it
  *   delay      no grant during a lock delay
  *   durability an effect refers to something that exists
@@ -58,9 +58,10 @@ export interface Writer {
 
 interface Row extends Pick<
   JournalRow,
-  'name' | 'token' | 'mode' | 'limit' | 'lockDelayMs' | 'stub' | 'batch'
+  'name' | 'token' | 'limit' | 'permits' | 'lockDelayMs' | 'stub' | 'batch'
 > {
   readonly lock: Lock;
+  mode: number;
   number: number;
   grant: Grant | undefined;
   readonly wait: Wait | undefined;
@@ -164,6 +165,7 @@ export class JournalState {
     if (row === undefined || isWaiter !== isAboutWaiter) return this.lacks(effect);
     if (effect.kind === 'promoted') this.promoted(row, number, by);
     else if (effect.kind === 'withdrawn') this.withdrawn(row, WITHDRAWALS[effect.reason], by);
+    else if (effect.kind === 'downgraded') this.downgraded(row);
     else if (effect.kind === 'cleared') this.cleared(row, effect.onlyOne, by);
     else this.endHolder(row, END_REASONS[effect.reason], by);
     this.look(row.lock, by.at);
@@ -189,11 +191,11 @@ export class JournalState {
   }
 
   private newRow(effect: JournalEffect & JournalRow, wait: Wait | undefined): Row {
-    const { name, token, mode, limit, lockDelayMs, stub, batch, ttlMs, number, slot } = effect;
+    const { name, token, mode, limit, permits, lockDelayMs, stub, batch, ttlMs, number, slot } = effect;
     for (const boundTo of [stub, batch])
       if (boundTo !== 0 && !this.openStubs.has(`${slot} ${boundTo}`)) this.lacks({ ...effect, of: boundTo });
     const lock = this.lockOf(effect);
-    const fields = { name, token, mode, limit, lockDelayMs, stub, batch, ttlMs };
+    const fields = { name, token, mode, limit, permits, lockDelayMs, stub, batch, ttlMs };
     const row: Row = { ...fields, lock, number, grant: undefined, wait };
     this.rows.set(`${slot} ${number}`, row);
     for (const other of [...lock.holders, ...lock.waiters])
@@ -240,11 +242,11 @@ export class JournalState {
     }
     if (lock.delay !== undefined)
       this.complain('delay', `${name} was granted (${number}) during the delay of ${lock.delay.number}`);
-    let permits = lock.holders.size;
+    let permits = permitsOf(lock.holders) + row.permits;
     for (const waiter of ahead) {
-      permits++;
+      permits += waiter.permits;
       const mayGo =
-        row.mode === SEMAPHORE ? permits < row.limit : row.mode === SHARED && waiter.mode === SHARED;
+        row.mode === SEMAPHORE ? permits <= row.limit : row.mode === SHARED && waiter.mode === SHARED;
       if (mayGo) continue;
       const text = `${name} was granted to ${row.wait?.number ?? 'a non-waiting acquire'} (${number}) before ${waiter.number}, which had waited for longer`;
       this.complain('queue', text);
@@ -272,6 +274,11 @@ export class JournalState {
   private renewed(row: Row, ttlMs: number): void {
     row.ttlMs = ttlMs;
     if (row.grant !== undefined) row.grant.ttlMs = Math.max(row.grant.ttlMs, ttlMs);
+  }
+
+  private downgraded(row: Row): void {
+    if (row.mode === EXCLUSIVE) row.mode = SHARED;
+    else this.complain('exclusion', `${row.name}: ${row.number} was downgraded, but was not exclusive`);
   }
 
   private withdrawn(row: Row, end: Wait['end'], by: Writer): void {
@@ -336,10 +343,14 @@ export class JournalState {
 }
 
 /** Whether the row may hold the lock together with these holders. */
-function isBeside({ mode, limit }: Row, holders: ReadonlySet<Row>): boolean {
+function isBeside({ mode, limit, permits }: Row, holders: ReadonlySet<Row>): boolean {
   if (holders.size === 0) return true;
   if (mode === EXCLUSIVE) return false;
   const [one] = holders;
   if (mode === SHARED) return one.mode === SHARED;
-  return one.mode === SEMAPHORE && one.limit === limit && holders.size < limit;
+  return one.mode === SEMAPHORE && one.limit === limit && permitsOf(holders) + permits <= limit;
+}
+
+function permitsOf(holders: ReadonlySet<Row>): number {
+  return [...holders].reduce((sum, { permits }) => sum + permits, 0);
 }

@@ -32,13 +32,13 @@ function hasResponse(op: OpRecord): boolean {
   return op.seen !== undefined && !isRejected(op);
 }
 
-/** Only ops that can change the state matter here: acquires, releases and forced releases. */
+/** Only ops that can change the state matter here: acquires, downgrades, releases and forced releases. */
 function isMaybe(op: OpRecord): boolean {
   return op.seen === undefined && mayChange(op);
 }
 
 function mayChange({ op }: OpRecord): boolean {
-  return op === 'acquire' || op === 'release' || op === 'force';
+  return op === 'acquire' || op === 'downgrade' || op === 'release' || op === 'force';
 }
 
 /**

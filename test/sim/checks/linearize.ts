@@ -27,6 +27,8 @@ interface State {
   readonly holders: readonly string[];
   readonly ended: ReadonlySet<string>;
   readonly fence: number;
+  /** The token of the claim that was downgraded last. While it is held, it is the oldest holder. */
+  readonly downgraded: string;
 }
 
 export type LinearizeResult = 'ok' | 'violated' | 'undecided';
@@ -107,7 +109,7 @@ class Search {
   }
 
   run(blame?: (text: string) => void): LinearizeResult {
-    const found = this.explore({ holders: [], ended: new Set(), fence: 0 }, 0, 0);
+    const found = this.explore({ holders: [], ended: new Set(), fence: 0, downgraded: '' }, 0, 0);
     if (found) return 'ok';
     if (this.nodes >= NODES_MAX) return 'undecided';
     blame?.(this.stuck());
@@ -134,7 +136,8 @@ class Search {
   private finish(state: State, first: number, count: number): boolean {
     const candidates = this.candidates(first, state);
     if (!candidates.some((i) => this.steps[i].record !== undefined) && this.allResponded(first)) return true;
-    const key = `${state.holders.join()}|${first}|${this.pattern(first, state)}`;
+    const isDowngraded = state.holders[0] === state.downgraded;
+    const key = `${state.holders.join()}|${isDowngraded}|${first}|${this.pattern(first, state)}`;
     if (this.seen.has(key)) return false;
     this.seen.add(key);
     if (count > this.farthest) {
@@ -233,7 +236,10 @@ class Search {
   }
 
   /** True if the step changes nothing and its response fits the state. */
-  private isQuiet({ kind, token, fencingToken, record }: Step, { holders, ended }: State): boolean {
+  private isQuiet(
+    { kind, token, fencingToken, record }: Step,
+    { holders, ended, downgraded }: State,
+  ): boolean {
     if (record === undefined) return false;
     const seen = record.seen!;
     const isHolder = holders.includes(token);
@@ -243,11 +249,15 @@ class Search {
         // The session has ended, whatever happened to the claim.
         if (seen.code === 'session_ended') return !isHolder;
         if (seen.status === 410) return ended.has(token);
+        // A late request for an exclusive claim finds it shared.
+        if (seen.status === 422) return isHolder && downgraded === token;
         // If two requests wait with the same token, both may report the grant.
         if (seen.status === 201 && !this.waits.has(token)) return false;
         return seen.status < 300 && isHolder && seen.fencingToken === this.fenceOf.get(token);
       case 'renew':
         return seen.status === 410 ? !isHolder : isHolder && seen.fencingToken === this.fenceOf.get(token);
+      case 'downgrade':
+        return seen.status === 410 ? !isHolder : seen.status === 200 && isHolder && downgraded === token;
       case 'release':
         return seen.status === 410 && !isHolder;
       case 'get':
@@ -270,12 +280,17 @@ class Search {
   private change({ kind, token, fencingToken, record }: Step, state: State): State | undefined {
     const { holders, ended, fence } = state;
     const seen = record?.seen;
+    if (kind === 'downgrade') {
+      const isPossible =
+        holders.includes(token) && state.downgraded !== token && (seen?.status ?? 200) === 200;
+      return isPossible ? { ...state, downgraded: token } : undefined;
+    }
     if (kind === 'acquire') {
-      if (ended.has(token) || holders.includes(token) || !this.isBeside(token, holders)) return undefined;
+      if (ended.has(token) || holders.includes(token) || !this.isBeside(token, state)) return undefined;
       if (seen !== undefined && seen.status !== 201) return undefined;
       const own = this.fenceOf.get(token) ?? 0;
       if (own !== 0 && own !== this.nextFence.get(fence)) return undefined;
-      return { holders: [...holders, token], ended, fence: Math.max(own, fence) };
+      return { ...state, holders: [...holders, token], fence: Math.max(own, fence) };
     }
     if (kind === 'force') {
       const meant = holders.filter(
@@ -285,26 +300,28 @@ class Search {
       // It may have ended claims that no client ever saw. Their fencing tokens are unknown.
       if (meant.length === 0) return fencingToken > 0 || seen!.released === 0 ? undefined : state;
       return {
+        ...state,
         holders: holders.filter((one) => !meant.includes(one)),
         ended: including(ended, meant),
-        fence,
       };
     }
     if ((kind !== 'release' && kind !== 'expire') || seen?.status === 410) return undefined;
     if (holders.includes(token))
-      return { holders: holders.filter((one) => one !== token), ended: including(ended, [token]), fence };
+      return { ...state, holders: holders.filter((one) => one !== token), ended: including(ended, [token]) };
     // A waiter cancels its wait.
     if (kind !== 'release' || !this.waits.has(token) || ended.has(token)) return undefined;
-    return { holders, ended: including(ended, [token]), fence };
+    return { ...state, ended: including(ended, [token]) };
   }
 
-  /** Whether the claim with this token may hold the lock together with these holders. */
-  private isBeside(token: string, holders: readonly string[]): boolean {
+  /** Whether the claim with this token may hold the lock together with the current holders. */
+  private isBeside(token: string, { holders, downgraded }: State): boolean {
     if (holders.length === 0) return true;
-    const { mode, limit } = this.claimOf.get(token)!;
+    const { mode, limit, permits } = this.claimOf.get(token)!;
     const other = this.claimOf.get(holders[0])!;
-    if (mode === 'semaphore') return other.mode === mode && other.limit === limit && holders.length < limit;
-    return mode === 'shared' && other.mode === 'shared';
+    if (mode !== 'semaphore')
+      return mode === 'shared' && (other.mode === 'shared' || other.token === downgraded);
+    const taken = holders.reduce((sum, holder) => sum + this.claimOf.get(holder)!.permits, 0);
+    return other.mode === mode && other.limit === limit && taken + permits <= limit;
   }
 
   /** A rejection shows the oldest holder. If nobody can be waiting, there must be a holder. */
