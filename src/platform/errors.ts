@@ -69,6 +69,12 @@ export const CODES = {
     retryable: false,
     title: 'The shards were changed concurrently',
   },
+  mixed_versions: {
+    wire: 28,
+    status: 409,
+    retryable: false,
+    title: 'The cluster has a process of an older version',
+  },
   /** Used only between processes, never in a response to a client. */
   not_owner: { wire: 25, status: 503, retryable: true, title: 'Another process owns the slot' },
 } as const satisfies Record<string, CodeFacts>;

@@ -11,6 +11,8 @@
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../platform/op.ts';
+import { writableFormats } from '../storage/slots/formats.ts';
+import type { TermRecord } from '../storage/slots/records.ts';
 import { type BatchBytes, sizeAt, slotAt } from './channel/op-record.ts';
 import { FastPath } from './fast-path/fast-path.ts';
 import { decide, isShed, reject } from './responses/decide.ts';
@@ -32,6 +34,7 @@ export interface IntakeParts {
   readonly attached: AttachedClients;
   readonly undecided: UndecidedOps;
   readonly space: StorageSpace;
+  readonly livingTerms: () => Iterable<TermRecord>;
 }
 
 export class OpIntake {
@@ -45,9 +48,11 @@ export class OpIntake {
   private readonly attached: AttachedClients;
   private readonly undecided: UndecidedOps;
   private readonly space: StorageSpace;
+  private readonly livingTerms: () => Iterable<TermRecord>;
   private readonly largeReads = new LargeReads();
 
-  constructor(host: WorkerHost, { index, ownedSlots, roundTrips, attached, undecided, space }: IntakeParts) {
+  constructor(host: WorkerHost, parts: IntakeParts) {
+    const { index, ownedSlots, roundTrips, attached, undecided, space, livingTerms } = parts;
     this.host = host;
     this.index = index;
     this.ownedSlots = ownedSlots;
@@ -55,6 +60,7 @@ export class OpIntake {
     this.attached = attached;
     this.undecided = undecided;
     this.space = space;
+    this.livingTerms = livingTerms;
     this.fastPath = new FastPath(host.served, attached.notifications, roundTrips, host.requestTimeoutMs);
   }
 
@@ -175,6 +181,9 @@ export class OpIntake {
     const { round } = this.attached.notifications;
     const start = round.responses.length;
     if (isTooLate) this.reject(op, CODES.shard_unavailable.wire);
+    // The front has checked this too, but an older process may have started since.
+    else if (op.needsClaimFormat2 && writableFormats(this.livingTerms()).claims < 2)
+      this.reject(op, CODES.mixed_versions.wire);
     else if (overQuota !== '') reject(this.rejections, op, CODES.quota_exceeded.wire, overQuota);
     else if (this.space.state !== 'enough' && isShed(owned.slot, op)) this.reject(op, CODES.overloaded.wire);
     // In the round, so that the rejection follows the responses that used up the limit.

@@ -84,7 +84,16 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.termLoop = new TermLoop(this, host);
     const { ownedSlots, roundTrips, attached, undecided } = this;
     const { space } = this.termLoop;
-    this.intake = new OpIntake(host, { index, ownedSlots, roundTrips, attached, undecided, space });
+    const livingTerms = () => this.living.values();
+    this.intake = new OpIntake(host, {
+      index,
+      ownedSlots,
+      roundTrips,
+      attached,
+      undecided,
+      space,
+      livingTerms,
+    });
   }
 
   start(): void {

@@ -8,7 +8,17 @@ const timeOf = (number: number): string => new Date(Date.UTC(2026, 0) + number *
 
 const steps = fc.array(
   fc.record({
-    action: fc.constantFrom('exclusive', 'shared', 'shared', 'semaphore', 'end', 'end', 'renew', 'queue'),
+    action: fc.constantFrom(
+      'exclusive',
+      'shared',
+      'shared',
+      'semaphore',
+      'end',
+      'end',
+      'renew',
+      'downgrade',
+      'queue',
+    ),
     pick: fc.nat(5),
     knowsStart: fc.boolean(),
   }),
@@ -26,15 +36,21 @@ function play(script: Steps): { events: ShownEvent[]; states: Claim[][] } {
     const base = { time: timeOf(number), number };
     const claim = held[pick % held.length];
     if (action === 'renew' && claim) return { ...base, ...claim, event: 'renewed' };
+    if (action === 'downgrade' && claim && claim.mode === undefined) {
+      held[0] = { ...claim, mode: 'shared' };
+      return { ...base, ...held[0], event: 'downgraded' };
+    }
     if (action === 'end' && claim) {
       held.splice(held.indexOf(claim), 1);
       const heldMs = (number - claim.fencingToken!) * 1_000;
       return { ...base, ...claim, event: 'released', ...(knowsStart && { heldMs }) };
     }
-    const fits = held.length === 0 || (held[0].mode === action && held.length !== held[0].limit);
+    const permits = action === 'semaphore' && pick < 2 ? 2 : undefined;
+    const taken = held.reduce((sum, one) => sum + (one.permits ?? 1), permits ?? 1);
+    const fits = held.length === 0 || (held[0].mode === action && taken <= (held[0].limit ?? Infinity));
     if (!fits || !['exclusive', 'shared', 'semaphore'].includes(action)) return { ...base, event: 'queued' };
     const mode = action === 'exclusive' ? undefined : action;
-    held.push({ fencingToken: number, mode, limit: action === 'semaphore' ? 2 : undefined });
+    held.push({ fencingToken: number, mode, limit: action === 'semaphore' ? 3 : undefined, permits });
     return { ...base, ...held.at(-1), event: 'granted' };
   });
   return { events, states };
@@ -113,4 +129,21 @@ it('does not trust a trail that disagrees with the present holders', async () =>
 it('does not look back across days that the archive lacks', async () => {
   const granted = { time: timeOf(1), number: 1, event: 'granted', fencingToken: 1 };
   expect(await ask([granted], 5, { completeSince: timeOf(3) })).toEqual({ tokens: [], complete: false });
+});
+
+it('shows a claim in the mode that it had at the time', async () => {
+  const actions = ['exclusive', 'downgrade', 'end'] as const;
+  const { events } = play(actions.map((action) => ({ action, pick: 0, knowsStart: true })));
+  async function* newestFirst(): AsyncIterable<ShownEvent> {
+    yield* events.toReversed();
+  }
+  const modeAt = async (at: number) =>
+    (await holdersAt({ events: newestFirst() }, timeOf(at))).holders.map(({ claim }) => claim.mode);
+  expect([await modeAt(1), await modeAt(2)]).toEqual([[undefined], ['shared']]);
+});
+
+it('knows all holders of a semaphore whose permits are all taken', async () => {
+  const claim = { fencingToken: 5, mode: 'semaphore', limit: 3, permits: 3 };
+  const granted = { ...claim, time: timeOf(5), number: 5, event: 'granted' };
+  expect(await ask([granted], 5, {})).toEqual({ tokens: [5], complete: true });
 });

@@ -84,6 +84,7 @@ function breaksUnwrittenRule({ route }: Operation, { parameters, body }: Call): 
     const isForced = has('force') || has('reason') || has('fencingToken');
     return isForced ? !(has('force') && has('reason')) : !has('Holdfast-Lock-Token');
   }
+  if ([body ?? {}, ...(ops ?? [])].some(({ permits, limit }) => permits > limit)) return true;
   if (shards !== undefined)
     return hasDuplicates(shards) || shards.every(({ weight }: { weight?: number }) => weight === 0);
   return (has('Idempotency-Key') && lockToken !== undefined) || (atomic === true && hasDuplicates(ops));

@@ -56,6 +56,12 @@ export class HttpClient {
     return this.call('PUT', lockPath(name), { body, headers: { 'holdfast-lock-token': lockToken } });
   }
 
+  downgrade(name: string, lockToken: string): Promise<HttpResponse> {
+    return this.call('POST', `${lockPath(name)}/downgrade`, {
+      headers: { 'holdfast-lock-token': lockToken },
+    });
+  }
+
   release(name: string, lockToken: string): Promise<HttpResponse> {
     return this.call('DELETE', lockPath(name), { headers: { 'holdfast-lock-token': lockToken } });
   }

@@ -51,6 +51,9 @@ export interface RunResult {
   readonly waited: number;
   readonly inSessions: number;
   readonly shared: number;
+  /** Grants of more than one permit, and successful downgrades. */
+  readonly weighted: number;
+  readonly downgraded: number;
   /** Number of claims that were ended by force. */
   readonly forced: number;
   readonly unknown: number;
@@ -434,6 +437,8 @@ function report(
     waited: grants.filter(({ queuedAt }) => queuedAt < Infinity).length,
     inSessions: grants.filter(({ target }) => target.session !== '').length,
     shared: grants.filter(({ target }) => target.mode !== 'exclusive').length,
+    weighted: grants.filter(({ target }) => target.permits > 1).length,
+    downgraded: history.ops.filter(({ op, seen }) => op === 'downgrade' && seen?.status === 200).length,
     forced: history.ops.reduce((sum, { seen }) => sum + (seen?.released ?? 0), 0),
     unknown: history.ops.filter((op) => op.seen === undefined).length,
     commits: puts.filter(({ key }) => key.startsWith('holdfast/journal/')).length,

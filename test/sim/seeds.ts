@@ -20,7 +20,7 @@ function failureText({ seed, profile: name, violations, tail }: RunResult, isWho
 
 export async function expectSeedsPass(from: number, count: number, profile?: ProfileName): Promise<void> {
   const failures: string[] = [];
-  const grants = { granted: 0, waited: 0, inSessions: 0, shared: 0, forced: 0 };
+  const grants = { granted: 0, waited: 0, inSessions: 0, shared: 0, weighted: 0, downgraded: 0, forced: 0 };
   const sum = { ...grants, unknown: 0, terms: 0, evictions: 0, handovers: 0, moves: 0, forwards: 0 };
   for (let seed = from; seed < from + count; seed++) {
     const result = await run(seed, profile);
@@ -35,6 +35,7 @@ export async function expectSeedsPass(from: number, count: number, profile?: Pro
   expect(sum.waited).toBeGreaterThan(count * 20);
   expect(sum.inSessions).toBeGreaterThan(count * 3);
   expect(sum.shared).toBeGreaterThan(count * 5);
+  expect(Math.min(sum.weighted, sum.downgraded)).toBeGreaterThan(count / 2);
   expect(sum.forced).toBeGreaterThan(count / 2);
   expect(sum.unknown).toBeGreaterThan(count);
   expect(sum.terms).toBeGreaterThan(count * 8);

@@ -25,6 +25,7 @@ const ABILITY_OF_KIND = new Map<number, Ability>([
   [Kind.acquire, 'lock'],
   [Kind.renew, 'lock'],
   [Kind.release, 'lock'],
+  [Kind.downgrade, 'lock'],
   [Kind.get, 'read'],
   [Kind.verify, 'read'],
   [Kind.watch, 'read'],

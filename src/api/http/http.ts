@@ -97,6 +97,7 @@ export class Http {
     return {
       acquireLock: (exchange, request) => this.acquire(exchange, request),
       renewLock: (exchange, request) => this.ofClaim(exchange, request, Kind.renew),
+      downgradeLock: (exchange, request) => this.ofClaim(exchange, request, Kind.downgrade),
       releaseLock: (exchange, request) => this.release(exchange, request),
       getLock: (exchange) => this.get(exchange),
       verifyLock: (exchange) => this.ofLock(exchange, new OneRequest(Kind.verify)),

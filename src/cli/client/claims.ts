@@ -10,6 +10,7 @@ export interface AcquireFlags extends ServiceFlags {
   readonly wait: number;
   readonly shared?: boolean;
   readonly limit?: number;
+  readonly permits?: number;
   readonly owner?: string;
 }
 
@@ -29,6 +30,7 @@ export async function acquire(name: string, flags: AcquireFlags): Promise<void> 
     waitMs: flags.wait,
     mode,
     limit: flags.limit,
+    permits: flags.permits,
     owner,
     maxHoldMs: 0,
   });
@@ -36,7 +38,18 @@ export async function acquire(name: string, flags: AcquireFlags): Promise<void> 
   const expiresInMs = Math.floor(lock.remainingMs());
   if (flags.json) {
     const limit = flags.limit === undefined ? {} : { limit: flags.limit };
-    return writeJson({ name, lockToken, fencingToken, mode, ...limit, owner, ttlMs: flags.ttl, expiresInMs });
+    const permits = (flags.permits ?? 1) === 1 ? {} : { permits: flags.permits };
+    return writeJson({
+      name,
+      lockToken,
+      fencingToken,
+      mode,
+      ...limit,
+      ...permits,
+      owner,
+      ttlMs: flags.ttl,
+      expiresInMs,
+    });
   }
   process.stdout.write(`${lockToken}\n`);
   printHint(`${quoted(name)} is yours for ${showDuration(expiresInMs)}, with fencing token ${fencingToken}.`);

@@ -48,8 +48,14 @@ export async function history(
   if (flags.at === undefined) return show(events ?? eventsOf(`${path}/history`, flags), flags);
   const at = timeOf(flags.at, '--at');
   const state = await readJson<LockState>(serversOf(flags), path, TIMEOUT_MS).catch(() => undefined);
-  const holdersNow = state?.holders.map(({ fencingToken, mode, owner }) => {
-    return { fencingToken, mode: mode === 'exclusive' ? undefined : mode, limit: state.limit, owner };
+  const holdersNow = state?.holders.map(({ fencingToken, mode, permits, owner }) => {
+    return {
+      fencingToken,
+      mode: mode === 'exclusive' ? undefined : mode,
+      limit: state.limit,
+      permits,
+      owner,
+    };
   });
   // `--from` and `--to` could hide grants and releases that decide the result.
   const { from: _from, to: _to, ...unbounded } = flags;

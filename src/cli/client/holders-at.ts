@@ -12,6 +12,8 @@ export interface Claim {
   /** Absent for an exclusive claim. */
   readonly mode?: string | undefined;
   readonly limit?: number | undefined;
+  /** Absent for a single permit. */
+  readonly permits?: number | undefined;
   readonly owner?: string | undefined;
   readonly principal?: string | undefined;
 }
@@ -120,7 +122,8 @@ class Search {
 
   get isComplete(): boolean {
     const claims = [...this.holders.values()].map(({ claim }) => claim);
-    if (claims.some(({ mode, limit }) => mode === undefined || limit === claims.length)) return true;
+    const taken = claims.reduce((sum, { permits = 1 }) => sum + permits, 0);
+    if (claims.some(({ mode, limit }) => mode === undefined || limit === taken)) return true;
     return this.hasPassed && this.later.size === 0 && (this.reachesPresent || this.hasReachedExclusive);
   }
 
@@ -134,6 +137,13 @@ class Search {
     if (event.event === 'granted') {
       this.later.delete(token);
       this.holders.delete(token);
+      return;
+    }
+    if (event.event === 'downgraded') {
+      // Before this event the claim was exclusive.
+      const claims = this.holders.has(token) ? this.holders : this.later;
+      const claim = { ...claimOf(event), mode: undefined };
+      claims.set(token, { claim, granted: undefined, ended: claims.get(token)?.ended });
       return;
     }
     const held = {
@@ -173,6 +183,6 @@ class Search {
   }
 }
 
-function claimOf({ fencingToken = 0, mode, limit, owner, principal }: ShownEvent): Claim {
-  return { fencingToken, mode, limit, owner, principal };
+function claimOf({ fencingToken = 0, mode, limit, permits, owner, principal }: ShownEvent): Claim {
+  return { fencingToken, mode, limit, permits, owner, principal };
 }

@@ -412,6 +412,11 @@ function withMode(command: Command): Command {
   return command
     .addOption(new Option('--shared', 'acquire the lock in shared mode').conflicts('limit'))
     .option('--limit <n>', 'use the lock as a semaphore with this many permits', integer(1, LIMIT_MAX))
+    .option(
+      '--permits <n>',
+      "how many of the semaphore's permits to take (default: 1)",
+      integer(1, LIMIT_MAX),
+    )
     .option('--owner <label>', 'label that others see as the holder (default: user@host)');
 }
 

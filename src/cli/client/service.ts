@@ -72,7 +72,19 @@ function apiKeyOf(flags: ServiceFlags): string | undefined {
   throw new ConfigError(`${setting} is not an API key: character ${wrongAt + 1} is not printable ASCII`);
 }
 
-export function modeOf({ shared, limit }: { shared?: boolean; limit?: number }): LockMode {
+export function modeOf({
+  shared,
+  limit,
+  permits,
+}: {
+  shared?: boolean;
+  limit?: number;
+  permits?: number;
+}): LockMode {
+  if (permits !== undefined && limit === undefined)
+    throw new CommandError(Exit.usage, '--permits needs --limit');
+  if (permits !== undefined && permits > limit!)
+    throw new CommandError(Exit.usage, `--permits must be at most --limit (${limit}), not ${permits}`);
   if (limit !== undefined) return 'semaphore';
   return shared ? 'shared' : 'exclusive';
 }

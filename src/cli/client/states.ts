@@ -32,7 +32,8 @@ export function rowsOf({ name, mode, limit, holders, queueLength, delayEndsInMs 
   const waiting = String(queueLength);
   if (holders.length === 0 && delayEndsInMs !== undefined)
     return [[name, 'delayed', '', '', showDuration(delayEndsInMs), waiting]];
-  const kind = limit === undefined ? (mode ?? 'free') : `${mode} ${holders.length}/${limit}`;
+  const taken = holders.reduce((sum, { permits = 1 }) => sum + permits, 0);
+  const kind = limit === undefined ? (mode ?? 'free') : `${mode} ${taken}/${limit}`;
   if (holders.length === 0) return [[name, kind, '', '', '', waiting]];
   return holders.map(({ owner, fencingToken, expiresInMs }) => {
     return [name, kind, owner ?? '', String(fencingToken), showDuration(expiresInMs), waiting];

@@ -119,6 +119,12 @@ export class OwnerMap {
     }
   }
 
+  /** Whether the process of every live term, in any shard, reads permits and downgrades. */
+  allReadClaimFormat2(): boolean {
+    for (const { info } of this.byId.values()) if (info?.lacksClaimFormat2) return false;
+    return true;
+  }
+
   private intern(id: string, shard: number): Term {
     let term = this.byId.get(id);
     if (term === undefined) {

@@ -9,6 +9,7 @@
  * - A cached read is first offered to the cache, if there is one.
  * - An op with a longer TTL than the shards have recorded waits until they have recorded it
  *   (cluster/longest-ttl/gate.ts).
+ * - An op with permits, or a downgrade, is rejected while an older process lives (`mixed_versions`).
  *
  * The work is divided between three parts, which this file connects:
  *
@@ -324,7 +325,7 @@ export class Routing {
   private route(op: Op): void {
     const { slot } = op;
     const worker = this.readyWorker[slot];
-    if (worker !== NOBODY && !this.longTtls.isTooLong(op)) {
+    if (worker !== NOBODY && !this.longTtls.isTooLong(op) && !op.needsClaimFormat2) {
       if (op.isCachedRead) {
         if (this.readCache.takeOwn(op)) return;
         this.readChecker?.watch(op);

@@ -61,7 +61,9 @@ export function LockPage({ name, mayForce }: LockPageProps) {
 
 function Summary({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
   const { held, heldMs, mode, limit, holders, queueLength, delayEndsInMs } = lock;
-  const permits = limit === undefined ? '' : ` of ${count(limit)}`;
+  const taken = holders.reduce((sum, { permits = 1 }) => sum + permits, 0);
+  const ofLimit = limit === undefined ? '' : ` of ${count(limit)}`;
+  const permits = taken === holders.length ? ofLimit : ` with ${count(taken)}${ofLimit} permits`;
   const since = heldMs === undefined ? '' : ` for ${duration(heldMs + ageMs)}`;
   const who = held
     ? `Held${since}, ${mode}${holders.length > 1 || limit ? `, by ${count(holders.length)}${permits}` : ''}`
@@ -79,6 +81,10 @@ function Summary({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: nu
       )}
     </p>
   );
+}
+
+function Permits({ permits }: { readonly permits: number | undefined }) {
+  return permits === undefined ? null : <span class="quiet"> ({counted(permits, 'permit')})</span>;
 }
 
 interface HolderTableProps {
@@ -102,6 +108,7 @@ function HolderTable({ lock: { holders }, ageMs, onForce }: HolderTableProps) {
           <tr key={holder.fencingToken}>
             <th scope="row">
               <Owner owner={holder.owner} />
+              <Permits permits={holder.permits} />
             </th>
             <td class="number">
               <TimeLeft expiresInMs={holder.expiresInMs} ageMs={ageMs} />
@@ -151,7 +158,10 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
             <th scope="row">
               <Owner owner={waiter.owner} />
             </th>
-            <td>{waiter.mode}</td>
+            <td>
+              {waiter.mode}
+              <Permits permits={waiter.permits} />
+            </td>
             <td class="number">
               {waiter.waitedMs === undefined ? 'reconnecting' : duration(waiter.waitedMs + ageMs)}
             </td>

@@ -4,6 +4,8 @@ export interface Holder {
   readonly owner: string;
   readonly fencingToken: number;
   readonly mode: string;
+  /** Absent if 1. */
+  readonly permits?: number;
   readonly expiresInMs: number;
   readonly metadata?: unknown;
 }
@@ -11,6 +13,8 @@ export interface Holder {
 export interface Waiter {
   readonly owner: string;
   readonly mode: string;
+  /** Absent if 1. */
+  readonly permits?: number;
   /** Absent while the waiter's client is reconnecting. */
   readonly waitedMs?: number;
 }

@@ -61,6 +61,7 @@ const ACQUIRE_ERRORS: readonly ErrorCode[] = [
   'idempotency_mismatch',
   'quota_exceeded',
   'queue_full',
+  'mixed_versions',
 ];
 const TOP_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'draining'];
 const HISTORY_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'not_found'];
@@ -169,6 +170,14 @@ export const ROUTES = {
     body: 'VerifyBody',
     responses: { 200: 'Verdict' },
     errors: OP_ERRORS,
+  },
+  downgradeLock: {
+    method: 'POST',
+    path: '/v1/locks/{name}/downgrade',
+    summary: 'Turn an exclusive claim into a shared one',
+    parameters: [{ ...TOKEN, required: true }],
+    responses: { 200: 'Claim' },
+    errors: [...OP_ERRORS, 'not_held', 'mode_conflict', 'mixed_versions'],
   },
   getLockHistory: {
     method: 'GET',

@@ -132,6 +132,7 @@ function stateOf(slot: Slot, row: number, now: number): TopState {
       owner: decodeText(slot.bytes, slot.ownerAt(holder), slot.ownerLength(holder)),
       fencingToken: slot.fencingToken(holder),
       mode: MODE_NAMES[slot.mode(holder)],
+      ...(slot.permits(holder) > 1 && { permits: slot.permits(holder) }),
       expiresInMs: Math.max(0, Math.floor(promisedUntil - now)),
     });
   }

@@ -226,6 +226,8 @@ export interface TermInfo {
   readonly knowsMoves?: boolean;
   /** Whether the process accepts client addresses in forwards, for its audit trail. */
   readonly takesAddresses?: boolean;
+  /** Set if the process can't read permits and downgrades, in storage or in forwards. */
+  readonly lacksClaimFormat2?: true;
 }
 
 /** All living terms of a shard, sent whenever they change. Only worker 0 of a process sends it. */

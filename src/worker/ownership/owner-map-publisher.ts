@@ -23,8 +23,12 @@ export class OwnerMapPublisher {
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
       const { process, address, tls, version, region, lane: worker, state } = record;
-      const { moves, forwards } = writableFormats([record]);
-      const knows = { knowsMoves: moves > 0, takesAddresses: forwards > 0 };
+      const { moves, forwards, claims } = writableFormats([record]);
+      const knows = {
+        knowsMoves: moves > 0,
+        takesAddresses: forwards > 0,
+        ...(claims < 2 && { lacksClaimFormat2: true as const }),
+      };
       const own = { ...(tls && { tls }), ...(region !== undefined && { region }) };
       terms.push({ id, process, address, ...own, version, worker, state, ...knows });
     }

@@ -144,6 +144,7 @@ describe('rights', () => {
       Kind.acquire,
       Kind.renew,
       Kind.release,
+      Kind.downgrade,
       Kind.sessionOpen,
       Kind.sessionRenew,
       Kind.sessionEnd,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { CacheChecker } from '../../../src/api/cache/checker.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
-import { endAged } from '../../../src/protocol/binary/aged-response.ts';
+import { addAge } from '../../../src/protocol/binary/aged-response.ts';
 import {
   addClaimEntry,
   OpResponse,
@@ -74,8 +74,8 @@ function responseOf(id: number, { revision, holder, expiresInMs = 5_000 }: State
   Object.assign(response, { id, status: 200, revision, holderCount: 1, fencingToken: holder, expiresInMs });
   const start = beginStateResponse(bytes, response);
   addClaimEntry(bytes, response);
-  if (ageMs === undefined) endResponse(bytes, start);
-  else endAged(bytes, start, 0, ageMs);
+  if (ageMs !== undefined) addAge(bytes, start, 0, ageMs);
+  endResponse(bytes, start);
   return { bytes };
 }
 

@@ -6,8 +6,9 @@ import type { RedisLink } from '../../../src/api/cache/redis-link.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
-import { endAged, readAge } from '../../../src/protocol/binary/aged-response.ts';
+import { addAge, readAge } from '../../../src/protocol/binary/aged-response.ts';
 import {
+  endResponse,
   OpResponse,
   ResponseBytes,
   Event,
@@ -117,7 +118,8 @@ class Started {
     response.sections = Section.state;
     response.revision = revision;
     writeResponse(out, response);
-    endAged(out, 0, 0, ageMs);
+    addAge(out, 0, 0, ageMs);
+    endResponse(out, 0);
     this.cache.responses(out, 0, out.length);
   }
 

@@ -57,6 +57,18 @@ describe('a script that holds a lock', () => {
     expect([rejected.code, rejected.stdout]).toEqual([75, '']);
     expect(JSON.parse(rejected.stderr)).toMatchObject({ error: { code: 'lock_held', exitCode: 75 } });
   });
+
+  it('takes several permits of a semaphore', async () => {
+    const pool = ['weighted', '--limit', '5'];
+    expect(await json('acquire', ...pool, '--permits', '3')).toMatchObject({ limit: 5, permits: 3 });
+    expect((await call(['get', 'weighted'])).stdout).toContain('\tsemaphore 3/5\t');
+    expect((await call(['run', ...pool, '--permits', '3', '--wait', '0', '--', 'true'])).code).toBe(75);
+    expect(await call(['acquire', 'weighted', '--permits', '2'])).toMatchObject({
+      code: 64,
+      stderr: 'holdfast: --permits needs --limit\n',
+    });
+    expect((await call(['run', ...pool, '--permits', '6', '--', 'true'])).code).toBe(64);
+  });
 });
 
 describe('inspecting locks', () => {

@@ -88,10 +88,12 @@ export const anyForward: fc.Arbitrary<ForwardFields> = fc
 /** Removes the fields that an op of this kind doesn't have. */
 export function withFieldsOfKind(given: ForwardFields): ForwardFields {
   const { kind, fencingToken } = given;
-  const hasAll = kind > Kind.list && kind !== Kind.watch && kind !== Kind.force;
+  const hasAll = kind > Kind.list && kind !== Kind.watch && kind !== Kind.force && kind !== Kind.downgrade;
   const isList = kind === Kind.list;
   const hasToken =
-    hasAll || [Kind.acquire, Kind.renew, Kind.release].some((one) => one === kind) || isVerifyByToken(given);
+    hasAll ||
+    [Kind.acquire, Kind.renew, Kind.downgrade, Kind.release].some((one) => one === kind) ||
+    isVerifyByToken(given);
   const timed = kind === Kind.acquire || kind === Kind.renew || isList || hasAll;
   const made = (kind === Kind.acquire || kind === Kind.sessionOpen) && given.token.length === 16;
   return {

@@ -8,6 +8,7 @@ import type { Clock } from '../../../platform/clock.ts';
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse, Section } from '../../../protocol/binary/response.ts';
+import { needsLockToken } from '../../../protocol/field-checks.ts';
 import { renderOutcome, renderUnknown } from '../../../protocol/json/response.ts';
 import { type Fields, Place } from '../../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../../protocol/json/request.ts';
@@ -102,7 +103,7 @@ function buildOne(
   else if (name !== undefined) builder.nameBytes(name, 'path/name');
   if (session !== undefined) builder.session(session, 'path/id');
   if (lockToken !== '') builder.token(lockToken, TOKEN_POINTER);
-  else if (kind === Kind.renew || kind === Kind.release) {
+  else if (needsLockToken(kind)) {
     builder.problem(TOKEN_POINTER, 'missing: the lock token of the claim');
   }
   if (idempotencyKey !== '') builder.idempotencyKeyHeader(idempotencyKey);

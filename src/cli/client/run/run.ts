@@ -26,6 +26,7 @@ export interface RunFlags extends ServiceFlags {
   readonly wait?: number;
   readonly shared?: boolean;
   readonly limit?: number;
+  readonly permits?: number;
   readonly owner?: string;
   readonly grace: number;
   readonly keep?: number;
@@ -124,6 +125,7 @@ async function obtain(
     waitMs,
     mode: modeOf(flags),
     limit: flags.limit,
+    permits: flags.permits,
     owner: flags.owner ?? defaultOwner(),
     lockDelayMs: LOCK_DELAY_MS,
     signal: AbortSignal.any([withdrawn, unreachable.signal]),
