@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { failuresOf, type Latency } from '../loadtest/results/result.ts';
-import { sayOnStderr as say } from '../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
 import type { HoldfastServer } from '../test/servers/holdfast.ts';
 import { folderBytes, runCeilingProgram, runLoadDriver } from './children.ts';

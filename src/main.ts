@@ -12,7 +12,6 @@
 import { randomBytes, randomFillSync } from 'node:crypto';
 import { extname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
-import type { Logger } from 'pino';
 import type { RedisReadCache } from './api/cache/read-cache.ts';
 import { Collector } from './worker/pool/collector.ts';
 import { WorkerPool, type WorkerSetup } from './worker/pool/pool.ts';
@@ -62,6 +61,7 @@ import type { ClusterRecord } from './storage/slots/records.ts';
 import { startKeeper } from './storage/keeper/start.ts';
 import type { Traces } from './platform/traces/traces.ts';
 import { VERSION } from './platform/version.ts';
+import type { Log } from './platform/log.ts';
 
 export interface Server {
   readonly url: string;
@@ -80,11 +80,7 @@ export interface Server {
  * @param failed called when the service can't go on: the process should exit, so that another one takes over
  * @throws ConfigError, FolderLockError, ClusterMismatch, and errors of listening on the port
  */
-export async function serve(
-  settings: Settings,
-  log: Logger,
-  failed: (error: Error) => void,
-): Promise<Server> {
+export async function serve(settings: Settings, log: Log, failed: (error: Error) => void): Promise<Server> {
   const shardsFile =
     settings.shards === undefined ? defaultShards() : readShardsFile(settings.shards, settings.region);
   checkRegion(settings.region, shardsFile.places);
@@ -96,8 +92,8 @@ export async function serve(
   );
   const certificate = settings.tls && readCertificate(settings.tls, Date.now());
   const peersWarning = openPeersWarning(settings, shardsFile.shards.some(isSharedShard));
-  if (peersWarning !== undefined) log.warn(peersWarning);
-  if (settings.tracesProblem !== undefined) log.warn(`no traces are sent: ${settings.tracesProblem}`);
+  if (peersWarning !== undefined) log.warn({}, peersWarning);
+  if (settings.tracesProblem !== undefined) log.warn({}, `no traces are sent: ${settings.tracesProblem}`);
   sizeThreadPool(settings.workers, shardsFile.shards);
   const outages = new Outages(log, systemClock);
   const names = shardsFile.shards.map(({ name }) => name);
@@ -115,7 +111,7 @@ export async function serve(
   try {
     const port = await listener.listen(settings.host, settings.port);
     const { cluster, plan } = await openShards(settings, shardsFile, outages, log, lock);
-    if (notice !== undefined) log.info(notice);
+    if (notice !== undefined) log.info({}, notice);
     const early = { listener, hosts, port, outages, pool };
     return await startParts(
       settings,
@@ -168,7 +164,7 @@ async function startParts(
   cluster: ClusterRecord,
   early: EarlyParts,
   auth: Authenticator,
-  log: Logger,
+  log: Log,
   lock: DataFolderLock,
   failed: (error: Error) => void,
 ): Promise<Server> {
@@ -270,7 +266,7 @@ async function startAudit(
   shards: readonly ShardSettings[],
   { id, secret }: ClusterRecord,
   { rejections }: Authenticator,
-  log: Logger,
+  log: Log,
 ): Promise<AuditThread | undefined> {
   if (folder === undefined && kafka === undefined) return undefined;
   const retention = { days, bytesMax: auditMib * 1024 * 1024 };
@@ -293,7 +289,7 @@ function createFront(
   auth: Authenticator,
   { writers, ...reports }: Reports,
   audit: AuditThread | undefined,
-  log: Logger,
+  log: Log,
 ): Pick<Parts, 'identity' | 'slots' | 'pool' | 'front' | 'routing' | 'list' | 'peers' | 'cache'> {
   const { requestTimeoutMs, workers } = settings;
   const identity = newProcessIdentity(settings, port);
@@ -404,7 +400,7 @@ function createNetwork(
   identity: PeerIdentity,
   routing: Routing,
   handlers: Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'setSuspects' | 'peerWants'>,
-  log: Logger,
+  log: Log,
   deliver: Deliver,
 ): FrontNetwork & { readonly links: Peers } {
   const randomBytesInto = (bytes: Uint8Array): void => void randomFillSync(bytes);
@@ -428,12 +424,12 @@ async function startWorkers(
   { pool, keeper, front, list, audit }: Parts,
   counters: readonly SharedArrayBuffer[],
   setup: Omit<WorkerSetup, 'keeperPort' | 'counters'>,
-  log: Logger,
+  log: Log,
 ): Promise<void> {
   const onMessage = (worker: number, message: WorkerMessage): void => {
     if (message.kind === 'log') log[message.level](message.fields, message.message);
     else if (message.kind === 'plan') list.follow(message.plan);
-    else if (message.kind === 'refused') audit?.rejected('lock_held', message.rejected);
+    else if (message.kind === 'rejected') audit?.rejected('lock_held', message.rejected);
     else if (message.kind === 'socketsElsewhere') front.socketQuotas.setElsewhere(message);
     else front.workerMessage(worker, message);
   };
@@ -446,11 +442,7 @@ async function startWorkers(
 }
 
 /** Connects the shard list to the parts that must react when an operator changes the shards. */
-function shardListHost(
-  { pool, keeper, audit, list }: Parts,
-  lock: DataFolderLock,
-  log: Logger,
-): ShardListHost {
+function shardListHost({ pool, keeper, audit, list }: Parts, lock: DataFolderLock, log: Log): ShardListHost {
   return {
     prepare: (shard) => {
       engineOf(shard).checkSettings?.(shard);

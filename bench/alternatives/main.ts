@@ -11,7 +11,7 @@ import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
 import { machine } from '../../loadtest/report/machine.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
 import { membersOption, membersText, type Members } from '../etcd-members.ts';
 import { FRONT_P95_MS, FRONT_TIMES, FRONTS, frontVerdicts } from './fronts.ts';

@@ -25,7 +25,7 @@ export interface LoopResult {
    */
   readonly refused: number;
   /** Blocks that got no response within the drain time. */
-  readonly unanswered: number;
+  readonly withoutResponse: number;
   /** The measured time, in ms since 1970. */
   readonly fromWallMs: number;
   readonly toWallMs: number;
@@ -78,7 +78,7 @@ class Measure {
     this.failed++;
   }
 
-  result(offered: number | undefined, unanswered: number): LoopResult {
+  result(offered: number | undefined, withoutResponse: number): LoopResult {
     const seconds = (this.to - this.from) / 1000;
     const { histogram: _, ...latency } = latencyOf(this.latency);
     return {
@@ -87,7 +87,7 @@ class Measure {
       latency,
       failures: this.failures,
       refused: this.refused,
-      unanswered,
+      withoutResponse,
       fromWallMs: performance.timeOrigin + this.from,
       toWallMs: performance.timeOrigin + this.to,
     };

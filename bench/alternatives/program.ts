@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { command, oneAtATime, sayOnStderr, works } from '../../src/cli/dev/programs/provide.ts';
+import { command, oneAtATime, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
 import { Unavailable } from './alternative.ts';
 
 const READY_MS = 60_000;
@@ -94,10 +94,10 @@ export async function providePackage(name: string, isThere: () => Promise<boolea
   const failed = await oneAtATime(
     join(tmpdir(), `holdfast-apt-${name}.lock`),
     `installing ${name}`,
-    sayOnStderr,
+    printToStderr,
     async () => {
       if (await isThere()) return undefined;
-      sayOnStderr(`installing the package ${name}`);
+      printToStderr(`installing the package ${name}`);
       return (
         (await command('apt-get', ['update'])) ??
         command('apt-get', ['install', '-y', '--no-install-recommends', name])

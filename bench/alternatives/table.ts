@@ -56,7 +56,7 @@ function summarize({ peer, concurrency = NaN, saturated, paced, missing }: Alter
   const failures: Record<string, number> = {};
   let failed = 0;
   for (const run of [...saturated, ...paced]) {
-    failed += run.unanswered;
+    failed += run.withoutResponse;
     for (const [message, count] of Object.entries(run.failures)) {
       failures[message] = (failures[message] ?? 0) + count;
       failed += count;

@@ -14,7 +14,7 @@ import type { ProcessCpu } from '../../loadtest/cpu.ts';
 import { median } from '../../loadtest/results/median.ts';
 import { aligned } from '../../loadtest/report/text.ts';
 import { mergeLatencies, type LoadResult } from '../../loadtest/results/result.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Command, Option } from 'commander';
 import type { LoadResult } from '../../loadtest/results/result.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import type { Processes } from '../../test/servers/processes.ts';

@@ -3,7 +3,7 @@
  * has been renewed, so it includes detection, eviction, recovery and routing.
  */
 import { Child } from '../../src/cli/dev/servers/children.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import type { HeldLocks } from '../../test/chaos/held-locks.ts';
 import { quantile } from '../../test/chaos/pauses.ts';

@@ -14,7 +14,7 @@
 import { writeFile } from 'node:fs/promises';
 import { Command, InvalidArgumentError } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
-import { sayOnStderr } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr } from '../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EventReport, Faults, faultTable } from '../../test/chaos/faults.ts';
 import { HeldLocks } from '../../test/chaos/held-locks.ts';
@@ -107,7 +107,7 @@ async function events(options: Options, cluster: Cluster, processes: Processes):
     memberAwayMs: options.away * 1_000,
     calmMs: options.calm * 1_000,
     short: options.short,
-    say: sayOnStderr,
+    say: printToStderr,
   });
   await faults.run();
   return faults;

@@ -7,7 +7,7 @@ import { Command } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
 import { aligned } from '../../loadtest/report/text.ts';
 import { failuresOf } from '../../loadtest/results/result.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { type Cluster, runWithCluster } from '../../test/servers/cluster.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { runLoadDriver } from '../children.ts';

@@ -8,7 +8,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { failuresOf, mergeResults, type LoadResult } from '../../loadtest/results/result.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
 import { Owners } from '../../test/servers/owners.ts';
 import type { Processes } from '../../test/servers/processes.ts';

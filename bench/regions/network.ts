@@ -13,7 +13,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { Child } from '../../src/cli/dev/servers/children.ts';
 import { unpackPackage } from '../../src/cli/dev/programs/debian-package.ts';
-import { cacheFolder, sayOnStderr } from '../../src/cli/dev/programs/provide.ts';
+import { cacheFolder, printToStderr } from '../../src/cli/dev/programs/provide.ts';
 import { Namespace } from '../scale/measure/namespace.ts';
 
 export const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
@@ -187,7 +187,7 @@ export class Network {
 async function provideVde(): Promise<string> {
   const target = join(cacheFolder('vde2'), 'vde_switch');
   if (!existsSync(target)) {
-    await unpackPackage({ name: 'vde2', program: 'usr/bin/vde_switch', target }, sayOnStderr);
+    await unpackPackage({ name: 'vde2', program: 'usr/bin/vde_switch', target }, printToStderr);
   }
   return join(dirname(target), 'root');
 }

@@ -12,7 +12,7 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { machine } from '../../loadtest/report/machine.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { runWithCluster } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import { DIMENSIONS } from './dimensions/all.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { Redis } from 'ioredis';
 import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { command, sayOnStderr, works } from '../../src/cli/dev/programs/provide.ts';
+import { command, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
 
 const PROGRAM = 'redis-server';
 
@@ -36,7 +36,7 @@ export async function startRedis(folder: string, appendfsync: 'always' | 'everys
 
 async function provideRedis(): Promise<void> {
   if (await works(PROGRAM, ['--version'])) return;
-  sayOnStderr('installing the package redis-server');
+  printToStderr('installing the package redis-server');
   const failed =
     (await command('apt-get', ['update'])) ?? (await command('apt-get', ['install', '-y', PROGRAM]));
   if (failed !== undefined) throw new Error(`redis-server could not be installed: ${failed}`);

@@ -6,7 +6,7 @@
 import { mkdir } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { ConfigError, EXIT_CONFIG } from '../../src/platform/config/error.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { Cluster, exitCodeOf, interruption } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import { machine } from '../../loadtest/report/machine.ts';

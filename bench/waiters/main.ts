@@ -6,7 +6,7 @@
 import { writeFile } from 'node:fs/promises';
 import { Command } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
-import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
 import { judge, type LockService, type ServiceResult, turnsTable } from './turns.ts';
 import { EtcdLockService } from './etcd.ts';

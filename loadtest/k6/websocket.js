@@ -41,7 +41,7 @@ const acquire = new Trend('holdfast_acquire', true);
 const release = new Trend('holdfast_release', true);
 const failed = new Rate('holdfast_failed');
 const locks = new Counter('holdfast_locks');
-const unanswered = new Counter('holdfast_unanswered');
+const withoutResponse = new Counter('holdfast_unanswered');
 const fallingFences = new Counter('holdfast_falling_fences');
 
 export const options = {
@@ -114,7 +114,7 @@ class Client {
     const timer = setInterval(() => {
       if (this.open.size > 0 && Date.now() < until) return;
       clearInterval(timer);
-      unanswered.add(this.open.size);
+      withoutResponse.add(this.open.size);
       this.socket.close();
     }, 20);
   }

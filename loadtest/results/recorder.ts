@@ -176,7 +176,7 @@ export class Recorder {
       offered: this.totalOffered / seconds,
       achieved: this.onTime / seconds,
       answered: this.totalResponses,
-      unanswered: open,
+      withoutResponse: open,
       cut: this.totalCut,
       unsent: this.totalUnsent,
       errors: Object.fromEntries(this.errors),

@@ -37,7 +37,7 @@ export interface LoadResult {
   /**
    * Ops that got no response on a live connection, were lost with a connection, or never found a free client.
    */
-  readonly unanswered: number;
+  readonly withoutResponse: number;
   readonly cut: number;
   readonly unsent: number;
   readonly errors: Readonly<Record<string, number>>;
@@ -86,7 +86,7 @@ export function mergeResults(results: readonly LoadResult[]): LoadResult {
     offered: sum((r) => r.offered),
     achieved: sum((r) => r.achieved),
     answered: sum((r) => r.answered),
-    unanswered: sum((r) => r.unanswered),
+    withoutResponse: sum((r) => r.withoutResponse),
     cut: sum((r) => r.cut),
     unsent: sum((r) => r.unsent),
     errors: mergeCounts(results.map((r) => r.errors)),
@@ -114,8 +114,8 @@ export function mergeSafety(parts: readonly Safety[]): Safety {
 }
 
 /** The number of ops that failed, were lost or got no response. */
-export function errorsOf({ errors, unanswered, cut, unsent }: LoadResult): number {
-  return Object.values(errors).reduce((sum, count) => sum + count, unanswered + cut + unsent);
+export function errorsOf({ errors, withoutResponse, cut, unsent }: LoadResult): number {
+  return Object.values(errors).reduce((sum, count) => sum + count, withoutResponse + cut + unsent);
 }
 
 /** Like `errorsOf`, but only for the ops that were due in the measured time. */

@@ -14,7 +14,7 @@ export function reportOf(result: LoadResult): string {
       `p99.9 ${ms(latency.p999Ms)}  max ${ms(latency.maxMs)} ms (includes driver lag: p50 ${ms(sendLag.p50Ms)}, ` +
       `p95 ${ms(sendLag.p95Ms)})`,
     ...byOp(result),
-    `no response ${result.unanswered}, connection lost ${result.cut}, unsent ${result.unsent}, ` +
+    `no response ${result.withoutResponse}, connection lost ${result.cut}, unsent ${result.unsent}, ` +
       `falling fencing tokens ${safety.fallingFences}, two holders ${safety.twoHolders}, ` +
       `errors ${JSON.stringify(result.errors)}`,
   ];

@@ -6,6 +6,7 @@
 import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { KIND_NAMES } from '../platform/op.ts';
+import type { Log } from '../platform/log.ts';
 import type { JsonRequest } from '../protocol/json/request.ts';
 
 /** The lowest status that counts as a server error. */
@@ -25,16 +26,12 @@ export function describeRequest({ kind, quotedName }: JsonRequest): Pick<Failure
   return { op: KIND_NAMES[kind], lock: quotedName === '' ? undefined : (JSON.parse(quotedName) as string) };
 }
 
-export interface FailureLog {
-  info(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
-
 export class Failures {
-  private readonly log: FailureLog;
+  private readonly log: Log<'info'>;
   private count = 0;
   private periodEnd = 0;
 
-  constructor(log: FailureLog) {
+  constructor(log: Log<'info'>) {
     this.log = log;
   }
 

@@ -25,6 +25,7 @@ import { checkPlacesWith } from '../protocol/field-checks.ts';
 import type { KeyedTokens } from '../protocol/keyed-token.ts';
 import { isServedIn } from '../storage/slots/places.ts';
 import type { Traces } from '../platform/traces/traces.ts';
+import type { Log } from '../platform/log.ts';
 import { type Restriction, CLOSING, DRAINING } from './admission/admission.ts';
 import type { Authenticator, KeyChanges } from './auth/auth.ts';
 import type { SocketContext } from './sockets/binary-socket.ts';
@@ -33,7 +34,7 @@ import { Connections } from './connections.ts';
 import { createCoordinators } from './multi-step/coordinators.ts';
 import { Http, type HttpSettings } from './http/http.ts';
 import type { ShardOperations } from './http/handlers/shards.ts';
-import { type FailureLog, Failures } from './failures.ts';
+import { Failures } from './failures.ts';
 import type { HostCheck } from './auth/host-check.ts';
 import { dispatchWorkerMessage, type WorkerMessageReceivers } from './worker-messages.ts';
 import type { Listener } from './server/listener.ts';
@@ -53,11 +54,6 @@ export interface FrontSettings {
   readonly allowOrigins: readonly string[];
   /** If undefined, the Host header is not checked. */
   readonly hosts?: HostCheck;
-}
-
-export interface FrontLog extends FailureLog {
-  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
-  error(fields: Readonly<Record<string, unknown>>, message: string): void;
 }
 
 export interface FrontDependencies {
@@ -81,7 +77,7 @@ export interface FrontDependencies {
   /** Returns this process's activity counters as JSON, with the samples of the last `historyMs`. */
   readonly activity: (historyMs?: number) => string;
   readonly shardOperations: ShardOperations;
-  readonly log: FrontLog;
+  readonly log: Log<'info' | 'warn' | 'error'>;
   /** Receives the quotas, and the number of open sockets per principal and namespace. */
   readonly quotaWorkers?: QuotaWorkers;
   /** Decides which requests to shed under overload. */

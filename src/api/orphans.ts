@@ -16,6 +16,7 @@ import { BatchBytes, readRecord, recordBytes, writeRecord } from '../worker/chan
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, Op } from '../platform/op.ts';
+import { nextBackoffMs } from '../platform/backoff.ts';
 import type { OpResponse } from '../protocol/binary/response.ts';
 import type { CallerBytes } from '../protocol/caller.ts';
 import { Place } from '../protocol/json/fields.ts';
@@ -74,7 +75,7 @@ export class Orphans {
     op.receivedAt = calls.clock.now();
     calls.callAt(slot, op, RetryOn.never, ({ response }) => {
       if (response.code === 0 || delayMs > LIMITS.orphanRetryMsMax || calls.isClosed) return;
-      calls.clock.after(delayMs, () => this.send(record, slot, delayMs * 2));
+      calls.clock.after(delayMs, () => this.send(record, slot, nextBackoffMs(delayMs, Infinity)));
     });
   }
 }

@@ -11,7 +11,7 @@ export interface WorkerMessageReceivers {
   readonly buffers: Pick<Buffers, 'give'>;
   readonly routing: Pick<
     Routing,
-    'workerOwnership' | 'returnsDone' | 'terms' | 'owners' | 'bounced' | 'noted'
+    'workerOwnership' | 'returnsDone' | 'terms' | 'owners' | 'bounced' | 'ttlRecorded'
   >;
   readonly clock: Clock;
   /** Called when the set of living terms has changed, and so perhaps the set of living processes. */
@@ -43,8 +43,8 @@ export function dispatchWorkerMessage(
       return routing.owners(message);
     case 'bounced':
       return routing.bounced(message.buffer, message.length, clock.now());
-    case 'noted':
-      return routing.noted(message.ttlMs);
+    case 'ttlRecorded':
+      return routing.ttlRecorded(message.ttlMs);
     case 'shard':
       return receivers.shardState(worker, message);
     default:

@@ -5,7 +5,7 @@ import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { AuditLog } from './log/log.ts';
-import { type AuditResponses, type AuditTrail, AuditUnavailable, type Found, type Query } from './query.ts';
+import { type AuditQueries, type AuditTrail, AuditUnavailable, type Found, type Query } from './query.ts';
 import type { RejectionCode } from './kafka/rejections.ts';
 import type { StageName, StageUpdate } from './stage.ts';
 import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
@@ -34,7 +34,7 @@ interface StageState {
   stuckSince: number | undefined;
 }
 
-export class AuditThread implements AuditTrail, AuditResponses {
+export class AuditThread implements AuditTrail, AuditQueries {
   private data: AuditThreadData;
   private readonly log: AuditLogger;
   private readonly pending = new Map<number, PendingQuery>();
@@ -67,7 +67,7 @@ export class AuditThread implements AuditTrail, AuditResponses {
     return thread;
   }
 
-  get responses(): AuditResponses | undefined {
+  get responses(): AuditQueries | undefined {
     return this.data.log === undefined ? undefined : this;
   }
 

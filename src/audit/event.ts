@@ -1,6 +1,6 @@
 /**
  * The events of the audit trail: one JSON object for each thing that happened to a
- * lock or a session. docs/operating/audit.md has the schema for readers, and a test compares
+ * lock or a session. docs/reference/audit-events.md has the schema for readers, and a test compares
  * the two.
  *
  * The exact serialization is part of the format, because events are chained by the hashes of their JSON.
@@ -74,7 +74,7 @@ const schema = z
     why: z
       .string()
       .optional()
-      .describe('forced: the reason that was given. For other events a word, see docs/operating/audit.md'),
+      .describe('forced: the reason that was given. For other events a word, see docs/reference/audit-events.md'),
     heldMs: z
       .int()
       .min(0)

@@ -14,6 +14,7 @@
  */
 import { type Clock, sleep } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
+import { nextBackoffMs } from '../platform/backoff.ts';
 import { type KeyValue, ShardError, type ShardStore } from '../storage/store.ts';
 import { JournalError } from '../lock/journal/codec.ts';
 import { Chain, type ChainedEvent, type ChainIdentity, type Head } from './chain.ts';
@@ -273,7 +274,7 @@ export class Follower {
   private async deliver(events: readonly ChainedEvent[], heads: ReadonlyMap<number, Head>): Promise<void> {
     const { positions } = this;
     let scouts: readonly Outbox[] | undefined;
-    for (let waitMs = 100; ; waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
+    for (let waitMs = 100; ; waitMs = nextBackoffMs(waitMs, RETRY_MS_MAX)) {
       try {
         await this.sink.deliver(events, heads, positions);
         this.stage.succeeded('deliver');

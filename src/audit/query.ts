@@ -35,7 +35,7 @@ export class AuditUnavailable extends Error {
 }
 
 /** Runs queries against the audit log. */
-export interface AuditResponses {
+export interface AuditQueries {
   /** @throws AuditUnavailable */
   ask(query: Query): Promise<Found>;
 }
@@ -43,7 +43,7 @@ export interface AuditResponses {
 /** The audit trail, as the front sees it. */
 export interface AuditTrail {
   /** Undefined if this process has no audit log. */
-  readonly responses: AuditResponses | undefined;
+  readonly responses: AuditQueries | undefined;
 }
 
 /** Whether an event matches the query. Gaps and moves concern every lock of their slot. */

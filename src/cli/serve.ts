@@ -36,7 +36,8 @@ export async function runService(
   cleanUp: () => Promise<void> = async () => {},
 ): Promise<void> {
   const log = openLog(settings.log);
-  if (settings.clusterKey !== undefined && hasByteOrderMark(settings.clusterKey)) log.warn(BYTE_ORDER_MARK);
+  if (settings.clusterKey !== undefined && hasByteOrderMark(settings.clusterKey))
+    log.warn({}, BYTE_ORDER_MARK);
   const end = ending(cleanUp);
   let stopping = false;
   let isReloadDue = false;
@@ -56,7 +57,7 @@ export async function runService(
     if (stopping) return process.exit(EXIT_FAILED);
     stopping = true;
     if (server === undefined) return void end(128 + constants.signals[signal]);
-    log.info(`${signal}: finishing open requests, then stopping`);
+    log.info({}, `${signal}: finishing open requests, then stopping`);
     server.stop().then(() => end(0), failed);
   };
   process.on('SIGTERM', onSignal);

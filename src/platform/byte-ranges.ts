@@ -30,14 +30,14 @@ export function copyWords(from: DataView, at: number, length: number, to: DataVi
 }
 
 /** Returns nonzero if any byte of the word equals `byte`. */
-export function equalBytes(word: number, byte: number): number {
+export function hasByte(word: number, byte: number): number {
   const zeroIfEqual = word ^ Math.imul(byte, 0x01010101);
   return (zeroIfEqual - 0x01010101) & ~zeroIfEqual & 0x80808080;
 }
 
 /** Returns nonzero if any byte of the word is not printable ASCII. */
-export function unprintableBytes(word: number): number {
-  return ((word | (word - 0x20202020)) & 0x80808080) | equalBytes(word, 0x7f);
+export function hasUnprintableByte(word: number): number {
+  return ((word | (word - 0x20202020)) & 0x80808080) | hasByte(word, 0x7f);
 }
 
 /**
@@ -46,7 +46,7 @@ export function unprintableBytes(word: number): number {
  */
 export function skipWordsWithout(byte: number, view: DataView, at: number, end: number): number {
   let i = at;
-  while (i + 4 <= end && equalBytes(view.getInt32(i, true), byte) === 0) i += 4;
+  while (i + 4 <= end && hasByte(view.getInt32(i, true), byte) === 0) i += 4;
   return i;
 }
 

@@ -24,7 +24,7 @@ export const LIMITS = {
    * TTLs up to this length are not recorded in the shards, so the slots of a lost shard stay blocked for at
    * least this long. Most TTLs are 10–60 s.
    */
-  ttlUnnotedMs: 60_000,
+  ttlUnrecordedMs: 60_000,
   /** A waiting acquire keeps its request open, so the wait is bounded. */
   waitMsMax: 300_000,
   /** Permits of a semaphore, and holders of a shared lock. The response to a get lists them all. */
@@ -270,7 +270,7 @@ export const LIMITS = {
    * Checkpoints and effects that a worker loads per step of a takeover. A step blocks the worker for about 50
    * ms.
    */
-  takeOverStepBytes: 2 * MiB,
+  takeoverStepBytes: 2 * MiB,
   /** A waiter loses its queue position if its client has not reattached this long after a takeover. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */
@@ -516,7 +516,7 @@ export const LIMITS = {
   /** Slots are rebalanced only after the set of live terms has been stable for this long. */
   rebalanceDelayMs: 3_000,
   /** Slots return to their home region after the terms there have been stable for this long. */
-  homecomingMs: 60_000,
+  returnHomeMs: 60_000,
   /** Concurrent slot handovers. More would only wait in the new owner's queue. */
   handoversOpenMax: 32,
   /**
@@ -684,7 +684,7 @@ export const LIMITS = {
   /** Locks that a worker tracks in each ranking, contention and rate: 0.5 MiB per ranking. */
   topNamesMax: 1_024,
   /** Events that a worker counts per tick before it switches to sampling. Each takes about 0.1 µs. */
-  topCountedATick: 256,
+  topCountedPerTick: 256,
   /** Claims that a worker scans for one query for the longest-held locks. */
   topClaimsMax: 50_000,
   /** Prefixes for which a worker caches the longest-held locks: about 100 KiB each. */

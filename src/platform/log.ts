@@ -5,12 +5,17 @@
  * is redacted, because errors of libraries and other servers may quote passwords.
  */
 import { Writable } from 'node:stream';
-import { pino, type Logger } from 'pino';
+import { pino } from 'pino';
 import { PinoPretty } from 'pino-pretty';
 import { redact, redactingReplacer } from './config/redact.ts';
 import { ecsOptions } from './ecs.ts';
 
-export type Log = Logger;
+type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'fatal';
+
+/** The logger of the main thread. A part that needs only some levels names them: `Log<'warn'>`. */
+export type Log<Level extends LogLevel = LogLevel> = Readonly<
+  Record<Level, (fields: Readonly<Record<string, unknown>>, message: string) => void>
+>;
 export type LogFormat = 'pretty' | 'json' | 'ecs';
 
 const OPTIONS = {

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind } from '../platform/op.ts';
-import { copyWords, unprintableBytes, viewOf } from '../platform/byte-ranges.ts';
+import { copyWords, hasUnprintableByte, viewOf } from '../platform/byte-ranges.ts';
 
 const NAME_LENGTH = `a lock name must have 1–${LIMITS.nameBytesMax} bytes`;
 const NAME_DOTS = 'a lock name must not be "." or ".."';
@@ -54,9 +54,9 @@ export function checkNameFast(bytes: Uint8Array, view: DataView, at: number, len
   if (length < fastNameMin || length > LIMITS.nameBytesMax) return checkName(bytes, at, length);
   const last = at + length - 4;
   let unprintable = 0;
-  for (let i = at; i <= last; i += 4) unprintable |= unprintableBytes(view.getInt32(i, true));
+  for (let i = at; i <= last; i += 4) unprintable |= hasUnprintableByte(view.getInt32(i, true));
   // Up to three bytes are left: check the last four again, or use the slow check.
-  if (length >= 4) unprintable |= unprintableBytes(view.getInt32(last, true));
+  if (length >= 4) unprintable |= hasUnprintableByte(view.getInt32(last, true));
   return unprintable === 0 && length >= 4 ? '' : checkName(bytes, at, length);
 }
 

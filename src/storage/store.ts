@@ -235,7 +235,7 @@ export interface ShardStore {
  * - refused: the call has not taken effect and never will
  * - unknown: the call may take effect now or later
  */
-export type ShardOutcome = 'refused' | 'unknown';
+export type ShardOutcome = 'rejected' | 'unknown';
 
 /**
  * Why a store is unavailable. The error's detail has more, such as which check a certificate failed.

@@ -353,7 +353,7 @@ export class WorkerLoop implements WorkerHost {
     if (!this.hasTrail || now - this.reportedRejectedAt < LIMITS.rejectedEveryMs) return;
     this.reportedRejectedAt = now;
     const rejected = this.rejected.take();
-    if (rejected !== undefined) this.emit({ kind: 'refused', rejected });
+    if (rejected !== undefined) this.emit({ kind: 'rejected', rejected });
   }
 
   /**

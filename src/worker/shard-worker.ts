@@ -184,7 +184,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   /** Abandons a lost shard. Afterwards this worker completes no further moves of slots out of it. */
   async giveUp(): Promise<void> {
     this.loseTerm();
-    await this.termLoop.movesRest();
+    await this.termLoop.movesIdle();
   }
 
   async settled(): Promise<void> {

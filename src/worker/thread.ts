@@ -111,8 +111,8 @@ export default function run(task: WorkerTask): Promise<void> | null {
     case 'sockets':
       worker?.setSockets(task);
       return null;
-    case 'note':
-      void worker?.ttls.note(task.ttlMs);
+    case 'recordTtl':
+      void worker?.ttls.record(task.ttlMs);
       return null;
     case 'leave':
       return worker?.leave() ?? null;

@@ -36,7 +36,7 @@ test.concurrent.each([
   ['sessions', ['--rate', '400', '--hold', '10', '--protocol', 'http'], 'http'],
 ])('%s %j', async (workload, flags, protocol) => {
   const result = await load('--workload', workload, '--seconds', '1', ...flags);
-  expect(result).toMatchObject({ workload, protocol, errors: {}, cut: 0, unanswered: 0, seconds: 1 });
+  expect(result).toMatchObject({ workload, protocol, errors: {}, cut: 0, withoutResponse: 0, seconds: 1 });
   expect(result.safety).toEqual({ twoHolders: 0, fallingFences: 0, examples: [] });
   expect(result.answered).toBeGreaterThan(0);
   expect(result.timeline).toHaveLength(1);

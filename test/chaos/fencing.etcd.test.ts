@@ -118,13 +118,13 @@ type Late = readonly [BinaryResponse, BinaryResponse, BinaryResponse, BinaryResp
  * The server closes a socket with 1011 if requests get no response long after their timeout. That outcome is
  * correct too.
  */
-const UNANSWERED = 1_011;
+const NO_RESPONSE = 1_011;
 
 async function sendOne(socket: BinarySocket, request: BinaryRequest): Promise<BinaryResponse> {
   try {
     return await socket.ask(request);
   } catch (error) {
-    if (!(error instanceof CutError) || error.closeCode !== UNANSWERED) throw error;
+    if (!(error instanceof CutError) || error.closeCode !== NO_RESPONSE) throw error;
     return UNKNOWN;
   }
 }

@@ -65,8 +65,8 @@ describe.skipIf(etcdMissing)('the locks of a lost shard', () => {
     expect(declared, declared.stderr).toMatchObject({ code: 0 });
     const { waitMs, waitFrom } = JSON.parse(declared.stdout);
     expect(waitFrom).toBe('noted');
-    expect(waitMs).toBeGreaterThanOrEqual(LIMITS.ttlUnnotedMs);
-    expect(waitMs).toBeLessThan(LIMITS.ttlUnnotedMs + 100);
+    expect(waitMs).toBeGreaterThanOrEqual(LIMITS.ttlUnrecordedMs);
+    expect(waitMs).toBeLessThan(LIMITS.ttlUnrecordedMs + 100);
   });
 
   it('cause a shorter wait if the operator specifies one, even later', async () => {

@@ -16,7 +16,7 @@ const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 type Region = (typeof REGIONS)[number];
 
 /** On a busy machine the home region may lose its lease, and needs this long to regain its slots. */
-const HOME_MS = LIMITS.homecomingMs + 30_000;
+const HOME_MS = LIMITS.returnHomeMs + 30_000;
 
 const names = (prefix: string, count = 20): string[] =>
   Array.from({ length: count }, (_, i) => `${prefix}${i}`);

@@ -59,7 +59,7 @@ test('the warm-up and late responses are kept out of the measured time', () => {
     achieved: 150 / 2,
     answered: 153,
     unsent: 2,
-    unanswered: 4,
+    withoutResponse: 4,
   });
   expect(result.byOp['acquire'].count).toBe(103);
   expect(result.byOp['release'].count).toBe(50);
@@ -118,7 +118,7 @@ test('errors of ops that were due outside the measured time are counted separate
   one.cut(3_100, 7);
   // Ten ops of the warm-up and three of the measured time never got a response.
   const result = one.result(13, SAFE);
-  expect(result).toMatchObject({ errors: { overloaded: 91 }, cut: 9, unanswered: 13 });
+  expect(result).toMatchObject({ errors: { overloaded: 91 }, cut: 9, withoutResponse: 13 });
   expect(measuredErrorsOf(result)).toBe(1 + 2 + 5 + 3);
   expect(measuredErrorsOf(mergeResults([result, result]))).toBe(22);
 });

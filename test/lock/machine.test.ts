@@ -309,7 +309,7 @@ class Watch {
   private readonly rig = new SlotRig();
   private readonly holder = new Map<string, number>();
   private readonly promises = new Map<number, number>();
-  private readonly unanswered = new Map<number, number>();
+  private readonly withoutResponse = new Map<number, number>();
   private flying: number[] = [];
   private open: number[] = [];
   private seen = 0;
@@ -321,7 +321,10 @@ class Watch {
       const result = rig.run(step.op);
       if (result.armable) {
         this.open.push(result.fencingToken);
-        this.unanswered.set(result.fencingToken, (this.unanswered.get(result.fencingToken) ?? 0) + 1);
+        this.withoutResponse.set(
+          result.fencingToken,
+          (this.withoutResponse.get(result.fencingToken) ?? 0) + 1,
+        );
       }
     } else {
       if (step.do === 'send' && this.flying.length === 0) [this.flying, this.open] = [this.open, []];
@@ -334,7 +337,7 @@ class Watch {
 
   private committed(): void {
     for (const fencingToken of this.flying)
-      this.unanswered.set(fencingToken, this.unanswered.get(fencingToken)! - 1);
+      this.withoutResponse.set(fencingToken, this.withoutResponse.get(fencingToken)! - 1);
     this.flying = [];
     for (const claim of claimsOf(this.rig.slot).values())
       this.promises.set(claim.fencingToken, claim.promisedUntil);
@@ -357,7 +360,7 @@ class Watch {
           const name = [...this.holder].find(([, fencingToken]) => fencingToken === effect.fencingToken)![0];
           this.holder.delete(name);
           if (effect.reason === EndReason.expired) {
-            expect(this.unanswered.get(effect.fencingToken)).toBe(0);
+            expect(this.withoutResponse.get(effect.fencingToken)).toBe(0);
             expect(rig.now).toBeGreaterThan(this.promises.get(effect.fencingToken)!);
           } else {
             expect(op).toMatchObject({ kind: 'release', name });

@@ -194,8 +194,8 @@ export class Front implements ConnectionHost {
   }
 
   /** Ops of clients without a response so far. */
-  get unanswered(): readonly string[] {
-    return this.clients.flatMap((client) => client.unanswered);
+  get withoutResponse(): readonly string[] {
+    return this.clients.flatMap((client) => client.withoutResponse);
   }
 
   /** Number of forwards without a response so far. */

@@ -210,10 +210,10 @@ export class SimProcess implements Station {
   }
 
   private exit(done: () => void): void {
-    const { unanswered, connections } = this.front;
-    if (unanswered.length > 0) {
+    const { withoutResponse, connections } = this.front;
+    if (withoutResponse.length > 0) {
       this.options.complain(
-        `${this.id}: stopped with ${unanswered.length} requests pending: ${unanswered.join(', ')}`,
+        `${this.id}: stopped with ${withoutResponse.length} requests pending: ${withoutResponse.join(', ')}`,
       );
     }
     if (connections.open < 0) this.options.complain(`${this.id}: ${connections.open} requests are open`);
@@ -327,7 +327,7 @@ export class SimProcess implements Station {
           ),
         recordTtl: (ttlMs) => {
           const [to] = this.workers;
-          this.post(to, `records a TTL of ${ttlMs} ms`, () => void to.worker.ttls.note(ttlMs));
+          this.post(to, `records a TTL of ${ttlMs} ms`, () => void to.worker.ttls.record(ttlMs));
         },
         reach: (reachable, place) =>
           this.workers.forEach((to) =>
@@ -429,11 +429,11 @@ function describe(message: WorkerMessage): string {
     case 'shard':
       return `shard ${message.shard} ${message.up ? 'up' : 'down'}: ${message.detail}`;
     case 'socketsElsewhere':
-    case 'refused':
+    case 'rejected':
       return message.kind;
     case 'plan':
       return `plan ${message.plan.version}`;
-    case 'noted':
+    case 'ttlRecorded':
       return `recorded ${message.ttlMs} ms`;
     case 'log':
       return `${message.level} ${message.message}`;

@@ -141,7 +141,7 @@ function drawLimits(
   limits.compactEveryMs = random.pick([1_500, 300]);
   limits.rebalanceDelayMs = random.pick([3_000, 1_000, 300]);
   if (rebalanceDelayMs !== undefined) limits.rebalanceDelayMs = rebalanceDelayMs;
-  limits.homecomingMs = random.fork('homecoming').pick([1_000, 3_000]);
+  limits.returnHomeMs = random.fork('homecoming').pick([1_000, 3_000]);
   limits.followMs = random.fork('follow').pick([2_000, 500]);
   limits.handoversOpenMax = random.pick([32, 2]);
   limits.peerSilenceMs = random.pick([2_000, 700]);
@@ -156,7 +156,7 @@ function drawLimits(
   limits.waitingBatchBytesMin = random.fork('parked').pick([16 * 1024, 1]);
   limits.movesAtOnceMax = random.fork('homes').pick([8, 1]);
   // Some clients have longer TTLs, and lock delays of up to 1 s.
-  limits.ttlUnnotedMs = random.fork('ttls').pick([PIPED_TTL_MS_MAX / 2, PIPED_TTL_MS_MAX / 16]);
+  limits.ttlUnrecordedMs = random.fork('ttls').pick([PIPED_TTL_MS_MAX / 2, PIPED_TTL_MS_MAX / 16]);
   limits.lockDelayMsMax = 1_000;
   // With the short step, commits to nearby stores are pipelined too, and many overtake each other.
   limits.pipelineStepMs = random.fork('pipeline').pick([5, 0.1]);

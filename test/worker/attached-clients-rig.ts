@@ -106,7 +106,7 @@ export class Wait {
     const worker = this.rig.workers.find((one) => !one.isDead && one.served.has(this.op.slot));
     if (worker === undefined) return false;
     const [id] = worker.send([{ ...this.op, attempt: ++attempts, flags }]);
-    worker.hearOf(id, (said) => this.hear(said));
+    worker.onResponse(id, (said) => this.hear(said));
     return true;
   }
 

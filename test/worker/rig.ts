@@ -268,7 +268,7 @@ export class RigWorker {
   }
 
   /** Calls `listener` with every response to the op `id`. */
-  hearOf(id: number, listener: (said: Said) => void): void {
+  onResponse(id: number, listener: (said: Said) => void): void {
     this.listeners.set(id, listener);
   }
 

@@ -8,7 +8,13 @@ import { Kvm } from '@nats-io/kv';
 import { connect as connectTo } from '@nats-io/transport-node';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import { provideTool } from '../../../test/servers/programs/table.ts';
-import { Unavailable, type LockClient, type Alternative, type Shape, type RunningAlternative } from '../alternative.ts';
+import {
+  Unavailable,
+  type LockClient,
+  type Alternative,
+  type Shape,
+  type RunningAlternative,
+} from '../alternative.ts';
 import { startProgram } from '../program.ts';
 
 const TTL_MS = 60_000;

@@ -10,20 +10,17 @@ import { hash } from 'node:crypto';
 import { decodeJwt, errors, jwtVerify } from 'jose';
 import type { Issuer } from '../../platform/config/access/issuers.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import type { Log } from '../../platform/log.ts';
 import { type Credential, type Grants, Identity } from './identity.ts';
 import type { Rejections } from '../admission/rejections.ts';
 import { type Claims, grantsOf } from './claims.ts';
 import { type IssuerKeys, openIssuerKeys } from './issuer-keys.ts';
 
-export interface TokenLog {
-  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
-
 export interface TokenContext {
   readonly rejections: Rejections;
   /** Ms since 1970. */
   readonly wallNow: () => number;
-  readonly log: TokenLog;
+  readonly log: Log<'warn'>;
   readonly identityOf: (grants: Grants, credential: Credential) => Identity;
 }
 
@@ -39,7 +36,7 @@ class KnownIssuer {
   /** The issuer's entry was changed or removed, so its tokens must be verified again. */
   isReplaced = false;
 
-  constructor(issuer: Issuer, log: TokenLog) {
+  constructor(issuer: Issuer, log: Log<'warn'>) {
     this.issuer = issuer;
     this.keys = openIssuerKeys(issuer, (why) =>
       log.warn({ issuer: issuer.issuer, why }, 'cannot fetch the public keys of an access token issuer'),

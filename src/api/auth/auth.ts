@@ -5,7 +5,7 @@
  * `revoked`.
  */
 import { timingSafeEqual } from 'node:crypto';
-import type { Quota, UsualRates } from '../../platform/config/access/allowances.ts';
+import type { Quota, DefaultRates } from '../../platform/config/access/allowances.ts';
 import {
   type Callers,
   hashOfKey,
@@ -13,10 +13,11 @@ import {
   type KeyEntry,
   NO_HASH,
 } from '../../platform/config/access/keys.ts';
+import type { Log } from '../../platform/log.ts';
 import { ALL_GRANTS, type Credential, FULL_ACCESS, type Grants, Identity } from './identity.ts';
 import { AddressRates, PrincipalRates } from '../admission/rates.ts';
 import { type Cause, Rejections } from '../admission/rejections.ts';
-import { AccessTokens, type TokenLog, type TokenRejection } from './access-tokens.ts';
+import { AccessTokens, type TokenRejection } from './access-tokens.ts';
 
 export const UNAUTHENTICATED = 'unauthenticated';
 /** The header has an access token that must be verified first: see `Authenticator.check`. */
@@ -38,8 +39,8 @@ export interface KeyChanges {
   readonly removed: number;
 }
 
-const NO_LOG: TokenLog = { warn() {} };
-const UNLIMITED: UsualRates = { principal: undefined, address: undefined };
+const NO_LOG: Log<'warn'> = { warn() {} };
+const UNLIMITED: DefaultRates = { principal: undefined, address: undefined };
 
 interface KnownKey {
   readonly entry: KeyEntry;
@@ -76,8 +77,8 @@ export class Authenticator {
   constructor(
     callers: Callers | undefined,
     wallNow: () => number = Date.now,
-    log: TokenLog = NO_LOG,
-    usual: UsualRates = UNLIMITED,
+    log: Log<'warn'> = NO_LOG,
+    usual: DefaultRates = UNLIMITED,
   ) {
     this.wallNow = wallNow;
     this.rates = new PrincipalRates(usual.principal);

@@ -17,6 +17,7 @@ import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { Kind, Op } from '../../platform/op.ts';
+import type { Log } from '../../platform/log.ts';
 import { ResponseGroups, type Deliver } from '../../cluster/peers/response-groups.ts';
 import { readAge } from '../../protocol/binary/aged-response.ts';
 import {
@@ -44,7 +45,7 @@ export interface CheckerDependencies {
   readonly askOwner: (op: Op) => void;
   readonly deliver: Deliver;
   readonly reject: (connection: number, id: number, code: ErrorCode) => void;
-  readonly log: { error(fields: object, message: string): void };
+  readonly log: Log<'error'>;
 }
 
 /** The fields of an `Op` that identify a lock. */

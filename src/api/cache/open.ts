@@ -1,5 +1,4 @@
 /** Starts the read cache if Redis is configured. */
-import type { Logger } from 'pino';
 import { CacheChecker } from './checker.ts';
 import { RedisReadCache } from './read-cache.ts';
 import { connectRedis } from './redis-link.ts';
@@ -8,6 +7,7 @@ import type { Settings } from '../../platform/config/settings.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import type { Connections } from '../connections.ts';
 import type { Op } from '../../platform/op.ts';
+import type { Log } from '../../platform/log.ts';
 import type { Deliver } from '../../cluster/peers/response-groups.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { ClusterRecord } from '../../storage/slots/records.ts';
@@ -18,7 +18,7 @@ export function openReadCache(
   { id, slots }: ClusterRecord,
   routing: Routing,
   connections: Connections,
-  log: Logger,
+  log: Log,
 ): RedisReadCache | undefined {
   if (redis === undefined) return undefined;
   const shared = {

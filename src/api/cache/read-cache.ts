@@ -21,6 +21,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Op, OpFlag } from '../../platform/op.ts';
+import type { Log } from '../../platform/log.ts';
 import { ResponseGroups, type Deliver } from '../../cluster/peers/response-groups.ts';
 import { appendAged, readAge } from '../../protocol/binary/aged-response.ts';
 import {
@@ -51,7 +52,7 @@ export interface ReadCacheDependencies {
   readonly reject: (connection: number, id: number, code: ErrorCode) => void;
   /** undefined if responses are not checked. */
   readonly checker: CacheChecker | undefined;
-  readonly log: { info(message: string): void; warn(message: string): void; error(message: string): void };
+  readonly log: Log<'info' | 'warn' | 'error'>;
 }
 
 /** A read that has been sent to the owner. */
@@ -109,11 +110,11 @@ export class RedisReadCache implements Reader {
       const message = `Redis can't be used, so cached reads go to the owners of the locks: ${reason}`;
       if (wasUp) {
         advised.clear();
-        if (hasChanged) log.info('cached reads are kept in Redis');
+        if (hasChanged) log.info({}, 'cached reads are kept in Redis');
       } else if (remedy !== undefined && !advised.has(remedy)) {
         advised.add(remedy);
-        log.error(`${message}; ${remedy}`);
-      } else if (hasChanged) log.warn(message);
+        log.error({}, `${message}; ${remedy}`);
+      } else if (hasChanged) log.warn({}, message);
     };
     this.parts = this.prefixes
       .slice(0, link.isCluster ? TAGS : 1)

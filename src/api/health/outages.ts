@@ -8,16 +8,12 @@
 import type { Clock } from '../../platform/clock.ts';
 import type { WorkerShardState } from '../../worker/channel/messages.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import type { Log } from '../../platform/log.ts';
 
 export type Outage = Pick<WorkerShardState, 'reason' | 'detail'>;
 
-export interface OutageLog {
-  info(fields: Readonly<Record<string, unknown>>, message: string): void;
-  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
-
 export class Outages {
-  private readonly log: OutageLog;
+  private readonly log: Log<'info' | 'warn'>;
   private readonly clock: Clock;
   private readonly current = new Map<string, Outage>();
   /**
@@ -28,7 +24,7 @@ export class Outages {
   /** Shards whose outage was logged. */
   private readonly logged = new Set<string>();
 
-  constructor(log: OutageLog, clock: Clock) {
+  constructor(log: Log<'info' | 'warn'>, clock: Clock) {
     this.log = log;
     this.clock = clock;
   }

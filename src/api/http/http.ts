@@ -4,7 +4,7 @@
  * The path is looked up first and then the method. So a known path with an unsupported method gets
  * 405 with `Allow`, and an unknown path gets 404.
  */
-import type { AuditResponses } from '../../audit/query.ts';
+import type { AuditQueries } from '../../audit/query.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
 import { openApiText } from '../../protocol/openapi/document.ts';
@@ -40,7 +40,7 @@ export interface HttpSettings extends TopContext, ActivityContext, ExchangeConte
   readonly version: string;
   readonly metrics: () => Promise<string>;
   /** undefined if this process keeps no audit log. */
-  readonly audit: AuditResponses | undefined;
+  readonly audit: AuditQueries | undefined;
   readonly shardOperations: ShardOperations;
   /** Returns the restriction in force during shutdown or overload. The arguments go to `Overload`. */
   restriction(now?: number, requests?: number): Restriction | undefined;

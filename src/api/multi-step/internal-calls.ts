@@ -34,6 +34,7 @@ import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Op } from '../../platform/op.ts';
+import { nextBackoffMs } from '../../platform/backoff.ts';
 import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 import type { Connection, Connections } from '../connections.ts';
@@ -282,7 +283,7 @@ export class InternalCalls implements Connection {
       waiting.delete(call);
       this.send(call);
     });
-    call.delayMs = Math.min(LIMITS.resumeMsMax, call.delayMs * 2);
+    call.delayMs = nextBackoffMs(call.delayMs, LIMITS.resumeMsMax);
     return true;
   }
 }

@@ -22,6 +22,7 @@ import type { Clock, Timer } from '../../platform/clock.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Op, OpFlag } from '../../platform/op.ts';
+import { nextBackoffMs } from '../../platform/backoff.ts';
 import {
   RESPONSE_ID_AT,
   RESPONSE_STATUS_AT,
@@ -255,7 +256,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
 
   private retryLater(request: WaitOrWatch): void {
     request.retryAt = this.context.clock.now() + request.retryMs;
-    request.retryMs = Math.min(LIMITS.resumeMsMax, request.retryMs * 2);
+    request.retryMs = nextBackoffMs(request.retryMs, LIMITS.resumeMsMax);
     this.due.add(request);
     this.wakeLater();
   }

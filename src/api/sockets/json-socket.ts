@@ -1,5 +1,5 @@
 /**
- * One socket with the protocol holdfast.v1.json (docs/reference/api.md).
+ * One socket with the protocol holdfast.v1.json (docs/reference/protocol.md).
  *
  *   open ─► closed      by the client, a slow reader, the end of its API key (1008),
  *                       shutdown (1012)

@@ -25,6 +25,7 @@ import { isLoopback } from '../../platform/config/urls/address.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Op, OpFlag } from '../../platform/op.ts';
+import type { Log } from '../../platform/log.ts';
 import { FrameReader, writeNotOwner, writePong } from '../../cluster/peers/frame.ts';
 import { Acceptor, type PeerIdentity, type RandomBytes } from '../../cluster/peers/handshake.ts';
 import { isActivityQuery, requestedHistoryMs, writeActivity } from '../../protocol/binary/activity.ts';
@@ -75,7 +76,7 @@ export interface PeerContext {
    * when the socket closes.
    */
   peerWants(process: string, slots: Uint16Array): void;
-  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+  readonly log: Log<'warn'>;
 }
 
 /**
@@ -245,7 +246,7 @@ export class PeerSocket implements Connection {
       return this.rejectPeer('without a cluster key only loopback addresses are accepted');
     }
     const step = this.acceptor.message(bytes, now);
-    if (step.kind === 'refused') return this.rejectPeer(step.reason);
+    if (step.kind === 'rejected') return this.rejectPeer(step.reason);
     if (step.kind === 'done') {
       this.context.peers.joined(this.acceptor.opener, this);
       this.state = 'open';

@@ -2,6 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { nextBackoffMs } from '../../platform/backoff.ts';
 import type { Report } from '../stage.ts';
 
 export const SINK_STAGES = ['Kafka', 'PostgreSQL', 'archiving old days', 'archiving signed heads'] as const;
@@ -64,7 +65,7 @@ export async function untilDone<Result>(
       logged = why;
     }
     await pause(delayMs, undefined, { signal: stop });
-    delayMs = Math.min(2 * delayMs, LIMITS.sinkRetryMsMax);
+    delayMs = nextBackoffMs(delayMs, LIMITS.sinkRetryMsMax);
   }
 }
 

@@ -18,7 +18,7 @@ export interface Claim {
   readonly principal?: string | undefined;
 }
 
-/** The fields of an audit event that the commands use (docs/operating/audit.md). */
+/** The fields of an audit event that the commands use (docs/reference/audit-events.md). */
 export interface ShownEvent extends Claim {
   readonly time: string;
   readonly event: string;

@@ -2,8 +2,8 @@
  * Prevents a process from starting without a shard that has slots, because those slots could not be
  * served.
  */
-import type { Logger } from 'pino';
 import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { Log } from '../../platform/log.ts';
 import { eachEntry, ShardError, type ShardStore } from '../../storage/store.ts';
 import { respondsSoon, missingShards } from '../../storage/slots/bootstrap.ts';
 import { type ClusterRecord, SLOT_PREFIX } from '../../storage/slots/records.ts';
@@ -23,7 +23,7 @@ export async function checkNoneMissing(
   cluster: ClusterRecord,
   applied: ShardsPlan | undefined,
   used: readonly ShardSettings[],
-  log: Pick<Logger, 'warn'>,
+  log: Log<'warn'>,
 ): Promise<void> {
   const places = (cluster.places ?? [{ ...cluster, name: '' }]).filter(({ born }, i) => i === 0 || born);
   // A plan without places covers only the first place, and no plan covers places that were added after it.

@@ -3,11 +3,11 @@
  * and the plan that operators applied last. Waits for shards that don't respond.
  */
 import { randomBytes } from 'node:crypto';
-import type { Logger } from 'pino';
 import { sleep, systemClock } from '../../platform/clock.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { nearFirst, type ShardSettings, type ShardsFile } from '../../platform/config/shards.ts';
+import type { Log } from '../../platform/log.ts';
 import type { Outages } from '../../api/health/outages.ts';
 import { addPlaces } from './add-places.ts';
 import { checkNoneMissing } from './missing-shards.ts';
@@ -38,7 +38,7 @@ export async function openShards(
   settings: Settings,
   shardsFile: ShardsFile,
   outages: Outages,
-  log: Logger,
+  log: Log,
   lock: DataFolderLock,
 ): Promise<OpenedShards> {
   const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
@@ -88,7 +88,7 @@ function planFor(
   cluster: ClusterRecord,
   plan: ShardsPlan | undefined,
   region: string | undefined,
-  log: Logger,
+  log: Log,
 ): ShardsPlan {
   const before = weightsOf({ shards: firstShards(cluster) });
   const none = { version: 0, shards, movesPerSecond: 0, paused: false, before, at: '', by: '' };
@@ -148,7 +148,7 @@ async function deleteOldTerms(store: ShardStore): Promise<void> {
   await store.txn({ compares: [], changes });
 }
 
-async function checkVersions(stores: readonly ShardStore[], log: Logger): Promise<void> {
+async function checkVersions(stores: readonly ShardStore[], log: Log): Promise<void> {
   for (const store of stores) {
     if (store.engine.versionWarning === undefined) continue;
     try {

@@ -28,7 +28,7 @@ export async function decidePlan(
 ): Promise<boolean> {
   const name = decidingShard(before);
   const store = stores.find((one) => one.name === name);
-  if (store === undefined) throw new ShardError('refused', `shard ${name} is not open`);
+  if (store === undefined) throw new ShardError('rejected', `shard ${name} is not open`);
   if (!(await replace(store, next))) return false;
   await Promise.allSettled(stores.filter((one) => one !== store).map((one) => replace(one, next)));
   return true;

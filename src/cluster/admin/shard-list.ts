@@ -5,8 +5,8 @@
  *   a newer plan ──► new shards are opened, weights change, slots begin to move
  *     └─► a shard that the plan lacks has no slots left: it is closed, and its number is not reused
  */
-import type { Logger } from 'pino';
 import { changedConnection, nearFirst, type ShardSettings } from '../../platform/config/shards.ts';
+import type { Log } from '../../platform/log.ts';
 import { isSharedShard } from '../../storage/engines.ts';
 import { type ShardsPlan, targetsOf } from '../../storage/slots/shards-plan.ts';
 import type { WorkerShards } from '../../worker/channel/messages.ts';
@@ -19,7 +19,7 @@ export interface ShardListHost {
   prepare(shard: ShardSettings): void;
   /** Sends the change to the workers and the other threads. */
   publish(change: Omit<WorkerShards, 'kind'>): void;
-  readonly log: Pick<Logger, 'info' | 'warn' | 'error'>;
+  readonly log: Log<'info' | 'warn' | 'error'>;
 }
 
 export class ShardList {

@@ -57,7 +57,7 @@ import {
 
 /** The operator's request can't be carried out. */
 export class OperatorRejection extends Error {
-  override readonly name = 'OperatorRefusal';
+  override readonly name = 'OperatorRejection';
   readonly code: ErrorCode;
 
   constructor(code: ErrorCode, detail: string) {
@@ -235,7 +235,7 @@ export class ShardOperator {
     const before = await this.planAt(version);
     this.checkKept(file);
     this.checkRemoved(file.shards, await this.knownHomes(file));
-    const old = [...routing.map.living()].find(({ info }) => info.knowsMoves !== true);
+    const old = [...routing.map.living()].find(({ info }) => info.supportsMoves !== true);
     if (old !== undefined) {
       const { address, version: its } = old.info;
       throw rejected(

@@ -78,7 +78,7 @@ export function obstacles(
   const found = new Set<string>();
   for (const { shard, info } of routing.map.living()) {
     if (info.state === 'leaving') continue;
-    if (info.knowsMoves !== true)
+    if (info.supportsMoves !== true)
       found.add(`process ${info.address} has version ${info.version}, which can't move slots between shards`);
     const process = reached.get(info.process) ?? {
       address: info.address,

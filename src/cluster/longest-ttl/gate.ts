@@ -12,7 +12,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
 import { classOfDelays } from './records.ts';
 
-export class LongTtls {
+export class TtlGate {
   private ttlMsMax = Infinity;
   private lockDelayMsMax = Infinity;
   /** The TTL that a worker is recording at the moment, or 0. */
@@ -22,7 +22,7 @@ export class LongTtls {
   /** Enables the gate: TTLs that need a record are held back until `record` has had them recorded. */
   recordWith(record: (ttlMs: number) => void): void {
     this.record = record;
-    this.allow(LIMITS.ttlUnnotedMs);
+    this.allow(LIMITS.ttlUnrecordedMs);
   }
 
   isTooLong(op: Op): boolean {
@@ -40,7 +40,7 @@ export class LongTtls {
   }
 
   /** Called when a worker has recorded this TTL. Returns false if it is shorter than the one requested. */
-  noted(ttlMs: number): boolean {
+  ttlRecorded(ttlMs: number): boolean {
     const isDone = ttlMs >= this.pendingMs;
     this.pendingMs = 0;
     if (ttlMs > this.ttlMsMax) this.allow(ttlMs);

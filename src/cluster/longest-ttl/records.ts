@@ -2,7 +2,7 @@
  * Each shard records how long clients may rely on the locks of the other shards. The slots of a lost
  * shard must not be served until that time has passed (docs/internals/journal.md, "Longest TTLs").
  *
- *   a TTL up to LIMITS.ttlUnnotedMs   needs no record
+ *   a TTL up to LIMITS.ttlUnrecordedMs   needs no record
  *   a longer one                      `askedMs` is raised in two shards ──► `notedMs` in both
  *                                       ──► requests with such TTLs are let through
  *
@@ -59,7 +59,7 @@ export function keptMsMax(): number {
 
 /** Returns the value to record for `ttlMs`: the upper end of its class. */
 export function classOf(ttlMs: number): number {
-  let classMs: number = LIMITS.ttlUnnotedMs;
+  let classMs: number = LIMITS.ttlUnrecordedMs;
   while (classMs < ttlMs) classMs *= CLASS_FACTOR;
   return Math.min(classMs, LIMITS.ttlMsMax);
 }
@@ -69,7 +69,7 @@ export function classOf(ttlMs: number): number {
  * longest lock delay.
  */
 export function classOfDelays(): number {
-  return classOf(LIMITS.ttlUnnotedMs + 1);
+  return classOf(LIMITS.ttlUnrecordedMs + 1);
 }
 
 /**
@@ -77,8 +77,8 @@ export function classOfDelays(): number {
  * their TTLs.
  */
 export function promisedMs({ askedMs }: TtlRecord): number {
-  const isShort = askedMs <= LIMITS.ttlUnnotedMs;
-  return untilFreeMs(isShort ? LIMITS.ttlUnnotedMs : askedMs + LIMITS.lockDelayMsMax);
+  const isShort = askedMs <= LIMITS.ttlUnrecordedMs;
+  return untilFreeMs(isShort ? LIMITS.ttlUnrecordedMs : askedMs + LIMITS.lockDelayMsMax);
 }
 
 export async function readTtlRecord(store: ShardStore): Promise<SeenTtlRecord> {

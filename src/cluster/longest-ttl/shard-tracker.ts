@@ -141,7 +141,7 @@ export class ShardTtls {
     ttls.askedMs = Math.max(ttls.askedMs, record.askedMs);
     ttls.notedMs = Math.max(ttls.notedMs, record.notedMs);
     const longestMs = Math.max(ttls.askedMs, counters.longestTtlMs);
-    const askedMs = longestMs > LIMITS.ttlUnnotedMs ? classOf(longestMs) : 0;
+    const askedMs = longestMs > LIMITS.ttlUnrecordedMs ? classOf(longestMs) : 0;
     if (withTtls(record, askedMs, ttls.notedMs) === record) return;
     this.seen = await changeTtlRecord(this.store, (newest) => withTtls(newest, askedMs, ttls.notedMs));
     this.countedTo = undefined;

@@ -41,7 +41,7 @@ export class WorkerTtls {
   /**
    * Records that clients are about to rely on locks for `ttlMs`, and reports the allowed TTL to the front.
    */
-  async note(ttlMs: number): Promise<void> {
+  async record(ttlMs: number): Promise<void> {
     const places = new Map<string | undefined, ShardStore[]>();
     for (const { store } of this.shards()) {
       const place = this.host.placeOf(store.name)?.name;
@@ -54,7 +54,7 @@ export class WorkerTtls {
     } catch (error) {
       this.logFailure(ttlMs, error as AggregateError);
     }
-    this.host.emit({ kind: 'noted', ttlMs: notedMs });
+    this.host.emit({ kind: 'ttlRecorded', ttlMs: notedMs });
   }
 
   /** Called when an op or a recovered slot has a lock delay, which extends a lock beyond its TTL. */

@@ -22,7 +22,7 @@ import {
 } from '../../protocol/binary/checked-request.ts';
 import {
   CONTEXT_BYTES,
-  OP_MORE_BYTES,
+  OPTIONAL_FIELDS_BYTES,
   readContext,
   writeContext,
 } from '../../protocol/binary/optional-fields.ts';
@@ -61,7 +61,7 @@ function writeAddress(out: GrowingBytes, { addressBytes, addressAt, addressLengt
 }
 
 function writeOptional(out: GrowingBytes, op: Op): void {
-  out.ensure(OP_MORE_BYTES + op.sessionLength + op.principalLength + op.batchLength);
+  out.ensure(OPTIONAL_FIELDS_BYTES + op.sessionLength + op.principalLength + op.batchLength);
   const { view, bytes, length } = out;
   const contextAt = writeOptions(view, length, op);
   writeContext(view, contextAt, op);

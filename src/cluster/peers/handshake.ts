@@ -59,7 +59,7 @@ export type RandomBytes = (bytes: Uint8Array) => void;
 export type Step =
   | { readonly kind: 'send'; readonly send: Uint8Array }
   | { readonly kind: 'done'; readonly send: Uint8Array | undefined }
-  | { readonly kind: 'refused'; readonly reason: string };
+  | { readonly kind: 'rejected'; readonly reason: string };
 
 /** The reason for rejecting a link that is meant for another process. Openers compare it, so it can't change. */
 const ADDRESS_REUSED = 'another process uses this address now';
@@ -80,10 +80,10 @@ const NONCE_BYTES = 32;
 const MAC_BYTES = 32;
 const TEXT_BYTES_MAX = 255;
 
-const UNEXPECTED: Step = { kind: 'refused', reason: 'unexpected message during the handshake' };
-const WRONG_KEY: Step = { kind: 'refused', reason: 'the cluster keys differ' };
+const UNEXPECTED: Step = { kind: 'rejected', reason: 'unexpected message during the handshake' };
+const WRONG_KEY: Step = { kind: 'rejected', reason: 'the cluster keys differ' };
 const WRONG_KEY_OR_CERTIFICATE: Step = {
-  kind: 'refused',
+  kind: 'rejected',
   reason: 'the cluster keys differ, or a proxy between the two processes terminates TLS',
 };
 
@@ -182,7 +182,7 @@ export class Acceptor {
     const version = hello.readUInt16LE(1);
     if (version !== PEER_PROTOCOL) {
       return {
-        kind: 'refused',
+        kind: 'rejected',
         reason: `it has version ${version} of the peer protocol, this process has version ${PEER_PROTOCOL}`,
       };
     }
@@ -197,11 +197,11 @@ export class Acceptor {
     if (at + NONCE_BYTES !== hello.length) return UNEXPECTED;
     const [cluster, opener, acceptor] = ids;
     if (cluster !== this.identity.cluster)
-      return { kind: 'refused', reason: 'it belongs to another cluster' };
+      return { kind: 'rejected', reason: 'it belongs to another cluster' };
     if (acceptor !== this.identity.process) {
-      return { kind: 'refused', reason: ADDRESS_REUSED };
+      return { kind: 'rejected', reason: ADDRESS_REUSED };
     }
-    if (opener === acceptor) return { kind: 'refused', reason: 'a process does not connect to itself' };
+    if (opener === acceptor) return { kind: 'rejected', reason: 'a process does not connect to itself' };
     this.opener = opener;
     this.parties = {
       cluster,

@@ -30,6 +30,8 @@ import { isLoopbackAddress } from '../../platform/config/urls/address.ts';
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Op } from '../../platform/op.ts';
+import type { Log } from '../../platform/log.ts';
+import { backoffMs } from '../../platform/backoff.ts';
 import {
   RESPONSE_ID_AT,
   RESPONSE_STATUS_AT,
@@ -77,11 +79,6 @@ export interface ForwardRouting {
   linkUp(process: string): void;
 }
 
-export interface PeerLog {
-  info(fields: Readonly<Record<string, unknown>>, message: string): void;
-  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
-
 export interface LinkSettings {
   readonly identity: PeerIdentity;
   readonly requestTimeoutMs: number;
@@ -94,7 +91,7 @@ export interface LinkSettings {
   /** Returns a number in [0, 1), used as jitter for reconnects. */
   readonly random: () => number;
   readonly randomBytes: RandomBytes;
-  readonly log: PeerLog;
+  readonly log: Log<'info' | 'warn'>;
 }
 
 const RETRY_MS_MAX = 4 * LIMITS.peerConnectMs;
@@ -283,7 +280,7 @@ export class PeerLink {
   private onHandshakeMessage(message: Uint8Array, now: number): void {
     const opener = this.opener!;
     const step = opener.message(message);
-    if (step.kind === 'refused') return this.down(step.reason, now);
+    if (step.kind === 'rejected') return this.down(step.reason, now);
     if (step.send !== undefined) this.wire!.send(step.send);
     if (step.kind === 'send') return;
     this.state = 'up';
@@ -432,7 +429,7 @@ export class PeerLink {
     this.wire = undefined;
     this.state = this.retiring ? 'closed' : 'waiting';
     const spread = 0.5 + this.settings.random() / 2;
-    this.retryAt = now + Math.min(RETRY_MS_MAX, LIMITS.peerConnectMs * 2 ** this.failures) * spread;
+    this.retryAt = now + backoffMs(this.failures, LIMITS.peerConnectMs, RETRY_MS_MAX) * spread;
     this.failures++;
     wire?.close();
     if (!this.retiring) this.setDetail(reason);

@@ -66,7 +66,7 @@ export class Peers implements Forwarder {
   forward(term: TermInfo, op: Op): 'taken' | 'noLink' | 'full' {
     const { addressLength } = op;
     // An older version would reject a forward that carries an address.
-    if (term.takesAddresses !== true) op.addressLength = 0;
+    if (term.acceptsAddresses !== true) op.addressLength = 0;
     const taken = this.links.get(term.process)?.forward(term.id, op) ?? 'noLink';
     op.addressLength = addressLength;
     return taken;

@@ -15,7 +15,7 @@ import type { TermInfo } from '../../worker/channel/messages.ts';
 import { ForwardCleanup } from './forwarding/forward-cleanup.ts';
 import { NO_FORWARDER } from './forwarding/forwarder.ts';
 import { NOBODY } from './local-ownership.ts';
-import { LongTtls } from '../longest-ttl/gate.ts';
+import { TtlGate } from '../longest-ttl/gate.ts';
 import { OpenForwards } from './forwarding/open-forwards.ts';
 import type { Term } from './owner-map.ts';
 import { NO_REJECTER } from './rejecter.ts';
@@ -25,7 +25,7 @@ import { UnroutedOps } from './unrouted-ops.ts';
 export class ClientRouter {
   rejecter = NO_REJECTER;
   forwarder = NO_FORWARDER;
-  readonly longTtls = new LongTtls();
+  readonly ttlGate = new TtlGate();
   private readonly collector: Collector;
   private readonly ownership: SlotOwnership;
   private readonly clock: Clock;
@@ -92,11 +92,11 @@ export class ClientRouter {
   }
 
   /** A worker has recorded a TTL, or failed to. Returns the slots whose ops can proceed. */
-  noted(ttlMs: number): readonly number[] {
-    const { longTtls, waiting, rejecter } = this;
-    if (longTtls.noted(ttlMs)) return [...waiting.slots()];
+  ttlRecorded(ttlMs: number): readonly number[] {
+    const { ttlGate, waiting, rejecter } = this;
+    if (ttlGate.ttlRecorded(ttlMs)) return [...waiting.slots()];
     return waiting.remove(
-      (op) => longTtls.isTooLong(op),
+      (op) => ttlGate.isTooLong(op),
       (op) => rejecter.reject(op.connection, op.id, 'shard_unavailable'),
     );
   }
@@ -148,13 +148,13 @@ export class ClientRouter {
     if (!ownership.isSettled(slot)) return false;
     const worker = ownership.workerOf(slot);
     if (worker !== NOBODY) {
-      if (this.forwards.isOpen(slot) || this.longTtls.holdBack(op)) return false;
+      if (this.forwards.isOpen(slot) || this.ttlGate.holdBack(op)) return false;
       this.collector.add(worker, op);
       return true;
     }
     const term = ownership.map.remote(slot);
     if (term === undefined || !this.forwards.mayGoTo(slot, term.id)) return false;
-    if (this.longTtls.holdBack(op)) return false;
+    if (this.ttlGate.holdBack(op)) return false;
     const outcome = this.forwarder.forward(term, op);
     if (outcome === 'taken') this.forwards.begin(slot, term.id);
     else if (outcome === 'full') this.rejectOverloaded(op);

@@ -34,7 +34,7 @@ import { ClientRouter } from './client-router.ts';
 import { ForwardAdmission } from './forwarding/forward-admission.ts';
 import type { Forwarder } from './forwarding/forwarder.ts';
 import { NOBODY } from './local-ownership.ts';
-import type { LongTtls } from '../longest-ttl/gate.ts';
+import type { TtlGate } from '../longest-ttl/gate.ts';
 import type { OwnerMap } from './owner-map.ts';
 import type { OwnerShare } from './owner-shares.ts';
 import { NO_READ_CACHE, type ReadCache, type ReadChecker } from './read-cache.ts';
@@ -70,7 +70,7 @@ export class Routing {
   private readonly ownership: SlotOwnership;
   /** Ops of local clients and forwarded ops are queued separately, and never wait for each other. */
   private readonly clients: ClientRouter;
-  private readonly longTtls: LongTtls;
+  private readonly ttlGate: TtlGate;
   private readonly admission: ForwardAdmission;
   /** By slot: the worker that new ops can go to directly. If NOBODY, `clients` or `admission` decides. */
   private readonly readyWorker: Int16Array;
@@ -101,7 +101,7 @@ export class Routing {
     this.clients = new ClientRouter(collector, this.ownership, settings, onWaitingSlots, (slot) =>
       this.sendWaiting(slot),
     );
-    this.longTtls = this.clients.longTtls;
+    this.ttlGate = this.clients.ttlGate;
   }
 
   /** Sets the handler that responds to rejected ops. The front calls this before it accepts requests. */
@@ -127,7 +127,7 @@ export class Routing {
    * report the result with `noted`.
    */
   recordTtlsWith(record: (ttlMs: number) => void): void {
-    this.longTtls.recordWith(record);
+    this.ttlGate.recordWith(record);
   }
 
   /** Calls `listener` with all slots that ops wait for, whenever they have changed. */
@@ -224,8 +224,8 @@ export class Routing {
   }
 
   /** The shards have recorded that clients may rely on locks for up to `ttlMs`. */
-  noted(ttlMs: number): void {
-    for (const slot of this.clients.noted(ttlMs)) this.sendWaiting(slot);
+  ttlRecorded(ttlMs: number): void {
+    for (const slot of this.clients.ttlRecorded(ttlMs)) this.sendWaiting(slot);
   }
 
   /** Records a shard's state, which determines the error for ops that time out without an owner. */
@@ -325,7 +325,7 @@ export class Routing {
   private route(op: Op): void {
     const { slot } = op;
     const worker = this.readyWorker[slot];
-    if (worker !== NOBODY && !this.longTtls.isTooLong(op) && !op.needsClaimFormat2) {
+    if (worker !== NOBODY && !this.ttlGate.isTooLong(op) && !op.needsClaimFormat2) {
       if (op.isCachedRead) {
         if (this.readCache.takeOwn(op)) return;
         this.readChecker?.watch(op);

@@ -10,6 +10,7 @@
  * can't load the slot, it reports the slot itself.
  */
 import { LIMITS } from '../../platform/limits.ts';
+import type { Log } from '../../platform/log.ts';
 import type { WorkerShardState } from '../../worker/channel/messages.ts';
 import type { SlotOwnership } from './slot-ownership.ts';
 
@@ -26,11 +27,6 @@ export interface UnownedGroup {
   readonly detail: string;
 }
 
-export interface UnownedLog {
-  info(fields: Readonly<Record<string, unknown>>, message: string): void;
-  error(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
-
 type Cause = Pick<UnownedGroup, 'shard' | 'reason' | 'detail'>;
 type Failure = Pick<WorkerShardState, 'reason' | 'detail'> & { readonly at: number };
 
@@ -39,7 +35,7 @@ const RUNBOOK = 'docs/operating/cluster.md, "Slots without an owner"';
 export class UnownedSlots {
   /** Empty while all is well. */
   groups: readonly UnownedGroup[] = [];
-  log: UnownedLog | undefined;
+  log: Log<'info' | 'error'> | undefined;
   private readonly ownership: SlotOwnership;
   private readonly shards: readonly string[];
   private readonly isUsed: (slot: number) => boolean;

@@ -21,7 +21,7 @@ import {
   parseAddress,
   withoutBrackets,
 } from './urls/address.ts';
-import { rateOf, requests, type UsualRates } from './access/allowances.ts';
+import { rateOf, requests, type DefaultRates } from './access/allowances.ts';
 import type { TlsFiles } from './certificate.ts';
 import { ConfigError, shown, shownContent, shownSetting } from './error.ts';
 import { absolutePath } from './path.ts';
@@ -72,7 +72,7 @@ export interface Settings extends FoundTraces {
   readonly redis: RedisAddress | undefined;
   /** The fraction of cached reads that are compared with the owner's response, 0–1. */
   readonly cacheCheck: number;
-  readonly rates: UsualRates;
+  readonly rates: DefaultRates;
   /** Absolute path of the audit log's folder, if there is an audit log. */
   readonly audit: string | undefined;
   readonly auditDays: number;

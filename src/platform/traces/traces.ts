@@ -28,18 +28,14 @@ import { type Clock, sleep } from '../clock.ts';
 import type { TraceSettings } from '../config/traces.ts';
 import { LIMITS } from '../limits.ts';
 import { readTraceparent, Span } from './span.ts';
-
-export interface TraceLog {
-  info(fields: Readonly<Record<string, unknown>>, message: string): void;
-  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
+import type { Log } from '../log.ts';
 
 export class Traces {
   /** Spans that were lost because an export failed or the queue was full when they ended. */
   dropped = 0;
   private readonly settings: TraceSettings;
   private readonly clock: Clock;
-  private readonly log: TraceLog;
+  private readonly log: Log<'info' | 'warn'>;
   private readonly exporter: OTLPTraceExporter;
   private readonly provider: TracerProvider;
   private readonly tracer: Tracer;
@@ -51,7 +47,7 @@ export class Traces {
   private isFailing = false;
   private isClosed = false;
 
-  constructor(settings: TraceSettings, version: string, clock: Clock, log: TraceLog) {
+  constructor(settings: TraceSettings, version: string, clock: Clock, log: Log<'info' | 'warn'>) {
     this.settings = settings;
     this.clock = clock;
     this.log = log;

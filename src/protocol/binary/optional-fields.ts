@@ -13,16 +13,16 @@ import { OPTIONS_BYTES_MAX, readOptions, writeOptions } from './options.ts';
 
 export const CONTEXT_BYTES = 11;
 /** The size in an op record, and the maximum size in a forward. */
-export const OP_MORE_BYTES = OPTIONS_BYTES_MAX + CONTEXT_BYTES;
+export const OPTIONAL_FIELDS_BYTES = OPTIONS_BYTES_MAX + CONTEXT_BYTES;
 
 /** Writes the optional fields of an op record. */
-export function writeOpMore(view: DataView, at: number, op: Op): void {
+export function writeOptionalFields(view: DataView, at: number, op: Op): void {
   writeOptions(view, at, op);
   writeContext(view, at + OPTIONS_BYTES_MAX, op);
 }
 
 /** Reads the optional fields of an op record whose strings begin at `stringsAt`. */
-export function readOpMore(view: DataView, at: number, stringsAt: number, op: Op): void {
+export function readOptionalFields(view: DataView, at: number, stringsAt: number, op: Op): void {
   readOptions(view, at, at + OPTIONS_BYTES_MAX, op);
   readContext(view, at + OPTIONS_BYTES_MAX, stringsAt, op);
 }

@@ -1,5 +1,5 @@
 /**
- * Renders events as JSON messages (docs/reference/api.md), from responses with a status below
+ * Renders events as JSON messages (docs/reference/protocol.md), from responses with a status below
  * FINAL_STATUS_MIN.
  */
 import { type OpResponse, Event, Section } from '../binary/response.ts';

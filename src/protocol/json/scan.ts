@@ -10,7 +10,7 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
-import { equalBytes, unprintableBytes } from '../../platform/byte-ranges.ts';
+import { hasByte, hasUnprintableByte } from '../../platform/byte-ranges.ts';
 import {
   checkPrintableName,
   checkTtl,
@@ -324,7 +324,7 @@ function skipSpaces(from: number): number {
 function plainEnd(from: number): number {
   for (let at = from; ; at += 4) {
     const word = view.getInt32(at, true);
-    const others = unprintableBytes(word) | equalBytes(word, QUOTE) | equalBytes(word, BACKSLASH);
+    const others = hasUnprintableByte(word) | hasByte(word, QUOTE) | hasByte(word, BACKSLASH);
     // Only the lowest set bit is reliable; it marks the first such byte.
     if (others !== 0) return at + ((31 - Math.clz32(others & -others)) >> 3);
   }

@@ -56,13 +56,13 @@ export class DiskGuard {
     const reserve = Math.min(LIMITS.diskReserveBytes, size * RESERVE_SHARE_MAX);
     if (free >= (onlyDeletes ? reserve * DELETION_SHARE : reserve)) return undefined;
     const detail = `${this.folder} is full: less than ${Math.round(reserve / 1024)} KiB are free`;
-    return new ShardError('refused', detail, { noSpace: true });
+    return new ShardError('rejected', detail, { noSpace: true });
   }
 
   /** Records that LMDB could not write, and returns the error for that write. */
-  failed(cause: unknown, outcome: ShardOutcome = 'refused'): ShardError {
+  failed(cause: unknown, outcome: ShardOutcome = 'rejected'): ShardError {
     const { code } = cause as { code?: number };
-    this.failure = this.errorOf(cause, code, 'refused');
+    this.failure = this.errorOf(cause, code, 'rejected');
     this.probedAt = performance.now();
     return this.errorOf(cause, code, outcome);
   }
@@ -94,7 +94,7 @@ export class DiskGuard {
       }
       return undefined;
     } catch (error) {
-      return this.errorOf(error, -((error as NodeJS.ErrnoException).errno ?? 0), 'refused');
+      return this.errorOf(error, -((error as NodeJS.ErrnoException).errno ?? 0), 'rejected');
     }
   }
 

@@ -54,7 +54,7 @@ function reserved(name: string): Buffer {
 export function encodeKey(key: string): Buffer {
   const bytes = Buffer.from(key, 'utf8');
   if (bytes.length === 0 || bytes.length > KEY_BYTES_MAX) {
-    throw new ShardError('refused', `a key has 1–${KEY_BYTES_MAX} bytes, not ${bytes.length}`);
+    throw new ShardError('rejected', `a key has 1–${KEY_BYTES_MAX} bytes, not ${bytes.length}`);
   }
   return bytes;
 }
@@ -161,7 +161,7 @@ export class Environment {
       return run();
     });
     return this.inTime(transaction as Promise<T>, () => {
-      const outcome = phase === 'written' ? 'unknown' : 'refused';
+      const outcome = phase === 'written' ? 'unknown' : 'rejected';
       phase = 'over';
       return outcome;
     });
@@ -208,7 +208,7 @@ export class Environment {
     // lmdb-js reports the cause of a failed commit in a separate promise.
     const { commitError } = error as { commitError?: Promise<never> };
     const cause = commitError === undefined ? error : await commitError.catch((reason: unknown) => reason);
-    let outcome: ShardOutcome = 'refused';
+    let outcome: ShardOutcome = 'rejected';
     try {
       this.refresh();
       this.revision();

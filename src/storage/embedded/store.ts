@@ -109,7 +109,7 @@ class EmbeddedStore implements ShardStore {
     const revision = this.environment.revision();
     if (options.revision !== undefined && options.revision !== revision) {
       throw new ShardError(
-        'refused',
+        'rejected',
         `no history: revision ${options.revision} is not the current ${revision}`,
       );
     }
@@ -361,7 +361,7 @@ class EmbeddedStore implements ShardStore {
   }
 
   private check(): void {
-    if (this.closed) throw new ShardError('refused', `shard ${this.name} is closed`);
+    if (this.closed) throw new ShardError('rejected', `shard ${this.name} is closed`);
   }
 
   private checkDisk(onlyDeletes: boolean): void {

@@ -39,7 +39,7 @@ export class EtcdLeader implements StoreLeader {
     const leader = leaderOf(members, this.access.shard);
     const there = members.filter(({ address }) => this.urlsByRegion[region].includes(address.url));
     if (there.length === 0)
-      throw new ShardError('refused', `${this.access.shard}: no member in ${region} can be reached`);
+      throw new ShardError('rejected', `${this.access.shard}: no member in ${region} can be reached`);
     if (there.some(({ id }) => id === leader.id)) return;
     await this.call(leader.address, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
   }
@@ -80,6 +80,6 @@ export class EtcdLeader implements StoreLeader {
 /** @throws ShardError if no member has a leader, or if the leader is not among the members that responded */
 function leaderOf(members: readonly MemberAt[], shard: string): MemberAt {
   const leader = members.find(({ id, leader: known }) => id === known);
-  if (leader === undefined) throw new ShardError('refused', `${shard}: the leader can't be reached`);
+  if (leader === undefined) throw new ShardError('rejected', `${shard}: the leader can't be reached`);
   return leader;
 }

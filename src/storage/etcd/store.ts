@@ -125,7 +125,7 @@ export class EtcdStore implements ShardStore {
       if (Buffer.compare(term.value, commit.termValue) !== 0) throw error;
       return { succeeded: true, revision: term.modRevision };
     }
-    throw new ShardError('refused', error.message, { noSpace: true, cause: error });
+    throw new ShardError('rejected', error.message, { noSpace: true, cause: error });
   }
 
   async confirm(termKey: string): Promise<number> {

@@ -11,6 +11,7 @@
 import { ShardError } from '../store.ts';
 import type { Watch, WatchEvent } from '../store.ts';
 import type { Endpoint } from '../../platform/config/urls/address.ts';
+import { nextBackoffMs } from '../../platform/backoff.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
 import { isStaleToken, neverSent } from './grpc/failure.ts';
@@ -114,7 +115,7 @@ export class EtcdWatch implements Watch {
     if (canceled) {
       if (isStaleToken(cancelReason)) return this.lost(this.address!, cancelReason);
       const reason = compactRevision > 0 ? `history is compacted up to ${compactRevision}` : cancelReason;
-      const error = new ShardError('refused', `${this.access.shard}: watch ended: ${reason}`);
+      const error = new ShardError('rejected', `${this.access.shard}: watch ended: ${reason}`);
       this.failure = compactRevision > 0 ? undefined : error;
       this.close();
       this.onReset(error);
@@ -135,7 +136,7 @@ export class EtcdWatch implements Watch {
   /** Connects to the next member after a pause. */
   private reconnect(): void {
     this.disconnect();
-    this.pauseMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, this.pauseMs * 2));
+    this.pauseMs = nextBackoffMs(this.pauseMs, PAUSE_MS_MAX, PAUSE_MS_MIN);
     this.timer = setTimeout(() => void this.open(), this.pauseMs);
   }
 

@@ -164,7 +164,7 @@ export async function respondsSoon<T>(store: ShardStore, read: Promise<T>): Prom
     timer = setTimeout(() => {
       if (!wasLate) lateAt.set(store, performance.now());
       const message = `${store.name}: no response within ${mostMs} ms`;
-      reject(new ShardError('refused', message, { reason: 'no_answer' }));
+      reject(new ShardError('rejected', message, { reason: 'no_answer' }));
     }, mostMs);
   });
   try {
@@ -322,7 +322,7 @@ async function addShard(store: ShardStore, cluster: ClusterRecord, born: boolean
 async function whyEmpty(store: ShardStore, cluster: string): Promise<Error> {
   // A halted shard is waiting to be declared lost, or an operator is doing that now.
   if ((await asUnreachable(store, store.get(HALTED_KEY))) === undefined) return lostData(store, cluster);
-  return new ClusterUnreachable(new Map([[store.name, new ShardError('refused', `halted: ${EMPTY}`)]]));
+  return new ClusterUnreachable(new Map([[store.name, new ShardError('rejected', `halted: ${EMPTY}`)]]));
 }
 
 function lostData({ name, engine }: ShardStore, cluster: string): ClusterMismatch {

@@ -114,7 +114,7 @@ async function openFirst(
 }
 
 function notYet(stores: readonly ShardStore[], why: string): ClusterUnreachable {
-  return new ClusterUnreachable(new Map(stores.map(({ name }) => [name, new ShardError('refused', why)])));
+  return new ClusterUnreachable(new Map(stores.map(({ name }) => [name, new ShardError('rejected', why)])));
 }
 
 /** Opens another place of this region. */

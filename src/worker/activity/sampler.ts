@@ -26,7 +26,7 @@ export class Sampler {
 
   /** Call at every tick of the worker: adapts to a falling rate. */
   tick(): void {
-    if (this.distance > 1 && this.counted < LIMITS.topCountedATick / 4) {
+    if (this.distance > 1 && this.counted < LIMITS.topCountedPerTick / 4) {
       this.distance /= 2;
       this.left = Math.min(this.left, 2 * (this.distance - 1));
       this.weight = this.distance;
@@ -36,7 +36,7 @@ export class Sampler {
 
   private count(): number {
     const { weight } = this;
-    if (++this.counted % LIMITS.topCountedATick === 0) this.distance *= 2;
+    if (++this.counted % LIMITS.topCountedPerTick === 0) this.distance *= 2;
     this.weight = this.distance;
     this.left = this.distance === 1 ? 0 : this.below(2 * this.distance - 1);
     return weight;

@@ -143,7 +143,7 @@ export interface SocketCounts {
  * replies with `noted`.
  */
 export interface WorkerRecordTtl {
-  readonly kind: 'note';
+  readonly kind: 'recordTtl';
   readonly ttlMs: number;
 }
 
@@ -223,9 +223,9 @@ export interface TermInfo {
   readonly worker: number;
   readonly state: TermState;
   /** False: slots can't move between shards while this process lives. */
-  readonly knowsMoves?: boolean;
+  readonly supportsMoves?: boolean;
   /** Whether the process accepts client addresses in forwards, for its audit trail. */
-  readonly takesAddresses?: boolean;
+  readonly acceptsAddresses?: boolean;
   /** Set if the process can't read permits and downgrades, in storage or in forwards. */
   readonly lacksClaimFormat2?: true;
 }
@@ -279,7 +279,7 @@ export interface WorkerLog {
 
 /** Requests that were rejected with `lock_held` since the last message. Only with an audit trail. */
 export interface WorkerRejected {
-  readonly kind: 'refused';
+  readonly kind: 'rejected';
   readonly rejected: RejectedRequests;
 }
 
@@ -299,7 +299,7 @@ export interface WorkerSocketsElsewhere extends SocketCounts {
  * recording failed.
  */
 export interface WorkerTtlRecorded {
-  readonly kind: 'noted';
+  readonly kind: 'ttlRecorded';
   readonly ttlMs: number;
 }
 

@@ -13,7 +13,11 @@
  */
 import type { Op } from '../../platform/op.ts';
 import { copyBytes } from '../../protocol/bytes.ts';
-import { OP_MORE_BYTES, readOpMore, writeOpMore } from '../../protocol/binary/optional-fields.ts';
+import {
+  OPTIONAL_FIELDS_BYTES,
+  readOptionalFields,
+  writeOptionalFields,
+} from '../../protocol/binary/optional-fields.ts';
 import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 
 /** Byte offsets in a record. */
@@ -77,7 +81,7 @@ export function recordBytes(op: Op): number {
   const address = op.addressLength === 0 ? 0 : op.addressLength + 1;
   const short =
     KEY + op.keyLength + op.tokenLength + op.ownerLength + op.metadataLength + op.principalLength + address;
-  return isShort(op) ? short : short + op.sessionLength + op.batchLength + OP_MORE_BYTES;
+  return isShort(op) ? short : short + op.sessionLength + op.batchLength + OPTIONAL_FIELDS_BYTES;
 }
 
 /** Appends `op`. The caller has checked that recordBytes(op) bytes are free. */
@@ -122,8 +126,8 @@ function writeMore({ view }: BatchBytes, op: Op, at: number): number {
   let to = copyWords(source, op.sessionAt, op.sessionLength, view, at);
   to = copyWords(source, op.principalAt, op.principalLength, view, to);
   to = copyWords(source, op.batchAt, op.batchLength, view, to);
-  writeOpMore(view, to, op);
-  return to + OP_MORE_BYTES;
+  writeOptionalFields(view, to, op);
+  return to + OPTIONAL_FIELDS_BYTES;
 }
 
 /** Size of the record at offset `at` in bytes. */
@@ -177,6 +181,7 @@ export function readRecord(batch: BatchBytes, at: number, op: Op): number {
     end = next - 1 - op.addressLength;
     op.addressAt = end;
   }
-  if (kind & HAS_MORE) readOpMore(view, end - OP_MORE_BYTES, op.metadataAt + op.metadataLength, op);
+  if (kind & HAS_MORE)
+    readOptionalFields(view, end - OPTIONAL_FIELDS_BYTES, op.metadataAt + op.metadataLength, op);
   return next;
 }

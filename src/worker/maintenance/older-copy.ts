@@ -37,7 +37,7 @@ export class ShardHalted extends ShardError {
   readonly leftMs: number | undefined;
 
   constructor(reason: string, leftMs?: number) {
-    super('refused', `halted: ${reason}`, { reason: 'halted' });
+    super('rejected', `halted: ${reason}`, { reason: 'halted' });
     this.name = 'ShardHalted';
     this.leftMs = leftMs;
   }
@@ -116,7 +116,7 @@ export class OlderCopyDetector {
     this.compareRevision(page.revision);
     if ((await this.store.get(CLUSTER_KEY)) === undefined) {
       // The shard may be new. There is nothing to serve until it has been given slots.
-      if (this.revision === 0) throw new ShardError('refused', EMPTY);
+      if (this.revision === 0) throw new ShardError('rejected', EMPTY);
       this.found = EMPTY;
     }
     if (this.position === undefined && this.positions !== undefined)

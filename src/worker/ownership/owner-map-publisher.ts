@@ -25,8 +25,8 @@ export class OwnerMapPublisher {
       const { process, address, tls, version, region, lane: worker, state } = record;
       const { moves, forwards, claims } = writableFormats([record]);
       const knows = {
-        knowsMoves: moves > 0,
-        takesAddresses: forwards > 0,
+        supportsMoves: moves > 0,
+        acceptsAddresses: forwards > 0,
         ...(claims < 2 && { lacksClaimFormat2: true as const }),
       };
       const own = { ...(tls && { tls }), ...(region !== undefined && { region }) };

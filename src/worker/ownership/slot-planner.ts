@@ -59,7 +59,7 @@ export class SlotPlanner {
     this.successors.update(all, now, names);
     this.targets.update(isLeaving ? servingElsewhere(living, this.process, regions) : all, now, names);
     const goesHome = living.get(all[0])?.region !== living.get(term)?.region;
-    const mayMove = isLeaving || this.targets.isStable(now, goesHome ? LIMITS.homecomingMs : undefined);
+    const mayMove = isLeaving || this.targets.isStable(now, goesHome ? LIMITS.returnHomeMs : undefined);
     const plannedFor = `${[...living.keys()].join()} ${all.join()} ${names.size} ${state} ${mayMove} ${ownedSlots.size} ${takeovers}`;
     if (plannedFor === this.plannedFor) return false;
     this.plannedFor = plannedFor;

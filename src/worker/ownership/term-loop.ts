@@ -207,7 +207,7 @@ export class TermLoop {
   }
 
   /** Resolves once this worker is not in the middle of finishing moves out of the shard. */
-  async movesRest(): Promise<void> {
+  async movesIdle(): Promise<void> {
     while (this.finishing) await sleep(this.clock, REST_POLL_MS);
   }
 

@@ -22,6 +22,7 @@
 import type { Clock } from '../../platform/clock.ts';
 import { sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { backoffMs } from '../../platform/backoff.ts';
 import type { Change, Commit, LeaseKeeper, ShardStore } from '../../storage/store.ts';
 import { CommitTooLarge, ShardError } from '../../storage/store.ts';
 import { READABLE_FORMATS } from '../../storage/slots/formats.ts';
@@ -155,7 +156,7 @@ export class Term {
       changes: [lease === '' ? { put: key, value } : { put: key, value, lease }, putTtlMarker(id)],
     });
     if (!result.succeeded)
-      throw new ShardError('refused', `the shard has just been halted, or term ${id} already exists`);
+      throw new ShardError('rejected', `the shard has just been halted, or term ${id} already exists`);
     if (lease !== '') keeper.keep(store.name, lease);
     return new Term(store, clock, observer, id, lease, value, result.revision);
   }
@@ -235,7 +236,7 @@ export class Term {
           if (!mayHaveArrived) firstSentAt = sentAt;
           mayHaveArrived ||= fault.outcome === 'unknown';
           await this.resign();
-        } else if (fault.outcome === 'refused') {
+        } else if (fault.outcome === 'rejected') {
           await this.pause(attempt);
           continue;
         } else if (!mayHaveArrived) {
@@ -401,7 +402,7 @@ export class Term {
   }
 
   private async pause(attempt: number): Promise<void> {
-    await sleep(this.clock, Math.min(20 * 2 ** attempt, 500));
+    await sleep(this.clock, backoffMs(attempt, 20, 500));
     this.throwIfAbandoned();
   }
 }

@@ -155,7 +155,7 @@ export class WorkerPool implements WorkerGate {
 
   /** Makes the first worker record a TTL in the shards. */
   recordTtl(ttlMs: number): void {
-    if (!this.ending) this.run(0, { kind: 'note', ttlMs }, []).catch(this.fail);
+    if (!this.ending) this.run(0, { kind: 'recordTtl', ttlMs }, []).catch(this.fail);
   }
 
   /**

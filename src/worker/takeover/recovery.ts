@@ -87,7 +87,7 @@ export async function recover(
 }
 
 /**
- * Yields the slots in steps of about LIMITS.takeOverStepBytes, and pauses between steps.
+ * Yields the slots in steps of about LIMITS.takeoverStepBytes, and pauses between steps.
  *
  * @param loaded the slots whose checkpoints are already loaded
  * @param isWanted whether requests are waiting for a slot, which can change during the recovery
@@ -157,7 +157,7 @@ function takeStep(left: Set<Group>, isWanted: IsWanted): Group[] {
   const step: Group[] = [];
   let bytes = 0;
   for (const group of first.length > 0 ? first : left) {
-    if (bytes >= LIMITS.takeOverStepBytes) break;
+    if (bytes >= LIMITS.takeoverStepBytes) break;
     bytes += group.bytes;
     step.push(group);
     left.delete(group);
@@ -213,7 +213,7 @@ async function replay(effects: EffectList, group: readonly Recovered[], me: Succ
     let applied = 0;
     let early = 0;
     for (const entry of effects.entries()) {
-      if (bytesSincePause >= LIMITS.takeOverStepBytes) {
+      if (bytesSincePause >= LIMITS.takeoverStepBytes) {
         await me.pause?.();
         bytesSincePause = 0;
       }

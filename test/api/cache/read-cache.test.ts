@@ -80,9 +80,9 @@ class Started {
       reject: () => {},
       checker: undefined,
       log: {
-        info: (line) => this.log.push(line),
-        warn: (line) => this.log.push(line),
-        error: (line) => this.log.push(line),
+        info: (_, line) => this.log.push(line),
+        warn: (_, line) => this.log.push(line),
+        error: (_, line) => this.log.push(line),
       },
     });
     this.cache.connection = CLIENT + 1;

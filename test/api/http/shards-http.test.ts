@@ -25,7 +25,7 @@ const operations = {
   setPaused: record('setPaused'),
   undo: () =>
     Promise.reject(
-      Object.assign(new Error('somebody was first'), { name: 'OperatorRefusal', code: 'shards_changed' }),
+      Object.assign(new Error('somebody was first'), { name: 'OperatorRejection', code: 'shards_changed' }),
     ),
 } as unknown as ShardOperations;
 

@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import { Collector } from '../../../src/worker/pool/collector.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
+import type { Log } from '../../../src/platform/log.ts';
 import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { SlotDemand } from '../../../src/api/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontSettings } from '../../../src/api/front.ts';
@@ -12,7 +13,6 @@ import { Outages } from '../../../src/api/health/outages.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { NO_TERM, type TermInfo } from '../../../src/worker/channel/messages.ts';
 import type { PeerIdentity, RandomBytes } from '../../../src/cluster/peers/handshake.ts';
-import type { PeerLog } from '../../../src/cluster/peers/link.ts';
 import { Peers } from '../../../src/cluster/peers/peers.ts';
 import type { Deliver } from '../../../src/cluster/peers/response-groups.ts';
 import { openWebSocket } from '../../../src/cluster/peers/wire.ts';
@@ -205,7 +205,7 @@ function linksOf(
   identity: PeerIdentity,
   requestTimeoutMs: number,
   deliver: Deliver,
-  log: PeerLog,
+  log: Log<'info' | 'warn'>,
 ): { links: Peers; identity: PeerIdentity; randomBytes: RandomBytes } & WantedShare {
   const randomBytes = (bytes: Uint8Array): void => void randomFillSync(bytes);
   const links = new Peers({

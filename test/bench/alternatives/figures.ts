@@ -8,7 +8,7 @@ export function measured(opsPerSecond: number, extra: Partial<Measured> = {}): M
   const latency = { count: 1, p50Ms: 1, p95Ms: 2, p99Ms: 3, p999Ms: 4, maxMs: 5 };
   const window = { fromWallMs: 0, toWallMs: 1_000 };
   const cores = { server: 0.5, load: 0.25 };
-  const common = { offeredPerSecond: opsPerSecond, failures: {}, unanswered: 0, refused: 0, cores };
+  const common = { offeredPerSecond: opsPerSecond, failures: {}, withoutResponse: 0, refused: 0, cores };
   return { opsPerSecond, latency, ...window, ...common, ...extra };
 }
 

@@ -126,7 +126,7 @@ test('the open model sends on schedule without waiting for responses, and measur
   expect(memory.wrong).toBe(0);
   expect(result.offeredPerSecond).toBeCloseTo(200, 0);
   expect(result.latency.p50Ms).toBeGreaterThan(245);
-  expect(result.unanswered).toBe(0);
+  expect(result.withoutResponse).toBe(0);
 });
 
 test('a stall counts towards the latency of every op that was due during it', async () => {
@@ -145,7 +145,7 @@ test('the open model reports ops without a response, and does not reuse a name t
     close: async () => {},
   };
   const result = await virtual(openModel(deaf, shape(10, 1), { warmupMs: 0, ms: 200 }, 200, 20));
-  expect(result.unanswered).toBe(10);
+  expect(result.withoutResponse).toBe(10);
   expect(result.failures).toEqual({ 'all names are still in flight': 10 });
   expect(result.opsPerSecond).toBe(0);
 });

@@ -57,7 +57,7 @@ test('an unavailable alternative gets a prominent row, and fails the run if all 
 });
 
 test('requests that failed or got no response are counted over all runs, and give exit code 1', () => {
-  const bad = { failures: { 'it is held': 2 }, unanswered: 3 };
+  const bad = { failures: { 'it is held': 2 }, withoutResponse: 3 };
   const one = runs('redlock-always', [10, 10]);
   const rows = figuresOf([{ ...one, saturated: [measured(10, bad), measured(10, bad)] }], REFERENCE);
   expect(rows[0].failed).toBe(10);

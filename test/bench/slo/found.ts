@@ -40,7 +40,7 @@ export function newResult(given: Partial<LoadResult> = {}): LoadResult {
     offered: 500,
     achieved: 500,
     answered: 1_000,
-    unanswered: 0,
+    withoutResponse: 0,
     cut: 0,
     unsent: 0,
     errors: {},

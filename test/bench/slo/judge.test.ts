@@ -38,7 +38,7 @@ describe('a profile', () => {
   test('that could not send everything in time works, but misses its targets', () => {
     const slow = judge(newFound({ runs: [newRun({ unsent: 400, achieved: 300 })] }));
     expect(slow).toMatchObject({ met: false, worked: true, errors: 400 });
-    const broken = judge(newFound({ runs: [newRun({ unsent: 400, unanswered: 1 })] }));
+    const broken = judge(newFound({ runs: [newRun({ unsent: 400, withoutResponse: 1 })] }));
     expect(broken).toMatchObject({ met: false, worked: false });
   });
 
@@ -46,7 +46,7 @@ describe('a profile', () => {
   test.each([
     ['achieved', newRun({ achieved: 490 }), 'achieved ≥ 99 % (98 %)'],
     ['errorRate', newRun({ errors: { overloaded: 1 } }), 'no errors (0.1 %)'],
-    ['errorRate', newRun({ unanswered: 1 }), 'no errors (0.1 %)'],
+    ['errorRate', newRun({ withoutResponse: 1 }), 'no errors (0.1 %)'],
     ['errorRate', newRun({ cut: 1 }), 'no errors (0.1 %)'],
     ['errorRate', newRun({ unsent: 1 }), 'no errors (0.1 %)'],
     ['p50Ms', newRun({ latency: latencies(2.6, 5, 15) }), 'P50 ≤ 2.5 ms (2.60 ms)'],

@@ -1,10 +1,10 @@
 /** Runs the tests of the client and its wrappers against one healthy server, and most against the fake too. */
-await import('./calls.ts');
-await import('./lock.ts');
-await import('./rules.ts');
-await import('./handover.ts');
-await import('./reentrancy.ts');
-await import('./proxies.ts');
-await import('./processes.ts');
-await import('./readme.ts');
+await import('./suites/calls.ts');
+await import('./suites/lock.ts');
+await import('./suites/rules.ts');
+await import('./suites/handover.ts');
+await import('./suites/reentrancy.ts');
+await import('./suites/proxies.ts');
+await import('./suites/processes.ts');
+await import('./suites/readme.ts');
 await import('../redlock/redlock.ts');

@@ -52,7 +52,7 @@ afterEach(async () => {
 
 it('is short if no client has requested a long TTL', async () => {
   const wait = await waitForLocks(lost, others, undefined);
-  expect(wait).toEqual({ waitMs: untilFreeMs(LIMITS.ttlUnnotedMs), waitFrom: 'noted' });
+  expect(wait).toEqual({ waitMs: untilFreeMs(LIMITS.ttlUnrecordedMs), waitFrom: 'noted' });
 });
 
 it('is the longest recorded TTL, which is also copied to the empty shard', async () => {

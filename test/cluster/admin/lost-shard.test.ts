@@ -42,7 +42,7 @@ const SLOTS = 16;
 /** Shorter than a lease, and shorter than the commit timeout. */
 const SLOW_MS = 1_000;
 /** The longest TTL that needs no record, plus time for a few attempts. */
-const SERVED_MS = LIMITS.ttlUnnotedMs + 20_000;
+const SERVED_MS = LIMITS.ttlUnrecordedMs + 20_000;
 
 /** One process with one worker, which serves two stores. */
 async function begin(): Promise<Cluster> {

@@ -6,7 +6,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
 import { ALL, FOREIGN, ids, opOf, Rig, termOf } from '../routing/rig.ts';
 
-const SHORT_MS = LIMITS.ttlUnnotedMs;
+const SHORT_MS = LIMITS.ttlUnrecordedMs;
 const HOUR_MS = 3_600_000;
 
 let rig: Rig;
@@ -34,7 +34,7 @@ test('an op with a long TTL waits until the TTL is recorded, and so do later ops
   acquire('b', 5, SHORT_MS);
   await turn();
   expect([ids(rig.sent), requested]).toEqual([[1, 5], [SHORT_MS + 1]]);
-  rig.routing.noted(5 * SHORT_MS);
+  rig.routing.ttlRecorded(5 * SHORT_MS);
   acquire('a', 6, 5 * SHORT_MS);
   await turn();
   expect(ids(rig.sent)).toEqual([1, 5, 2, 3, 4, 6]);
@@ -46,7 +46,7 @@ test("the op is rejected if its TTL can't be recorded, and the other ops continu
   acquire('a', 1, HOUR_MS);
   acquire('a', 2, 0);
   acquire('b', 3, 2 * SHORT_MS);
-  rig.routing.noted(0);
+  rig.routing.ttlRecorded(0);
   await turn();
   expect(ids(rig.sent)).toEqual([2]);
   expect(rig.rejected.map(({ id, code }) => [id, code])).toEqual([
@@ -61,10 +61,10 @@ test('a longer TTL is recorded after the one in progress', async () => {
   rig.own(0, ALL);
   acquire('a', 1, 2 * SHORT_MS);
   acquire('b', 2, HOUR_MS);
-  rig.routing.noted(5 * SHORT_MS);
+  rig.routing.ttlRecorded(5 * SHORT_MS);
   await turn();
   expect([ids(rig.sent), requested]).toEqual([[1], [2 * SHORT_MS, HOUR_MS]]);
-  rig.routing.noted(2 * HOUR_MS);
+  rig.routing.ttlRecorded(2 * HOUR_MS);
   await turn();
   expect(ids(rig.sent)).toEqual([1, 2]);
 });
@@ -74,7 +74,7 @@ test('an op for another process waits as well', () => {
   const slot = acquire('a', 1, HOUR_MS);
   rig.give(slot, FOREIGN);
   expect([rig.forwarded, requested]).toEqual([[], [HOUR_MS]]);
-  rig.routing.noted(2 * HOUR_MS);
+  rig.routing.ttlRecorded(2 * HOUR_MS);
   expect(ids(rig.forwarded)).toEqual([1]);
 });
 
@@ -89,7 +89,7 @@ test('a lock delay extends any TTL, so it needs a record', async () => {
   rig.own(0, ALL);
   acquire('a', 1, 0, { lockDelayMs: 1 });
   expect(requested).toEqual([2 * SHORT_MS]);
-  rig.routing.noted(2 * SHORT_MS);
+  rig.routing.ttlRecorded(2 * SHORT_MS);
   acquire('b', 2, SHORT_MS, { lockDelayMs: LIMITS.lockDelayMsMax });
   await turn();
   expect([ids(rig.sent), requested.length]).toEqual([[1, 2], 1]);
@@ -113,7 +113,7 @@ test('ops on one lock keep their order, and none passes before its TTL is record
         const ttlMs = requested.pop();
         if (ttlMs === undefined) return;
         if (isDone) notedMs = Math.max(notedMs, ttlMs);
-        rig.routing.noted(isDone ? ttlMs : 0);
+        rig.routing.ttlRecorded(isDone ? ttlMs : 0);
       };
       const check = async (): Promise<void> => {
         await turn();

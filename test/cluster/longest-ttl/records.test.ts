@@ -115,7 +115,7 @@ describe('a TTL is recorded', () => {
 
   it('so that no loss of one shard hides it, whenever shards fail and come back', async () => {
     const step = fc.record({
-      ttlMs: fc.constantFrom(2 * LIMITS.ttlUnnotedMs, HOUR_MS, LIMITS.ttlMsMax),
+      ttlMs: fc.constantFrom(2 * LIMITS.ttlUnrecordedMs, HOUR_MS, LIMITS.ttlMsMax),
       down: fc.subarray([0, 1, 2]),
       ms: fc.constantFrom(1, 2, 3, 5, 4_000),
     });
@@ -168,7 +168,7 @@ it('loses no change when two processes write at once', async () => {
 
 it('allows for the longest lock delay, unless no claim has one', () => {
   const promised = (askedMs: number): number => promisedMs({ askedMs, notedMs: askedMs, keptMs: 0 });
-  expect(promised(0)).toBeLessThan(LIMITS.ttlUnnotedMs + 100);
+  expect(promised(0)).toBeLessThan(LIMITS.ttlUnrecordedMs + 100);
   expect(promised(HOUR_MS)).toBeGreaterThan(HOUR_MS + LIMITS.lockDelayMsMax);
   expect(promised(LIMITS.ttlMsMax)).toBe(keptMsMax());
 });

@@ -99,7 +99,7 @@ it('records long TTLs and lock delays that older versions accepted, including th
   const soon = SOON_MS + LIMITS.termPollAloneMs;
   await first.ask({ ...acquire(slot, 'delayed-0123456789abcdef', { name: 'x' }), lockDelayMs: 100 });
   await rig.run(soon);
-  expect(recordIn(rig.store).askedMs).toBe(classOf(LIMITS.ttlUnnotedMs + 1));
+  expect(recordIn(rig.store).askedMs).toBe(classOf(LIMITS.ttlUnrecordedMs + 1));
   await first.ask({ ...acquire(slot, 'long-0123456789abcdefghij', { name: 'y' }), ttlMs: HOUR_MS });
   await rig.run(soon);
   expect(recordIn(rig.store).askedMs).toBe(classOf(HOUR_MS));

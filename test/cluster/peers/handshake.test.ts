@@ -8,7 +8,7 @@ const A: PeerIdentity = { cluster: 'c', process: 'a', key: KEY };
 const B: PeerIdentity = { cluster: 'c', process: 'b', key: KEY };
 
 function sent(step: Step): Uint8Array {
-  if (step.kind === 'refused' || step.send === undefined)
+  if (step.kind === 'rejected' || step.send === undefined)
     throw new Error(`nothing was sent: ${JSON.stringify(step)}`);
   return step.send;
 }
@@ -26,7 +26,7 @@ function shake(
   for (let toAcceptor = true; ; toAcceptor = !toAcceptor) {
     const message = messages[messages.length - 1];
     const step = toAcceptor ? acceptor.message(message, 77.5) : opener.message(message);
-    if (step.kind === 'refused') return step.reason;
+    if (step.kind === 'rejected') return step.reason;
     if (step.send === undefined) {
       expect(acceptor.opener).toBe(a.process);
       expect(opener.acceptorNow).toBe(77.5);
@@ -66,11 +66,11 @@ describe('the handshake', () => {
     const hello = Buffer.from(new Opener(A, 'b', testRandom).hello());
     hello.writeUInt16LE(9, 1);
     expect(new Acceptor(B, testRandom).message(hello, 0)).toEqual({
-      kind: 'refused',
+      kind: 'rejected',
       reason: 'it has version 9 of the peer protocol, this process has version 2',
     });
     // A later version may have other fields after the number.
-    expect(new Acceptor(B, testRandom).message(hello.subarray(0, 3), 0)).toMatchObject({ kind: 'refused' });
+    expect(new Acceptor(B, testRandom).message(hello.subarray(0, 3), 0)).toMatchObject({ kind: 'rejected' });
   });
 
   test('no message contains the key', () => {
@@ -84,7 +84,7 @@ describe('a process without the key', () => {
     const acceptor = new Acceptor(B, testRandom);
     expect(acceptor.message(hello, 0).kind).toBe('send');
     expect(acceptor.message(proof, 0)).toMatchObject({
-      kind: 'refused',
+      kind: 'rejected',
       reason: 'the cluster keys differ',
     });
   });
@@ -94,7 +94,7 @@ describe('a process without the key', () => {
     const opener = new Opener(A, 'b', testRandom);
     opener.hello();
     expect(opener.message(challenge).kind).toBe('send');
-    expect(opener.message(welcome)).toMatchObject({ kind: 'refused', reason: 'the cluster keys differ' });
+    expect(opener.message(welcome)).toMatchObject({ kind: 'rejected', reason: 'the cluster keys differ' });
   });
 
   test('cannot accept with the opener’s proof, nor open with the acceptor’s welcome', () => {
@@ -102,14 +102,14 @@ describe('a process without the key', () => {
     opener.hello();
     const proof = Buffer.from(sent(opener.message(Buffer.concat([Uint8Array.of(2), new Uint8Array(32)]))));
     const reflected = Buffer.concat([Uint8Array.of(4), proof.subarray(1), new Uint8Array(8)]);
-    expect(opener.message(reflected).kind).toBe('refused');
+    expect(opener.message(reflected).kind).toBe('rejected');
   });
 
   test('gets no proof from an acceptor before it has proved itself', () => {
     const acceptor = new Acceptor(B, testRandom);
     const challenge = sent(acceptor.message(new Opener(A, 'b', testRandom).hello(), 0));
     expect(challenge).toHaveLength(33);
-    expect(acceptor.message(Buffer.concat([Uint8Array.of(3), new Uint8Array(32)]), 0).kind).toBe('refused');
+    expect(acceptor.message(Buffer.concat([Uint8Array.of(3), new Uint8Array(32)]), 0).kind).toBe('rejected');
   });
 });
 
@@ -128,12 +128,12 @@ test('every message that was cut, lengthened or flipped is rejected', () => {
         for (const turn of steps) {
           if (turn === which) message = spoil(message, at, how);
           step = turn % 2 === 0 ? acceptor.message(message, 77.5) : opener.message(message);
-          if (step.kind === 'refused' || step.send === undefined) break;
+          if (step.kind === 'rejected' || step.send === undefined) break;
           message = step.send;
         }
         // The proof doesn't cover the clock at the end of the welcome.
         const inClock = which === 3 && how >= 0 && (at >> 3) % 41 >= 33;
-        if (!inClock) expect(step.kind).toBe('refused');
+        if (!inClock) expect(step.kind).toBe('rejected');
       },
     ),
     { numRuns: 3_000 },

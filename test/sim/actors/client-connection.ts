@@ -91,7 +91,7 @@ export class ClientConnection implements Connection {
   }
 
   /** Ops without a response so far. */
-  get unanswered(): readonly string[] {
+  get withoutResponse(): readonly string[] {
     return [...this.pending.values(), ...this.waits.values()].map(({ text }) => text);
   }
 

@@ -163,7 +163,7 @@ export type Rule =
   | 'linearizability'
   | 'stale token'
   | 'repeat'
-  | 'refused'
+  | 'rejected'
   | 'queue'
   | 'delay'
   | 'live client'

@@ -18,7 +18,7 @@ export function checkAtRest(cluster: Cluster): void {
   for (const store of cluster.stores) checkOwners(store, cluster);
   checkServed(cluster);
   // A client may have just sent a request.
-  if (cluster.processes.some(({ front }) => front.unanswered.length > 0)) return;
+  if (cluster.processes.some(({ front }) => front.withoutResponse.length > 0)) return;
   for (const { id, front } of cluster.processes) {
     const { open } = front.connections;
     if (open !== 0) cluster.violate('answered', `${id}: ${open} requests are open and nobody sent one`);

@@ -341,7 +341,7 @@ function checkRejected(grants: ReadonlyMap<string, Grant>, history: History, vio
     if (op === 'release' && opsOf('acquire', grant).some(({ wire }) => history.closedAt.has(wire))) return;
     const requests = ops.length === 0 ? 'no client had requested it' : ops.map(describe).join('; ');
     const text = `${name}: ${op} of claim ${fencingToken} was written at ${at.toFixed(1)}, but ${requests}`;
-    violations.push({ rule: 'refused', text });
+    violations.push({ rule: 'rejected', text });
   };
   for (const grant of grants.values()) {
     judge('acquire', grant, grant.grantedAt);

@@ -338,7 +338,7 @@ export class ModelConnection implements ShardStore {
     const random = this.random;
     const { faults } = this;
     const label = `${this.client}>${this.name} ${what}`;
-    if (this.closed) return Promise.reject(new ShardError('refused', `${label}: closed`));
+    if (this.closed) return Promise.reject(new ShardError('rejected', `${label}: closed`));
     return new Promise((resolve, reject) => {
       let over = false;
       const timer = clock.after(timeoutMs, () => {
@@ -369,7 +369,7 @@ export class ModelConnection implements ShardStore {
           const result = apply();
           if (copy === '') reply('ok', () => resolve(result), stall);
         } catch (error) {
-          if (copy === '') reply('refused', () => reject(error), stall);
+          if (copy === '') reply('rejected', () => reject(error), stall);
         }
       };
       const arrive = (copy: string, extraMs = 0) => {
@@ -378,7 +378,7 @@ export class ModelConnection implements ShardStore {
       };
       if (random.chance(faults.reject) || (this.store.down && random.chance(0.3))) {
         const sendRejection = () =>
-          end(() => reject(new ShardError('refused', `${label}: connection refused`)));
+          end(() => reject(new ShardError('rejected', `${label}: connection refused`)));
         this.scheduler.after(random.delay(faults.delayMs), `${label} refused`, sendRejection, domain);
         return;
       }

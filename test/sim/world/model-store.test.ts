@@ -96,7 +96,7 @@ describe('the model store with faults', () => {
 
   it('rejects a request: at once, and never applied', async () => {
     const { at, outcome } = await endOf(world.connect({ reject: 1 }).txn(put('k')));
-    expect(outcome).toBe('refused');
+    expect(outcome).toBe('rejected');
     expect(at).toBeLessThan(50);
     expect(world.store.modRevision('k')).toBe(0);
   });
@@ -147,8 +147,8 @@ describe('the model store with faults', () => {
     world.store.full = true;
     const error = client.txn(put('l')).catch((reason: unknown) => reason);
     await world.scheduler.run(world.scheduler.now + 10);
-    expect(await error).toMatchObject({ outcome: 'refused', noSpace: true });
-    expect((await endOf(client.grantLease(2_000))).outcome).toBe('refused');
+    expect(await error).toMatchObject({ outcome: 'rejected', noSpace: true });
+    expect((await endOf(client.grantLease(2_000))).outcome).toBe('rejected');
     expect((await endOf(client.txn({ compares: [], changes: [{ delete: 'k' }] }))).outcome).toBe('done');
     expect((await endOf(client.get('k'))).outcome).toBe('done');
   });
@@ -171,7 +171,7 @@ describe('the model store with faults', () => {
     });
     await world.scheduler.run(10);
     expect(await failed).toMatchObject({ succeeded: false, found: [] });
-    expect((await endOf(client.txn({ compares: [], changes: [change] }))).outcome).toBe('refused');
+    expect((await endOf(client.txn({ compares: [], changes: [change] }))).outcome).toBe('rejected');
   });
 
   it('notices when the bytes of a commit change while it is in flight', async () => {

@@ -137,7 +137,7 @@ export class ModelStore {
   }
 
   grant(ttlMs: number): string {
-    if (this.full) throw new ShardError('refused', `${this.name}: no space`, { noSpace: true });
+    if (this.full) throw new ShardError('rejected', `${this.name}: no space`, { noSpace: true });
     const id = this.random.hex(8);
     // Leases in etcd last whole seconds.
     const ttl = Math.ceil(ttlMs / 1000) * 1000;
@@ -274,7 +274,7 @@ export class ModelStore {
       bytes += change.put.length + change.value.length;
       if (puts.has(change.put)) throw rejected(`duplicate key ${change.put} in txn`);
       puts.add(change.put);
-      if (this.full) throw new ShardError('refused', `${this.name}: no space`, { noSpace: true });
+      if (this.full) throw new ShardError('rejected', `${this.name}: no space`, { noSpace: true });
     }
     if (bytes > REQUEST_BYTES_MAX) throw rejected('the request is too large');
     for (const change of changes) {
@@ -358,7 +358,7 @@ export class ModelStore {
 }
 
 function rejected(detail: string): ShardError {
-  return new ShardError('refused', detail);
+  return new ShardError('rejected', detail);
 }
 
 /** The key has a value and no older versions. */

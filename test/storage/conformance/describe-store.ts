@@ -45,7 +45,7 @@ function describeRest(scene: () => Scene, made: () => StoreUnderTest, facts: Sto
       expect((await s.all(2, old)).map((entry) => string(entry.value))).toEqual(['a', 'b', 'c']);
       await s.store.compact(now);
       const failure = await failureOf(s.store.range(s.folder, s.end, { limit: 2, revision: old }));
-      expect(failure.outcome).toBe('refused');
+      expect(failure.outcome).toBe('rejected');
       expect((await s.all(2, now)).map((entry) => string(entry.value))).toEqual(['a', 'c', 'd']);
     });
 
@@ -93,7 +93,7 @@ function describeRest(scene: () => Scene, made: () => StoreUnderTest, facts: Sto
       () => other.confirm(s.key('term/t1')),
       () => other.txn({ compares: [], changes: [{ put: s.key('a'), value: text('a') }] }),
     ]) {
-      expect((await failureOf(call())).outcome).toBe('refused');
+      expect((await failureOf(call())).outcome).toBe('rejected');
     }
     expect(await s.names()).toEqual(['term/t1']);
   });

@@ -151,7 +151,7 @@ export function describeMoreTxns(scene: () => Scene, facts: StoreFacts): void {
         Array.from({ length: count }, (_, i) => ({ put: s.key(`k${i}`), value: text('x') }));
       await s.store.txn({ compares: [], changes: many(LIMITS.txnOpsMax) });
       const failure = await failureOf(s.store.txn({ compares: [], changes: many(LIMITS.txnOpsMax + 1) }));
-      expect(failure.outcome).toBe('refused');
+      expect(failure.outcome).toBe('rejected');
     });
 }
 

@@ -130,9 +130,9 @@ export function describeLeases(scene: () => Scene, facts: StoreFacts): void {
     it('rejects a put on a lease that does not exist', async () => {
       const s = scene();
       const changes: Change[] = [{ put: s.key('a'), value: text('v'), lease: '4711' }];
-      expect((await failureOf(s.store.txn({ compares: [], changes }))).outcome).toBe('refused');
+      expect((await failureOf(s.store.txn({ compares: [], changes }))).outcome).toBe('rejected');
       const first = await s.term();
-      expect((await failureOf(s.commit(1, first, text('x'), changes))).outcome).toBe('refused');
+      expect((await failureOf(s.commit(1, first, text('x'), changes))).outcome).toBe('rejected');
       expect(await s.names()).toEqual(['term/t1']);
     });
 }

@@ -55,7 +55,7 @@ it('with less than the reserve free, only reads and deletions reach LMDB', async
     ...entry,
     changes: [],
   };
-  const full = { outcome: 'refused', noSpace: true };
+  const full = { outcome: 'rejected', noSpace: true };
   expect(await failureOf(store.commit(commit))).toMatchObject(full);
   expect(await failureOf(put(store, 'new'))).toMatchObject(full);
   await store.txn({ compares: [], changes: [{ delete: 'old' }] });
@@ -87,7 +87,7 @@ it('after a write has failed, the next one waits until a test write succeeds', (
   const cause = Object.assign(new Error('Disk quota exceeded'), { code: constants.errno.EDQUOT });
   expect(guard.failed(cause, 'unknown')).toMatchObject({ outcome: 'unknown', noSpace: true });
   for (now of [1, LIMITS.diskProbeMs, LIMITS.diskProbeMs + 1])
-    expect(guard.obstacle()).toMatchObject({ outcome: 'refused', noSpace: true });
+    expect(guard.obstacle()).toMatchObject({ outcome: 'rejected', noSpace: true });
   expect(write).toHaveBeenCalledOnce();
   write.mockRestore();
   syncBuiltinESMExports();

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
 import { unpackPackage } from '../../../src/cli/dev/programs/debian-package.ts';
-import { cacheFolder, sayOnStderr } from '../../../src/cli/dev/programs/provide.ts';
+import { cacheFolder, printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { compileScript } from './compile.ts';
 
 const canTrace = (program: string): boolean =>
@@ -16,7 +16,7 @@ const canTrace = (program: string): boolean =>
 async function provideStrace(): Promise<string> {
   if (canTrace('strace')) return 'strace';
   const target = join(cacheFolder('strace'), 'strace');
-  await unpackPackage({ name: 'strace', program: 'usr/bin/strace', target }, sayOnStderr);
+  await unpackPackage({ name: 'strace', program: 'usr/bin/strace', target }, printToStderr);
   if (!canTrace(target)) throw new Error('strace may not trace processes here');
   return target;
 }

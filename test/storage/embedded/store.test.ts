@@ -47,7 +47,7 @@ async function rejection(call: Promise<unknown>): Promise<ShardError> {
     (reason: unknown) => reason,
   );
   expect(error).toBeInstanceOf(ShardError);
-  expect((error as ShardError).outcome).toBe('refused');
+  expect((error as ShardError).outcome).toBe('rejected');
   return error as ShardError;
 }
 

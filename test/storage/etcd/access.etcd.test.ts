@@ -100,7 +100,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
       const store = openEtcdStore({ ...shardOn(cluster), tls: wrong });
       for (const call of [store.commit(commitOn('holdfast/term/x', 1)), store.get('holdfast/term/x')]) {
         const failure = await failureOf(call);
-        expect(failure).toMatchObject({ outcome: 'refused', reason: 'certificate' });
+        expect(failure).toMatchObject({ outcome: 'rejected', reason: 'certificate' });
         expect(failure.addresses).toMatchObject([{ address: cluster.endpoints[0], reason: 'certificate' }]);
       }
       await store.close();
@@ -259,7 +259,7 @@ describe.skipIf(etcdMissing)('users', () => {
     ] as const;
     for (const [settings, reason] of cases) {
       const store = openEtcdStore(settings);
-      const refused = { outcome: 'refused', reason };
+      const refused = { outcome: 'rejected', reason };
       expect(await failureOf(store.commit(commitOn('holdfast/term/x', 1)))).toMatchObject(refused);
       const put = { compares: [], changes: [{ put: 'x', value }] };
       expect(await failureOf(store.txn(put))).toMatchObject(refused);
@@ -292,7 +292,7 @@ describe.skipIf(etcdMissing)('a full store', () => {
       };
       const outcome = await store.commit(commit).catch((error: unknown) => error);
       if (outcome instanceof ShardError) {
-        expect([outcome.outcome, outcome.noSpace]).toEqual(['refused', true]);
+        expect([outcome.outcome, outcome.noSpace]).toEqual(['rejected', true]);
         break;
       }
       expect(outcome).toMatchObject({ succeeded: true });

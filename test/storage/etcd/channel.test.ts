@@ -115,7 +115,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     let code: number = constants.NGHTTP2_REFUSED_STREAM;
     const port = await startMember((stream) => stream.close(code));
     const channel = channelTo([port], 1_000);
-    expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('refused');
+    expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('rejected');
     code = constants.NGHTTP2_INTERNAL_ERROR;
     expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('unknown');
   });
@@ -172,7 +172,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     const started = performance.now();
     let calls = 0;
     for (; performance.now() - started < 1_500; calls++) {
-      expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('refused');
+      expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('rejected');
     }
     expect(attempts).toBeLessThan(20);
     expect(calls).toBeLessThan(20);
@@ -218,7 +218,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     await ask(channelTo([learner, leaderless], 1_000));
     expect(called).toEqual(['fit', 'leaderless']);
     const failure = await failureOf(ask(channelTo([learner], 1_000)));
-    expect(failure).toMatchObject({ outcome: 'refused', reason: 'learner' });
+    expect(failure).toMatchObject({ outcome: 'rejected', reason: 'learner' });
   });
 
   it('that is near is used first, and again once it serves', async () => {
@@ -276,7 +276,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
       stream.end();
     };
     const channel = channelTo([await startMember(drop, state), await startMember(respond)], 1_000);
-    for (let i = 0; i < 3; i++) expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'refused' });
+    for (let i = 0; i < 3; i++) expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'rejected' });
     expect(channel.member).toBe(0);
     state.hasLeader = false;
     await failureOf(ask(channel));
@@ -288,7 +288,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     const channel = channelTo([await startMember((stream) => stream.session?.destroy(), state)], 1_000);
     expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'unknown' });
     state.cluster = 2;
-    expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'refused', reason: 'wrong_cluster' });
+    expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'rejected', reason: 'wrong_cluster' });
   });
 
   it('that has no leader and lets a call time out is reported as having no quorum', async () => {
@@ -335,7 +335,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     });
     const channel = channelTo([port], 300, { username: 'holdfast', passwordFile });
     const early = await Promise.all([1, 2, 3].map(() => failureOf(ask(channel))));
-    expect(early.map(({ outcome }) => outcome)).toEqual(['refused', 'refused', 'refused']);
+    expect(early.map(({ outcome }) => outcome)).toEqual(['rejected', 'rejected', 'rejected']);
     await expect.poll(() => ask(channel).catch(() => undefined), { timeout: 5_000 }).toEqual(RESPONSE);
     expect(logins).toBe(1);
   });

@@ -116,11 +116,11 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect(await c.commit()).toBe(true);
     await cluster.members[0].kill();
     await timed(COMMIT_MS, failureOf(c.commit()));
-    expect((await timed(COMMIT_MS, failureOf(c.commit()))).outcome).toBe('refused');
-    expect((await timed(COMMIT_MS, failureOf(store.confirm(c.termKey)))).outcome).toBe('refused');
-    expect((await timed(CALL_MS, failureOf(store.get(c.termKey)))).outcome).toBe('refused');
+    expect((await timed(COMMIT_MS, failureOf(c.commit()))).outcome).toBe('rejected');
+    expect((await timed(COMMIT_MS, failureOf(store.confirm(c.termKey)))).outcome).toBe('rejected');
+    expect((await timed(CALL_MS, failureOf(store.get(c.termKey)))).outcome).toBe('rejected');
     const txn = { compares: [], changes: [{ put: 'holdfast/x', value: new Uint8Array(1) }] };
-    expect((await timed(CALL_MS, failureOf(store.txn(txn)))).outcome).toBe('refused');
+    expect((await timed(CALL_MS, failureOf(store.txn(txn)))).outcome).toBe('rejected');
     await cluster.members[0].start();
     await c.recover();
     expect(await c.commit()).toBe(true);
@@ -132,7 +132,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect(await c.commit()).toBe(true);
     cluster.members[0].pause();
     expect((await timed(COMMIT_MS, failureOf(c.commit()))).outcome).toBe('unknown');
-    expect((await timed(COMMIT_MS, failureOf(c.commit()))).outcome).toBe('refused');
+    expect((await timed(COMMIT_MS, failureOf(c.commit()))).outcome).toBe('rejected');
     await timed(CALL_MS, failureOf(store.get(c.termKey)));
     await timed(CALL_MS, failureOf(store.txn({ compares: [], changes: [{ delete: 'holdfast/x' }] })));
     cluster.members[0].resume();
@@ -169,8 +169,8 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     await cluster.members[0].stop();
     store = openEtcdStore(shardOn(cluster));
     const c = new Chain(store);
-    expect((await timed(COMMIT_MS, failureOf(c.commit()))).outcome).toBe('refused');
-    expect((await timed(CALL_MS, failureOf(store.grantLease(4_000)))).outcome).toBe('refused');
+    expect((await timed(COMMIT_MS, failureOf(c.commit()))).outcome).toBe('rejected');
+    expect((await timed(CALL_MS, failureOf(store.grantLease(4_000)))).outcome).toBe('rejected');
     await timed(COMMIT_MS, failureOf(store.status()));
     await cluster.members[0].start();
     await c.begin();

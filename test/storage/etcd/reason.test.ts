@@ -38,7 +38,7 @@ it('a failure names the addresses that were tried, over both clients', async () 
   const store = openEtcdStore({ name: 's0', engine: 'etcd', endpoints, weight: 1 });
   for (const call of [store.confirm('x'), store.get('x')]) {
     const failure = await failureOf(call);
-    expect(failure).toMatchObject({ outcome: 'refused', reason: 'refused' });
+    expect(failure).toMatchObject({ outcome: 'rejected', reason: 'refused' });
     expect(failure.addresses.length).toBeGreaterThan(0);
     for (const { address, reason } of failure.addresses) {
       expect(endpoints).toContain(address);

@@ -75,17 +75,17 @@ describe('members that deny their status', () => {
   it('report missing permissions if they also deny every key', async () => {
     const deny = (stream: ServerHttp2Stream) => rejectWith(stream, 7, 'etcdserver: permission denied');
     const store = open(await startMember(deny, { deniesStatus: true }));
-    expect(await failureOf(store.status())).toMatchObject({ outcome: 'refused', reason: 'not_allowed' });
+    expect(await failureOf(store.status())).toMatchObject({ outcome: 'rejected', reason: 'not_allowed' });
   });
 });
 
 describe('a commit that is too large', () => {
   it.each([
-    ['etcd', 3, 'etcdserver: request is too large', 'refused'],
-    ['etcd behind grpc-proxy', 2, 'etcdserver: request is too large', 'refused'],
+    ['etcd', 3, 'etcdserver: request is too large', 'rejected'],
+    ['etcd behind grpc-proxy', 2, 'etcdserver: request is too large', 'rejected'],
     // The message that was too large could also have been the response.
     ['gRPC', 8, 'trying to send message larger than max (5050 vs. 4096)', 'unknown'],
-    ['an HTTP proxy', 413, '', 'refused'],
+    ['an HTTP proxy', 413, '', 'rejected'],
   ])('for %s is reported with its size', async (_, status, text, outcome) => {
     const port = await startMember((stream) => {
       if (status === 413) stream.resume().respond({ ':status': status }, { endStream: true });

@@ -88,7 +88,7 @@ describe('the sampler', () => {
   it('counts every event while there are few', () => {
     const sampler = new Sampler();
     for (let tick = 0; tick < 100; tick++) {
-      for (let i = 0; i < LIMITS.topCountedATick - 1; i++) expect(sampler.next()).toBe(1);
+      for (let i = 0; i < LIMITS.topCountedPerTick - 1; i++) expect(sampler.next()).toBe(1);
       sampler.tick();
     }
   });
@@ -106,7 +106,7 @@ describe('the sampler', () => {
       }
       sampler.tick();
     }
-    expect(counted).toBeLessThan(200 * 4 * LIMITS.topCountedATick);
+    expect(counted).toBeLessThan(200 * 4 * LIMITS.topCountedPerTick);
     for (const sum of sums) expect(sum / (50 * eventsATick)).toBeCloseTo(1, 1);
     for (let tick = 0; tick < 20; tick++) sampler.tick();
     expect([sampler.next(), sampler.next()]).toEqual([1, 1]);

@@ -62,10 +62,12 @@ it('keeps the order of all kinds of messages in both directions, also when the b
     main.send(new ArrayBuffer(i), i, i + 1, () => undefined);
     main.connectionClosed(i);
     worker.send({ kind: 'responses', buffer: new ArrayBuffer(i), length: i });
-    worker.send({ kind: 'noted', ttlMs: i });
+    worker.send({ kind: 'ttlRecorded', ttlMs: i });
   }
   await vi.waitFor(() => expect(inWorker).toEqual(numbers.flatMap((i) => [[i, i + 1], i])));
-  await vi.waitFor(() => expect(inMain).toEqual(numbers.flatMap((i) => [i, { kind: 'noted', ttlMs: i }])));
+  await vi.waitFor(() =>
+    expect(inMain).toEqual(numbers.flatMap((i) => [i, { kind: 'ttlRecorded', ttlMs: i }])),
+  );
 });
 
 it('lets a worker that is behind read its sockets between batches, and keeps their order', async () => {

@@ -32,6 +32,6 @@ it('returns slots to their home region once its terms have been stable for a min
   expect(plan(1_050_001)).toBe(false);
   const back = 1_060_000;
   expect(plan(back, HOME)).toBe(false);
-  expect(plan(back + LIMITS.homecomingMs - 1, HOME)).toBe(false);
-  expect(plan(back + LIMITS.homecomingMs, HOME)).toBe(true);
+  expect(plan(back + LIMITS.returnHomeMs - 1, HOME)).toBe(false);
+  expect(plan(back + LIMITS.returnHomeMs, HOME)).toBe(true);
 });

@@ -78,8 +78,8 @@ it('reports a failed compaction with its own cause', async () => {
 
 it('without permission, fails only if nothing else compacts the store', async () => {
   const { compact, look, tasks, range } = await compacted();
-  compact.mockRejectedValue(new ShardError('refused', 'permission denied', { reason: 'not_allowed' }));
-  range.mockRejectedValueOnce(new ShardError('refused', 'required revision has been compacted'));
+  compact.mockRejectedValue(new ShardError('rejected', 'permission denied', { reason: 'not_allowed' }));
+  range.mockRejectedValueOnce(new ShardError('rejected', 'required revision has been compacted'));
   await look(LIMITS.compactAfterMsMax);
   await look(LIMITS.historyMsMax - 1);
   expect(tasks.failed).not.toHaveBeenCalled();

@@ -21,7 +21,7 @@ it('reports that the disk is full until there is space again', async ({ skip, on
 
   const other = join(folder.path, 'other');
   expect(() => writeFileSync(other, new Uint8Array(4 * 1024 * 1024))).toThrow('ENOSPC');
-  await expect(write()).rejects.toMatchObject({ outcome: 'refused', noSpace: true });
+  await expect(write()).rejects.toMatchObject({ outcome: 'rejected', noSpace: true });
   space.writeRejected();
   await space.check(1);
   expect(space.state).toBe('full');

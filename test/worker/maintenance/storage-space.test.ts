@@ -106,7 +106,7 @@ it('warns once if etcd denies compaction, unless something else compacts the his
     const rig = await WorkerRig.begin();
     if (others) rig.store.compact(rig.store.revision);
     const a = rig.start('a');
-    a.connection.compact = () => Promise.reject(new ShardError('refused', 'permission denied'));
+    a.connection.compact = () => Promise.reject(new ShardError('rejected', 'permission denied'));
     await rig.run(10 * LIMITS.compactEveryMs);
     const warnings = () => warningsOf(a).filter((line) => line.includes('auto-compaction'));
     expect(warnings()).toHaveLength(others ? 0 : 1);

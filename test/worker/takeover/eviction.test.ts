@@ -98,7 +98,7 @@ describe('a process that has left its address', () => {
   it('is evicted after an error of the store, which is logged once and counted', async () => {
     const { rig, a, b } = await three();
     a.kill();
-    const error = new ShardError('refused', 'no leader');
+    const error = new ShardError('rejected', 'no leader');
     vi.spyOn(b.connection, 'grantLease').mockRejectedValueOnce(error).mockRejectedValueOnce(error);
     suspect(b, a, 'connection_refused');
     expect(await rig.until(() => a.term === '', 1_500)).toBe(true);

@@ -97,7 +97,7 @@ it('does not use a checkpoint that the owner has replaced since', async () => {
 it('still takes over if reading ahead fails', async () => {
   const { rig, workers, slots } = await withCheckpoints('a', 'b');
   const [owner, successor] = workers;
-  const txn = vi.spyOn(successor.connection, 'txn').mockRejectedValue(new ShardError('refused', 'not now'));
+  const txn = vi.spyOn(successor.connection, 'txn').mockRejectedValue(new ShardError('rejected', 'not now'));
   owner.kill();
   successor.worker.setSilent(['a']);
   await rig.run(SOON_MS);

@@ -35,7 +35,7 @@ function claimOf(slot: number, ...terms: string[]): Claimed {
 }
 
 it('a slot that becomes wanted meanwhile comes after the step that is being read', async () => {
-  setLimits({ takeOverStepBytes: 1 });
+  setLimits({ takeoverStepBytes: 1 });
   const slots = [...Array(5 * SLOTS_PER_ARENA).keys()];
   const store = journalsOf(slots.map((slot) => ['a', slot, 1]));
   const claims = slots.map((slot) => claimOf(slot, 'a'));
@@ -49,7 +49,7 @@ it('a slot that becomes wanted meanwhile comes after the step that is being read
 });
 
 it('the many effects of one slot are replayed with pauses', async () => {
-  setLimits({ takeOverStepBytes: 1_000 });
+  setLimits({ takeoverStepBytes: 1_000 });
   const store = journalsOf(Array.from({ length: 500 }, (_, i) => ['a', 7, i + 1]));
   let pauses = 0;
   const [{ slot }] = await recover(store, [claimOf(7, 'a')], { ...ME, pause: async () => void pauses++ });

@@ -12,7 +12,7 @@ const claimOf = (slot: number) => acquire(slot, `token-${slot}`.padEnd(22, '-'))
 
 /** Returns the successor of a worker that held a lock in each slot, just before it takes over. */
 async function successorOfAll() {
-  setLimits({ takeOverStepBytes: 1 });
+  setLimits({ takeoverStepBytes: 1 });
   const rig = await WorkerRig.begin();
   const owner = rig.start('a');
   await rig.run(SOON_MS);

@@ -5,7 +5,7 @@
  *   GET /v1/audit?principal=        what one principal did
  */
 import {
-  type AuditResponses,
+  type AuditQueries,
   AuditUnavailable,
   type Found,
   type LogCursor,
@@ -18,7 +18,7 @@ import type { Exchange } from '../exchange.ts';
 import { readQuery } from '../request-target.ts';
 
 interface HistoryContext {
-  readonly audit: AuditResponses | undefined;
+  readonly audit: AuditQueries | undefined;
   readonly routing: Pick<Routing, 'locator'>;
   logError(error: unknown, requestId: string): void;
 }

@@ -17,6 +17,7 @@ import type { OwnerShare } from '../../../cluster/routing/owner-shares.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { Kind, Op } from '../../../platform/op.ts';
+import { nextBackoffMs } from '../../../platform/backoff.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../protocol/binary/response.ts';
 import { renderState } from '../../../protocol/json/response.ts';
 import { ListPage, readListCover, readListEntry, readListPage } from '../../../protocol/binary/page.ts';
@@ -256,7 +257,7 @@ class Listing implements Connection {
     this.covered.fill(0);
     this.bound = undefined;
     this.timer = clock.after(this.delayMs, () => this.exchange.guard(() => this.ask()));
-    this.delayMs = Math.min(LIMITS.resumeMsMax, this.delayMs * 2);
+    this.delayMs = nextBackoffMs(this.delayMs, LIMITS.resumeMsMax);
   }
 
   private fail(code: ErrorCode, detail?: string): void {

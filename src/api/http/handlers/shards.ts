@@ -197,7 +197,7 @@ function settle(exchange: Exchange, work: Promise<object>, logError: LogError): 
   work.then(
     (response) => exchange.json(200, JSON.stringify(response)),
     (error: unknown) => {
-      if (error instanceof Error && error.name === 'OperatorRefusal')
+      if (error instanceof Error && error.name === 'OperatorRejection')
         return exchange.fault((error as Rejection).code, error.message);
       logError(error, exchange.requestId);
       exchange.fault('internal');

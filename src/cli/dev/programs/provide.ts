@@ -17,7 +17,7 @@ const POLL_MS = 500;
 /** Prints a progress message. */
 export type Say = (line: string) => void;
 
-export const sayOnStderr: Say = (line) => process.stderr.write(`${line}\n`);
+export const printToStderr: Say = (line) => process.stderr.write(`${line}\n`);
 
 /** `$XDG_CACHE_HOME/holdfast/<name>`. */
 export function cacheFolder(name: string): string {

@@ -11,7 +11,7 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { oneAtATime, sayOnStderr, type Say } from './provide.ts';
+import { oneAtATime, printToStderr, type Say } from './provide.ts';
 
 export interface Binary {
   /** A file, a name in PATH, or a folder if the program has `folderWith`. */
@@ -61,7 +61,7 @@ export interface Installer {
 const PROBE_MS = 30_000;
 
 /** @throws Error: no source has the program; the message says why each installation failed */
-export async function provide(program: Program, say: Say = sayOnStderr): Promise<Binary> {
+export async function provide(program: Program, say: Say = printToStderr): Promise<Binary> {
   const { title, variable, folderWith, minVersion, sources } = program;
   await program.requires?.();
   const named = variable === undefined ? undefined : process.env[variable];

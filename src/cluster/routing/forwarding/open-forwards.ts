@@ -8,6 +8,7 @@
  *                                                 and a backoff before the next try
  */
 import { LIMITS } from '../../../platform/limits.ts';
+import { backoffMs } from '../../../platform/backoff.ts';
 
 export class OpenForwards {
   private readonly count: Uint32Array;
@@ -69,7 +70,7 @@ export class OpenForwards {
   backOff(slot: number, now: number): void {
     if (this.retryAt.has(slot)) return;
     const doublings = Math.max(0, (this.rejections.get(slot) ?? 0) - 1);
-    const delayMs = Math.min(LIMITS.notOwnerRetryMsMax, LIMITS.notOwnerRetryMs * 2 ** doublings);
+    const delayMs = backoffMs(doublings, LIMITS.notOwnerRetryMs, LIMITS.notOwnerRetryMsMax);
     this.retryAt.set(slot, now + delayMs);
   }
 

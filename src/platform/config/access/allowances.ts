@@ -14,7 +14,7 @@ export interface Rate {
 }
 
 /** Default rates for callers that the keys file does not list. Undefined means unlimited. */
-export interface UsualRates {
+export interface DefaultRates {
   readonly principal: Rate | undefined;
   /** Applies per IP address to callers without a valid key. */
   readonly address: Rate | undefined;

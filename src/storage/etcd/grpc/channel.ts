@@ -19,6 +19,7 @@
 import { LIMITS } from '../../../platform/limits.ts';
 import type { AddressFailure, ShardError } from '../../store.ts';
 import type { Endpoint } from '../../../platform/config/urls/address.ts';
+import { nextBackoffMs } from '../../../platform/backoff.ts';
 import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
 import {
@@ -173,7 +174,7 @@ export class Channel {
     }
     if (!isMemberFault(failure)) return false;
     if (this.access.addresses.areSeveral) session.retire(failure.message);
-    return kind === 'idempotent' || failure.outcome === 'refused';
+    return kind === 'idempotent' || failure.outcome === 'rejected';
   }
 
   /**
@@ -232,7 +233,7 @@ export class Channel {
     }
     this.failures = failures;
     if (leaderless?.usable) return this.use(leaderless);
-    this.backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(BACKOFF_MS_MIN, this.backoffMs * 2));
+    this.backoffMs = nextBackoffMs(this.backoffMs, BACKOFF_MS_MAX, BACKOFF_MS_MIN);
     throw noneReached(this.access.shard, failures);
   }
 

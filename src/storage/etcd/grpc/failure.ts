@@ -88,7 +88,7 @@ export class EtcdError extends ShardError {
   constructor(receivedStatus: number, detail: string, options: FailureOptions = {}) {
     const status = realStatus(receivedStatus, detail);
     const noSpace = detail.includes('database space exceeded');
-    super(isRejection(status, detail) ? 'refused' : 'unknown', withAddress(detail, options), {
+    super(isRejection(status, detail) ? 'rejected' : 'unknown', withAddress(detail, options), {
       ...describeFailure(detail, options),
       noSpace,
     });
@@ -144,7 +144,7 @@ function isRejection(status: number, detail: string): boolean {
 
 /** Creates the error for a request that was never sent. */
 export function neverSent(detail: string, options: FailureOptions = {}): ShardError {
-  return new ShardError('refused', withAddress(detail, options), describeFailure(detail, options));
+  return new ShardError('rejected', withAddress(detail, options), describeFailure(detail, options));
 }
 
 /** @throws EtcdError if the response cannot be decoded */
@@ -169,13 +169,13 @@ export function noneReached(
 ): ShardError {
   const each = addresses.map(({ address, detail }) => `${address}: ${detail}`).join('; ');
   const detail = `${shard}: ${summary}${each === '' ? '' : ` (${each})`}`;
-  return new ShardError('refused', detail, { reason: addresses.at(0)?.reason ?? 'no_answer', addresses });
+  return new ShardError('rejected', detail, { reason: addresses.at(0)?.reason ?? 'no_answer', addresses });
 }
 
 /** Creates the error for a failed login. The call that needed the token was not sent. */
 export function loginFailed(shard: string, cause: unknown): ShardError {
   const known = cause instanceof ShardError;
-  return new ShardError('refused', `${shard}: authentication failed: ${(cause as Error).message}`, {
+  return new ShardError('rejected', `${shard}: authentication failed: ${(cause as Error).message}`, {
     cause,
     reason: known ? cause.reason : 'file',
     addresses: addressesOf(cause),

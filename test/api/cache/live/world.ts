@@ -76,9 +76,9 @@ export class World {
       reject: () => {},
       checker: undefined,
       log: {
-        info: (line) => this.log.push(line),
-        warn: (line) => this.log.push(line),
-        error: (line) => this.log.push(line),
+        info: (_, line) => this.log.push(line),
+        warn: (_, line) => this.log.push(line),
+        error: (_, line) => this.log.push(line),
       },
     });
     cache.connection = 1;

@@ -243,7 +243,7 @@ describe('a call', () => {
 
   it('to a server of another protocol is never sent', async () => {
     const port = await startRawMember(({ socket }) => void socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'));
-    await expect(connect(port)).rejects.toMatchObject({ outcome: 'refused', reason: 'not_understood' });
+    await expect(connect(port)).rejects.toMatchObject({ outcome: 'rejected', reason: 'not_understood' });
   });
 
   it('after the last possible stream goes to a new connection', async () => {

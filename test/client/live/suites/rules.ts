@@ -1,8 +1,8 @@
 /** The rules of the service as a client sees them. The fake service must follow them like the real one. */
 import { describe, expect, test } from 'vitest';
-import type { AcquireOptions, Holdfast, HoldfastError, Lock } from '../../../src/client/index.ts';
-import { Chance } from '../chance.ts';
-import { aborted, type Service, until, useServices } from './server.ts';
+import type { AcquireOptions, Holdfast, HoldfastError, Lock } from '../../../../src/client/index.ts';
+import { Chance } from '../../chance.ts';
+import { aborted, type Service, until, useServices } from '../server.ts';
 
 const services = useServices();
 const TOKEN = 'a'.repeat(22);

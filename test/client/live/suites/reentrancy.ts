@@ -1,8 +1,8 @@
 /** Nested calls of `using` with `reentrant`. */
 import { describe, expect, test } from 'vitest';
-import { type Lock, LockHeldError, LockLostError, type UsingOptions } from '../../../src/client/index.ts';
-import { pause } from '../../servers/holdfast.ts';
-import { aborted, useServices } from './server.ts';
+import { type Lock, LockHeldError, LockLostError, type UsingOptions } from '../../../../src/client/index.ts';
+import { pause } from '../../../servers/holdfast.ts';
+import { aborted, useServices } from '../server.ts';
 
 const reentrant = { reentrant: true };
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../../src/cli/dev/servers/etcd.ts';
 import {
   HoldfastError,
   type Lock,
@@ -7,9 +7,9 @@ import {
   LockLostError,
   UnavailableError,
   WaitTimeoutError,
-} from '../../../src/client/index.ts';
-import { pause } from '../../servers/holdfast.ts';
-import { aborted, until, useServer, useServices } from './server.ts';
+} from '../../../../src/client/index.ts';
+import { pause } from '../../../servers/holdfast.ts';
+import { aborted, until, useServer, useServices } from '../server.ts';
 
 const live = useServer();
 const services = useServices();

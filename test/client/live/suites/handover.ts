@@ -1,8 +1,8 @@
 /** Locks that outlive their `Lock` object: `detach` and `adopt`, and `keepMs`. */
 import { describe, expect, test } from 'vitest';
-import { http } from '../../../src/client/http-link.ts';
-import { type Holdfast, type LockHandle, LockLostError } from '../../../src/client/index.ts';
-import { aborted, useServices } from './server.ts';
+import { http } from '../../../../src/client/http-link.ts';
+import { type Holdfast, type LockHandle, LockLostError } from '../../../../src/client/index.ts';
+import { aborted, useServices } from '../server.ts';
 
 const [[, live], [, fake]] = useServices();
 const KEEP_MS = 3_600_000;

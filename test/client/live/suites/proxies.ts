@@ -3,11 +3,11 @@
  * waits.
  */
 import { describe, expect, test } from 'vitest';
-import { systemHost } from '../../../src/client/host.ts';
-import { http } from '../../../src/client/http-link.ts';
-import { Holdfast } from '../../../src/client/index.ts';
-import { Relay } from './relay.ts';
-import { until, useServer } from './server.ts';
+import { systemHost } from '../../../../src/client/host.ts';
+import { http } from '../../../../src/client/http-link.ts';
+import { Holdfast } from '../../../../src/client/index.ts';
+import { Relay } from '../relay.ts';
+import { until, useServer } from '../server.ts';
 
 const live = useServer();
 

@@ -1,9 +1,9 @@
 /** All calls other than the plain lock, over a WebSocket, over plain HTTP, and with the fake service. */
 import { describe, expect, test } from 'vitest';
-import { LockHeldError, LockLostError, type LockState } from '../../../src/client/index.ts';
-import { http } from '../../../src/client/http-link.ts';
-import { pause } from '../../servers/holdfast.ts';
-import { aborted, until, useServices } from './server.ts';
+import { LockHeldError, LockLostError, type LockState } from '../../../../src/client/index.ts';
+import { http } from '../../../../src/client/http-link.ts';
+import { pause } from '../../../servers/holdfast.ts';
+import { aborted, until, useServices } from '../server.ts';
 
 const services = useServices();
 const [[, live], [, fake]] = services;
