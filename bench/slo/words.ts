@@ -59,7 +59,7 @@ function saturationText({ available, used, needed }: Saturation): string {
   return `the CPUs were saturated (${used.toFixed(2)} of ${available} cores); this load needs about ${needed} cores`;
 }
 
-/** What was judged, and on which etcd. */
+/** Names the set of targets and the number of etcd members. */
 export function setupText({ isStretch, members = 1 }: Pick<Outcome, 'isStretch' | 'members'>): string {
   return `${isStretch ? 'Stretch goals' : 'Service levels'} on ${membersText(members)}.`;
 }

@@ -2,7 +2,7 @@ package holdfast
 
 import "time"
 
-// What the service accepts.
+// Limits that the service enforces.
 const (
 	ttlMin            = time.Second
 	ttlMax            = 24 * time.Hour

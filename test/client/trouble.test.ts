@@ -257,7 +257,7 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(stage.service.holderOf('lock')).toBeUndefined();
   });
 
-  test('a watch that is aborted lets the process exit, even if nobody reads it any more', async () => {
+  test('an aborted watch lets the process exit, even if it is no longer read', async () => {
     const stage = stageOf();
     const aborter = new AbortController();
     await settled(stage.world, stage.holdfast.watch('lock', { signal: aborter.signal }).next());

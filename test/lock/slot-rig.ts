@@ -40,7 +40,7 @@ export interface OpResult {
   readonly slotState?: number;
 }
 
-/** The calls of the observer. `of`: the attempt of a waiter, or the fencing token of a claim. */
+/** Recorded observer calls. `of` is a waiter's attempt or a claim's fencing token. */
 export interface Notification {
   readonly what: 'granted' | 'rejected' | 'lost' | 'contended' | 'changed' | 'begins';
   readonly of: number | string;

@@ -41,7 +41,7 @@ export class Suspects {
   }
 
   /**
-   * Call this several times a second.
+   * Call this several times per second.
    * @param contacts one for each other process with a living term
    */
   update(contacts: readonly PeerContact[], inbound: InboundLinks, now: number): void {

@@ -32,7 +32,7 @@ export class WaitOrWatch implements OpenRequest {
   responder: Responder | undefined;
   readonly kind: number;
   readonly receivedAt: number;
-  /** The deadline. A watch that has been registered once has none. */
+  /** The deadline. A watch has no deadline after its first registration. */
   until: number;
 
   /**

@@ -21,7 +21,7 @@ export class FakeNetwork {
   /** The lock names of claims that have a `maxHoldMs`, by token. */
   readonly limitedClaims = new Map<string, string>();
   #isDown = false;
-  /** Those of the latest link. Events about locks reach the client through them even after it has closed. */
+  /** The latest link's callbacks. Lock events reach the client through them even after the link closes. */
   #events: LinkEvents | undefined;
 
   constructor(service: MemoryService, scheduler: Scheduler) {

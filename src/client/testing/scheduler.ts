@@ -1,7 +1,7 @@
 /**
  * The one clock and event queue of a fake service and its clients, made to work under fake timers.
  *
- * - Work without a delay needs no timer, so calls complete while fake time stands still.
+ * - Work without a delay needs no timer, so calls complete while fake time is paused.
  * - That work also runs at the end of each timer callback. So locks are renewed during a synchronous
  *   `advanceTimersByTime`, which runs no microtasks.
  * - Time follows `Date`, which all fake timers replace, and never goes back.

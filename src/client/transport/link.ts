@@ -24,7 +24,7 @@ export interface LinkEvents {
 export interface Link {
   readonly url: string;
   send(calls: readonly Call[]): void;
-  /** Called when nobody needs the response any more. */
+  /** Called when the response is no longer needed. */
   forget(call: Call): void;
   /**
    * Called once per tick. Returns true if the server seems gone. `isExpecting`: the client waits for a

@@ -13,7 +13,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { latin1 } from '../../lock/table/latin1.ts';
 
-/** What happens to locks. */
+/** The kinds of events that are counted per lock. */
 export const Event = { wait: 0, grant: 1 } as const;
 export type Event = (typeof Event)[keyof typeof Event];
 const EVENTS: readonly Event[] = Object.values(Event);

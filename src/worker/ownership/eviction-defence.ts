@@ -1,5 +1,5 @@
 /**
- * What a worker does when other processes try to evict its own (worker/takeover/eviction.ts).
+ * A worker's defence when peers try to evict its process (worker/takeover/eviction.ts).
  *
  * It rebuts each vote with a commit. So a process whose links are broken, or whose main thread is busy,
  * keeps its terms as long as any of its workers runs.

@@ -42,7 +42,7 @@ import type { ProcessIdentity } from '../channel/messages.ts';
 
 export type CommitEnd = 'committed' | 'lost' | 'lostUnknown';
 
-/** What became of an attempt that was sent before the previous round trip had ended. */
+/** The outcome of an attempt that was sent before the previous round trip had ended. */
 export interface EarlyReply {
   /** When the first attempt was sent (monotonic ms). */
   readonly sentAt: number;

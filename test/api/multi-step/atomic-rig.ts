@@ -47,7 +47,7 @@ export function acquires(of: readonly string[], session = ''): Op[] {
   return sameAcquires(of, session);
 }
 
-/** The same acquires with the tokens of the last batch. */
+/** Builds acquires that reuse the tokens of the last batch. */
 export const sameAcquires = (of: readonly string[], session = ''): Op[] =>
   of.map((name, i) => acquireOp(name, tokens[i], session, session === '' ? TTL_MS : 0));
 

@@ -1,4 +1,4 @@
-/** Whatever the worker and the link do, each wait gets exactly one final response, and a true one. */
+/** Whatever the worker and the link do, each wait gets exactly one final response, which is correct. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpFlag } from '../../../src/platform/op.ts';

@@ -30,7 +30,7 @@ const SCENARIOS: readonly Scenario[] = [
     'file descriptors, with both ends of a pipe',
     `echo sesame >secret
     : | { exec 4<&0 5>/dev/stdin; $RUN sh -c 'ls -U /proc/$$/fd; cat <&3' 3<secret 7</dev/null 9>log; true; } | cat`,
-    // Whatever started the tests may have left further ones open.
+    // The process that started the tests may have left more file descriptors open.
     /^0\n1\n2\n3\n4\n5\n7\n9\n(\d+\n)*sesame\n$/,
   ],
   [

@@ -31,7 +31,7 @@ function rejection(run: () => unknown): string {
   throw new Error('was accepted');
 }
 
-/** The encodings in which editors save a text. */
+/** The encodings in which editors save text files. */
 const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
   'UTF-8': (text) => Buffer.from(text),
   'UTF-8 with a byte-order mark': (text) => Buffer.from(`\ufeff${text}`),

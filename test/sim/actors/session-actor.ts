@@ -101,7 +101,7 @@ export class SessionActor {
       if (reply?.code === 'session_ended' && this.session === session) return this.lapse();
       if (reply === undefined || reply.status >= 300 || !isOurs || !this.is(session)) {
         if (isOurs) this.held.delete(name);
-        // The lock may be held now or later, but nobody needs it any more.
+        // The lock may be held now or later, but it is no longer needed.
         if (reply === undefined || reply.status < 300) this.sendRelease(held);
         return;
       }

@@ -24,7 +24,7 @@ import { tokenHex } from '../actors/request.ts';
  * waiter must find the new owner, or reach it again.
  */
 const RESUMED_MS = 2_000;
-/** The same limit if owners do not change: the next grant is in the commit that ends the previous claim. */
+/** Replaces RESUMED_MS if owners never change: the commit that ends a claim also has the next grant. */
 const GRANTED_MS = 50;
 /** How late the final response to a wait may be after its time has ended. */
 const FINAL_RESPONSE_MS = 600;

@@ -345,7 +345,7 @@ class Connection:
     # ---- the end
 
     def retire(self) -> None:
-        """Nobody refers to the client any more. The link closes when its locks and calls are over."""
+        """The client is no longer referenced. The link closes once its locks and calls have ended."""
         self._is_retired = True
         if self._ticker is None:
             self._hang_up()

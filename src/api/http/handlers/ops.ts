@@ -140,7 +140,7 @@ function laterReply(exchange: Exchange, members: string): () => void {
   return () => exchange.sendProblem(codeOfWire(code) ?? 'internal', members, retryMs);
 }
 
-/** Sends the outcome in source[at, …), or releases the claim if nobody knows its token any more. */
+/** Sends the outcome in source[at, …), or releases the claim if no client can learn its token. */
 function finish(
   orphans: Orphans,
   exchange: Exchange,
