@@ -5,7 +5,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import { ShardError } from '../../src/storage/store.ts';
-import { type WorkerRig, type RigWorker, setLimits } from './rig.ts';
+import { REQUEST_TIMEOUT_MS, type WorkerRig, type RigWorker, setLimits } from './rig.ts';
 import { alone, claim, entries, holdUp, journal, SLOT } from './attached-clients-rig.ts';
 
 const CLAIMS = 10_000;
@@ -87,6 +87,22 @@ it('no response promises a claim that ended while its round trip was retried', a
   await rig.run(500);
   expect(a.responses.get(again)).toMatchObject({ status: 504, code: 'outcome_unknown' });
   expect(await a.ask(claim('y'))).toMatchObject({ status: 201 });
+  rig.checkRun();
+});
+
+it('a claim expires even if its renewal timed out behind a stalled commit', async () => {
+  const { rig, a } = await alone();
+  const op = claim('x', { ttlMs: 1_000 });
+  await a.ask(op);
+  const go = holdUp(a);
+  a.send([claim('y', { name: 'another', ttlMs: 60_000 })]);
+  await rig.run(5);
+  const [renewal] = a.send([{ ...op, kind: 'renew' }]);
+  await rig.run(REQUEST_TIMEOUT_MS + 500);
+  expect(a.responses.get(renewal)?.status).toBeGreaterThanOrEqual(500);
+  go();
+  await rig.run(1_000 + ttlPadMs(1_000) + 500);
+  expect(await a.ask(claim('z'))).toMatchObject({ status: 201 });
   rig.checkRun();
 });
 

@@ -55,14 +55,16 @@ export class TrailWriter {
   private spare = newBuffer();
   /** Full entries that wait for their commits. */
   private readonly full: Uint8Array[] = [];
+  /** True if `take` returned a full entry and left later records in `out`. */
+  private hasRest = false;
 
   constructor(hasAllRenewals = false) {
     this.hasAllRenewals = hasAllRenewals;
   }
 
-  /** True if more records are pending than the next commit can carry. */
+  /** True if records that did not fit into one entry are waiting, so that a commit is due even without an effect. */
   get isBehind(): boolean {
-    return this.full.length > 0;
+    return this.full.length > 0 || this.hasRest;
   }
 
   /** False: no more ops may be decided until some entries have been sent. */
@@ -78,6 +80,7 @@ export class TrailWriter {
    */
   take(wallMs: number, now: number): Uint8Array | undefined {
     let entry = this.full.shift();
+    this.hasRest = entry !== undefined && this.out.at > HEAD_BYTES;
     if (entry === undefined) {
       const { out } = this;
       if (out.at === HEAD_BYTES) return undefined;
@@ -97,6 +100,7 @@ export class TrailWriter {
   /** Drops all records, because the term is over. The store may still read the last entry. */
   reset(): void {
     this.full.length = 0;
+    this.hasRest = false;
     this.out = newBuffer();
     this.spare = newBuffer();
   }

@@ -140,8 +140,9 @@ export class Round {
     );
   }
 
+  /** A round whose responses have all timed out is not empty: its round trip starts the TTLs of its renewals. */
   isEmpty(): boolean {
-    return this.waiting === 0 && this.effects.count === 0;
+    return this.count === 0 && this.effects.count === 0;
   }
 
   /** Adds a ticket for the response to `op`, which was just written at `start`. Returns its index. */

@@ -179,6 +179,8 @@ it('spreads the records of one huge effect over entries, in order', () => {
   expect(trail.isBehind).toBe(true);
   const first = trail.take(WALL, 0)!;
   expect(first.length).toBeGreaterThanOrEqual(LIMITS.trailEntryBytesMax);
+  // The remaining records need a commit of their own, even if no further op arrives.
+  expect(trail.isBehind).toBe(true);
   const seen: Seen[] = [];
   readTrail(first, (record) => seen.push(seenIn(record)));
   seen.push(...takeAll(trail));
