@@ -176,7 +176,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
     const query = { op: Op.renew, name, token: tokenOf(handle.lockToken), ttlMs: ttlOf(handle.ttlMs) };
     const lock = await callOnce(
       this.#keeper,
-      query,
+      { ...query, maxHoldMs: terms.maxHoldMs },
       (response, call) => new HeldLock(this.#keeper, call, response, terms),
       name,
     ).catch((error: HoldfastError) => {

@@ -236,6 +236,18 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(lock.remainingMs()).toBeLessThan(2_000);
   });
 
+  test('a renewal that is retried after a keep does not shorten it', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(30_000);
+    stage.service.rejection = 'overloaded';
+    const shortening = lock.renew({ ttlMs: 2_000 });
+    await stage.pass(50);
+    stage.service.rejection = undefined;
+    await settled(stage.world, Promise.all([shortening, lock.release({ keepMs: HOUR_MS })]));
+    await stage.pass(60_000);
+    expect(await settled(stage.world, stage.holdfast.tryAcquire('lock'))).toBeNull();
+  });
+
   test('no lock is returned after its session has ended', async () => {
     const stage = stageOf();
     const session = await settled(stage.world, stage.holdfast.session());

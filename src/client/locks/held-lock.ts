@@ -12,7 +12,7 @@ import * as Op from '../protocol/ops.ts';
 import { deadlineOf } from './deadline.ts';
 import {
   errorOf,
-  type HoldfastError,
+  HoldfastError,
   located,
   LockLostError,
   type LossReason,
@@ -68,6 +68,7 @@ export class HeldLock implements KeptLock {
   #release: Promise<void> | undefined;
   #aborter: AbortController | undefined;
   #mayBeDowngraded = false;
+  #users = 0;
   #events: EventTarget | undefined;
 
   /** `call` is the granted acquire, the renewal that adopted the lock, or the request that opened the session. */
@@ -95,6 +96,15 @@ export class HeldLock implements KeptLock {
   /** Whether a downgrade was sent, so that the lock may be shared by now. */
   get mayBeDowngraded(): boolean {
     return this.#mayBeDowngraded;
+  }
+
+  /** How many calls of `using` are working under this lock. */
+  get users(): number {
+    return this.#users;
+  }
+
+  set users(count: number) {
+    this.#users = count;
   }
 
   get signal(): AbortSignal {
@@ -131,7 +141,7 @@ export class HeldLock implements KeptLock {
   }
 
   async downgrade(): Promise<void> {
-    this.assertHeld();
+    this.#assertSoleUser();
     this.#mayBeDowngraded = true;
     const { connection, host, timeoutMs } = this.#keeper;
     const error = await new Promise<HoldfastError | undefined>((done) => {
@@ -155,7 +165,7 @@ export class HeldLock implements KeptLock {
   }
 
   detach(): LockHandle {
-    this.assertHeld();
+    this.#assertSoleUser();
     if (this.session) throw sessionBound();
     this.#release = DETACHED;
     this.#stopRenewing();
@@ -343,6 +353,13 @@ export class HeldLock implements KeptLock {
     this.#schedule();
   }
 
+  /** Throws unless the lock is held, and no other re-entrant call relies on it. */
+  #assertSoleUser(): void {
+    this.assertHeld();
+    if (this.#users > 1)
+      throw new HoldfastError('mode_conflict', 'Another re-entrant call is using this lock');
+  }
+
   /** Without a server an open renewal would keep the process alive until the lock's deadline. */
   #stopRenewing(): void {
     if (this.#automatic) this.#keeper.connection.forget(this.#automatic);
@@ -370,6 +387,8 @@ export class HeldLock implements KeptLock {
       this.#abandon(giveUpAt);
       return quietly(Promise.reject(this.#loss));
     }
+    // A renewal that is retried after the keep must not replace its TTL.
+    for (const renewal of this.#ttlChanges ?? []) renewal.ttlMs = 0;
     return new Promise((resolve) => {
       const call = new Releasing(this, keepMs > 0 ? Op.renew : this.#releaseOp, giveUpAt, resolve);
       call.ttlMs = keepMs;

@@ -37,7 +37,6 @@ interface Use {
   readonly keeper: Keeper;
   readonly lock: HeldLock;
   readonly options: AcquireOptions;
-  calls: number;
   /** The longest `keepMs` of the calls that succeeded. */
   keepMs: number;
 }
@@ -65,13 +64,13 @@ export async function using<T>(
     (reentrant &&
       contextOf()
         .getStore()
-        ?.filter(({ calls }) => calls > 0)) ||
+        ?.filter(({ lock }) => lock.users > 0)) ||
     [];
   let use = around.find((one) => one.keeper === keeper && one.lock.name === keeper.nameOf(name));
   if (keepMs > 0 && (use ? use.lock.session : isSession)) throw sessionBound();
   if (use) checkNested(use, options);
   else {
-    use = { keeper, lock: (await acquire(options)) as HeldLock, options, calls: 0, keepMs: 0 };
+    use = { keeper, lock: (await acquire(options)) as HeldLock, options, keepMs: 0 };
     around.push(use);
   }
   return run(use, keepMs, reentrant ? (lock) => context!.run(around, () => work(lock)) : work);
@@ -113,7 +112,7 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
 async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   const { lock } = use;
   let hasSucceeded = false;
-  use.calls++;
+  lock.users++;
   try {
     const result = await work(lock);
     if (!lock.isDetached) lock.assertHeld();
@@ -126,7 +125,7 @@ async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
     const { reason } = lock.signal.reason as LockLostError;
     throw new LockLostError(lock.name, reason, { cause: error });
   } finally {
-    if (--use.calls === 0) await end(use, hasSucceeded);
+    if (--lock.users === 0) await end(use, hasSucceeded);
   }
 }
 

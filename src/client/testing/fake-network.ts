@@ -3,7 +3,6 @@
  * silent, and what they carry is delivered when the outage ends.
  */
 import type { HoldTerms } from '../locks/held-lock.ts';
-import * as Op from '../protocol/ops.ts';
 import { NO_REQUEST } from '../protocol/wire.ts';
 import type { Call } from '../transport/call.ts';
 import { responseOf } from '../transport/http.ts';
@@ -132,7 +131,7 @@ class FakeLink implements Link {
     };
     const detail = problemOf(request);
     if (detail) return respond(rejection('bad_request', { detail }));
-    if (op === Op.acquire && maxHoldMs < Infinity) this.#network.limitedClaims.set(token, name);
+    if (maxHoldMs < Infinity) this.#network.limitedClaims.set(token, name);
     const withdraw = this.#network.service.handle(request, respond);
     if (withdraw) this.#withdrawals.set(id, withdraw);
   }

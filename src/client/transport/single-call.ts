@@ -11,6 +11,8 @@ export interface Query extends Partial<Terms> {
   /** The lock token, or the id of a session. */
   readonly token?: string;
   readonly ttlMs?: number | undefined;
+  /** For the renewal that adopts a lock. */
+  readonly maxHoldMs?: number;
 }
 
 /**
@@ -19,7 +21,7 @@ export interface Query extends Partial<Terms> {
  */
 export function callOnce<T>(
   keeper: Keeper,
-  { op, name, token = '', ttlMs = 0, ...terms }: Query,
+  { op, name, token = '', ttlMs = 0, maxHoldMs, ...terms }: Query,
   read: (response: OpResponse, call: Call) => T,
   fullName = keeper.nameOf(name),
 ): Promise<T> {
@@ -27,6 +29,7 @@ export function callOnce<T>(
   return new Promise((resolve) => {
     const call = Object.assign(new Call(op, fullName, token, host.now() + timeoutMs), {
       ttlMs,
+      maxHoldMs,
       terms: { ...PLAIN_TERMS, ...terms },
       responded: (response: OpResponse) =>
         resolve(response.code === '' ? read(response, call) : located(errorOf(response, call.name))),

@@ -29,6 +29,19 @@ describe.concurrent.each(useServices())('re-entrancy with %s', (_, service) => {
     expect(await holdfast.get('nested')).toMatchObject({ held: false });
   });
 
+  test('a nested call can neither downgrade nor detach the lock of the outer call', async () => {
+    const holdfast = service.client();
+    await holdfast.using('kept-whole', reentrant, async (outer) => {
+      for (const giveUp of [(lock: Lock) => lock.downgrade(), (lock: Lock) => lock.detach()]) {
+        const nested = holdfast.using<unknown>('kept-whole', reentrant, giveUp);
+        await expect(nested).rejects.toMatchObject({ code: 'mode_conflict' });
+      }
+      expect(await holdfast.get('kept-whole')).toMatchObject({ mode: 'exclusive' });
+      await outer.downgrade();
+      expect(await holdfast.get('kept-whole')).toMatchObject({ mode: 'shared' });
+    });
+  });
+
   test('is not shared with other contexts, other clients or calls without the option', async () => {
     const holdfast = service.client();
     const [entered, enter] = gate();
