@@ -10,7 +10,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Holdfast at {{ $labels.instance }} is not responding
-          description: Another process on the same shards takes over within about 5 s. Without one, every request fails.
+          description: Another process on the same shards takes over within seconds. Without one, every request fails.
           runbook: docs/operating/alerts.md#holdfastdown
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0

@@ -74,7 +74,9 @@ const schema = z
     why: z
       .string()
       .optional()
-      .describe('forced: the reason that was given. For other events a word, see docs/reference/audit-events.md'),
+      .describe(
+        'forced: the reason that was given. For other events a word, see docs/reference/audit-events.md',
+      ),
     heldMs: z
       .int()
       .min(0)

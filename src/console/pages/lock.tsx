@@ -42,7 +42,10 @@ export function LockPage({ name, mayForce }: LockPageProps) {
         )}
       </Loaded>
       {/* Reload the history whenever the holders change. */}
-      <History path={path} version={lock?.holders.map(({ fencingToken }) => fencingToken).join() ?? ''} />
+      <History
+        path={path}
+        version={lock?.holders.map(({ fencingToken, mode }) => `${fencingToken} ${mode}`).join() ?? ''}
+      />
       {forced && (
         <ForceDialog
           name={name}

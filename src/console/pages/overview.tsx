@@ -140,7 +140,7 @@ function Processes({ cluster }: { readonly cluster: Cluster }) {
   const slotsOf = ({ id }: Process): number =>
     sum(owners.map(({ process, slots }) => (process === id ? slots : 0)));
   return (
-    <Table caption="Processes with a valid lease" columns={['Address', 'Link', '#Slots', 'Version']}>
+    <Table caption="Processes" columns={['Address', 'Link', '#Slots', 'Version']}>
       {cluster.processes.map((process) => (
         <tr key={process.id}>
           <th scope="row">

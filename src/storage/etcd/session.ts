@@ -75,7 +75,7 @@ export class Session implements CallConnection {
     });
   }
 
-  /** Opens a connection. Rejects with a `refused` ShardError. */
+  /** Opens a connection. Fails with a `rejected` ShardError. */
   static open(
     access: Access,
     address: Address,

@@ -295,6 +295,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     'DELETE /v1/locks/{name}': ['force', '?force=true&reason=x&fencingToken=9007199254740991'],
     'GET /v1/locks/{name}': ['see', '?waiters=true'],
     'POST /v1/locks/{name}/verify': ['see', { fencingToken: 1 }],
+    'POST /v1/locks/{name}/downgrade': ['take'],
     'GET /v1/locks/{name}/history': ['see'],
     'GET /v1/locks': ['see'],
     'GET /v1/top': ['see', '?by=held'],

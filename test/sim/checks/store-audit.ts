@@ -12,7 +12,7 @@
  *   exclusion   holders and waiters are compatible (journal-state.ts)
  *   durability  whatever a response acknowledged was written first
  *   audit trail each commit has audit records for exactly its effects
- *   refused     a rejected request was not written, not even later
+ *   rejected    a rejected request was not written, not even later
  *   freed early no claim expires while its client was promised more time
  *   freed late  without faults, a claim expires soon after its TTL. A handover
  *               does not restart the TTL, and no session outlives its client

@@ -194,7 +194,7 @@ describe('large deletions', () => {
 });
 
 describe('a thread that could not write in time', () => {
-  it('gets the outcome `refused`, and the write never takes effect', async () => {
+  it('gets the outcome `rejected`, and the write never takes effect', async () => {
     const late = put('late');
     // The thread is blocked: the transaction has not run when the deadline comes.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LIMITS.commitTimeoutMs + 100);

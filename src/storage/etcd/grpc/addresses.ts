@@ -37,7 +37,7 @@ export class Addresses {
 
   /**
    * Returns the addresses in the order in which to try them. While DNS is slow or unavailable,
-   * these are the last known ones. Rejects with a `refused` ShardError.
+   * these are the last known ones. Fails with a `rejected` ShardError.
    */
   async of(endpoint: Endpoint, timeoutMs: number): Promise<readonly Address[]> {
     const { url, host } = endpoint;

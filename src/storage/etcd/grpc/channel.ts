@@ -4,7 +4,7 @@
  *
  * There is one connection at a time, to a member that can serve. If it ends, or
  * the member turns out not to serve, the next call uses the next member. If no
- * member is usable, all waiting calls fail (`refused`), and the next attempt
+ * member is usable, all waiting calls fail (`rejected`), and the next attempt
  * starts after a pause of 50–250 ms, which doubles each time.
  *
  * If some members are near, the connection returns to them: while it uses another

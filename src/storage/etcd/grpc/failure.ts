@@ -1,5 +1,5 @@
 /**
- * Turns failed calls to etcd into `ShardError`s. The outcome is `refused` only if the request certainly
+ * Turns failed calls to etcd into `ShardError`s. The outcome is `rejected` only if the request certainly
  * has no effect, now or later. "raft proposal dropped" is such a rejection: the member has no leader, or
  * is transferring leadership.
  *

@@ -50,7 +50,7 @@ export class Login {
     return this.pending !== undefined && this.currentToken === undefined;
   }
 
-  /** Returns the token, or '' if none is needed. Rejects with a `refused` ShardError. */
+  /** Returns the token, or '' if none is needed. Fails with a `rejected` ShardError. */
   token(): Promise<string> {
     if (this.access.username === undefined) return NO_TOKEN;
     this.pending ??= this.logIn(this.access.username).catch((error: unknown) => {

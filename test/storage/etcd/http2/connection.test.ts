@@ -194,7 +194,7 @@ describe('a call', () => {
     };
     const property = fc.asyncProperty(script, fc.array(place, { maxLength: 4 }), run);
     await fc.assert(property, { seed: 20, numRuns: 400 });
-    for (const one of ['response', 'refused not sent', 'refused 3', 'unknown 14', 'unknown -1'])
+    for (const one of ['response', 'rejected not sent', 'rejected 3', 'unknown 14', 'unknown -1'])
       expect(seen).toContain(one);
   }, 60_000);
 
@@ -225,7 +225,7 @@ describe('a call', () => {
     await expect(call(session)).rejects.toMatchObject({ outcome: 'unknown', reason: 'not_understood' });
     expect(ended).toEqual([expect.stringMatching(/^Protocol error: the peer sent /)]);
     expect(session.usable).toBe(false);
-    expect(await outcomeOf(call(session))).toBe('refused not sent');
+    expect(await outcomeOf(call(session))).toBe('rejected not sent');
   });
 
   it('whose stream ends without a response has an unknown outcome immediately', async () => {
