@@ -1,6 +1,7 @@
 /** etcd clusters on 127.0.0.1, with fsync, for `holdfast up`, the tests and the benchmarks. */
 import { execFile } from 'node:child_process';
-import { createServer, type AddressInfo } from 'node:net';
+import { randomInt } from 'node:crypto';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Say } from '../programs/provide.ts';
@@ -9,6 +10,12 @@ import { provideProgram } from '../programs/table.ts';
 import { poll, Supervisor } from './supervisor.ts';
 
 const GiB = 1024 ** 3;
+
+/** Above every port that `fetch` blocks, and below the ephemeral ports of Linux and macOS. */
+const PORTS_FROM = 10_100;
+const PORTS_TO = 32_768;
+/** Counts up, so that this process never hands out the port of one of its stopped servers. */
+let nextPort = randomInt(PORTS_TO - PORTS_FROM);
 
 /**
  * In etcd 3.6 these names lost the prefix `experimental-`. A setting that a
@@ -146,18 +153,23 @@ function environment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD_')));
 }
 
-/** Returns ports of 127.0.0.1 that are free now. */
+/**
+ * Returns ports of 127.0.0.1 that are free now. They lie below the range from which the system assigns ports
+ * to outgoing connections, which could otherwise take one before its server starts or while it restarts.
+ */
 export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer());
-  const ports = await Promise.all(
-    servers.map(
-      (server) =>
-        new Promise<number>((resolve, reject) => {
-          server.once('error', reject);
-          server.listen(0, '127.0.0.1', () => resolve((server.address() as AddressInfo).port));
-        }),
-    ),
-  );
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
+  const ports = new Set<number>();
+  for (let attempts = 0; ports.size < count; attempts++) {
+    if (attempts > PORTS_TO - PORTS_FROM) throw new Error(`no free port from ${PORTS_FROM} to ${PORTS_TO}`);
+    const port = PORTS_FROM + (nextPort++ % (PORTS_TO - PORTS_FROM));
+    if (await isFree(port)) ports.add(port);
+  }
+  return [...ports];
+}
+
+function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer().once('error', () => resolve(false));
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+  });
 }
