@@ -155,7 +155,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     await arrives(50_000);
     const rows = await query<{ event: string }>('SELECT event FROM holdfast_audit.events ORDER BY number');
     expect(rows.map(({ event }) => event)).toEqual(events.map(textOf));
-    const leftOut = sink.output.matchAll(/is no event of the audit trail.*?("count":(\d+)|$)/gm);
+    const leftOut = sink.output.matchAll(/is not an audit event.*?("count":(\d+)|$)/gm);
     expect([...leftOut].reduce((sum, [, , count = 1]) => sum + Number(count), 0)).toBeGreaterThanOrEqual(3);
     expect(parseEvent(rows[0].event)).toEqual(eventOf(events[0]));
   });

@@ -2,7 +2,7 @@
  * How `holdfast run` handles signals in each phase:
  *
  *   waiting     a terminating signal cancels the wait for the lock
- *   starting    signals are queued for the command
+ *   starting    signals are queued for the command. If it has just started, it gets one to the group twice
  *   running     the command receives each signal exactly once
  */
 import { constants } from 'node:os';
