@@ -5,6 +5,7 @@
  *     ─► every process is killed, a new process reads everything back ─► checks
  */
 import { Buffer } from 'node:buffer';
+import { STUB_ENDED } from '../../src/api/multi-step/session-acquire.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots/records.ts';
 import { Actor } from './actors/actor.ts';
@@ -319,7 +320,8 @@ async function live(
   await go(cluster, scheduler.now + Math.max(cluster.options.requestTimeoutMs, WAIT_MS_MAX) + 2_000);
   const judged = ({ sentAt, patienceMs }: OpRecord) =>
     patienceMs > SERVED_MS && sentAt >= wellFrom && sentAt < wellFrom + WELL_MS;
-  for (const op of history.ops.filter(judged)) if (!isOfLapsed(history, op)) checkServed(cluster, op);
+  for (const op of history.ops.filter(judged))
+    if (!isOfLapsed(history, op) && !isOfEndedStub(history, op, wellFrom)) checkServed(cluster, op);
   for (const { client, session, op, sentAt, endedAt, status } of history.sessionOps) {
     const isLate = status === 0 || status >= 500 || endedAt - sentAt > 2 * SERVED_MS;
     if (sentAt < wellFrom || sentAt >= wellFrom + WELL_MS || !isLate) continue;
@@ -365,6 +367,15 @@ function checkServed(cluster: Cluster, op: OpRecord): void {
   const servedMs = op.target.waitMs + SERVED_MS;
   if (op.seen !== undefined && op.seen.status < 500 && op.endedAt - op.sentAt <= servedMs) return;
   cluster.violate('liveness', `${SETTLE_MS} ms after the last fault: ${describe(op)}`);
+}
+
+/**
+ * Whether the op got the documented rejection for a session whose unused stub has expired. Only a session
+ * that was open before `wellFrom` may get it, because without faults every stub is renewed.
+ */
+function isOfEndedStub({ sessionOps }: History, { seen, target }: OpRecord, wellFrom: number): boolean {
+  if (seen?.detail !== STUB_ENDED) return false;
+  return sessionOps.some(({ session, sentAt }) => session === target.session && sentAt < wellFrom);
 }
 
 /**

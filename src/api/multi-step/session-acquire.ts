@@ -52,6 +52,11 @@ export interface SessionAcquireSettings {
 /** Once the home has confirmed twice that the session is alive, the acquire does not join again. */
 const JOINS_MAX = 2;
 
+/** The slot can't tell a new stub from a late copy of the request that created the old one. */
+export const STUB_ENDED =
+  'The session was not renewed in time in the slot of this lock, where it held no lock. It can take locks ' +
+  'there again after twice the request timeout. Retry, or use another session.';
+
 const op = new Op();
 const response = new OpResponse();
 const faults = new ResponseBytes(new ArrayBuffer(256));
@@ -164,7 +169,7 @@ export class SessionAcquire implements OpenRequest {
       if (this.joins === 0 || (this.isNew && this.joins < JOINS_MAX)) return this.join();
       // The home says that the session is alive but has no active stub here: a stub of it has just ended
       // in this slot.
-      if (this.isNew) return this.fault('shard_unavailable');
+      if (this.isNew) return this.fault('shard_unavailable', STUB_ENDED);
     }
     if (response.code !== 0 || !this.isNew) {
       if (response.code === 0) known.activated(name, slot);
@@ -214,9 +219,9 @@ export class SessionAcquire implements OpenRequest {
     return this.waitMs > 0 ? this.calls.clock.now() : this.receivedAt;
   }
 
-  private fault(code: ErrorCode): void {
+  private fault(code: ErrorCode, detail = ''): void {
     faults.reset();
-    writeRejection(faults, 0, code, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN);
+    writeRejection(faults, 0, code, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN, detail);
     this.respond(faults, 0, faults.length);
   }
 

@@ -54,6 +54,7 @@ describe('an acquire in a session', () => {
     const early = a.acquire(name, freshToken(), S);
     clock.advance(20);
     expect(early.results).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
+    expect(early.results[0].sections & Section.detail).toBe(Section.detail);
     clock.advance(3_900);
     a.session(Kind.sessionRenew, S);
     clock.advance(200);

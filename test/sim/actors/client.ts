@@ -345,9 +345,10 @@ export class Client {
     return JSON.stringify({ note: 'x'.repeat(this.random.chance(0.2) ? 900 : this.random.below(40)) });
   }
 
-  private record(record: OpRecord, { status, code, fencingToken, yes, holders, queueLength }: Reply): void {
+  private record(record: OpRecord, reply: Reply): void {
+    const { status, code, fencingToken, yes, holders, queueLength, detail } = reply;
     const released = record.op === 'force' && status === 200 ? queueLength : 0;
     record.endedAt = this.now;
-    record.seen = { status, code, fencingToken, yes, holders, released };
+    record.seen = { status, code, fencingToken, yes, holders, released, detail };
   }
 }

@@ -12,6 +12,7 @@ import {
   readClaimEntry,
   Section,
 } from '../../../src/protocol/binary/response.ts';
+import { decodeText } from '../../../src/protocol/field-checks.ts';
 import type { OpName, SessionOpName, Shown, Target } from '../checks/history.ts';
 
 export interface Request extends Target {
@@ -40,6 +41,8 @@ export interface Reply {
   readonly holders: readonly Shown[];
   /** The position in the queue. For a forced release: the number of ended claims. */
   readonly queueLength: number;
+  /** The explanation of an error; '' for none. */
+  readonly detail: string;
 }
 
 const KINDS: Readonly<Record<OpName | SessionOpName, number>> = {
@@ -109,6 +112,10 @@ export function readReply(source: ResponseBytes, at: number): Reply {
     yes: (sections & Section.verdict) !== 0 ? response.current : holders.length > 0,
     holders,
     queueLength: sections & Section.queue ? response.queueLength : 0,
+    detail:
+      code !== '' && sections & Section.detail
+        ? decodeText(response.detailBytes, response.detailAt, response.detailLength)
+        : '',
   };
 }
 
@@ -131,7 +138,7 @@ function shown(): Shown {
 export function rejection(code: ErrorCode): Reply {
   const { status } = CODES[code];
   const times = { fencingToken: 0, waitedMs: 0, expiresInMs: 0 };
-  return { status, code, isClaim: false, ...times, yes: false, holders: [], queueLength: 0 };
+  return { status, code, isClaim: false, ...times, yes: false, holders: [], queueLength: 0, detail: '' };
 }
 
 /** A UUID is sent as its 16 bytes, any other token as its characters. */

@@ -27,6 +27,7 @@ export interface Seen {
   readonly holders: readonly Shown[];
   /** Force: how many claims it ended. */
   readonly released: number;
+  readonly detail?: string;
 }
 
 /** The options of an acquire. */
