@@ -6,7 +6,7 @@
  * [slots]
  */
 import { pathToFileURL } from 'node:url';
-import { Arena, SLOTS_PER_ARENA } from '../../src/lock/table/arena.ts';
+import { Arenas, SLOTS_PER_ARENA } from '../../src/lock/table/arena.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../src/lock/journal/effects.ts';
 import { apply, expire, Outcome } from '../../src/lock/machine.ts';
 import { Slot } from '../../src/lock/slot.ts';
@@ -43,7 +43,7 @@ export interface MachineReport {
   readonly expireNs: number;
   /** Effects of one acquire and one release of the pairs. */
   readonly pairJournalBytes: number;
-  /** Memory per claim, excluding its name and including its timer: RSS, and bytes of ArrayBuffers. */
+  /** Memory per claim, excluding its name and including its timer: RSS, and used bytes of ArrayBuffers. */
   readonly rssPerClaim: number;
   readonly buffersPerClaim: number;
   readonly maxPauseMs: number;
@@ -63,11 +63,8 @@ class Bed {
   private inRound = 0;
 
   constructor(slots: number) {
-    let arena = new Arena();
-    this.slots = Array.from({ length: slots }, (_, number) => {
-      if (number % SLOTS_PER_ARENA === 0) arena = new Arena();
-      return new Slot(number, 16_000, arena);
-    });
+    const arenas = new Arenas();
+    this.slots = Array.from({ length: slots }, (_, number) => new Slot(number, 16_000, arenas.next()));
     for (let i = 0; i < ROUND_OPS; i++) this.rounds.push({ slot: 0, row: 0, fencingToken: 0 });
     this.op.bytes = new Uint8Array(this.keys.buffer);
     this.op.keyLength = KEY_BYTES;
@@ -143,10 +140,10 @@ function spread(i: number): number {
 export function measureMachine(claims: number, slots: number): MachineReport {
   const bed = new Bed(slots);
   const passes = Math.max(claims, Math.min(2_000_000, claims * 20));
-  const before = memory();
+  const before = memory(bed);
   const acquireNs = perOp(claims, (i) => bed.run(Kind.acquire, i, 0));
   bed.endRound();
-  const after = memory();
+  const after = memory(bed);
   const getNs = perOp(passes, (i) => bed.run(Kind.get, i % claims, 0));
   const renewNs = perOp(passes, (i) => bed.run(Kind.renew, i % claims, 0));
   bed.seal();
@@ -203,10 +200,12 @@ function perOp(count: number, run: (i: number) => void): number {
   return times.sort((a, b) => a - b)[times.length >>> 1];
 }
 
-function memory(): { rss: number; buffers: number } {
+function memory({ slots }: Bed): { rss: number; buffers: number } {
   globalThis.gc?.();
   const { rss, arrayBuffers } = process.memoryUsage();
-  return { rss, buffers: arrayBuffers };
+  const arenas = [...new Set(slots.map(({ arena }) => arena))];
+  const unwritten = arenas.reduce((sum, { bytes, usedBytes }) => sum + bytes.length - usedBytes, 0);
+  return { rss, buffers: arrayBuffers - unwritten };
 }
 
 if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.argv[1]).href) {

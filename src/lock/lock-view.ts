@@ -65,14 +65,9 @@ export function delayLeftMs(slot: Slot, row: number, now: number): number {
 /**
  * One row of each lock that has a visible holder, in no order. The slot must not
  * change during the iteration.
- *
- * @param rows all rows of the slot
  */
-export function* heldLocks(
-  slot: Slot,
-  rows: Iterable<number> = slot.claims.rows(),
-): IterableIterator<number> {
-  for (const row of rows) {
+export function* heldLocks(slot: Slot): IterableIterator<number> {
+  for (const row of slot.claims.rows()) {
     const contendedLock = slot.contendedLockOf(row);
     if (
       contendedLock === undefined

@@ -25,7 +25,7 @@ import { Delivery } from './responses/delivery.ts';
 import type { MovingSlot, OwnedSlot, ServingShard } from './ownership/owned-slot.ts';
 import { list } from './responses/listing.ts';
 import { Activity } from './activity/activity.ts';
-import { type ArenaSlots, LongestHeld } from './activity/longest-held.ts';
+import { LongestHeld } from './activity/longest-held.ts';
 import { respondWithTop } from './activity/top-response.ts';
 import type { WorkerMessage, WorkerQuotas, ProcessIdentity, SocketCounts } from './channel/messages.ts';
 import type { UndecidedOps } from './undecided-ops.ts';
@@ -98,7 +98,7 @@ export class WorkerLoop implements WorkerHost {
   /** The served slots of each arena, by the arena's number in the timing wheel. */
   private readonly slotsByArena = new Map<
     number,
-    ArenaSlots & { readonly ownedSlots: (OwnedSlot | undefined)[] }
+    { readonly arena: Arena; readonly ownedSlots: (OwnedSlot | undefined)[] }
   >();
   private readonly wheel: TimingWheel;
   private readonly op = new Op();
@@ -221,8 +221,7 @@ export class WorkerLoop implements WorkerHost {
     const query = readTopQuery(op);
     if (query === undefined)
       return intake.takeList(op, now, (round) => list(round, op, ofShard, ownedSlots.length, now));
-    const arenas = [...this.slotsByArena.values()];
-    respondWithTop(intake.rejections, op, query, { activity, longestHeld, ownedSlots, arenas }, now);
+    respondWithTop(intake.rejections, op, query, { activity, longestHeld, ownedSlots }, now);
   }
 
   /**
@@ -465,13 +464,8 @@ export class WorkerLoop implements WorkerHost {
     }
     const now = this.clock.now();
     const announcement = ++this.announcements;
-    let arena: Arena | undefined;
-    let rows: readonly (readonly number[])[] = [];
     for (const owned of ownedSlots) {
       const { slot } = owned;
-      // Slots that were taken over together share arenas: one search through each finds all rows.
-      if (slot.arena !== arena) rows = slot.arena.rowsByTable();
-      ({ arena } = slot);
       this.served.add(owned, shard.index, announcement);
       owned.shard = shard;
       slot.servedFrom = slot.counter;
@@ -481,7 +475,7 @@ export class WorkerLoop implements WorkerHost {
         this.counters.sawTtl(slot.ttlMs(row));
         this.scheduleRow(owned.slot.arena, row, slot.freeAt(row));
       };
-      rearm(slot, now, visit, rows[slot.tableIndex]);
+      rearm(slot, now, visit);
       if (slot.hasExtras && slot.extras.lockDelays.size > 0) this.ttls.sawLockDelay();
     }
     const slots = Uint16Array.from(ownedSlots, (owned) => owned.slot.number);

@@ -17,7 +17,7 @@
 import { sleep } from '../platform/clock.ts';
 import { LIMITS, type TimeLimits, timeLimits } from '../platform/limits.ts';
 import { TrailWriter } from '../lock/journal/trail-writer.ts';
-import { Arena } from '../lock/table/arena.ts';
+import { Arenas } from '../lock/table/arena.ts';
 import type { ShardError, ShardStore } from '../storage/store.ts';
 import type { TermRecord, TermState } from '../storage/slots/records.ts';
 import { Round } from './responses/round.ts';
@@ -52,6 +52,8 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   readonly report: ShardReport;
   readonly publisher: OwnerMapPublisher | undefined;
   readonly intake: OpIntake;
+  /** Memory for the slots of the current term. */
+  arenas = new Arenas();
 
   private readonly host: WorkerHost;
   /** undefined: there is no audit trail. */
@@ -63,8 +65,6 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   private readonly roundTrips: RoundTrips;
   private follower: OwnerFollower | undefined;
   private checkpoints: Checkpoints | undefined;
-  /** Memory for slots that come from other shards. */
-  private arena = new Arena();
 
   constructor(store: ShardStore, index: number, host: WorkerHost) {
     this.store = store;
@@ -170,9 +170,8 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     const served: OwnedSlot[] = [];
     for (const slot of moving) {
       if (this.currentTerm?.id !== slot.record.term) continue;
-      if (this.arena.isFull) this.arena = new Arena();
       const { clock, requestTimeoutMs } = this.host;
-      const owned = arrivedSlot(slot, clock.now(), 2 * requestTimeoutMs, this.arena);
+      const owned = arrivedSlot(slot, clock.now(), 2 * requestTimeoutMs, this.arenas.next());
       if (this.checkpoints!.arrive(owned, slot.chunks)) served.push(owned);
     }
     if (served.length > 0) this.serve(served);
@@ -281,6 +280,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.intake.sendRejections();
     this.host.dropTerm(this, term.id);
     this.ownedSlots.clear();
+    this.arenas = new Arenas();
     this.host.counters.setSlotsOwned(this.index, 0);
     this.host.bounceAll(this.undecided);
     this.termLoop.wake();

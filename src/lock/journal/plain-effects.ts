@@ -17,7 +17,7 @@ import type { TrailWriter } from './trail-writer.ts';
 import { GRANT_UNKNOWN, JUST_GRANTED, TrailFlag, TrailKind, TrailMore } from './trail.ts';
 
 const { HASH, TTL, METADATA, LENGTHS, MORE, GRANTED, TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK } = RowBits;
+const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
 const GRANTED_HEAD = EffectKind.granted;
 const RELEASED_HEAD = EffectKind.ended | (EndReason.released << 4);
 const { uuid: HAS_UUID, owner: HAS_OWNER, metadata: HAS_METADATA, more: HAS_MORE } = ClaimFlag;
@@ -30,7 +30,7 @@ export function writeGranted(
 ): void {
   const out = effects.view;
   const keyLength = u32[2 * at + LENGTHS] & KEY_LENGTH_MASK;
-  const ownerLength = u32[2 * at + LENGTHS] >>> 16;
+  const ownerLength = u32[2 * at + LENGTHS] >>> OWNER_SHIFT;
   const metadataLength = u32[2 * at + MORE] & 0xffff;
   const tokenLength = view.getUint8(8 * at + TOKEN_LENGTH);
   const principalLength = view.getUint8(8 * at + PRINCIPAL_LENGTH);
@@ -120,7 +120,7 @@ export function writeTrailRecord(
   const writer = trail.open;
   const out = writer.view;
   const keyLength = u32[2 * at + LENGTHS] & KEY_LENGTH_MASK;
-  const ownerLength = u32[2 * at + LENGTHS] >>> 16;
+  const ownerLength = u32[2 * at + LENGTHS] >>> OWNER_SHIFT;
   const principalLength = view.getUint8(8 * at + PRINCIPAL_LENGTH);
   const flags = (ownerLength > 0 ? TrailFlag.owner : 0) | (principalLength > 0 ? TrailFlag.principal : 0);
   let value = u32[2 * at + TTL];

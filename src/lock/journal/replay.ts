@@ -78,17 +78,10 @@ export function replayEntry(
  * have confirmed a renewal that is not in the journal. Rows of a slot that was
  * handed over keep the time that they had left. Waiters have LIMITS.reattachMs to
  * come back. `visit` schedules each row that has its own time.
- *
- * @param rows all of the slot's
  */
-export function rearm(
-  slot: Slot,
-  now: number,
-  visit: (row: number) => void,
-  rows: Iterable<number> = slot.claims.rows(),
-): void {
+export function rearm(slot: Slot, now: number, visit: (row: number) => void): void {
   const { claims } = slot;
-  for (const row of rows) {
+  for (const row of claims.rows()) {
     if (claims.hasOwnTime(row) || claims.kind(row) === RowKind.waiter) {
       startTime(slot, row, now);
       visit(row);

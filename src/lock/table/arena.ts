@@ -1,7 +1,6 @@
 /**
- * Memory for the rows of several slots: blocks in one ArrayBuffer. SLOTS_PER_ARENA
- * slots share an arena. With one arena for each slot there would be thousands of
- * arenas and views, which do not fit into the CPU cache; with shared ones there are about a hundred.
+ * Memory for the rows and indexes of up to SLOTS_PER_ARENA slots: blocks in one ArrayBuffer. A
+ * worker needs only a few arenas, so their objects and views stay in the CPU cache.
  *
  * Row ids are offsets in units of 8 bytes, plus `base`. A block keeps its position and size class
  * as long as the arena lives. When a large arena is empty, its memory is released and `base` moves
@@ -13,32 +12,33 @@
 import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
 import { Listeners } from './listeners.ts';
-import { RowIndex, TABLE_BITS, TABLE_MASK } from './row-index.ts';
+import { RowIndex } from './row-index.ts';
 import { RowBits, RowField } from './row-layout.ts';
 
-/**
- * Slots that share an arena. More slots would make the pause longer when the arena
- * grows: with ten million claims it copies 10 MB.
- */
-export const SLOTS_PER_ARENA = 1 << TABLE_BITS;
-
 const { TIMER, LENGTHS, CLASS } = RowField;
-const { TABLE_SHIFT } = RowBits;
+const { TABLE_SHIFT, TABLE_MASK } = RowBits;
+
+/** An arena holds at most 4 GiB, so a worker with all slots can hold 32 GiB. */
+export const SLOTS_PER_ARENA = TABLE_MASK + 1;
+
 /** The word of a free block that links to the next free block. */
 const NEXT = RowField.HASH;
 
 /** No row uses the first units of an arena: id 0 means "none" and reads as zeros. */
 const RESERVED_UNITS = 8;
 const UNITS_MIN = 128;
+/** Pages that are never written cost no memory, so an arena grows in large steps. */
+const GROWTH = 4;
 /**
- * From 8 KiB on an arena grows by a quarter instead of doubling. So 12 % of it is unused
- * on average, not 28 %.
+ * Growing copies the arena, which blocks the worker. So from 4 MiB it grows straight to 512 MiB of
+ * address space, which is enough for about four million claims.
  */
-const DOUBLING_UNITS_MAX = 1_024;
-/** The margin that `reserve` adds, because future rows may be larger than the existing ones. */
-const RESERVED_SHARE = 1.02;
-/** An arena larger than this is released when it is empty: 64 KiB. */
-const KEPT_UNITS_MAX = 8_192;
+const SMALL_UNITS_MAX = 2 ** 19;
+const LARGE_UNITS_MIN = 2 ** 26;
+/** The longest Uint8Array of Node 20. */
+const UNITS_MAX = 2 ** 29;
+/** An arena that has used more than 1 MiB is released when it is empty. */
+const KEPT_UNITS_MAX = 2 ** 17;
 /** Ids have 31 bits. When `base` reaches this value, arenas are no longer released. */
 const BASE_MAX = 2 ** 30;
 
@@ -46,6 +46,7 @@ const NO_ARENA = new ArrayBuffer(RESERVED_UNITS * 8);
 const NO_BYTES = new Uint8Array(NO_ARENA);
 const NO_VIEW = new DataView(NO_ARENA);
 const NO_U32 = new Uint32Array(NO_ARENA);
+const NO_I32 = new Int32Array(NO_ARENA);
 const NO_F64 = new Float64Array(NO_ARENA);
 
 export class Arena extends RowIndex {
@@ -57,6 +58,7 @@ export class Arena extends RowIndex {
   view = NO_VIEW;
   u32 = NO_U32;
   f64 = NO_F64;
+  cells: Int32Array = NO_I32;
   /** The difference between a row's id and its position in the arena. */
   base = 0;
   /** Size class of the block that allocateBlock returned last. */
@@ -68,30 +70,35 @@ export class Arena extends RowIndex {
   private listenerTable: Listeners | undefined;
   /** Number of tables created in this arena. */
   private tables = 0;
+  private readonly tablesMax: number;
   /** Number of row blocks in use. */
   private rows = 0;
   /** Units in use from the start of the arena, free blocks included. */
   private top = RESERVED_UNITS;
   /** By size class: the first free block for rows, then for metadata. */
   private freeLists: Int32Array | undefined;
+  /** Pairs of position and end: zeroed memory of former index regions, from which new blocks are cut. */
+  private readonly spare: number[] = [];
 
-  /**
-   * Adds a table and returns its index. An arena takes at most SLOTS_PER_ARENA
-   * tables, disposed ones included.
-   */
+  constructor(tablesMax = SLOTS_PER_ARENA) {
+    super(tablesMax);
+    this.tablesMax = tablesMax;
+  }
+
+  /** Adds a table and returns its index. The index of a disposed table is not used again. */
   addTable(): number {
-    if (this.tables === SLOTS_PER_ARENA) throw new RangeError('the arena cannot take another table');
+    if (this.isFull) throw new RangeError('the arena cannot take another table');
     return this.tables++;
   }
 
   /** True if no more tables can be added. */
   get isFull(): boolean {
-    return this.tables === SLOTS_PER_ARENA;
+    return this.tables === this.tablesMax;
   }
 
   /** The ended tokens of all tables. Each is kept for `keepMs`. */
   endedTokens(keepMs: number): EndedTokens {
-    return (this.ended ??= new EndedTokens(keepMs, SLOTS_PER_ARENA));
+    return (this.ended ??= new EndedTokens(keepMs, this.tablesMax));
   }
 
   /** The clients that are notified when claims are lost. */
@@ -123,8 +130,7 @@ export class Arena extends RowIndex {
   allocateBlock(bytes: number, list: number): number {
     const wanted = classOf(bytes);
     if (list === 0) this.rows++;
-    const at = this.takeFree(wanted, list);
-    return at !== 0 ? at : this.allocateNew(wanted, list);
+    return this.takeFree(wanted, list) || this.takeLarger(wanted, list) || this.allocateNew(wanted, list);
   }
 
   /** Takes a free block of this class; 0 = there is none. */
@@ -136,26 +142,32 @@ export class Arena extends RowIndex {
     return at;
   }
 
-  private allocateNew(wanted: number, list: number): number {
-    const units = unitsOf(wanted);
-    if (this.top + units > this.f64.length) {
-      const larger = this.takeFree(this.freeClassAbove(wanted, list), list);
-      if (larger !== 0) return larger;
-      this.grow(units);
-    }
-    const at = this.top;
-    this.top += units;
-    if (list === 0) this.view.setUint8(8 * at + CLASS, wanted);
+  private allocateNew(blockClass: number, list: number): number {
+    const units = unitsOf(blockClass);
+    const at = this.takeSpare(units) || this.allocateUnits(units);
+    if (list === 0) this.view.setUint8(8 * at + CLASS, blockClass);
     return at;
   }
 
-  /** Finds the next larger class with a free block, up to twice the size. This avoids growing the arena. */
-  private freeClassAbove(wanted: number, list: number): number {
+  /** Returns 0 if no spare memory is left. Pieces that are too small are given up. */
+  private takeSpare(units: number): number {
+    const { spare } = this;
+    for (let last = spare.length - 2; last >= 0; last -= 2) {
+      const at = spare[last];
+      spare[last] += units;
+      if (spare[last] <= spare[last + 1]) return at;
+      spare.length = last;
+    }
+    return 0;
+  }
+
+  /** Takes a free block of the next larger class that has one, up to twice the size; 0 = there is none. */
+  private takeLarger(wanted: number, list: number): number {
     const unitsMax = 2 * unitsOf(wanted);
     for (let i = wanted + 1; i < BLOCK_CLASSES && unitsOf(i) <= unitsMax; i++) {
-      if (this.freeLists![list + i] !== 0) return i;
+      if (this.freeLists![list + i] !== 0) return this.takeFree(i, list);
     }
-    return wanted;
+    return 0;
   }
 
   /** Frees the block of a row. Free its metadata first. */
@@ -172,40 +184,38 @@ export class Arena extends RowIndex {
     this.freeLists![BLOCK_CLASSES + blockClass] = at;
   }
 
-  /**
-   * Allocates capacity for `times` the current content in one step. Growing gradually would copy
-   * each row of a large arena about four times.
-   *
-   * @param growth a further factor for later growth of the rows; pages that are never written cost
-   *   no memory
-   */
-  reserve(times: number, growth = 1): void {
-    const units = Math.ceil(this.top * times * growth * RESERVED_SHARE);
-    if (units > this.f64.length) this.resize(units);
-    this.reserveIndex(times);
+  /** Bytes that the arena has written so far. The rest of its buffer costs no memory. */
+  get usedBytes(): number {
+    return 8 * this.top;
   }
 
-  private grow(units: number): void {
-    const have = this.f64 === NO_F64 ? 0 : this.f64.length;
-    const grown = have < DOUBLING_UNITS_MAX ? 2 * have : have + (have >>> 2);
-    this.resize(Math.max(UNITS_MIN, grown, this.top + units));
+  protected allocateUnits(units: number): number {
+    if (this.top + units > this.f64.length) this.grow(this.top + units);
+    this.top += units;
+    return this.top - units;
   }
 
-  private resize(size: number): void {
+  protected freeUnits(at: number, units: number): void {
+    this.f64.fill(0, at, at + units);
+    this.spare.push(at, at + units);
+  }
+
+  private grow(needed: number): void {
+    let size = Math.max(UNITS_MIN, GROWTH * this.f64.length, needed);
+    if (size > SMALL_UNITS_MAX) size = Math.min(UNITS_MAX, Math.max(size, LARGE_UNITS_MIN));
     const before = this.bytes;
-    this.setViews(new ArrayBuffer(8 * size));
+    this.setViews(largestBuffer(size, needed));
     this.bytes.set(before.subarray(0, 8 * this.top));
   }
 
   private releaseMemory(): void {
-    if (this.f64.length <= KEPT_UNITS_MAX || this.base + this.top > BASE_MAX) return;
+    if (this.top <= KEPT_UNITS_MAX || this.base + this.top > BASE_MAX) return;
     this.base += this.top;
     this.top = RESERVED_UNITS;
     this.freeLists = undefined;
-    this.bytes = NO_BYTES;
-    this.view = NO_VIEW;
-    this.u32 = NO_U32;
-    this.f64 = NO_F64;
+    this.spare.length = 0;
+    this.forgetRegions();
+    this.setViews(NO_ARENA);
   }
 
   private setViews(arena: ArrayBuffer): void {
@@ -213,5 +223,27 @@ export class Arena extends RowIndex {
     this.view = new DataView(arena);
     this.u32 = new Uint32Array(arena);
     this.f64 = new Float64Array(arena);
+    this.cells = new Int32Array(arena);
+  }
+}
+
+/** A system that limits address space may reject `units`; then half of it is tried, down to `needed`. */
+function largestBuffer(units: number, needed: number): ArrayBuffer {
+  if (units < needed) throw new RangeError(`no memory for ${8 * needed} bytes of locks`);
+  try {
+    return new ArrayBuffer(8 * units);
+  } catch {
+    return largestBuffer(units >>> 1, needed);
+  }
+}
+
+/** Gives the slots that one owner loads as few arenas as possible. */
+export class Arenas {
+  private current: Arena | undefined;
+
+  /** An arena that can take another table. */
+  next(): Arena {
+    if (this.current === undefined || this.current.isFull) this.current = new Arena();
+    return this.current;
   }
 }

@@ -10,7 +10,7 @@
 import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
 import type { Arena } from './arena.ts';
 import { RowFields } from './row-fields.ts';
-import { cellOf } from './row-index.ts';
+import { homeOf } from './row-index.ts';
 import { RowFlag } from './row-kinds.ts';
 import { ExtraWord, RowField, SEMAPHORE } from './row-layout.ts';
 import {
@@ -124,12 +124,13 @@ export class ClaimTable extends RowFields {
   /** `indexed` is the row's index key: the hash of its key or its number. */
   private findNumber(indexed: number, fencingToken: number): number {
     const { arena } = this;
-    const { cells, mask } = arena;
-    const cell = cellOf(indexed, this.tableIndex);
-    for (let i = arena.home(cell); ; i = (i + 1) & mask) {
-      const row = cells[2 * i];
+    const start = arena.startOf(this.tableIndex);
+    const mask = arena.maskOf(this.tableIndex);
+    for (let i = homeOf(indexed, mask); ; i = (i + 1) & mask) {
+      const row = arena.cells[start + 2 * i];
       if (row === 0) return 0;
-      if (cells[2 * i + 1] === cell && this.fencingToken(row) === fencingToken) return row;
+      if (arena.cells[start + 2 * i + 1] === (indexed | 0) && this.fencingToken(row) === fencingToken)
+        return row;
     }
   }
 
@@ -200,7 +201,7 @@ export class ClaimTable extends RowFields {
     if (from.principalLength > 0) copyWords(source, from.principalAt, from.principalLength, view, to);
     const row = arena.base + at;
     if (flags & WITH_WORDS) this.setWords(row, stub, batch, from);
-    arena.indexRow(this.cell(flags & RowFlag.byNumber ? number : from.hash), row);
+    arena.indexRow(this.tableIndex, flags & RowFlag.byNumber ? number : from.hash, row);
     this.count++;
     this.textBytes += stringBytes;
     if (from.metadataLength > 0) this.setMetadata(row, from.bytes, from.metadataAt, from.metadataLength);
@@ -225,6 +226,7 @@ export class ClaimTable extends RowFields {
   /** Removes all rows of a table that is no longer used. The other tables of the arena can use the memory. */
   dispose(): void {
     for (const row of this.rows()) this.freeRow(row);
+    this.arena.dropRegion(this.tableIndex);
     this.held = 0;
     this.waiting = 0;
   }
@@ -234,9 +236,9 @@ export class ClaimTable extends RowFields {
    * Until now it was found by its number.
    */
   becomeFirst(row: number): void {
-    this.arena.unindexRow(this.cellOfRow(row), row);
+    this.arena.unindexRow(this.tableIndex, this.searchValue(row), row);
     this.setFlags(row, this.flags(row) & ~RowFlag.byNumber);
-    this.arena.indexRow(this.cellOfRow(row), row);
+    this.arena.indexRow(this.tableIndex, this.searchValue(row), row);
   }
 
   /** Makes this client the one that gets the claim's events. `peer` and `origin` are as in Listener. */
@@ -261,11 +263,11 @@ export class ClaimTable extends RowFields {
     const { f64, base } = arena;
     const at = row - base;
     const byNumber = (this.flags(row) & RowFlag.byNumber) !== 0;
-    if (byNumber) arena.unindexRow(this.cellOfRow(row), row);
+    if (byNumber) arena.unindexRow(this.tableIndex, this.searchValue(row), row);
     f64[at] = fencingToken;
     f64[at + PROMISED] = 0;
     f64[at + FREE] = Infinity;
-    if (byNumber) arena.indexRow(this.cellOfRow(row), row);
+    if (byNumber) arena.indexRow(this.tableIndex, this.searchValue(row), row);
     this.setFlags(row, this.flags(row) & ~RowFlag.kind);
     if (this.usage !== undefined) this.countRow(row, 1);
   }
@@ -299,17 +301,13 @@ export class ClaimTable extends RowFields {
   }
 
   private freeRow(row: number): void {
-    this.textBytes -= removeRow(this.arena, row - this.arena.base, this.cellOfRow(row));
+    this.textBytes -= removeRow(this.arena, this.tableIndex, row - this.arena.base, this.searchValue(row));
     this.count--;
   }
 
   /** Returns the value by which the index finds the row. */
-  private cellOfRow(row: number): number {
-    return this.cell(this.flags(row) & RowFlag.byNumber ? this.fencingToken(row) : this.hash(row));
-  }
-
-  private cell(hash: number): number {
-    return cellOf(hash, this.tableIndex);
+  private searchValue(row: number): number {
+    return this.flags(row) & RowFlag.byNumber ? this.fencingToken(row) : this.hash(row);
   }
 
   private setWords(row: number, stub: number, batch: number, { limit, permits }: ClaimSource): void {

@@ -45,10 +45,9 @@ const LOGGED = 0;
 /** The time of the table's last entry, rounded down. */
 const LATEST = 1;
 const TABLE_WORDS = 2;
-/** The log holds this share of the entries in the rings. */
-const LOG_SHARE = 1 / 64;
+/** Emptying the log visits every ring, so its size follows the number of tables. */
+const LOG_ENTRIES_PER_TABLE = 4;
 const LOG_ENTRIES_MIN = 32;
-const LOG_ENTRIES_MAX = 2_048;
 
 // Words that describe a ring.
 /** Its position in `words`. */
@@ -79,7 +78,7 @@ export class EndedTokens {
   private log = NONE;
   /** Positions in `log`: where its filter and its entries begin, and where the next entry goes. */
   private readonly logFilterAt: number;
-  private logStart = 0;
+  private readonly logStart: number;
   private logEnd = 0;
   private readonly rings: Int32Array;
   /** The entries of all rings. Words from `top` on are unused. */
@@ -105,6 +104,9 @@ export class EndedTokens {
   constructor(keepMs: number, tables = 1) {
     this.keepMs = keepMs;
     this.logFilterAt = TABLE_WORDS * tables;
+    // One filter word per entry. Their number is a power of two.
+    const entries = 2 ** Math.ceil(Math.log2(Math.max(LOG_ENTRIES_MIN, LOG_ENTRIES_PER_TABLE * tables)));
+    this.logStart = this.logFilterAt + entries;
     this.rings = new Int32Array(RING_WORDS * tables);
   }
 
@@ -126,8 +128,9 @@ export class EndedTokens {
   has(table: number, hash: number, view: DataView, at: number, length: number, now: number): boolean {
     if (this.log === NONE) return false;
     fingerprint(hash, view, at, length);
-    const mayBeLogged = (threeBits(high) & ~this.log[this.logFilterWord(low)]) === 0;
-    return (mayBeLogged || mayHave(this.filter, low, high)) && this.search(table, low, high, now);
+    return (
+      (this.mayBeLogged(low, high) || mayHave(this.filter, low, high)) && this.search(table, low, high, now)
+    );
   }
 
   /** Returns the number of entries of one table, including expired ones that are not dropped yet. */
@@ -181,7 +184,8 @@ export class EndedTokens {
     const ring = RING_WORDS * table;
     // Logged entries may have displaced the oldest ones of the ring.
     if (this.rings[ring + COUNT] + this.logged(table) > LIMITS.endedTokensMax) this.moveToRings(table);
-    const { log, logEnd } = this;
+    const { log } = this;
+    const logEnd = this.mayBeLogged(lowWord, highWord) ? this.logEnd : 0;
     for (let at = this.logStart; at < logEnd; at += LOG_ENTRY_WORDS) {
       if (log[at + LOW] !== lowWord || log[at + HIGH] !== highWord || log[at + TABLE] !== table) continue;
       if (!this.isExpired(log[at + ENDED], now)) return true;
@@ -200,25 +204,23 @@ export class EndedTokens {
     return this.log === NONE ? 0 : this.log[TABLE_WORDS * table + LOGGED];
   }
 
+  private mayBeLogged(lowWord: number, highWord: number): boolean {
+    return (threeBits(highWord) & ~this.log[this.logFilterWord(lowWord)]) === 0;
+  }
+
   /** The position of a fingerprint's word in the log's filter, whose size is a power of two. */
   private logFilterWord(lowWord: number): number {
     return this.logFilterAt + (lowWord & (this.logStart - this.logFilterAt - 1));
   }
 
-  /** Empties the log into the rings, drops expired entries, and adapts the log's size to theirs. */
+  /** Empties the log into the rings, and drops expired entries. */
   private beginLog(now: number): void {
-    const { logFilterAt, log: before } = this;
+    const { logFilterAt, logStart, log: before } = this;
     this.moveToRings(ALL_TABLES);
     for (let ring = 0; ring < this.rings.length; ring += RING_WORDS) this.dropExpired(ring, now);
-    const entries = Math.min(LOG_ENTRIES_MAX, Math.max(LOG_ENTRIES_MIN, Math.floor(LOG_SHARE * this.total)));
-    const capacity = (before.length - this.logStart) / LOG_ENTRY_WORDS;
-    if (entries > GROWTH * capacity || entries < capacity / GROWTH) {
-      // One filter word per entry, rounded up to a power of two.
-      this.logStart = logFilterAt + 2 ** Math.ceil(Math.log2(entries));
-      this.log = new Int32Array(this.logStart + LOG_ENTRY_WORDS * entries);
-      this.log.set(before.subarray(0, logFilterAt));
-    } else before.fill(0, logFilterAt, this.logStart);
-    this.logEnd = this.logStart;
+    if (before === NONE) this.log = new Int32Array(logStart + LOG_ENTRY_WORDS * (logStart - logFilterAt));
+    else before.fill(0, logFilterAt, logStart);
+    this.logEnd = logStart;
     if (before === NONE || now - this.origin >= ORIGIN_MS_MAX) this.moveOrigin(now);
   }
 
@@ -402,7 +404,6 @@ export class EndedTokens {
     if (this.total === 0) this.moveToRings(ALL_TABLES);
     if (this.total === 0) {
       this.log = NONE;
-      this.logStart = 0;
       this.logEnd = 0;
       this.rings.fill(0);
       this.words = NONE;

@@ -7,7 +7,7 @@ import { hasNumber, hasOwnTime } from './rows.ts';
 
 const { PROMISED, FREE, HASH, TTL, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK, NOT_PLAIN } = RowBits;
+const { KEY_LENGTH_MASK, OWNER_SHIFT, NOT_PLAIN } = RowBits;
 const { STUB, BATCH, LIMIT } = ExtraWord;
 
 /**
@@ -20,7 +20,7 @@ export abstract class RowFields {
   readonly tableIndex: number;
 
   /** @param arena holds the rows of this table and of others */
-  constructor(arena = new Arena()) {
+  constructor(arena = new Arena(1)) {
     this.arena = arena;
     this.tableIndex = arena.addTable();
   }
@@ -101,7 +101,7 @@ export abstract class RowFields {
     return this.tokenAt(row) + this.tokenLength(row);
   }
   ownerLength(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + LENGTHS] >>> 16;
+    return this.arena.u32[2 * (row - this.arena.base) + LENGTHS] >>> OWNER_SHIFT;
   }
   principalAt(row: number): number {
     return this.ownerAt(row) + this.ownerLength(row);

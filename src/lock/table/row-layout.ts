@@ -9,7 +9,7 @@
  *    8 promisedUntil f64 · 16 freeAt f64 (Infinity = unarmed) · 24 timerAt f64
  *   32 hash u32 (in a free block: the next free block) · 36 ttlMs u32
  *   40 armings u32: grants and renewals that are not committed yet
- *   44 metadata u32: its block · 48 keyLength (11 bits), table index (5 bits), ownerLength (16 bits)
+ *   44 metadata u32: its block · 48 keyLength (11 bits), table index (9 bits), ownerLength (12 bits)
  *   52 metadataLength (16 bits), flags (16 bits) · 56 tokenLength u8 · 57 principalLength u8
  *   58 size class of the block u8 · 59 size class of the metadata block u8
  *   60 grantedAt u32, in units of GRANTED_UNIT_MS
@@ -58,6 +58,8 @@ export const RowBits = {
   // In the word LENGTHS.
   KEY_LENGTH_MASK: 0x07ff,
   TABLE_SHIFT: 11,
+  TABLE_MASK: 0x01ff,
+  OWNER_SHIFT: 20,
   // In the word MORE.
   LISTENER: RowFlag.listener << 16,
   /** The flags that a plain row doesn't have. */

@@ -8,13 +8,13 @@
 import { copyWords, equalWords } from '../../platform/byte-ranges.ts';
 import type { Arena } from './arena.ts';
 import { BLOCK_CLASSES } from './block-classes.ts';
-import { cellOf } from './row-index.ts';
+import { homeOf } from './row-index.ts';
 import { RowFlag, RowKind } from './row-kinds.ts';
 import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
 
 const { PROMISED, FREE, HASH, TTL, ARMINGS, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, METADATA_CLASS, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK, TABLE_SHIFT, LISTENER, TIMED_BY_STUB } = RowBits;
+const { KEY_LENGTH_MASK, TABLE_SHIFT, OWNER_SHIFT, LISTENER, TIMED_BY_STUB } = RowBits;
 
 /** Returns the first row of the lock with this key, 0 = none. Does not find stubs. */
 export function findRow(
@@ -25,12 +25,13 @@ export function findRow(
   keyAt: number,
   keyLength: number,
 ): number {
-  const { cells, mask } = arena;
-  const cell = cellOf(hash, table);
-  for (let i = arena.home(cell); ; i = (i + 1) & mask) {
-    const row = cells[2 * i];
+  const { cells } = arena;
+  const start = arena.startOf(table);
+  const mask = arena.maskOf(table);
+  for (let i = homeOf(hash, mask); ; i = (i + 1) & mask) {
+    const row = cells[start + 2 * i];
     if (row === 0) return 0;
-    if (cells[2 * i + 1] !== cell) continue;
+    if (cells[start + 2 * i + 1] !== (hash | 0)) continue;
     const at = row - arena.base;
     if ((arena.u32[2 * at + LENGTHS] & KEY_LENGTH_MASK) !== keyLength) continue;
     if (equalWords(arena.view, 8 * at + HEAD_BYTES, source, keyAt, keyLength)) return row;
@@ -67,7 +68,7 @@ export function setLengths(
   ownerLength: number,
   principalLength: number,
 ): void {
-  u32[2 * at + LENGTHS] = keyLength | (table << TABLE_SHIFT) | (ownerLength << 16);
+  u32[2 * at + LENGTHS] = keyLength | (table << TABLE_SHIFT) | (ownerLength << OWNER_SHIFT);
   view.setUint8(8 * at + TOKEN_LENGTH, tokenLength);
   view.setUint8(8 * at + PRINCIPAL_LENGTH, principalLength);
 }
@@ -120,15 +121,15 @@ export function inlineListener({ u32 }: Arena, at: number): number {
 /**
  * Removes a row from the index and frees its blocks. The row's block keeps its timer.
  *
- * @param cell the row's search value in the index
+ * @param value the row's search value in the index
  * @returns the bytes of its strings and metadata
  */
-export function removeRow(arena: Arena, at: number, cell: number): number {
+export function removeRow(arena: Arena, table: number, at: number, value: number): number {
   const { u32, view } = arena;
   const lengths = u32[2 * at + LENGTHS];
-  let bytes = (lengths & KEY_LENGTH_MASK) + (lengths >>> 16);
+  let bytes = (lengths & KEY_LENGTH_MASK) + (lengths >>> OWNER_SHIFT);
   bytes += view.getUint8(8 * at + TOKEN_LENGTH) + view.getUint8(8 * at + PRINCIPAL_LENGTH);
-  arena.unindexRow(cell, arena.base + at);
+  arena.unindexRow(table, value, arena.base + at);
   if (u32[2 * at + MORE] !== 0) {
     dropListener(arena, at);
     bytes += dropMetadata(arena, at);

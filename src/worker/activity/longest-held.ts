@@ -8,15 +8,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
-import type { Arena } from '../../lock/table/arena.ts';
+import type { Slot } from '../../lock/slot.ts';
 import { RowKind } from '../../lock/table/row-kinds.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
-
-/** The slots whose rows are in one arena, by table index. */
-export interface ArenaSlots {
-  readonly arena: Arena;
-  readonly ownedSlots: readonly (OwnedSlot | undefined)[];
-}
 
 /** A claim that may have ended since it was found. */
 export interface HeldClaim {
@@ -53,7 +47,7 @@ interface Pass {
   /** The results of the last complete pass, and of the current pass. */
   known: Oldest;
   found: Oldest;
-  /** The index of the next arena to scan. */
+  /** The number of the next slot to scan. */
   next: number;
 }
 
@@ -62,12 +56,13 @@ export class LongestHeld {
   private readonly passes = new Map<string, Pass>();
 
   /** Returns claims on locks whose keys begin with `prefix`, the oldest first. */
-  find(prefix: Uint8Array, arenas: readonly ArenaSlots[]): HeldClaim[] {
+  find(prefix: Uint8Array, ownedSlots: readonly (OwnedSlot | undefined)[]): HeldClaim[] {
     const pass = this.passOf(Buffer.from(prefix).toString('latin1'));
     let scanned = 0;
-    for (let i = 0; i < arenas.length && scanned < LIMITS.topClaimsMax; i++) {
-      if (pass.next < arenas.length) scanned += search(arenas[pass.next], prefix, pass.found);
-      if (++pass.next < arenas.length) continue;
+    for (let i = 0; i < ownedSlots.length && scanned < LIMITS.topClaimsMax; i++) {
+      const owned = ownedSlots[pass.next];
+      if (owned !== undefined) scanned += search(owned.slot, prefix, pass.found);
+      if (++pass.next < ownedSlots.length) continue;
       pass.known = pass.found;
       pass.found = new Oldest();
       pass.next = 0;
@@ -89,20 +84,17 @@ export class LongestHeld {
   }
 }
 
-/** Adds the claims of one arena to `found`. Returns how many rows it has. */
-function search({ arena, ownedSlots }: ArenaSlots, prefix: Uint8Array, found: Oldest): number {
-  let rows = 0;
-  for (const row of arena.allRows()) {
-    rows++;
-    const slot = ownedSlots[arena.tableOf(row)]?.slot;
-    if (slot === undefined || slot.kind(row) !== RowKind.claim || slot.isPending(row)) continue;
+/** Adds the claims of one slot to `found`. Returns how many rows it has. */
+function search(slot: Slot, prefix: Uint8Array, found: Oldest): number {
+  for (const row of slot.rows()) {
+    if (slot.kind(row) !== RowKind.claim || slot.isPending(row)) continue;
     const grantedAt = slot.grantedAt(row);
     if (grantedAt === 0 || !found.has(grantedAt)) continue;
     const at = slot.keyAt(row);
     if (!begins(slot.bytes, at, slot.keyLength(row), prefix)) continue;
     found.add({ slot: slot.number, row, fencingToken: slot.fencingToken(row), grantedAt });
   }
-  return rows;
+  return slot.count;
 }
 
 function begins(bytes: Uint8Array, at: number, length: number, prefix: Uint8Array): boolean {

@@ -15,14 +15,13 @@ import type { Round } from '../responses/round.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { Activity, Events } from './activity.ts';
 import { type BusyNames, Event } from './busy-names.ts';
-import type { ArenaSlots, LongestHeld } from './longest-held.ts';
+import type { LongestHeld } from './longest-held.ts';
 
 export interface BusyWorker {
   readonly activity: Activity;
   readonly longestHeld: LongestHeld;
   /** The slots that the worker serves, by number, and by arena. */
   readonly ownedSlots: readonly (OwnedSlot | undefined)[];
-  readonly arenas: readonly ArenaSlots[];
 }
 
 const response = new OpResponse();
@@ -53,9 +52,9 @@ function firstOf(locks: Iterable<TopLock>, limit: number): TopLock[] {
 
 /** The locks that have been held longest, with their state and event counts. */
 function* heldLocks(worker: BusyWorker, prefix: Uint8Array, now: number): IterableIterator<TopLock> {
-  const { activity, longestHeld, ownedSlots, arenas } = worker;
+  const { activity, longestHeld, ownedSlots } = worker;
   const seen = new Set<string>();
-  for (const { slot: number, row, fencingToken } of longestHeld.find(prefix, arenas)) {
+  for (const { slot: number, row, fencingToken } of longestHeld.find(prefix, ownedSlots)) {
     const slot = ownedSlots[number]?.slot;
     if (slot === undefined || !slot.hasNumber(row, fencingToken)) continue;
     const key = latin1(slot.bytes, slot.keyAt(row), slot.keyLength(row));

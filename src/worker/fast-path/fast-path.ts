@@ -31,7 +31,6 @@ import {
 import { TrailKind } from '../../lock/journal/trail.ts';
 import { sizeBytesBound } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
-import { cellOf } from '../../lock/table/row-index.ts';
 import { RowFlag } from '../../lock/table/row-kinds.ts';
 import { GRANTED_UNIT_MS, RowBits, RowField } from '../../lock/table/row-layout.ts';
 import {
@@ -65,7 +64,7 @@ const { FLAGS: SLOT_FLAGS } = SummaryField;
 const { EXTRAS, CLEAN } = SummaryFlag;
 const { PROMISED, FREE, TTL: ROW_TTL, LENGTHS, MORE, GRANTED, HEAD_BYTES } = RowField;
 const { TOKEN_LENGTH: ROW_TOKEN_LENGTH, PRINCIPAL_LENGTH: ROW_PRINCIPAL_LENGTH } = RowField;
-const { NOT_BARE } = RowBits;
+const { NOT_BARE, OWNER_SHIFT } = RowBits;
 const { acquire: ACQUIRE, renew: RENEW, release: RELEASE, get: GET, verify: VERIFY } = Kind;
 const { events: EVENTS, forwarded: FORWARDED, madeToken: MADE_TOKEN } = OpFlag;
 const { hasEffect: HAS_EFFECT, hasTimes: HAS_TIMES, hasToken: HAS_TOKEN } = ResponseFlag;
@@ -235,7 +234,7 @@ export class FastPath {
     const hash = view.getInt32(record + HASH, true);
     const tokenAt = record + KEY + view.getUint16(record + KEY_LENGTH, true);
     arena.ended!.add(table, hash, view, tokenAt, view.getUint8(record + TOKEN_LENGTH), now);
-    this.countRows(slot, -1, -removeRow(arena, at, cellOf(hash, table)));
+    this.countRows(slot, -1, -removeRow(arena, table, at, hash));
     this.addResponse(
       record,
       slot,
@@ -300,7 +299,7 @@ export class FastPath {
     const both = view.getUint16(record + KEY_LENGTH, true) + view.getUint8(record + TOKEN_LENGTH);
     const labels =
       view.getUint16(record + OWNER_LENGTH, true) + view.getUint16(record + METADATA_LENGTH, true);
-    const inRow = 8 * at + HEAD_BYTES + both + (arena.u32[2 * at + LENGTHS] >>> 16);
+    const inRow = 8 * at + HEAD_BYTES + both + (arena.u32[2 * at + LENGTHS] >>> OWNER_SHIFT);
     return equalWords(arena.view, inRow, view, record + KEY + both + labels, length);
   }
 
@@ -325,7 +324,7 @@ export class FastPath {
     const metadataAt = record + KEY + length;
     if (principalLength > 0) copyWords(view, metadataAt + metadataLength, principalLength, arena.view, end);
     if (metadataLength > 0) addMetadata(arena, at, view, metadataAt, metadataLength);
-    arena.indexRow(cellOf(hash, table), arena.base + at);
+    arena.indexRow(table, hash, arena.base + at);
     this.countRows(slot, 1, length + principalLength + metadataLength);
     return at;
   }

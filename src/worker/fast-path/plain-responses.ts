@@ -15,7 +15,7 @@ import { RESPONSE_HEAD_BYTES, Section } from '../../protocol/binary/response.ts'
 import { type GrowingBytes, writeU64 } from '../../protocol/bytes.ts';
 
 const { TTL, METADATA, LENGTHS, MORE, TOKEN_LENGTH, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK } = RowBits;
+const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
 const { madeToken: WITH_TOKEN, full: WITH_LABELS } = OpFlag;
 const { claim: CLAIM, token: TOKEN, labels: LABELS, holder: HOLDER, queue: QUEUE } = Section;
 const { state: STATE, verdict: VERDICT } = Section;
@@ -121,7 +121,7 @@ function tokenAt({ u32 }: Arena, at: number): number {
 }
 
 function ownerLength({ u32 }: Arena, at: number): number {
-  return u32[2 * at + LENGTHS] >>> 16;
+  return u32[2 * at + LENGTHS] >>> OWNER_SHIFT;
 }
 
 function copyOwner(arena: Arena, at: number, view: DataView, to: number): number {

@@ -8,7 +8,6 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
 import { hasWeightedHolder, heldLocks, holdersOf } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
-import type { Arena } from '../../lock/table/arena.ts';
 import type { Op } from '../../platform/op.ts';
 import { addClaimEntry, OpResponse, writeResponse } from '../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../protocol/bytes.ts';
@@ -52,7 +51,6 @@ export function list(
   let left = query.limit;
   let next = slots;
   const covered: number[] = [];
-  const tables = new Tables();
   for (const number of numbers) {
     if (left <= 0 || scanned >= LIMITS.listRowsMax || isFull()) {
       next = number;
@@ -61,7 +59,7 @@ export function list(
     covered.push(number);
     const { slot } = ownedSlots.get(number)!;
     scanned += slot.claims.count;
-    const rows = matchingRows(slot, tables.rowsOf(slot), query);
+    const rows = matchingRows(slot, query);
     const added = addRows(slot, rows, left, now);
     if (added < rows.length) {
       next = number;
@@ -74,24 +72,10 @@ export function list(
   round.add(op, 0, 0, writeResponse(round.responses, response));
 }
 
-/** Reads the rows of slots that share an arena together: such slots mostly have consecutive numbers. */
-class Tables {
-  private arena: Arena | undefined;
-  private rows: readonly (readonly number[])[] = [];
-
-  rowsOf({ claims }: Slot): readonly number[] {
-    if (this.arena !== claims.arena) {
-      this.arena = claims.arena;
-      this.rows = claims.arena.rowsByTable();
-    }
-    return this.rows[claims.tableIndex];
-  }
-}
-
 /** Returns one row of each matching lock of the slot, sorted by name, starting after the cursor. */
-function matchingRows(slot: Slot, all: readonly number[], query: Query): number[] {
+function matchingRows(slot: Slot, query: Query): number[] {
   const rows: number[] = [];
-  for (const row of heldLocks(slot, all)) {
+  for (const row of heldLocks(slot)) {
     if (hasWantedHolder(slot, row, query) && hasWantedKey(slot, row, query)) rows.push(row);
   }
   return rows.sort((a, b) => Buffer.compare(keyOf(slot, a), keyOf(slot, b)));

@@ -11,7 +11,7 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import type { Arena } from '../../lock/table/arena.ts';
+import { type Arena, Arenas } from '../../lock/table/arena.ts';
 import { newestReader, type ShardStore } from '../../storage/store.ts';
 import { candidates } from '../../storage/slots/placement.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
@@ -151,7 +151,8 @@ export class ReadAhead {
   private async read(reading: Reading, claims: readonly Claimed[]): Promise<void> {
     try {
       const reads = new CheckpointReads(newestReader(this.shard.store), claims);
-      for await (const loaded of loadCheckpoints(reads, claims, successorIn(reading.term, this.host))) {
+      const successor = successorIn(reading.term, this.host, new Arenas());
+      for await (const loaded of loadCheckpoints(reads, claims, successor)) {
         reading.loaded.set(loaded.claimed.slot, loaded);
         if (reading.isStopped) return;
       }

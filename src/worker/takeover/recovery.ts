@@ -1,6 +1,6 @@
 /**
  * Rebuilds the state of slots after a takeover. First, the effects in the journals that the slot records
- * name are sorted into groups of slots that share an arena. Then each group is loaded from its
+ * name are sorted into small groups of slots. Then each group is loaded from its
  * checkpoints, and its effects are replayed while its memory is still in the CPU cache. So the slots
  * become ready step by step, starting with those that requests are waiting for.
  *
@@ -9,7 +9,7 @@
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Arena, SLOTS_PER_ARENA } from '../../lock/table/arena.ts';
+import { Arenas } from '../../lock/table/arena.ts';
 import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';
 import { EffectList } from '../../lock/journal/effect-list.ts';
 import { replayEntry } from '../../lock/journal/replay.ts';
@@ -19,13 +19,8 @@ import { CheckpointReads } from './checkpoint-reads.ts';
 import { readJournals } from './journal-reads.ts';
 import type { Claimed } from './takeover.ts';
 
-/**
- * The journal can grow as large as the checkpoints, and its effects need a little more memory than
- * checkpoint records do.
- */
-const JOURNAL_GROWTH = 2.5;
-/** Above this checkpoint size, growing an arena step by step takes too long. */
-const LARGE_BYTES = 16 * 1024;
+/** Slots that are loaded and replayed together. With ten million claims they take 10 MB. */
+export const SLOTS_PER_GROUP = 32;
 
 export interface Recovered {
   readonly claimed: Claimed;
@@ -44,6 +39,7 @@ export class RecoveryError extends Error {
 interface Successor {
   readonly term: string;
   readonly endedKeepMs: number;
+  readonly arenas: Arenas;
   now(): number;
   /** Lets the thread do its other work. */
   pause?(): Promise<void>;
@@ -53,16 +49,22 @@ interface Successor {
 export function successorIn(
   term: string,
   { clock, requestTimeoutMs }: { clock: Clock; requestTimeoutMs: number },
+  arenas: Arenas,
 ): Successor {
-  return { term, endedKeepMs: 2 * requestTimeoutMs, now: () => clock.now(), pause: () => sleep(clock, 0) };
+  return {
+    term,
+    endedKeepMs: 2 * requestTimeoutMs,
+    arenas,
+    now: () => clock.now(),
+    pause: () => sleep(clock, 0),
+  };
 }
 
 type IsWanted = (slot: number) => boolean;
 
-/** Slots that share an arena. */
 class Group {
   readonly claimed: Claimed[] = [];
-  /** Initially empty, or all slots of the group if their checkpoints were read ahead. */
+  /** The slots that are loaded and not yielded yet. At first none, or all if they were read ahead. */
   readonly loaded: Recovered[] = [];
   readonly effects = new EffectList();
 
@@ -79,10 +81,12 @@ class Group {
 export async function recover(
   store: Reader,
   claimed: readonly Claimed[],
-  me: Successor,
+  me: Omit<Successor, 'arenas'>,
 ): Promise<Recovered[]> {
   const recovered: Recovered[] = [];
-  for await (const step of recoverInSteps(store, claimed, me, [], () => false)) recovered.push(...step);
+  const successor = { ...me, arenas: new Arenas() };
+  for await (const step of recoverInSteps(store, claimed, successor, [], () => false))
+    recovered.push(...step);
   return recovered;
 }
 
@@ -100,7 +104,22 @@ export async function* recoverInSteps(
   loaded: readonly Recovered[],
   isWanted: IsWanted,
 ): AsyncGenerator<Recovered[]> {
-  const left = new Set(groupsOf(claimed, loaded, isWanted));
+  const groups = groupsOf(claimed, loaded, isWanted);
+  try {
+    yield* loadGroups(store, new Set(groups), me, isWanted);
+  } catch (error) {
+    // The arenas stay in use, and the next attempt loads these slots again.
+    for (const group of groups) for (const { slot } of group.loaded) slot.dispose();
+    throw error;
+  }
+}
+
+async function* loadGroups(
+  store: Reader,
+  left: Set<Group>,
+  me: Successor,
+  isWanted: IsWanted,
+): AsyncGenerator<Recovered[]> {
   await readJournals(store, left, me.term);
   const beginStep = () => {
     const groups = takeStep(left, isWanted);
@@ -116,12 +135,11 @@ export async function* recoverInSteps(
     const { groups, reads } = next;
     // Read the checkpoints of the next step while this step is being loaded.
     next = beginStep();
-    const step: Recovered[] = [];
     for (const { loaded, unloaded, effects } of groups) {
       for await (const slot of loadCheckpoints(reads, unloaded, me)) loaded.push(slot);
       await replay(effects, loaded, me);
-      step.push(...loaded);
     }
+    const step = groups.flatMap(({ loaded }) => loaded.splice(0));
     yield step;
     if (next.groups.length > 0) await me.pause?.();
   }
@@ -129,19 +147,17 @@ export async function* recoverInSteps(
 
 /** Slots that requests are waiting for get their own groups, so that other slots don't delay them. */
 function groupsOf(claimed: readonly Claimed[], loaded: readonly Recovered[], isWanted: IsWanted): Group[] {
-  const byArena = new Map<Arena, Group>();
-  for (const one of loaded) {
-    const group = byArena.get(one.slot.arena) ?? new Group();
-    byArena.set(one.slot.arena, group);
-    group.claimed.push(one.claimed);
-    group.loaded.push(one);
+  const groups: Group[] = [];
+  for (const [i, one] of loaded.entries()) {
+    if (i % SLOTS_PER_GROUP === 0) groups.push(new Group());
+    groups.at(-1)!.claimed.push(one.claimed);
+    groups.at(-1)!.loaded.push(one);
   }
-  const groups = [...byArena.values()];
   const known = new Set(loaded.map(({ slot }) => slot.number));
   for (const wanted of [true, false]) {
     const slots = claimed.filter(({ slot }) => !known.has(slot) && isWanted(slot) === wanted);
     for (const [i, claim] of slots.entries()) {
-      if (i % SLOTS_PER_ARENA === 0) groups.push(new Group());
+      if (i % SLOTS_PER_GROUP === 0) groups.push(new Group());
       groups.at(-1)!.claimed.push(claim);
     }
   }
@@ -171,22 +187,8 @@ export async function* loadCheckpoints(
   claimed: readonly Claimed[],
   me: Successor,
 ): AsyncGenerator<Recovered> {
-  let arena = new Arena();
-  for (const [i, claim] of claimed.entries()) {
+  for (const claim of claimed) {
     const { slot: number, record, direct } = claim;
-    const hasJournal = record.segments.some((segment) => segment.term !== me.term);
-    if (i % SLOTS_PER_ARENA === 0) arena = new Arena();
-    // Once the first slot of an arena is loaded, the checkpoint sizes predict how much memory the other
-    // slots need.
-    if (i % SLOTS_PER_ARENA === 1) {
-      const [first = 0, ...others] = claimed.slice(i - 1, i - 1 + SLOTS_PER_ARENA).map(checkpointBytesOf);
-      if (first > 0)
-        arena.reserve(
-          others.reduce((sum, bytes) => sum + bytes, first) / first,
-          hasJournal && first > LARGE_BYTES ? JOURNAL_GROWTH : 1,
-        );
-    }
-    const slot = new Slot(number, me.endedKeepMs, arena);
     const chunks = await checkpoints.chunksOf(number);
     if (chunks.length !== (record.checkpoint?.chunks ?? 0)) {
       throw new RecoveryError(
@@ -195,8 +197,14 @@ export async function* loadCheckpoints(
     }
     // If journal entries follow the checkpoint, the remaining times in it predate their effects and must
     // be ignored.
-    const timed = direct && !hasJournal;
-    if (chunks.length > 0) loadCheckpoint(slot, chunks, me.now(), timed);
+    const timed = direct && record.segments.every((segment) => segment.term === me.term);
+    const slot = new Slot(number, me.endedKeepMs, me.arenas.next());
+    try {
+      if (chunks.length > 0) loadCheckpoint(slot, chunks, me.now(), timed);
+    } catch (error) {
+      slot.dispose();
+      throw error;
+    }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
     yield { claimed: claim, slot, checkpointCounter: slot.counter, checkpointBytes: bytes };
   }

@@ -3,6 +3,7 @@
  * and lets the worker serve them.
  */
 import { LIMITS } from '../../platform/limits.ts';
+import type { Arenas } from '../../lock/table/arena.ts';
 import type { Placement } from '../../storage/slots/placement.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
 import { newestReader, type ShardStore } from '../../storage/store.ts';
@@ -27,6 +28,7 @@ export interface ClaimerShard {
   /** The regions of the shard's place, home region first. Empty if the cluster has no places. */
   readonly regions: readonly string[];
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
+  readonly arenas: Arenas;
   readonly handovers: Handovers;
   readonly report: ShardReport;
   readonly currentTerm: Term | undefined;
@@ -123,9 +125,11 @@ export class SlotClaimer {
     const revision = Math.max(...claimed.map((claim) => claim.revision));
     const reader = shard.store.readerFrom?.(revision) ?? newestReader(shard.store);
     const loaded = await this.readAhead.take(term.id, claimed);
+    if (shard.currentTerm !== term) return false;
     const isWanted = (slot: number): boolean => host.wanted.has(slot);
+    const successor = successorIn(term.id, host, shard.arenas);
     let claims = 0;
-    for await (const step of recoverInSteps(reader, claimed, successorIn(term.id, host), loaded, isWanted)) {
+    for await (const step of recoverInSteps(reader, claimed, successor, loaded, isWanted)) {
       if (shard.currentTerm !== term || this.stopped) return false;
       for (const { slot } of step) claims += slot.claims.held;
       this.takeovers++;

@@ -1,8 +1,17 @@
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
-import { Arena, SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Arena, Arenas, SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';
 import { ClaimTable } from '../../../src/lock/table/claim-table.ts';
 import { fields, find, read, source, TablePair } from './table-rig.ts';
+
+/** Adds the locks `key <from>` to `key <to - 1>`, and returns their rows. */
+function fill(claims: ClaimTable, from: number, to: number): number[] {
+  return Array.from({ length: to - from }, (_, i) =>
+    claims.insert(source(fields(`key ${from + i}`)), from + i + 1, 1_000),
+  );
+}
+
+afterEach(() => void vi.unstubAllGlobals());
 
 describe('an arena', () => {
   it('uses no memory for an empty table, and little for one claim', () => {
@@ -23,37 +32,42 @@ describe('an arena', () => {
         const made = { ...source(fields(String(i).padStart(16, '0'))), tokenAt: 0, tokenLength: 16 };
         claims.insert(made, i + 1, 30_000);
       }
-      const { cells } = claims.arena;
-      worst = Math.max(worst, (claims.bytes.length + cells.byteLength) / count - 16 + timerBytes);
+      worst = Math.max(worst, claims.arena.usedBytes / count - 16 + timerBytes);
     }
     expect(worst).toBeLessThan(150);
     expect(worst).toBeGreaterThan(64 + 16);
   });
 
-  it('with reserved capacity is not copied again, and wastes little', () => {
+  it('is not copied again once it is larger than 4 MiB', () => {
     const claims = new ClaimTable();
-    const add = (from: number, to: number): number[] =>
-      Array.from({ length: to - from }, (_, i) =>
-        claims.insert(source(fields(`key ${10_000 + from + i}`)), from + i + 1, 1_000),
-      );
-    const rows = add(0, 500);
-    claims.arena.reserve(32);
-    const { bytes, cells } = claims.arena;
-    rows.push(...add(500, 16_000));
-    expect(claims.arena.bytes).toBe(bytes);
-    expect(claims.arena.cells).toBe(cells);
-    const needed = 8 * (rows[1] - rows[0]) * rows.length;
-    expect(bytes.length).toBeLessThan(1.05 * needed);
-    expect(rows.every((row, i) => find(claims, `key ${10_000 + i}`) === row)).toBe(true);
+    const rows = fill(claims, 0, 50_000);
+    const { bytes } = claims;
+    expect(claims.arena.usedBytes).toBeGreaterThan(2 ** 22);
+    expect(bytes.length).toBe(2 ** 29);
+    const all = [...rows, ...fill(claims, 50_000, 100_000)];
+    expect(claims.bytes === bytes).toBe(true);
+    expect(all.every((row, i) => find(claims, `key ${i}`) === row)).toBe(true);
+  });
+
+  it('takes less address space if the system limits it, and says when it has none', () => {
+    const limited = new Proxy(ArrayBuffer, {
+      construct(target, [bytes]: [number]) {
+        if (bytes > 2 ** 23) throw new RangeError('Array buffer allocation failed');
+        return new target(bytes);
+      },
+    });
+    vi.stubGlobal('ArrayBuffer', limited);
+    const claims = new ClaimTable();
+    fill(claims, 0, 50_000);
+    expect(claims.bytes.length).toBe(2 ** 23);
+    expect(() => fill(claims, 50_000, 100_000)).toThrow(/no memory for \d+ bytes of locks/);
   });
 
   it('releases its memory when it was large and has become empty', () => {
     const claims = new ClaimTable();
     for (let round = 1; round <= 3; round++) {
-      const rows = Array.from({ length: 5_000 }, (_, i) =>
-        claims.insert(source(fields(`key ${i}`)), i + 1, 1_000),
-      );
-      expect(claims.bytes.length).toBeGreaterThan(400_000);
+      const rows = fill(claims, 0, 15_000);
+      expect(claims.bytes.length).toBeGreaterThan(1_200_000);
       for (const row of rows) claims.remove(row);
       expect(claims.bytes.length).toBeLessThan(100);
       expect(claims.count).toBe(0);
@@ -63,9 +77,7 @@ describe('an arena', () => {
 
   it('never resolves an id from before its memory was released', () => {
     const claims = new ClaimTable();
-    const old = Array.from({ length: 1_000 }, (_, i) =>
-      claims.insert(source(fields(`key ${i}`)), i + 1, 1_000),
-    );
+    const old = fill(claims, 0, 15_000);
     for (const row of old) claims.remove(row);
     const rows = Array.from({ length: 1_000 }, (_, i) =>
       claims.insert(source(fields('x'.repeat(1 + (i % 90)) + i)), i + 1, 1_000),
@@ -88,12 +100,12 @@ describe('an arena', () => {
       return claims.insert(source(fields(key, { metadata: 'm'.repeat(i % 50) })), i + 1, 1_000);
     };
     const rows = Array.from({ length: 1_000 }, (_, i) => insert(i));
-    const size = claims.bytes.length;
+    const size = claims.arena.usedBytes;
     for (let i = 1_000; i < 21_000; i++) {
       claims.remove(rows[i % 1_000]);
       rows[i % 1_000] = insert(i % 5_000);
     }
-    expect(claims.bytes.length).toBeLessThan(size * 1.3);
+    expect(claims.arena.usedBytes).toBeLessThan(size * 1.3);
   });
 
   it('uses a larger free block before it grows, and frees it in its own size class', () => {
@@ -101,7 +113,7 @@ describe('an arena', () => {
     const insert = (i: number, size: number) =>
       claims.insert(source(fields(`key ${i}`, { metadata: 'm'.repeat(size) })), i, 1_000);
     let rows: number[] = [];
-    const size = () => claims.bytes.length;
+    const size = () => claims.arena.usedBytes;
     for (let i = 1000; size() < 20_000; i++) rows.push(insert(i, 100));
     const full = size();
     for (let round = 0; round < 20; round++) {
@@ -125,7 +137,7 @@ describe('tables that share an arena', () => {
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (history) => {
-        const arena = new Arena();
+        const arena = new Arena(3);
         const tables = [0, 1, 2].map(() => new TablePair(null, arena));
         for (const { table, do: what, key, size } of history) {
           if (what === 'dispose') tables[table].dispose();
@@ -133,7 +145,7 @@ describe('tables that share an arena', () => {
         }
         for (const table of tables) table.compare();
         for (const table of tables) table.dispose();
-        expect(arena.bytes.length).toBeLessThanOrEqual(65_536);
+        expect(arena.usedBytes).toBeLessThanOrEqual(2 ** 20);
       }),
       { numRuns: 100 },
     );
@@ -161,21 +173,22 @@ describe('tables that share an arena', () => {
     expect(() => new ClaimTable(arena)).toThrow(RangeError);
   });
 
-  it('reuse what other tables freed instead of growing', () => {
+  it('fill one arena before the next is created', () => {
+    const arenas = new Arenas();
+    const tables = Array.from({ length: SLOTS_PER_ARENA + 1 }, () => new ClaimTable(arenas.next()));
+    expect(tables.findIndex(({ arena }) => arena !== tables[0].arena)).toBe(SLOTS_PER_ARENA);
+  });
+
+  it('reuse the rows and the index that another table freed', () => {
     const arena = new Arena();
-    const fill = (): ClaimTable => {
-      const claims = new ClaimTable(arena);
-      for (let i = 0; i < 1_000; i++) claims.insert(source(fields(`key ${i}`)), i + 1, 1_000);
-      return claims;
-    };
-    fill();
-    let other = fill();
-    const size = arena.bytes.length;
-    for (let round = 0; round < 20; round++) {
-      other.dispose();
-      expect([other.count, other.textBytes, other.rows().length]).toEqual([0, 0, 0]);
-      other = fill();
-    }
-    expect(arena.bytes.length).toBe(size);
+    const [kept, other] = [new ClaimTable(arena), new ClaimTable(arena)];
+    fill(kept, 1_000, 2_500);
+    fill(other, 1_000, 2_000);
+    const size = arena.usedBytes;
+    other.dispose();
+    expect([other.count, other.textBytes, other.rows().length]).toEqual([0, 0, 0]);
+    const rows = fill(kept, 2_500, 3_600);
+    expect(arena.usedBytes).toBe(size);
+    expect(rows.every((row) => kept.timerAt(row) === 0)).toBe(true);
   });
 });

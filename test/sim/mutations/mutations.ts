@@ -260,7 +260,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'remaining times are used by a term that the slot was not handed to',
     file: 'src/worker/takeover/recovery.ts',
-    find: 'const timed = direct && !hasJournal;',
+    find: 'const timed = direct && record.segments.every((segment) => segment.term === me.term);',
     replace: 'const timed = direct || record.segments.length > 0;',
     tests: 'test/worker/handover/handover-faults.test.ts',
   },

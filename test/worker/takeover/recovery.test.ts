@@ -1,9 +1,14 @@
 /** The order and the steps in which slots are read from journals. */
 import { expect, it } from 'vitest';
-import { RecoveryError, recover, recoverInSteps } from '../../../src/worker/takeover/recovery.ts';
+import {
+  RecoveryError,
+  recover,
+  recoverInSteps,
+  SLOTS_PER_GROUP,
+} from '../../../src/worker/takeover/recovery.ts';
 import type { Claimed } from '../../../src/worker/takeover/takeover.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../../src/lock/journal/effects.ts';
-import { SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';
+import { Arenas } from '../../../src/lock/table/arena.ts';
 import type { Page, Reader } from '../../../src/storage/store.ts';
 import { journalKey, NEW_SLOT } from '../../../src/storage/slots/records.ts';
 import { claimed } from '../../lock/journal/effect-rig.ts';
@@ -36,16 +41,34 @@ function claimOf(slot: number, ...terms: string[]): Claimed {
 
 it('a slot that becomes wanted meanwhile comes after the step that is being read', async () => {
   setLimits({ takeoverStepBytes: 1 });
-  const slots = [...Array(5 * SLOTS_PER_ARENA).keys()];
+  const slots = [...Array(5 * SLOTS_PER_GROUP).keys()];
   const store = journalsOf(slots.map((slot) => ['a', slot, 1]));
   const claims = slots.map((slot) => claimOf(slot, 'a'));
-  const arenas: number[] = [];
-  const isWanted = (slot: number): boolean => arenas.length > 0 && slot === slots.at(-1);
-  for await (const step of recoverInSteps(store, claims, ME, [], isWanted)) {
-    expect(step.map(({ slot }) => slot.claims.held)).toEqual(Array(SLOTS_PER_ARENA).fill(1));
-    arenas.push(step[0].slot.number / SLOTS_PER_ARENA);
+  const groups: number[] = [];
+  const isWanted = (slot: number): boolean => groups.length > 0 && slot === slots.at(-1);
+  for await (const step of recoverInSteps(store, claims, { ...ME, arenas: new Arenas() }, [], isWanted)) {
+    expect(step.map(({ slot }) => slot.claims.held)).toEqual(Array(SLOTS_PER_GROUP).fill(1));
+    groups.push(step[0].slot.number / SLOTS_PER_GROUP);
   }
-  expect(arenas).toEqual([0, 1, 4, 2, 3]);
+  expect(groups).toEqual([0, 1, 4, 2, 3]);
+});
+
+it('a failed recovery frees the slots that it has not yielded, and only those', async () => {
+  setLimits({ takeoverStepBytes: 1 });
+  const slots = [...Array(SLOTS_PER_GROUP + 2).keys()];
+  const store = journalsOf(slots.map((slot) => ['a', slot, slot === slots.at(-1) ? 2 : 1]));
+  const arenas = new Arenas();
+  const steps = recoverInSteps(
+    store,
+    slots.map((slot) => claimOf(slot, 'a')),
+    { ...ME, arenas },
+    [],
+    () => false,
+  );
+  await steps.next();
+  await expect(steps.next()).rejects.toThrow(RecoveryError);
+  const tables = slots.filter((table) => arenas.next().rowsOf(table).length > 0);
+  expect(tables).toEqual(slots.slice(0, SLOTS_PER_GROUP));
 });
 
 it('the many effects of one slot are replayed with pauses', async () => {

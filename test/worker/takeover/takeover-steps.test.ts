@@ -4,7 +4,7 @@
  */
 import { expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';
+import { SLOTS_PER_GROUP } from '../../../src/worker/takeover/recovery.ts';
 import { JOURNAL_PREFIX } from '../../../src/storage/slots/records.ts';
 import { acquire, allSlots, WorkerRig, setLimits, SLOTS, SOON_MS } from '../rig.ts';
 
@@ -27,8 +27,8 @@ it('serves the slots arena by arena, with all their claims', async () => {
   const { rig, successor } = await successorOfAll();
   await rig.run(SOON_MS);
   expect(successor.announcements.map(({ slots }) => slots.length)).toEqual([
-    SLOTS_PER_ARENA,
-    SLOTS_PER_ARENA,
+    SLOTS_PER_GROUP,
+    SLOTS_PER_GROUP,
   ]);
   for (const slot of allSlots()) expect((await successor.ask(claimOf(slot))).status).toBe(200);
   rig.check();

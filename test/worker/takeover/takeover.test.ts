@@ -1,6 +1,7 @@
 /** Which slot records a term may claim. Its knowledge may be out of date, so the transaction decides. */
 import { describe, expect, it } from 'vitest';
 import { type Claimant, claimSlots, readTerms } from '../../../src/worker/takeover/takeover.ts';
+import { Arenas } from '../../../src/lock/table/arena.ts';
 import { Handovers } from '../../../src/worker/handover/handovers.ts';
 import { type ClaimerShard, SlotClaimer } from '../../../src/worker/takeover/slot-claimer.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
@@ -162,6 +163,7 @@ describe('a slot', () => {
       store: connection,
       regions: [],
       ownedSlots: new Map(),
+      arenas: new Arenas(),
       handovers: new Handovers(),
       report: { log: () => undefined } as unknown as ShardReport,
       currentTerm: term,
