@@ -51,6 +51,11 @@ export function outageOf(error: unknown): Outage {
   };
 }
 
+/** Returns the cause of a failure in one line. */
+export function causeOf(error: unknown): string {
+  return error instanceof ShardError ? outageOf(error).detail : (error as Error).message;
+}
+
 function describe({ address, reason, detail }: AddressFailure): string {
   const words = WITH_DETAIL.has(reason) ? `${REASON_TEXT[reason]} (${detail})` : REASON_TEXT[reason];
   return address === '' ? words : `${address}: ${words}`;

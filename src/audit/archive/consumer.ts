@@ -16,7 +16,7 @@ import {
 } from '@platformatic/kafka';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { withDeadline } from '../deadline.ts';
+import { withDeadline } from '../../platform/deadline.ts';
 import { closeClient, findBroker } from '../kafka/connection.ts';
 import { errorsIn, explained } from '../kafka/errors.ts';
 import { supportFramedSnappy } from './framed-snappy.ts';

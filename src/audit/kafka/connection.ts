@@ -13,7 +13,7 @@ import {
 import { parseAddress } from '../../platform/config/urls/address.ts';
 import type { KafkaLogin, KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { withDeadline } from '../deadline.ts';
+import { withDeadline } from '../../platform/deadline.ts';
 import { causesOf, errorsIn } from './errors.ts';
 import { forgetToken, tokenOf } from './token.ts';
 

@@ -10,7 +10,7 @@ import { type BaseOptions, Producer, type ProducerOptions } from '@platformatic/
 import { DEFAULT_COMPRESSION, type KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ChainedEvent } from '../chain.ts';
-import { withDeadline } from '../deadline.ts';
+import { withDeadline } from '../../platform/deadline.ts';
 import { closeClient, findBroker } from './connection.ts';
 import { explained, isTooLarge } from './errors.ts';
 import { AUDIT_TOPIC, type Message, messageOf } from './message.ts';

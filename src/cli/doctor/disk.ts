@@ -2,18 +2,18 @@
  * Checks the folders that the server writes to. A folder that does not exist yet is not created: its nearest
  * existing parent is checked instead. Test writes go to a temporary folder, which is deleted again.
  */
-import { constants, existsSync, rmSync } from 'node:fs';
-import { access, mkdtemp, open, stat, statfs } from 'node:fs/promises';
+import { rmSync } from 'node:fs';
+import { mkdtemp, open, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
+import { Check, type Finding, median, timesOf } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { checkDataFile, dataFileOf } from '../../storage/embedded/data-file.ts';
 import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
 import { lockFolder } from '../../storage/embedded/folder-lock.ts';
-import { lmdb } from '../../storage/embedded/lmdb.ts';
+import { checkLmdbFolder } from '../../storage/embedded/maintenance.ts';
+import { maintenanceOf } from '../../storage/maintenance/engines.ts';
 import { formatMib } from '../../storage/outage.ts';
-import { Check, type Finding, median, timesOf } from './finding.ts';
 
 const MIB = 1024 ** 2;
 const SYNCS = 20;
@@ -45,19 +45,19 @@ const FILE_SYSTEMS: ReadonlyMap<number, readonly [name: string, kind: Kind]> = n
 
 export async function checkDisks(settings: Settings, shards: readonly ShardSettings[]): Promise<Finding[]> {
   const { data, audit, auditMib } = settings;
-  const embedded = shards.filter(({ engine }) => engine === 'embedded').map(({ name }) => join(data, name));
-  const findings = shards.length === 0 ? [] : await checkFolder(data, embedded.length * SHARD_BYTES);
-  if (audit !== undefined) findings.push(...(await checkFolder(audit, auditMib * MIB)));
-  for (const folder of [...embedded, ...(audit === undefined ? [] : [audit])]) {
+  const stores = shards.flatMap((shard) => {
+    const { checkFolder: describe } = maintenanceOf(shard);
+    return describe === undefined ? [] : [{ folder: join(data, shard.name), describe }];
+  });
+  const findings = shards.length === 0 ? [] : await checkFolder(data, stores.length * SHARD_BYTES);
+  if (audit !== undefined) {
+    findings.push(...(await checkFolder(audit, auditMib * MIB)));
+    stores.push({ folder: audit, describe: checkLmdbFolder });
+  }
+  for (const { folder, describe } of stores) {
     const check = new Check('machine.data-file', folder);
-    const checked = await check.run('see the message, and docs/operating/recovery.md', async () => {
-      lmdb();
-      if (!existsSync(dataFileOf(folder))) return check.ok('none yet; the first start creates it');
-      await access(dataFileOf(folder), constants.R_OK | constants.W_OK);
-      checkDataFile(folder);
-      return check.ok('its structure is intact');
-    });
-    findings.push(...checked);
+    const fix = 'see the message, and docs/operating/recovery.md';
+    findings.push(...(await check.run(fix, async () => check.ok(await describe(folder)))));
   }
   return findings;
 }

@@ -8,11 +8,12 @@
 import { redact } from '../../platform/config/redact.ts';
 import type { Flags } from '../../platform/config/settings.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { Finding } from '../../platform/finding.ts';
 import { exitWith, writeJson } from '../client/output.ts';
 import { printable } from '../client/text.ts';
 import { checkFiles } from './files.ts';
-import type { Finding } from './finding.ts';
 import { readSetup, type Setup } from './setup.ts';
+import { loadShardChecks } from './shared-shards.ts';
 
 interface Switches {
   readonly offline: boolean | undefined;
@@ -61,10 +62,8 @@ async function loadChecks(
   shards: readonly ShardSettings[],
 ): Promise<(() => Promise<Finding[]>)[]> {
   const { settings, postgres, s3 } = setup;
-  const { redis, kafka, workers } = settings;
-  const checks: (() => Promise<Finding[]>)[] = [];
-  if (shards.some(({ engine }) => engine === 'etcd'))
-    checks.push((await import('./etcd.ts')).checkEtcd.bind(null, shards, workers));
+  const { redis, kafka } = settings;
+  const checks: (() => Promise<Finding[]>)[] = [await loadShardChecks(shards, settings)];
   if (redis !== undefined) checks.push((await import('./redis.ts')).checkRedis.bind(null, redis));
   if (kafka !== undefined) checks.push((await import('./kafka.ts')).checkKafka.bind(null, kafka, setup));
   if (postgres !== undefined) checks.push((await import('./postgres.ts')).checkPostgres.bind(null, postgres));

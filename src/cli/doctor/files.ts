@@ -7,9 +7,9 @@ import { checkRegion } from '../../platform/config/places.ts';
 import { hasByteOrderMark } from '../../platform/config/secret.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { defaultShards, readShardsFile, type ShardSettings } from '../../platform/config/shards.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
 import { isSharedShard } from '../../storage/engines.ts';
-import { readAccess } from '../../storage/etcd/grpc/credentials.ts';
-import { Check, type Finding } from './finding.ts';
+import { maintenanceOf } from '../../storage/maintenance/engines.ts';
 import { checkLimits } from './limits.ts';
 import type { Setup } from './setup.ts';
 
@@ -71,12 +71,9 @@ function checkShards({ shards: path, region }: Settings, now: number, findings: 
   }
   findings.push(check.ok(shards.map(({ name, engine }) => `${name} (${engine})`).join(', ')));
   return shards.filter((shard) => {
-    if (shard.engine !== 'etcd') return true;
     try {
-      const access = readAccess(shard);
-      access.password();
-      const { ca, cert } = access.tls ? access.certificates() : { ca: undefined, cert: undefined };
-      findings.push(...checkCertificates(`shard ${shard.name}`, ca?.toString(), cert?.toString(), now));
+      const { ca, cert } = maintenanceOf(shard).readCredentials?.(shard) ?? {};
+      findings.push(...checkCertificates(`shard ${shard.name}`, ca, cert, now));
       return true;
     } catch (error) {
       findings.push(new Check('files.shards', shard.name).failed(error, 'correct the files of tls and auth'));

@@ -20,8 +20,8 @@ import { AUDIT_TOPIC } from '../../audit/kafka/message.ts';
 import { REJECTIONS_TOPIC } from '../../audit/kafka/rejections.ts';
 import { HEADS_TOPIC } from '../../audit/signed-heads.ts';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
+import { all, Check, type Finding } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { all, Check, type Finding } from './finding.ts';
 import type { Setup } from './setup.ts';
 
 const UNREACHABLE = 'start the broker, or correct --kafka and the --kafka-… settings';

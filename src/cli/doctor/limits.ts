@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import type { Callers } from '../../platform/config/access/keys.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Check, type Finding } from './finding.ts';
+import { isSharedShard } from '../../storage/engines.ts';
 
 const check = new Check('files.limits');
 const QUOTAS = ['locks', 'waiters', 'sessions', 'sockets'] as const;
@@ -20,7 +21,7 @@ export function checkLimits(
 
 function* inSettings(settings: Settings, shards: readonly ShardSettings[]): Generator<Finding> {
   const { requestTimeoutMs, workers, audit, data } = settings;
-  if (shards.some(({ engine }) => engine === 'etcd') && requestTimeoutMs <= LIMITS.leaseTtlMs) {
+  if (shards.some(isSharedShard) && requestTimeoutMs <= LIMITS.leaseTtlMs) {
     yield check.warn(
       `request-timeout-ms is ${requestTimeoutMs}, but a failover takes more than ${LIMITS.leaseTtlMs} ms, so requests fail during one`,
       `use the default of ${LIMITS.requestTimeoutMsDefault}`,
@@ -34,7 +35,7 @@ function* inSettings(settings: Settings, shards: readonly ShardSettings[]): Gene
         `raise it and etcd's --quota-backend-bytes to ${neededBytes} or more`,
       );
     }
-    if (engine === 'embedded' && audit === join(data, name))
+    if (!isSharedShard({ engine }) && audit === join(data, name))
       yield check.fail(`audit is the folder of shard ${name}`, 'give the audit log a folder of its own');
   }
   if (settings.cacheCheck > 0 && settings.redis === undefined)

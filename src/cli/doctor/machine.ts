@@ -5,10 +5,10 @@ import { dirname, join } from 'node:path';
 import { loadUws } from '../../api/server/load-uws.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { UnsupportedSystem } from '../../platform/errors.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { formatMib } from '../../storage/outage.ts';
 import { MEMORY } from '../capacity/measured.ts';
-import { Check, type Finding } from './finding.ts';
 
 /** For the connections to shards and peers, and for files. */
 const OTHER_FILES = 1_000;

@@ -1,8 +1,8 @@
 /** Checks the sink's database from its catalog, in a read-only transaction. */
 import { begin, Database } from '../../audit/archive/postgres/database.ts';
 import { SCHEMA } from '../../audit/archive/postgres/schema.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Check, type Finding } from './finding.ts';
 
 const UNREACHABLE = 'start PostgreSQL, or correct the address, database, login and sslmode in --postgres';
 

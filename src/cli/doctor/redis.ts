@@ -4,8 +4,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { keyPrefix, TAGS } from '../../api/cache/entries.ts';
 import { connectRedis, remedyFor } from '../../api/cache/redis-link.ts';
 import type { RedisAddress } from '../../platform/config/urls/redis-url.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Check, type Finding } from './finding.ts';
 
 const UNREACHABLE = 'start Redis, or correct --redis (rediss:// for TLS)';
 

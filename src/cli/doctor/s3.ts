@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import { Objects } from '../../audit/archive/s3/objects.ts';
 import type { S3Location } from '../../platform/config/urls/s3-url.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Check, type Finding } from './finding.ts';
 
 export async function checkS3(location: S3Location): Promise<Finding[]> {
   const { bucket, prefix, storageClass } = location;

@@ -13,7 +13,7 @@ import {
 import { parseAddress } from '../../platform/config/urls/address.ts';
 import { checkPostgresUrl } from '../../platform/config/urls/postgres-url.ts';
 import { parseS3Location, type S3Location } from '../../platform/config/urls/s3-url.ts';
-import { Check, type Finding } from './finding.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
 
 export interface Setup {
   readonly settings: Settings;

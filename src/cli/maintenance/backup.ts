@@ -8,21 +8,22 @@
  *   UNFINISHED       exists only while the command runs
  */
 import { createHash } from 'node:crypto';
-import { createReadStream, existsSync } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { mkdir, open, readdir, rm, rmdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { VERSION } from '../../platform/version.ts';
-import { ShardCopier } from '../../storage/embedded/copy.ts';
-import { dataFileOf } from '../../storage/embedded/data-file.ts';
+import { isSharedShard } from '../../storage/engines.ts';
+import { maintenanceOf } from '../../storage/maintenance/engines.ts';
+import type { Copier } from '../../storage/maintenance/maintenance.ts';
 import { openStore } from '../../storage/open.ts';
-import { formatMib } from '../../storage/outage.ts';
+import { causeOf, formatMib } from '../../storage/outage.ts';
 import { haltShard } from '../../storage/slots/halt.ts';
 import { HALTED_KEY } from '../../storage/slots/records.ts';
+import type { ShardStore } from '../../storage/store.ts';
 import { writeJson } from '../client/output.ts';
 import { CommandError, Exit } from '../exit.ts';
 import {
-  causeOf,
   chosen,
   type MaintenanceFlags,
   memberNames,
@@ -103,10 +104,10 @@ async function createFolder(folder: string): Promise<boolean> {
 function checkComplete(copies: readonly Copy[], data: string, needsAll: boolean): void {
   const found = copies.filter(({ cluster }) => cluster !== undefined);
   if (found.length === 0) {
-    const isEmbedded = copies.every(({ shard }) => shard.engine === 'embedded');
+    const isLocal = !copies.some(({ shard }) => isSharedShard(shard));
     throw new CommandError(
       Exit.noInput,
-      `${isEmbedded ? `${data} has` : 'the shards have'} no data to back up. ` +
+      `${isLocal ? `${data} has` : 'the shards have'} no data to back up. ` +
         'Pass what holdfast serve gets: --shards FILE for etcd, --data FOLDER for embedded shards',
     );
   }
@@ -132,7 +133,7 @@ class BackupWriter {
   private readonly data: string;
   /** The names that this backup may have created in its folder. */
   private readonly created = [UNFINISHED];
-  private copier: ShardCopier | undefined;
+  private readonly copiers = new Map<ShardSettings['engine'], Copier>();
 
   constructor(folder: string, data: string) {
     this.folder = folder;
@@ -141,9 +142,7 @@ class BackupWriter {
 
   /** Copies the shards concurrently, so that the copies are close in time. @throws CommandError */
   async copyAll(shards: readonly ShardSettings[]): Promise<Copy[]> {
-    const results = await Promise.allSettled(
-      shards.map((shard) => (shard.engine === 'etcd' ? this.copyEtcd(shard) : this.copyEmbedded(shard))),
-    );
+    const results = await Promise.allSettled(shards.map((shard) => this.copy(shard)));
     const failures = results.flatMap((result, i) =>
       result.status === 'rejected' ? [`shard ${shards[i].name}: ${causeOf(result.reason)}`] : [],
     );
@@ -154,38 +153,25 @@ class BackupWriter {
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   }
 
-  private async copyEtcd(shard: ShardSettings): Promise<Copy> {
+  private async copy(shard: ShardSettings): Promise<Copy> {
+    const copier = this.copiers.get(shard.engine) ?? maintenanceOf(shard).openCopier(this.data, this.folder);
+    this.copiers.set(shard.engine, copier);
+    const file = copier.fileOf(shard);
+    this.created.push(file.split('/')[0]);
+    const empty = { shard, cluster: undefined, plan: undefined };
+    if (copier.withCopy !== undefined)
+      return (await copier.copy(shard))
+        ? { shard, file, ...(await copier.withCopy(shard, haltCopy)) }
+        : empty;
+    // The copy can't be read here, so the shard itself is read first. The copy is then at least as new.
     const store = openStore(shard, this.data);
     try {
       const membership = await readMembership(store);
       if (membership.cluster === undefined) return { shard, ...membership };
       const { revision } = await store.status();
-      const file = `${shard.name}.db`;
-      this.created.push(file);
-      const { saveSnapshot } = await import('./snapshot.ts');
-      await saveSnapshot(shard, join(this.folder, file));
-      return { shard, ...membership, file, revision };
+      return (await copier.copy(shard)) ? { shard, ...membership, file, revision } : empty;
     } finally {
       await store.close();
-    }
-  }
-
-  private async copyEmbedded(shard: ShardSettings): Promise<Copy> {
-    const { name } = shard;
-    if (!existsSync(dataFileOf(join(this.data, name)))) return { shard, cluster: undefined, plan: undefined };
-    this.copier ??= new ShardCopier(this.data);
-    this.created.push(name);
-    await this.copier.copy(name, join(this.folder, name));
-    const store = openStore(shard, this.folder);
-    try {
-      const { revision } = await store.status();
-      // An earlier halt may have been accepted already, and would end by itself.
-      await store.txn({ compares: [], changes: [{ delete: HALTED_KEY }] });
-      await haltShard(store, 'its data comes from holdfast shards backup');
-      return { shard, ...(await readMembership(store)), file: `${name}/data.mdb`, revision };
-    } finally {
-      await store.close();
-      await rm(join(this.folder, name, 'lock.mdb'));
     }
   }
 
@@ -229,8 +215,17 @@ class BackupWriter {
   }
 
   close(): void {
-    this.copier?.close();
+    for (const copier of this.copiers.values()) copier.close?.();
   }
+}
+
+/** Halts a copy, and returns what it contains. */
+async function haltCopy(store: ShardStore): Promise<Membership & { readonly revision: number }> {
+  const { revision } = await store.status();
+  // An earlier halt may have been accepted already, and would end by itself.
+  await store.txn({ compares: [], changes: [{ delete: HALTED_KEY }] });
+  await haltShard(store, 'its data comes from holdfast shards backup');
+  return { ...(await readMembership(store)), revision };
 }
 
 /** Flushes a file, and its folder where the file system can do that. */

@@ -1,28 +1,15 @@
-/**
- * `holdfast shards defrag`. For one etcd shard after the other:
- *
- *   find all members ─► for each, the leader last: compact ─► defragment ─► wait until it has caught up
- *                    ─► disarm NOSPACE, if every member is below its quota
- *
- * A member serves nothing while it is defragmented, so the others must all be up.
- */
-import { setTimeout as pause } from 'node:timers/promises';
+/** `holdfast shards defrag`: lets the engine of each shard defragment it, one shard after the other. */
 import { redact } from '../../platform/config/redact.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import { parseEndpoint } from '../../platform/config/urls/address.ts';
-import { LIMITS } from '../../platform/limits.ts';
-import { readAccess } from '../../storage/etcd/grpc/credentials.ts';
-import { isDenied } from '../../storage/etcd/grpc/failure.ts';
-import { openEtcdStore } from '../../storage/etcd/store.ts';
-import { formatMib } from '../../storage/outage.ts';
-import type { AddressFailure } from '../../storage/store.ts';
+import { isSharedShard } from '../../storage/engines.ts';
+import { maintenanceOf } from '../../storage/maintenance/engines.ts';
+import type { DefragResult } from '../../storage/maintenance/maintenance.ts';
+import { openStore } from '../../storage/open.ts';
+import { causeOf } from '../../storage/outage.ts';
 import { writeJson } from '../client/output.ts';
 import { printable } from '../client/text.ts';
 import { Exit } from '../exit.ts';
-import { EtcdAdmin, NEEDS_ROOT } from './etcd-admin.ts';
-import { type EtcdMember, membersOf, type MemberStatus } from './member.ts';
 import {
-  causeOf,
   chosen,
   type MaintenanceFlags,
   type Membership,
@@ -31,41 +18,28 @@ import {
   unlisted,
 } from './targets.ts';
 
-const CATCH_UP_RETRY_MS = 200;
-
-interface Reached {
-  readonly member: EtcdMember;
-  readonly status: MemberStatus;
-}
-
-interface ShardResult {
+interface ShardResult extends DefragResult {
   readonly name: string;
   readonly engine: ShardSettings['engine'];
-  /** In the order in which they were defragmented. */
-  readonly members: { address: string; leader: boolean; bytesBefore: number; bytesAfter: number }[];
-  alarmCleared: boolean;
-  readonly warnings: string[];
   error?: string;
 }
 
-type Say = (line: string) => void;
-
 /** Returns the exit code. A shard that fails does not stop the others. @throws ConfigError, CommandError */
 export async function defrag(flags: MaintenanceFlags): Promise<number> {
-  const { shards } = readTargets(flags);
+  const { shards, data } = readTargets(flags);
   const isListed = shards.some(({ name }) => name === flags.shard);
-  const added = isListed ? [] : unlisted(await membershipsOf(shards), shards);
+  const added = isListed ? [] : unlisted(await membershipsOf(shards, data), shards);
   const results: ShardResult[] = [];
   for (const shard of chosen([...shards, ...added], flags.shard)) {
     const { name, engine } = shard;
     const result: ShardResult = { name, engine, members: [], alarmCleared: false, warnings: [] };
-    const say: Say = (line) => void (flags.json || process.stdout.write(`${name}: ${printable(line)}\n`));
+    const say = (line: string): void =>
+      void (flags.json || process.stdout.write(`${name}: ${printable(line)}\n`));
     results.push(result);
     try {
-      if (engine === 'etcd') await defragShard(shard, result, say);
-      else say('embedded, so it reuses its free space and needs no defragmentation. For etcd, pass --shards');
+      await maintenanceOf(shard).defragment(shard, result, say);
     } catch (error) {
-      result.error = redact(isDenied(error) ? `${causeOf(error)}; ${NEEDS_ROOT}` : causeOf(error));
+      result.error = redact(causeOf(error));
       if (!flags.json) process.stderr.write(`holdfast: shard ${name}: ${printable(result.error)}\n`);
     }
     for (const warning of result.warnings) say(warning);
@@ -74,125 +48,13 @@ export async function defrag(flags: MaintenanceFlags): Promise<number> {
   return results.some(({ error }) => error !== undefined) ? Exit.unavailable : 0;
 }
 
-/** Leaves out the shards that don't respond. Their defragmentation reports why. */
-async function membershipsOf(shards: readonly ShardSettings[]): Promise<Membership[]> {
-  const stores = shards.filter(({ engine }) => engine === 'etcd').map(openEtcdStore);
+/**
+ * Leaves out local shards, which the server may have open, and shards that don't respond: their
+ * defragmentation reports why.
+ */
+async function membershipsOf(shards: readonly ShardSettings[], data: string): Promise<Membership[]> {
+  const stores = shards.filter(isSharedShard).map((shard) => openStore(shard, data));
   const reads = await Promise.allSettled(stores.map(readMembership));
   await Promise.all(stores.map((store) => store.close()));
   return reads.flatMap((read) => (read.status === 'fulfilled' ? [read.value] : []));
-}
-
-async function defragShard(shard: ShardSettings, result: ShardResult, say: Say): Promise<void> {
-  const { voters, absent } = await findVoters(shard);
-  const admin = new EtcdAdmin(voters[0].member);
-  const alarms = await admin.alarms();
-  if (alarms.some(({ alarm }) => alarm === 'Corrupt'))
-    throw new Error('etcd has raised its CORRUPT alarm: replace the damaged member first');
-  if (absent.length > 0) {
-    const down = `member ${absent.join(', ')} can't be reached`;
-    // A full shard serves nothing, so a pause loses nothing.
-    if (alarms.length === 0)
-      throw new Error(`${down}, so pausing another could stop the shard: start or remove it first`);
-    result.warnings.push(`${down}: run this command again when it is back`);
-  }
-  const revision = Math.min(...voters.map(({ status }) => status.revision));
-  const left = voters.map(({ member }) => member);
-  const after: MemberStatus[] = [];
-  while (left.length > 0) {
-    // The leader may change at any time.
-    const now = await Promise.all(left.map(reach));
-    const next = now.find(({ status }) => status.id !== status.leader) ?? now[0];
-    left.splice(left.indexOf(next.member), 1);
-    const status = await defragMember(next.member, revision);
-    after.push(status);
-    const { label: address } = next.member.address;
-    const leader = next.status.id === next.status.leader;
-    result.members.push({ address, leader, bytesBefore: next.status.bytes, bytesAfter: status.bytes });
-    say(
-      `${address}${leader ? ' (leader)' : ''}: ${formatMib(next.status.bytes)} -> ${formatMib(status.bytes)}`,
-    );
-  }
-  checkSpace(shard, after, result);
-  for (const alarm of await admin.alarms()) {
-    if (alarm.alarm !== 'Nospace') continue;
-    await admin.disarmNoSpace(alarm.memberID);
-    result.alarmCleared = true;
-  }
-  if (result.alarmCleared) say('the NOSPACE alarm is cleared');
-}
-
-async function defragMember(member: EtcdMember, revision: number): Promise<MemberStatus> {
-  const admin = new EtcdAdmin(member);
-  // History counts as used space, and etcd may have filled up because nothing compacted it.
-  await admin.compact(revision);
-  await admin.defragment();
-  const until = performance.now() + LIMITS.memberCatchUpMs;
-  for (;;) {
-    try {
-      await member.catchUp();
-      return await member.status();
-    } catch (error) {
-      if (performance.now() > until) throw error;
-      await pause(CATCH_UP_RETRY_MS);
-    }
-  }
-}
-
-/** @throws Error if etcd would raise its alarm again with the next write */
-function checkSpace(shard: ShardSettings, members: readonly MemberStatus[], result: ShardResult): void {
-  const advice = "delete other applications' data, or restart etcd with a larger --quota-backend-bytes";
-  for (const { bytes, bytesInUse, quotaBytes } of members) {
-    const quota = quotaBytes || (shard.quotaBytes ?? Infinity);
-    const usage = `${formatMib(bytesInUse)} of the quota of ${formatMib(quota)} are still in use`;
-    if (bytes >= quota) throw new Error(`${usage}: ${advice}, then run this command again`);
-    if (bytesInUse <= quota / 2) continue;
-    result.warnings.push(`${usage}, and acquires are rejected above half: ${advice}`);
-    return;
-  }
-}
-
-async function reach(member: EtcdMember): Promise<Reached> {
-  return { member, status: await member.status() };
-}
-
-/** Returns the voting members that respond, and the names of the others. Learners accept no maintenance. */
-async function findVoters(shard: ShardSettings): Promise<{ voters: Reached[]; absent: string[] }> {
-  const unresolved: AddressFailure[] = [];
-  const results = await Promise.allSettled((await membersOf(readAccess(shard), unresolved)).map(reach));
-  const reached = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-  const first = reached.find(({ status }) => !status.isLearner);
-  if (first === undefined) {
-    const errors = results.flatMap((one) => (one.status === 'rejected' ? [one.reason as Error] : []));
-    const causes = [
-      ...unresolved.map(({ address, detail }) => `${address}: ${detail}`),
-      ...errors.map(causeOf),
-    ];
-    throw errors.find(isDenied) ?? new Error(`no voting member can be reached: ${causes.join('; ')}`);
-  }
-  if (reached.some(({ status }) => status.cluster !== first.status.cluster))
-    throw new Error('its endpoints belong to different etcd clusters');
-  const listed = (await new EtcdAdmin(first.member).members()).filter(({ isLearner }) => !isLearner);
-  const configured = listed.map(({ ID }) => reached.find(({ status }) => status.id === BigInt(ID)));
-  // Endpoints that don't cover all members may be load balancers, which reach another member each time.
-  const isCovered = !configured.includes(undefined);
-  const found = await Promise.all(
-    listed.map(async ({ ID, clientURLs }, i) =>
-      isCovered ? configured[i] : ((await advertised(first, BigInt(ID), clientURLs)) ?? configured[i]),
-    ),
-  );
-  return {
-    voters: found.filter((one) => one !== undefined),
-    absent: listed.filter((_, i) => found[i] === undefined).map(({ name, ID }) => name || ID),
-  };
-}
-
-/** Reaches a member at an address that it advertises, with the same use of TLS as the endpoints. */
-async function advertised(known: Reached, id: bigint, urls: readonly string[]): Promise<Reached | undefined> {
-  const { access } = known.member;
-  const endpoints = urls.filter((url) => url.startsWith(access.tls ? 'https:' : 'http:')).map(parseEndpoint);
-  for await (const address of access.addresses.ofAll(endpoints, LIMITS.adminCallMs)) {
-    const found = await reach(known.member.at(address)).catch(() => undefined);
-    if (found?.status.id === id && found.status.cluster === known.status.cluster) return found;
-  }
-  return undefined;
 }

@@ -1,7 +1,6 @@
 /** Finds the shards that a maintenance command works on, from the same sources as `holdfast serve`. */
 import { environmentName, readSettings } from '../../platform/config/settings.ts';
 import { defaultShards, readShardsFile, type ShardSettings } from '../../platform/config/shards.ts';
-import { outageOf } from '../../storage/outage.ts';
 import {
   CLUSTER_KEY,
   type ClusterRecord,
@@ -9,7 +8,7 @@ import {
   PLAN_KEY,
 } from '../../storage/slots/records.ts';
 import { decodePlan, firstShards, type ShardsPlan } from '../../storage/slots/shards-plan.ts';
-import { ShardError, type ShardStore } from '../../storage/store.ts';
+import type { ShardStore } from '../../storage/store.ts';
 import { CommandError, Exit } from '../exit.ts';
 
 export interface MaintenanceFlags {
@@ -79,9 +78,4 @@ export function memberNames(found: readonly Membership[]): string[] {
   const first = found.flatMap(({ cluster }) => (cluster?.born ? firstShards(cluster) : []));
   const members = newestPlan(found)?.shards ?? first.filter(({ weight }) => weight > 0);
   return [...new Set(members.map(({ name }) => name))];
-}
-
-/** Returns the cause of a failure in one line. */
-export function causeOf(error: unknown): string {
-  return error instanceof ShardError ? outageOf(error).detail : (error as Error).message;
 }

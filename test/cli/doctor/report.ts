@@ -1,6 +1,6 @@
 /** Runs `holdfast doctor --json`. */
 import { expect } from 'vitest';
-import type { Finding } from '../../../src/cli/doctor/finding.ts';
+import type { Finding } from '../../../src/platform/finding.ts';
 import { holdfast } from '../command.ts';
 
 export interface Report {

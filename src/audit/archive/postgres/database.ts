@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream/promises';
 import { type ClientBase, DatabaseError, Pool, type PoolClient } from 'pg';
 import { from as copyFrom } from 'pg-copy-streams';
 import { LIMITS } from '../../../platform/limits.ts';
-import { withDeadline } from '../../deadline.ts';
+import { withDeadline } from '../../../platform/deadline.ts';
 
 import { createDay } from './days.ts';
 import { type ArchivedEvent, COLUMNS, COPY, rowsOf } from './rows.ts';

@@ -14,7 +14,7 @@ import {
 } from '@aws-sdk/client-s3';
 import type { S3Location, StorageClass } from '../../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { withDeadline } from '../../deadline.ts';
+import { withDeadline } from '../../../platform/deadline.ts';
 import type { Report } from '../../stage.ts';
 import { reasonOf } from '../retries.ts';
 

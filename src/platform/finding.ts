@@ -1,7 +1,10 @@
-/** The result of a check, and the wrapper that limits a check in time and turns its errors into results. */
-import { withDeadline } from '../../audit/deadline.ts';
-import { ConfigError } from '../../platform/config/error.ts';
-import { LIMITS } from '../../platform/limits.ts';
+/**
+ * The result of a check of `holdfast doctor`, and the wrapper that limits a check in time and turns its
+ * errors into results.
+ */
+import { ConfigError } from './config/error.ts';
+import { withDeadline } from './deadline.ts';
+import { LIMITS } from './limits.ts';
 
 export interface Finding {
   /** What was checked, such as `etcd.version`. Scripts depend on these names. */

@@ -1,12 +1,12 @@
 /** Saves a snapshot of an etcd shard, and verifies the checksum that etcd appends to it. */
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
-import type { ShardSettings } from '../../platform/config/shards.ts';
-import { readAccess } from '../../storage/etcd/grpc/credentials.ts';
-import type { AddressFailure } from '../../storage/store.ts';
-import { EtcdAdmin, RootNeeded } from './etcd-admin.ts';
+import type { ShardSettings } from '../../../platform/config/shards.ts';
+import { readAccess } from '../grpc/credentials.ts';
+import { causeOf } from '../../outage.ts';
+import type { AddressFailure } from '../../store.ts';
+import { EtcdAdmin, RootNeeded } from './admin.ts';
 import { membersOf } from './member.ts';
-import { causeOf } from './targets.ts';
 
 const CHECKSUM_BYTES = 32;
 

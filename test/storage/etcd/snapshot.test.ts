@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { verified } from '../../../src/cli/maintenance/snapshot.ts';
+import { verified } from '../../../src/storage/etcd/maintenance/snapshot.ts';
 
 function pass(bytes: Buffer, size: number): Promise<Buffer> {
   const chunks: Buffer[] = [];

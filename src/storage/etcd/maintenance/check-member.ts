@@ -1,12 +1,12 @@
 /** Checks one address of an etcd shard, over the connection that the server would use. */
-import type { ShardSettings } from '../../platform/config/shards.ts';
-import { ETCD_ENGINE } from '../../storage/etcd/engine.ts';
-import { isDenied } from '../../storage/etcd/grpc/failure.ts';
-import { versionWarning } from '../../storage/etcd/version.ts';
-import { formatMib, outageOf } from '../../storage/outage.ts';
-import { ShardError, type ShardReason } from '../../storage/store.ts';
-import type { EtcdMember, MemberStatus } from '../maintenance/member.ts';
-import { Check, type Finding, median, timesOf } from './finding.ts';
+import type { ShardSettings } from '../../../platform/config/shards.ts';
+import { Check, type Finding, median, timesOf } from '../../../platform/finding.ts';
+import { ETCD_ENGINE } from '../engine.ts';
+import { isDenied } from '../grpc/failure.ts';
+import { versionWarning } from '../version.ts';
+import { formatMib, outageOf } from '../../outage.ts';
+import { ShardError, type ShardReason } from '../../store.ts';
+import type { EtcdMember, MemberStatus } from './member.ts';
 
 const READS = 5;
 /** The share of the commit timeout above which a round trip counts as slow: 50 ms within one region. */

@@ -1,0 +1,50 @@
+/** Backups and checks of embedded shards. */
+import { constants, existsSync } from 'node:fs';
+import { access, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Copier, Maintenance } from '../maintenance/maintenance.ts';
+import { ShardCopier } from './copy.ts';
+import { checkDataFile, dataFileOf } from './data-file.ts';
+import { lmdb } from './lmdb.ts';
+import { openEmbeddedStore } from './store.ts';
+
+export const EMBEDDED_MAINTENANCE: Maintenance = {
+  openCopier,
+  defragment: async (_shard, _result, say) =>
+    say('embedded, so it reuses its free space and needs no defragmentation. For etcd, pass --shards'),
+  checkFolder: checkLmdbFolder,
+};
+
+function openCopier(dataFolder: string, backupFolder: string): Copier {
+  /** Created late, because it locks the data folder and so would create a missing one. */
+  let copier: ShardCopier | undefined;
+  return {
+    fileOf: ({ name }) => `${name}/data.mdb`,
+    copy: async ({ name }) => {
+      if (!existsSync(dataFileOf(join(dataFolder, name)))) return false;
+      copier ??= new ShardCopier(dataFolder);
+      await copier.copy(name, join(backupFolder, name));
+      return true;
+    },
+    withCopy: async ({ name }, work) => {
+      const folder = join(backupFolder, name);
+      const store = openEmbeddedStore({ name, folder });
+      try {
+        return await work(store);
+      } finally {
+        await store.close();
+        await rm(join(folder, 'lock.mdb'));
+      }
+    },
+    close: () => copier?.close(),
+  };
+}
+
+/** Describes the data file of a shard or of the audit log. Throws if LMDB could not open it. */
+export async function checkLmdbFolder(folder: string): Promise<string> {
+  lmdb();
+  if (!existsSync(dataFileOf(folder))) return 'none yet; the first start creates it';
+  await access(dataFileOf(folder), constants.R_OK | constants.W_OK);
+  checkDataFile(folder);
+  return 'its structure is intact';
+}

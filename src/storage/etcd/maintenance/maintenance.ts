@@ -1,0 +1,30 @@
+/** Backups, defragmentation and checks of etcd shards. The gRPC library is slow to load, so it is loaded on use. */
+import { join } from 'node:path';
+import type { ShardSettings } from '../../../platform/config/shards.ts';
+import type { Maintenance } from '../../maintenance/maintenance.ts';
+import { readAccess } from '../grpc/credentials.ts';
+
+/** A snapshot, as `etcdutl snapshot restore` reads it. */
+const fileOf = ({ name }: ShardSettings): string => `${name}.db`;
+
+export const ETCD_MAINTENANCE: Maintenance = {
+  openCopier: (_, backupFolder) => ({
+    fileOf,
+    copy: async (shard) => {
+      await (await import('./snapshot.ts')).saveSnapshot(shard, join(backupFolder, fileOf(shard)));
+      return true;
+    },
+  }),
+
+  defragment: async (...args) => (await import('./defrag.ts')).defragment(...args),
+
+  readCredentials: (shard) => {
+    const access = readAccess(shard);
+    access.password();
+    if (!access.tls) return {};
+    const { ca, cert } = access.certificates();
+    return { ca: ca?.toString(), cert: cert?.toString() };
+  },
+
+  loadServerCheck: async () => (await import('./check-shard.ts')).checkShard,
+};
