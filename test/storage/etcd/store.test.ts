@@ -8,6 +8,7 @@ import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { COMMIT_HEADROOM, CommitTooLarge } from '../../../src/storage/store.ts';
 import { failureOf } from '../conformance/scene.ts';
+import { method } from './codec.ts';
 import { respondWith, type MemberState, rejectWith, startMember } from './fake-member.ts';
 
 const PATIENT = { timeout: 20_000 };
@@ -94,6 +95,36 @@ describe('a commit that is too large', () => {
     const failure = await failureOf(open(port).commit(commitOf(5_000)));
     expect(failure).toBeInstanceOf(CommitTooLarge);
     expect(failure).toMatchObject({ outcome, reason: 'too_large', bytes: expect.closeTo(5_000, -3) });
+  });
+});
+
+describe('a commit that etcd reports as failed for lack of space', () => {
+  const commit = commitOf(10);
+  const termAt = (revision: number, value: Buffer) => [
+    { key: Buffer.from('t'), mod_revision: revision, value },
+  ];
+
+  /** @param kvs what a read of the term key returns; undefined makes the read fail */
+  async function commitWith(kvs: readonly object[] | undefined) {
+    const port = await startMember((stream, headers) => {
+      if (headers[':path'] === Method.txn) rejectWith(stream, 8, 'etcdserver: mvcc: database space exceeded');
+      else if (kvs === undefined) rejectWith(stream, 7, 'etcdserver: permission denied');
+      else respondWith(stream, method('KV', 'Range').responseSerialize({ header: { revision: 9 }, kvs }));
+    });
+    return open(port).commit(commit);
+  }
+
+  it('has succeeded if the term key has its value', async () => {
+    expect(await commitWith(termAt(7, commit.termValue))).toEqual({ succeeded: true, revision: 7 });
+  });
+
+  it.each([
+    ['rejected', 'is unchanged', termAt(commit.expectedRevision, Buffer.of(0))],
+    ['unknown', 'has the value of another commit', termAt(7, Buffer.of(2))],
+    ['unknown', 'is gone', []],
+    ['unknown', 'cannot be read', undefined],
+  ])('has the outcome %s if the term key %s', async (outcome, _, kvs) => {
+    expect(await failureOf(commitWith(kvs))).toMatchObject({ outcome, noSpace: true });
   });
 });
 
