@@ -100,7 +100,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
   const hosts = new HostCheck(settings, () => auth.rejections.count('host'));
   const starting = respondWhileStarting(names, outages, hosts);
   const { listener, notice } = chooseListener(settings.front, starting, certificate);
-  const lock = new DataFolderLock(settings.data);
+  const lock = new DataFolderLock(settings.data, log);
   lock.acquireFor(shardsFile.shards);
   // The threads load their code while the shards are opened.
   const pool = new WorkerPool({
@@ -186,7 +186,11 @@ async function startParts(
     settings.traces &&
     new (await import('./platform/traces/traces.ts')).Traces(settings.traces, VERSION, systemClock, log);
   const writers = [measureEventLoop(), ...counters.map((buffer) => new WorkerCounters(buffer, names))];
-  const reports = { writers, ...createReports(settings, list, cluster, writers, auth, () => parts), traces };
+  const reports = {
+    writers,
+    ...createReports(settings, list, cluster, writers, auth, lock, () => parts),
+    traces,
+  };
   const parts: Parts = {
     ...createFront(settings, list, cluster, early, auth, reports, audit, log),
     keeper,
@@ -238,6 +242,7 @@ function createReports(
   cluster: ClusterRecord,
   writers: readonly WorkerCounters[],
   auth: Authenticator,
+  lock: DataFolderLock,
   parts: () => Parts,
 ): Pick<FrontDependencies, 'metrics' | 'activity'> {
   const sources: MetricsSources = {
@@ -248,6 +253,8 @@ function createReports(
     sockets: () => parts().front.sockets,
     unownedSlots: () => parts().routing.unowned.count,
     rejections: () => auth.rejections.entries(),
+    leaseRenewalErrors: (shard) => parts().keeper.renewalErrors(shard),
+    backupPollErrors: () => lock.failedBackupPolls,
     cache: settings.redis && (() => parts().cache!),
     audit: (settings.audit ?? settings.kafka) === undefined ? undefined : () => parts().audit!.stages(),
     spansDropped: settings.traces && (() => parts().traces!.dropped),

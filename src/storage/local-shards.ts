@@ -1,5 +1,6 @@
 /** Prepares this process for local shards: the shards that are not shared, and live in its data folder. */
 import type { ShardSettings } from '../platform/config/shards.ts';
+import type { Log } from '../platform/log.ts';
 import { type FolderLock, lockFolder } from './embedded/folder-lock.ts';
 import { SnapshotPins } from './embedded/snapshot-pins.ts';
 import { isSharedShard } from './engines.ts';
@@ -11,19 +12,25 @@ const POOL_THREADS_MAX = 1_024;
 /** Locks the data folder to this process, but only once the process has a local shard. */
 export class DataFolderLock {
   private readonly folder: string;
+  private readonly log: Log<'info' | 'warn'>;
   private lock: FolderLock | undefined;
   /** The holder of the lock also serves the requests of `holdfast shards backup`. */
   private pins: SnapshotPins | undefined;
 
-  constructor(folder: string) {
+  constructor(folder: string, log: Log<'info' | 'warn'>) {
     this.folder = folder;
+    this.log = log;
+  }
+
+  get failedBackupPolls(): number {
+    return this.pins?.failedPolls ?? 0;
   }
 
   /** Call this before opening any of the shards. @throws FolderLockError */
   acquireFor(shards: readonly ShardSettings[]): void {
     if (shards.every(isSharedShard)) return;
     this.lock ??= lockFolder(this.folder);
-    this.pins ??= new SnapshotPins(this.folder);
+    this.pins ??= new SnapshotPins(this.folder, this.log);
   }
 
   /** Close all stores in the folder first. */

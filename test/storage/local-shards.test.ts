@@ -15,7 +15,7 @@ it('locks the data folder from the first local shard until the release', async (
   const folder = await temporaryFolder();
   onTestFinished(() => folder.remove());
   const data = join(folder.path, 'data');
-  const lock = new DataFolderLock(data);
+  const lock = new DataFolderLock(data, { info: () => {}, warn: () => {} });
   lock.acquireFor([shared]);
   expect(existsSync(data)).toBe(false);
   lock.acquireFor([shared, local]);

@@ -65,6 +65,10 @@ export interface MetricsSources {
   readonly sockets: () => number;
   /** Counts of rejected callers and requests, by cause. */
   readonly rejections: () => Iterable<readonly [cause: string, count: number]>;
+  /** Failed attempts to renew a lease on a shard. */
+  readonly leaseRenewalErrors?: (shard: string) => number;
+  /** Failed polls for the requests of `holdfast shards backup`. */
+  readonly backupPollErrors?: () => number;
   /** Undefined if the process has no cache. */
   readonly cache?: (() => CacheCounts) | undefined;
   /** Undefined if the process has no audit trail. */
@@ -104,9 +108,15 @@ export class Metrics {
     this.addShards();
     this.addLoopDelays();
     this.addRejections();
+    this.addStorageErrors();
     if (sources.cache !== undefined) this.addCache(sources.cache);
     if (sources.audit !== undefined) addAuditMetrics(this.registry, sources.audit);
-    if (sources.spansDropped !== undefined) this.addSpansDropped(sources.spansDropped);
+    if (sources.spansDropped !== undefined)
+      this.addTotal(
+        'holdfast_spans_dropped_total',
+        'Trace spans that were lost because the collector failed or was too slow.',
+        sources.spansDropped,
+      );
     collectDefaultMetrics({ register: this.registry, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS });
   }
 
@@ -161,10 +171,32 @@ export class Metrics {
     void counter;
   }
 
-  private addSpansDropped(count: () => number): void {
+  private addStorageErrors(): void {
+    const { shardNames, leaseRenewalErrors, backupPollErrors } = this.sources;
     const counter = new Counter({
-      name: 'holdfast_spans_dropped_total',
-      help: 'Trace spans that were lost because the collector failed or was too slow.',
+      name: 'holdfast_lease_renewal_errors_total',
+      help: "Failed attempts to renew the lease of a worker's term on the shard.",
+      labelNames: ['shard'],
+      registers: [this.registry],
+      collect() {
+        this.reset();
+        for (const shard of shardNames)
+          if (shard !== '') this.inc({ shard }, leaseRenewalErrors?.(shard) ?? 0);
+      },
+    });
+    void counter;
+    this.addTotal(
+      'holdfast_backup_poll_errors_total',
+      'Polls of the data folder for backup requests in which a file operation failed.',
+      () => backupPollErrors?.() ?? 0,
+    );
+  }
+
+  /** Adds a counter without labels. */
+  private addTotal(name: string, help: string, count: () => number): void {
+    const counter = new Counter({
+      name,
+      help,
       registers: [this.registry],
       collect() {
         this.reset();

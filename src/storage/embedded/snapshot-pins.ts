@@ -14,6 +14,7 @@
 import { existsSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LIMITS } from '../../platform/limits.ts';
+import type { Log } from '../../platform/log.ts';
 import { dataFileOf } from './data-file.ts';
 import { Environment } from './environment.ts';
 
@@ -36,23 +37,54 @@ interface Pin {
 }
 
 export class SnapshotPins {
+  /** Polls in which a file operation has failed. */
+  failedPolls = 0;
   private readonly folder: string;
+  private readonly log: Log<'info' | 'warn'>;
   /** By the path of the `.pinned` file. */
   private readonly pins = new Map<string, Pin>();
   private readonly timer: NodeJS.Timeout;
+  /** Whether the last poll failed. Only a change is logged. */
+  private isFailing = false;
 
   /** @param folder a data folder that this process has locked */
-  constructor(folder: string) {
+  constructor(folder: string, log: Log<'info' | 'warn'>) {
     this.folder = folder;
+    this.log = log;
     this.timer = setInterval(() => this.poll(), LIMITS.backupPollMs).unref();
   }
 
   stop(): void {
     clearInterval(this.timer);
-    for (const path of this.pins.keys()) attempt(() => this.unpin(path));
+    for (const path of this.pins.keys()) {
+      try {
+        this.unpin(path);
+      } catch (error) {
+        this.log.warn({ path, error: String(error) }, 'cannot release the snapshot of a backup');
+      }
+    }
   }
 
   private poll(): void {
+    const errors = this.serveRequests();
+    const { folder, isFailing: wasFailing } = this;
+    this.isFailing = errors.length > 0;
+    if (this.isFailing) this.failedPolls++;
+    if (this.isFailing === wasFailing) return;
+    if (wasFailing) this.log.info({ folder }, 'backup requests are served again');
+    else this.log.warn({ folder, error: String(errors[0]) }, 'cannot serve backup requests; trying again');
+  }
+
+  /** Returns the errors of file operations. One that fails must neither end the service nor block the others. */
+  private serveRequests(): unknown[] {
+    const errors: unknown[] = [];
+    const attempt = (work: () => void): void => {
+      try {
+        work();
+      } catch (error) {
+        errors.push(error);
+      }
+    };
     for (const [path, pin] of this.pins) attempt(() => this.expire(path, pin));
     attempt(() => {
       for (const name of readdirSync(this.folder)) {
@@ -61,9 +93,11 @@ export class SnapshotPins {
         const files = requestFiles(this.folder, id, shard);
         if (state === 'wanted') attempt(() => this.pin(shard, files));
         // An earlier process left it behind.
-        else if (state === 'pinned' && !this.pins.has(files.pinned)) attempt(() => rmSync(files.pinned));
+        else if (state === 'pinned' && !this.pins.has(files.pinned))
+          attempt(() => rmSync(files.pinned, { force: true }));
       }
     });
+    return errors;
   }
 
   private pin(shard: string, { wanted, pinned, failed }: RequestFiles): void {
@@ -110,14 +144,5 @@ function pinSnapshot(folder: string): () => void {
   } catch (error) {
     void environment.close();
     throw error;
-  }
-}
-
-/** A failing file operation must not end the service. The copier reports that it got no response. */
-function attempt(work: () => void): void {
-  try {
-    work();
-  } catch {
-    // The next poll tries again.
   }
 }

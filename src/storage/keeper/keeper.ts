@@ -10,7 +10,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { KeeperMessage } from '../../worker/channel/messages.ts';
 import type { LeaseKeeper } from '../store.ts';
-import type { KeeperReport, KeeperTask, KeeperThreadData } from './thread.ts';
+import type { KeeperEvent, KeeperReport, KeeperTask, KeeperThreadData } from './thread.ts';
 
 const STOP_MS = 1_000;
 
@@ -22,6 +22,8 @@ export interface KeeperThread {
   addWorker(worker: number, port: MessagePort): void;
   /** Call this before any worker gets a lease from a new shard. */
   setShards(shards: readonly ShardSettings[]): void;
+  /** Returns how many attempts to renew a lease on the shard have failed. */
+  renewalErrors(shard: string): number;
   /** Stops the thread. Leases are not revoked; they expire. */
   stop(): Promise<void>;
 }
@@ -43,7 +45,12 @@ export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
   const entry = new URL(`./thread${extname(import.meta.url)}`, import.meta.url);
   const worker = new Worker(entry, { workerData: data, name: 'keeper' });
   let stopping = false;
-  worker.on('message', options.onLog);
+  const errors = new Map<string, number>();
+  const renewalErrors = (shard: string): number => errors.get(shard) ?? 0;
+  worker.on('message', (event: KeeperEvent) => {
+    if (event.kind === 'log') options.onLog(event.report);
+    else errors.set(event.shard, renewalErrors(event.shard) + 1);
+  });
   worker.on('error', options.onFailure);
   worker.on('exit', (code) => {
     if (!stopping) options.onFailure(new Error(`the keeper thread ended with ${code}`));
@@ -52,6 +59,7 @@ export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
   return {
     addWorker: (worker, port) => send({ kind: 'worker', worker, port }, [port]),
     setShards: (shards) => send({ kind: 'shards', shards }),
+    renewalErrors,
     async stop() {
       if (stopping) return;
       stopping = true;

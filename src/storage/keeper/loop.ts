@@ -49,6 +49,7 @@ export class KeeperLoop {
   private readonly renewers = new Map<string, LeaseRenewer>();
   private readonly progress: Int32Array;
   private readonly log: KeeperLog;
+  private readonly onRenewalError: (shard: string) => void;
   private readonly kept = new Map<string, KeptLease>();
   /** Shards for which a warning about long leases was logged. */
   private readonly warnedShards = new Set<string>();
@@ -61,10 +62,16 @@ export class KeeperLoop {
    * `progress` has one counter for each worker and a last one for the main thread.
    * The threads increment them while they work.
    */
-  constructor(shards: readonly ShardSettings[], progress: Int32Array, log: KeeperLog) {
+  constructor(
+    shards: readonly ShardSettings[],
+    progress: Int32Array,
+    log: KeeperLog,
+    onRenewalError: (shard: string) => void,
+  ) {
     this.setShards(shards);
     this.progress = progress;
     this.log = log;
+    this.onRenewalError = onRenewalError;
     this.timer = setInterval(() => this.tick(performance.now()), TICK_MS);
   }
 
@@ -158,6 +165,7 @@ export class KeeperLoop {
       const fields = { shard: kept.shard, lane: kept.worker, error: String(error) };
       if (!kept.failing) this.log('warn', 'cannot renew a lease; trying again', fields);
       kept.failing = true;
+      this.onRenewalError(kept.shard);
     } finally {
       kept.inFlight = false;
     }

@@ -40,6 +40,7 @@ export function startKeeper(options: KeeperThreadOptions, start: Start = startKe
       else thread.addWorker(worker, port);
     },
     setShards,
+    renewalErrors: (shard) => thread?.renewalErrors(shard) ?? 0,
     stop: async () => {
       await thread?.stop();
       clearInterval(timer);

@@ -23,11 +23,20 @@ export interface KeeperReport {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
+/** A message from the keeper thread to the main thread. */
+export type KeeperEvent =
+  | { readonly kind: 'log'; readonly report: KeeperReport }
+  | { readonly kind: 'renewal-error'; readonly shard: string };
+
 function serve(main: MessagePort, data: KeeperThreadData): void {
   const ports = new Set<MessagePort>();
-  const loop = new KeeperLoop(data.shards, new Int32Array(data.progress), (level, message, fields) => {
-    main.postMessage({ level, message, fields } satisfies KeeperReport);
-  });
+  const post = (event: KeeperEvent): void => main.postMessage(event);
+  const loop = new KeeperLoop(
+    data.shards,
+    new Int32Array(data.progress),
+    (level, message, fields) => post({ kind: 'log', report: { level, message, fields } }),
+    (shard) => post({ kind: 'renewal-error', shard }),
+  );
   main.on('message', (task: KeeperTask) => {
     if (task.kind === 'stop') {
       loop.close();

@@ -36,6 +36,24 @@ describe('Metrics', () => {
     expect(await new Metrics(sources).metricsText()).not.toContain('holdfast_spans_dropped_total');
   });
 
+  it('counts failed lease renewals by shard, and failed polls for backups', async () => {
+    const samples = await scrape(
+      new Metrics({
+        writers: [writer(), writer()],
+        shardNames: SHARDS,
+        slots: 4_096,
+        regionsOf: () => [],
+        sockets: () => 0,
+        rejections: () => [],
+        leaseRenewalErrors: (shard) => (shard === 's1' ? 2 : 0),
+        backupPollErrors: () => 3,
+      }),
+    );
+    expect(samples.get('holdfast_lease_renewal_errors_total{shard="s0"}')).toBe(0);
+    expect(samples.get('holdfast_lease_renewal_errors_total{shard="s1"}')).toBe(2);
+    expect(samples.get('holdfast_backup_poll_errors_total')).toBe(3);
+  });
+
   it('has every name of the public surface from the start', async () => {
     const text = await new Metrics({
       writers: [writer()],

@@ -1,5 +1,5 @@
 /** Copies an embedded shard while it is written. This process plays both the server and the copier. */
-import { existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import type * as Fs from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
@@ -23,6 +23,7 @@ vi.mock('node:fs/promises', async (original) => {
 });
 
 const KEYS = 100;
+const SILENT = { info: () => {}, warn: () => {} };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let data: string;
 let lock: FolderLock;
@@ -52,7 +53,7 @@ async function fill(byte: number): Promise<void> {
 }
 
 function startPins(): SnapshotPins {
-  const pins = new SnapshotPins(data);
+  const pins = new SnapshotPins(data, SILENT);
   onTestFinished(() => pins.stop());
   return pins;
 }
@@ -93,7 +94,7 @@ it('reports why the server could not pin a shard, and does not create it', async
 
 it('releases the snapshot of a copier that has died', () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-  const pins = new SnapshotPins(data);
+  const pins = new SnapshotPins(data, SILENT);
   const { wanted, pinned } = requestFiles(data, '1', 's0');
   writeFileSync(wanted, '');
   vi.advanceTimersByTime(LIMITS.backupSilenceMs / 2);
@@ -101,4 +102,24 @@ it('releases the snapshot of a copier that has died', () => {
   vi.advanceTimersByTime(LIMITS.backupSilenceMs);
   expect(existsSync(pinned)).toBe(false);
   pins.stop();
+});
+
+it('counts every failed poll, and logs the first failure and the recovery', () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const log = { info: vi.fn(), warn: vi.fn() };
+  const pins = new SnapshotPins(data, log);
+  onTestFinished(() => pins.stop());
+  // These look like leftovers of an earlier process, and can't be deleted as files.
+  const obstacles = ['1', '2'].map((id) => requestFiles(data, id, 's0').pinned);
+  for (const path of obstacles) mkdirSync(path);
+  vi.advanceTimersByTime(3 * LIMITS.backupPollMs);
+  expect(pins.failedPolls).toBe(3);
+  expect(log.warn.mock.calls).toEqual([
+    [{ folder: data, error: expect.stringContaining('EISDIR') }, expect.stringContaining('backup')],
+  ]);
+  expect(log.info).not.toHaveBeenCalled();
+  for (const path of obstacles) rmdirSync(path);
+  vi.advanceTimersByTime(3 * LIMITS.backupPollMs);
+  expect(pins.failedPolls).toBe(3);
+  expect(log.info).toHaveBeenCalledOnce();
 });

@@ -58,8 +58,11 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
   function start(workers: number, moving: (worker: number) => boolean) {
     const progress = new Int32Array(new SharedArrayBuffer(4 * (workers + 1)));
     const logs: string[] = [];
-    const loop = new KeeperLoop(shards(), progress, (_level, message, fields) =>
-      logs.push(`${message} ${fields['shard']}`),
+    const loop = new KeeperLoop(
+      shards(),
+      progress,
+      (_level, message, fields) => logs.push(`${message} ${fields['shard']}`),
+      () => {},
     );
     const timer = setInterval(() => {
       for (let worker = 0; worker <= workers; worker++) if (moving(worker)) Atomics.add(progress, worker, 1);
@@ -162,7 +165,12 @@ it.concurrent('leases that etcd extends are renewed according to the granted TTL
     port.then((number) => {
       const endpoints = [`http://127.0.0.1:${number}`];
       const shards = [{ name: 's0', engine: 'etcd', endpoints, weight: 1 }] as const;
-      loop = new KeeperLoop(shards, progress, (_level, message) => logs.push(message));
+      loop = new KeeperLoop(
+        shards,
+        progress,
+        (_level, message) => logs.push(message),
+        () => {},
+      );
       loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease: '1' });
     }, reject);
   });

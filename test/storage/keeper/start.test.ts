@@ -13,6 +13,7 @@ function start(shards: readonly ShardSettings[]) {
   const thread = {
     addWorker: (worker: number, port: MessagePort) => void calls.push(['worker', worker, port]),
     setShards: (list: readonly ShardSettings[]) => void calls.push(['shards', list]),
+    renewalErrors: () => 0,
     stop: async () => void calls.push('stop'),
   };
   const options = { shards, progress, onLog: () => undefined, onFailure: () => undefined };
