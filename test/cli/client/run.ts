@@ -182,6 +182,27 @@ describe('holdfast run', () => {
     expect(await live.client().get('terminated')).toMatchObject({ held: false });
   });
 
+  it('does not repeat a Ctrl-C that has reached its command right after the start', async () => {
+    const workspace = newWorkspace();
+    // Delays the report of the thread that spawns the command, as a busy machine does.
+    workspace.script(
+      'slow.cjs',
+      `const { prototype } = require('node:worker_threads').Worker;
+      const { emit } = prototype;
+      prototype.emit = function (...args) {
+        if (args[1]?.kind !== 'started') return emit.apply(this, args);
+        setTimeout(() => emit.apply(this, args), 300);
+      };`,
+    );
+    const script = `trap 'echo INT >>log' INT; trap 'exit 0' TERM
+      kill -INT 0; kill -TERM $PPID; while [ -d bin ]; do sleep 0.02; done`;
+    const started = workspace.start('holdfast', ['run', 'early', '--', 'sh', '-c', script], {
+      NODE_OPTIONS: '--require ./slow.cjs',
+    });
+    expect(await started.exited).toEqual({ code: 0, signal: null });
+    expect(workspace.read('log')).toBe('INT\n');
+  });
+
   it('dies of a Ctrl-C that comes after the end of its command', async () => {
     const workspace = newWorkspace();
     const script = `(trap '' INT TERM; echo up >left; await left stop) & await left up`;

@@ -68,10 +68,9 @@ const SESSIONS: readonly (readonly [string, (terminal: Terminal) => Promise<unkn
   [
     'a script continues after a step that handles Ctrl-C',
     async (terminal) => {
-      // A signal in the first moments of a command can reach it twice, so the handler ignores a second one.
       terminal.workspace.script(
         'steps',
-        `$RUN sh -c 'trap "trap \\"\\" INT; exit 130" INT; echo 1 >>log; while [ -d bin ]; do sleep 0.02; done'; echo $? >>log`,
+        `$RUN sh -c 'trap "exit 130" INT; echo 1 >>log; while [ -d bin ]; do sleep 0.02; done'; echo $? >>log`,
       );
       terminal.type('bash steps\n');
       await terminal.wrote('log', '1');

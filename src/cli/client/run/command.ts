@@ -2,6 +2,7 @@
  * Starts the command of `holdfast run`. It stays in the caller's process group and session, so
  * terminals, pipelines and job control treat it as they would without `holdfast run`.
  */
+import type { IOType } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, constants, statSync } from 'node:fs';
 import { extname } from 'node:path';
@@ -9,9 +10,9 @@ import { Worker } from 'node:worker_threads';
 import type { Lineage } from './descendants.ts';
 import { type Ending, killedBy, notStarted } from '../ending.ts';
 import { closePipes, type Inheritance, stdioWith } from './inheritance.ts';
-import { canUseShell, directly, type Invocation, throughShell } from './invocation.ts';
+import { canUseShell, directly, freeShellFd, type Invocation, throughShell } from './invocation.ts';
 import { findProcess, HAS_PROC } from './process-table.ts';
-import { spawnCommand, type SpawnReport } from './spawning.ts';
+import { Gate, spawnCommand, type SpawnReport } from './spawning.ts';
 
 export interface RunningCommand {
   /** Undefined if it could not be started. */
@@ -26,8 +27,10 @@ const PATH_DEFAULT = '/bin:/usr/bin';
 export class Command {
   private readonly inheritance: Inheritance;
   private readonly usesShell: boolean;
-  private readonly gate = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  private readonly gate = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT));
   private thread: Worker | undefined;
+  /** Set if the command was spawned without the thread. */
+  private proceedDirectly: (() => void) | undefined;
   /** The signal that killed the command, according to /proc. */
   private killedBy = 0;
   /** Resolves when `start` can be called. */
@@ -59,6 +62,8 @@ export class Command {
   }
 
   /**
+   * If the result has a pid, call `proceed` next.
+   *
    * @param variables are added to the environment
    * @param follow receives what identifies the command's processes, once before the start and once after it
    */
@@ -70,7 +75,9 @@ export class Command {
     const problem = whyNotExecutable(words[0], process.env['PATH'] ?? PATH_DEFAULT);
     if (problem !== undefined) return { pid: undefined, ended: Promise.resolve(notStarted(problem)) };
     const inheritance = { ...this.inheritance, environment: withVariables(environment, variables) };
-    const invocation = this.usesShell ? throughShell(inheritance) : directly(inheritance);
+    const invocation = this.usesShell
+      ? throughShell(inheritance, freeShellFd(inheritance))
+      : directly(inheritance);
     const { mark, detached } = invocation;
     follow({ mark });
     const { pid, ended } = await this.spawn(invocation);
@@ -84,8 +91,16 @@ export class Command {
     return { pid, ended };
   }
 
+  /** Lets the waiting shell execute the command. */
+  proceed(): void {
+    this.proceedDirectly?.();
+    this.open(Gate.proceed);
+  }
+
   private spawn(invocation: Invocation): Promise<RunningCommand> {
-    const order = { ...invocation, stdio: stdioWith([0, 1, 2], this.inheritance.descriptors, (fd) => fd) };
+    const own: (IOType | number)[] = [0, 1, 2];
+    if (invocation.startFd !== undefined) own[invocation.startFd] = 'pipe';
+    const order = { ...invocation, stdio: stdioWith(own, this.inheritance.descriptors, (fd) => fd) };
     let end: (ending: Ending) => void;
     const ended = new Promise<Ending>((resolve) => (end = resolve));
     return new Promise((started) => {
@@ -96,18 +111,22 @@ export class Command {
         const signal = report.signal || this.killedBy;
         end(signal ? killedBy(signal) : { exitCode: report.code! });
       };
-      if (this.thread === undefined) spawnCommand(order, receive);
+      if (this.thread === undefined) this.proceedDirectly = spawnCommand(order, receive);
       else this.thread.on('message', receive).postMessage(order);
     });
   }
 
   private reapIfExited(pid: number): void {
-    if (Atomics.load(this.gate, 0) !== 0) return;
+    if (Atomics.load(this.gate, Gate.reap) !== 0) return;
     const command = findProcess(pid);
     if (command !== undefined && command.state !== 'exited') return;
     this.killedBy = command?.killedBy ?? 0;
-    Atomics.store(this.gate, 0, 1);
-    Atomics.notify(this.gate, 0);
+    this.open(Gate.reap);
+  }
+
+  private open(step: number): void {
+    Atomics.store(this.gate, step, 1);
+    Atomics.notify(this.gate, step);
   }
 }
 

@@ -135,13 +135,13 @@ function attempt<T>(read: () => T): T | undefined {
   }
 }
 
-/** Returns the `stdio` of a child whose descriptor `fd` is this process's `sourceOf(fd)`. */
+/** Returns the `stdio` of a child whose descriptor `fd` is `standard[fd]`, or else this process's `sourceOf(fd)`. */
 export function stdioWith(
   standard: readonly (IOType | number)[],
   descriptors: readonly number[],
   sourceOf: (fd: number) => number,
 ): (IOType | number)[] {
-  const length = Math.max(2, ...descriptors) + 1;
+  const length = Math.max(standard.length - 1, ...descriptors) + 1;
   return Array.from(
     { length },
     (_, fd) => standard[fd] ?? (descriptors.includes(fd) ? sourceOf(fd) : 'ignore'),

@@ -20,10 +20,14 @@ export interface Invocation {
   /** Whether the command gets a session and a process group of its own. */
   readonly detached: boolean;
   readonly mark?: string;
+  /** The shell executes the command only after it has read a line from this descriptor. */
+  readonly startFd?: number | undefined;
 }
 
 const SHELL = '/bin/sh';
 const ENV = '/usr/bin/env';
+/** The descriptors besides the standard streams that every shell can redirect. */
+const SHELL_FDS = [3, 4, 5, 6, 7, 8, 9];
 
 export function canUseShell([program]: readonly Buffer[]): boolean {
   // env would mistake such a name for a variable assignment.
@@ -32,7 +36,15 @@ export function canUseShell([program]: readonly Buffer[]): boolean {
   return spawnSync(SHELL, ['-c', probe], { env: { E0: 'a=b' }, stdio: 'ignore' }).status === 0;
 }
 
-export function throughShell({ words, environment, ignoredSignals, openFilesMax }: Inheritance): Invocation {
+/** Returns a descriptor for `Invocation.startFd`, unless the command inherits all candidates. */
+export function freeShellFd({ descriptors }: Inheritance): number | undefined {
+  return SHELL_FDS.find((fd) => !descriptors.includes(fd));
+}
+
+export function throughShell(
+  { words, environment, ignoredSignals, openFilesMax }: Inheritance,
+  startFd?: number,
+): Invocation {
   const mark = newMark();
   const lines = [markCommand(mark)];
   // The shell would drop or change some variables, so it gets each entry as the value of a neutral one.
@@ -45,11 +57,12 @@ export function throughShell({ words, environment, ignoredSignals, openFilesMax 
   const isText = words.every((word) => isUtf8(word));
   if (!isText) lines.push(`eval "set -- $(printf '%b ' "$@")"`);
   if (ignoredSignals.length > 0) lines.push(`trap '' ${ignoredSignals.join(' ')}`);
+  if (startFd !== undefined) lines.push(`read -r line <&${startFd} || exit`, `exec ${startFd}<&-`);
   if (openFilesMax !== undefined) lines.push(`ulimit -S -n ${openFilesMax}`);
   const entries = Object.keys(env).map((name) => `\${${name}}`);
   lines.push(`exec ${ENV} -S '-i -- ${entries.join(' ')}' "$@"`);
   const args = words.map((word) => (isText ? word.toString() : escaped(word)));
-  return { file: SHELL, args: ['-c', lines.join('\n'), 'sh', ...args], env, detached: false, mark };
+  return { file: SHELL, args: ['-c', lines.join('\n'), 'sh', ...args], env, detached: false, mark, startFd };
 }
 
 /** Returns ASCII text that `printf %b` turns into one quoted shell word with these bytes. */

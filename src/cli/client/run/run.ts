@@ -190,10 +190,13 @@ class Holding {
     signals.keepForCommand();
     const { pid, ended } = await command.start(variables, (lineage) => this.guarding.follow(lineage));
     if (pid === undefined) return { ending: await ended, survivors: [] };
+    await signals.flush();
     signals.passTo(pid);
     const kill = (): void => this.guarding.descendants.kill();
     signal.addEventListener('abort', kill);
     if (signal.aborted) kill();
+    // The command must not run earlier, or it could get a signal both from its group and from the queue.
+    command.proceed();
     const ending = await ended;
     signals.passTo(undefined);
     return { ending, survivors: await this.endLeftovers(pid) };

@@ -2,11 +2,11 @@
  * How `holdfast run` handles signals in each phase:
  *
  *   waiting     a terminating signal cancels the wait for the lock
- *   starting    signals are queued for the command. If it has just started, it gets one to the group twice
+ *   starting    signals are queued, and then sent to the shell that waits to execute the command
  *   running     the command receives each signal exactly once
  */
 import { constants } from 'node:os';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { type Ending, killedBy } from '../ending.ts';
 import type { Inheritance } from './inheritance.ts';
 import { findProcess, sendSignal } from './process-table.ts';
@@ -62,6 +62,16 @@ export class Signals {
 
   keepForCommand(): void {
     this.kept = [];
+  }
+
+  /**
+   * Resolves when the signals that were sent so far have been received. A signal to the group may have come
+   * before the command's process existed, so it must be queued, and not be taken for delivered.
+   */
+  async flush(): Promise<void> {
+    await this.witness.synchronize();
+    // The event loop handles signals after the other input of the same turn.
+    await nextTurn();
   }
 
   /** @param command its pid; undefined when it has ended */

@@ -4,16 +4,17 @@
  * true status of the zombie in /proc.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { spawnCommand, type SpawnOrder } from './spawning.ts';
+import { Gate, spawnCommand, type SpawnOrder } from './spawning.ts';
 
-/** In shared memory. The child is reaped once the first element is not 0. */
+/** In shared memory. Each step waits until its element is not 0. */
 const gate = workerData as Int32Array;
 const port = parentPort!;
 
 port.once('message', (order: SpawnOrder) => {
-  spawnCommand(order, (report) => {
-    port.postMessage(report);
-    if (report.kind === 'started') Atomics.wait(gate, 0, 0);
-  });
+  const proceed = spawnCommand(order, (report) => port.postMessage(report));
+  if (proceed === undefined) return;
+  Atomics.wait(gate, Gate.proceed, 0);
+  proceed();
+  Atomics.wait(gate, Gate.reap, 0);
 });
 port.postMessage('ready');
