@@ -7,9 +7,10 @@
  *
  * The authority's key is discarded, so nobody can issue another certificate that these clients would trust.
  */
+import { KeyObject, webcrypto } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { generate } from 'selfsigned';
+import * as x509 from '@peculiar/x509';
 import { readCertificate, type TlsFiles } from '../../platform/config/certificate.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 
@@ -19,7 +20,8 @@ const VALID_MS = 365 * DAY_MS;
 const LEFT_MS_MIN = 30 * DAY_MS;
 /** Certificates are backdated, so that clients whose clock is slightly behind accept them immediately. */
 const EARLIER_MS = 3_600_000;
-const EC = { keyType: 'ec', curve: 'P-256', algorithm: 'sha256' } as const;
+const EC = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
+const AUTHORITY_NAME = 'CN=Holdfast on this machine';
 
 export interface Authority {
   /** The authority's certificate, in PEM. */
@@ -29,48 +31,63 @@ export interface Authority {
 
 /** Creates an authority that issues certificates for localhost and the loopback addresses. */
 export async function createAuthority(now: number): Promise<Authority> {
-  const dates = (from: number, until: number) => {
-    return { notBeforeDate: new Date(from), notAfterDate: new Date(until) };
+  const { KeyUsageFlags: Usage } = x509;
+  const own = await newKeys();
+  const sign = async (
+    subject: string,
+    publicKey: webcrypto.CryptoKey,
+    from: number,
+    until: number,
+    extensions: x509.Extension[],
+  ): Promise<string> => {
+    const certificate = await x509.X509CertificateGenerator.create({
+      subject,
+      issuer: AUTHORITY_NAME,
+      notBefore: new Date(from),
+      notAfter: new Date(until),
+      publicKey,
+      signingKey: own.privateKey,
+      signingAlgorithm: EC,
+      extensions: [
+        ...extensions,
+        // Strict verification, which is the default since Python 3.13, requires both identifiers.
+        await x509.SubjectKeyIdentifierExtension.create(publicKey),
+        await x509.AuthorityKeyIdentifierExtension.create(own.publicKey),
+      ],
+    });
+    return `${certificate.toString('pem')}\n`;
   };
-  const authority = await generate([{ name: 'commonName', value: 'Holdfast on this machine' }], {
-    ...EC,
-    ...dates(now - EARLIER_MS, now + VALID_MS),
-    extensions: [
-      { name: 'basicConstraints', cA: true, critical: true },
-      { name: 'keyUsage', keyCertSign: true, cRLSign: true, critical: true },
-    ],
-  });
   return {
-    cert: authority.cert,
+    cert: await sign(AUTHORITY_NAME, own.publicKey, now - EARLIER_MS, now + VALID_MS, [
+      new x509.BasicConstraintsExtension(true, undefined, true),
+      new x509.KeyUsagesExtension(Usage.keyCertSign | Usage.cRLSign, true),
+    ]),
     issue: async (from = now - EARLIER_MS, until = now + VALID_MS) => {
-      const issued = await generate([{ name: 'commonName', value: 'localhost' }], {
-        ...EC,
-        ...dates(from, until),
-        ca: { key: authority.private, cert: authority.cert },
-        extensions: [
-          { name: 'basicConstraints', cA: false, critical: true },
-          { name: 'keyUsage', digitalSignature: true, critical: true },
-          { name: 'extKeyUsage', serverAuth: true },
-          {
-            name: 'subjectAltName',
-            altNames: [
-              { type: 2, value: 'localhost' },
-              { type: 7, ip: '127.0.0.1' },
-              { type: 7, ip: '::1' },
-            ],
-          },
-        ],
-      });
-      return { cert: issued.cert, key: issued.private };
+      const { publicKey, privateKey } = await newKeys();
+      const cert = await sign('CN=localhost', publicKey, from, until, [
+        new x509.BasicConstraintsExtension(false, undefined, true),
+        new x509.KeyUsagesExtension(Usage.digitalSignature, true),
+        new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+        new x509.SubjectAlternativeNameExtension([
+          { type: 'dns', value: 'localhost' },
+          { type: 'ip', value: '127.0.0.1' },
+          { type: 'ip', value: '::1' },
+        ]),
+      ]);
+      return { cert, key: KeyObject.from(privateKey).export({ type: 'pkcs8', format: 'pem' }).toString() };
     },
   };
+}
+
+function newKeys(): Promise<webcrypto.CryptoKeyPair> {
+  return webcrypto.subtle.generateKey(EC, true, ['sign', 'verify']);
 }
 
 export interface LocalTls extends TlsFiles {
   readonly ca: string;
 }
 
-/** Returns the files in `folder`. Creates them if they are missing, damaged or about to expire. */
+/** Returns the files in `folder`. Creates them if they are missing, damaged, about to expire or without key identifiers. */
 export async function localTls(folder: string, now: number): Promise<LocalTls> {
   const files = {
     ca: join(folder, 'ca.pem'),
@@ -90,7 +107,9 @@ export async function localTls(folder: string, now: number): Promise<LocalTls> {
 function isUsable(files: LocalTls, now: number): boolean {
   try {
     readFileSync(files.ca);
-    return readCertificate(files, now).expiresAt > now + LEFT_MS_MIN;
+    if (readCertificate(files, now).expiresAt <= now + LEFT_MS_MIN) return false;
+    const certificate = new x509.X509Certificate(readFileSync(files.cert, 'utf8'));
+    return certificate.getExtension(x509.AuthorityKeyIdentifierExtension) !== null;
   } catch (error) {
     if (error instanceof ConfigError || (error as NodeJS.ErrnoException).code === 'ENOENT') return false;
     throw error;
