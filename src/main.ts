@@ -169,7 +169,7 @@ async function startParts(
   failed: (error: Error) => void,
 ): Promise<Server> {
   const { settings: shards, names } = list;
-  const workers = settings.workers;
+  const { workers, requestTimeoutMs, data: dataFolder } = settings;
   const progress = new SharedArrayBuffer((workers + 1) * Int32Array.BYTES_PER_ELEMENT);
   const counters = Array.from(
     { length: workers },
@@ -200,7 +200,6 @@ async function startParts(
   const { identity, front, cache, slots } = parts;
   try {
     front.serve();
-    const { requestTimeoutMs, data: dataFolder } = settings;
     const setup = {
       process: identity,
       shards,
