@@ -74,8 +74,10 @@ export class Orphans {
     readRecord(record, 0, op);
     op.receivedAt = calls.clock.now();
     calls.callAt(slot, op, RetryOn.never, ({ response }) => {
-      if (response.code === 0 || delayMs > LIMITS.orphanRetryMsMax || calls.isClosed) return;
-      calls.clock.after(delayMs, () => this.send(record, slot, nextBackoffMs(delayMs, Infinity)));
+      if (response.code === 0 || delayMs >= LIMITS.orphanRetryMsMax || calls.isClosed) return;
+      calls.clock.after(delayMs, () =>
+        this.send(record, slot, nextBackoffMs(delayMs, LIMITS.orphanRetryMsMax)),
+      );
     });
   }
 }

@@ -179,8 +179,8 @@ export const LIMITS = {
   resumeMs: 20,
   resumeMsMax: 500,
   /**
-   * Longest delay between attempts to release an orphaned claim, which no client knows about. After that the
-   * claim is left to expire.
+   * Bound of the delay between attempts to release an orphaned claim, which no client knows about. When the
+   * delay reaches it, the claim is left to expire.
    */
   orphanRetryMsMax: 16_000,
   /**
