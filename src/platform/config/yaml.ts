@@ -36,7 +36,7 @@ export function parseYaml(text: string, path: string, what: string): Document.Pa
         `${path}: ${what} has several documents; allowed: one, without a line --- inside`,
       );
     }
-    throw new ConfigError(`${path}: ${what} is not valid YAML: ${withoutSource(line!)}${copiedSpace(text)}`);
+    throw new ConfigError(`${path}: ${what} is not valid YAML: ${withoutSource(line!)}${copyMistake(text)}`);
   }
   return document;
 }
@@ -46,13 +46,18 @@ function withoutSource(message: string): string {
   return message.replace(/:$/, '').replace(/(?:: | !).*?(?= at line \d+, column \d+$|$)/, '');
 }
 
-/**
- * Points out no-break spaces: text copied from web pages has them, they are
- * invisible, and YAML does not accept them as spaces.
- */
-function copiedSpace(text: string): string {
-  const at = text.indexOf('\u00a0');
-  return at < 0 ? '' : ` (line ${text.slice(0, at).split('\n').length} has a no-break space)`;
+/** What text copied from web pages may contain, and the parser's message does not name. */
+const COPY_MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/\u00a0/, 'has a no-break space'],
+  [/^```/m, 'is a Markdown code fence'],
+];
+
+function copyMistake(text: string): string {
+  for (const [pattern, description] of COPY_MISTAKES) {
+    const at = text.search(pattern);
+    if (at >= 0) return ` (line ${text.slice(0, at).split('\n').length} ${description})`;
+  }
+  return '';
 }
 
 /** Throws ConfigError for unresolved aliases, and for nested aliases that would fill the memory. */

@@ -119,6 +119,10 @@ keys:
       },
     ]);
     expect(read({ ...GOOD, expires: '2027-01-31' })[0].expiresAt).toBe(Date.UTC(2027, 0, 31));
+    // As `date --rfc-3339=seconds` and `date +%FT%T%z` print it.
+    for (const expires of ['2027-01-31 12:00:00+02:00', '2027-01-31T12:00:00+0200', '2027-01-31 10:00:00Z'])
+      expect(read({ ...GOOD, expires })[0].expiresAt).toBe(Date.UTC(2027, 0, 31, 10));
+    expect(() => read({ ...GOOD, expires: '2027-01-31 12:00:00' })).toThrow('is "2027-01-31 12:00:00"');
   });
 
   it.each<[string, object, string]>([

@@ -221,6 +221,7 @@ shards:
     ['shards: [', 'the shards file is not valid YAML'],
     [`${shard(S0)}\n---\n${shard(S0)}`, 'the shards file has several documents; allowed: one'],
     ['shards:\n\u00a0\u00a0- name: a\n    weight: 1', '(line 2 has a no-break space)'],
+    ['```yaml\nshards:\n  - name: a\n```\n', '(line 1 is a Markdown code fence)'],
     ['shards: 1\nshards: 2', 'the shards file is not valid YAML: Map keys must be unique at line 2'],
     ['a: &a [x]\nb: *b', 'the shards file is not valid YAML: Unresolved alias'],
   ])('rejects %j', (yaml, message) => expect(rejection(yaml)).toContain(message));

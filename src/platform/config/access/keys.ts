@@ -65,7 +65,12 @@ function words(what: string, bytesMax: number): z.ZodString {
     .refine((value) => Buffer.byteLength(value) <= bytesMax, allowed);
 }
 
-const time = z.union([z.iso.date(TIME), z.iso.datetime({ offset: true, error: TIME })], TIME);
+/** Also accepts what date(1) and databases print: a space for the `T`, and an offset without a colon. */
+const time = z.preprocess(
+  (value) =>
+    typeof value === 'string' ? value.replace(' ', 'T').replace(/(T.*[+-]\d\d)(\d\d)$/, '$1:$2') : value,
+  z.union([z.iso.date(TIME), z.iso.datetime({ offset: true, error: TIME })], TIME),
+);
 
 const keyShape = {
   id: z.string(ID).regex(/^[a-z0-9]{4,32}$/, ID),
