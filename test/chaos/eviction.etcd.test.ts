@@ -11,7 +11,7 @@ import { temporaryFolder } from '../servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { releaseMissing } from '../servers/missing/release.ts';
 import { Owners } from '../servers/owners.ts';
-import { type Place, Processes } from '../servers/processes.ts';
+import { type ManagedProcess, Processes } from '../servers/processes.ts';
 import { provideRelease, RELEASES } from '../servers/release.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
@@ -21,7 +21,7 @@ const SOON = { timeout: 30_000, interval: 50 };
 const TEST_MS = 120_000;
 
 /** The causes for which the current run of `evictor` has evicted the process at the address of `victim`. */
-function evictions(evictor: Place, victim: Place): string[] {
+function evictions(evictor: ManagedProcess, victim: ManagedProcess): string[] {
   const lines = evictor.server.output.split('\n').filter((line) => line.includes('evicted a process'));
   return lines
     .filter((line) => line.includes(`"${victim.address}"`))
@@ -29,7 +29,7 @@ function evictions(evictor: Place, victim: Place): string[] {
 }
 
 /** Waits until `evictor` has a link to the peer, so that it would notice its failure. */
-function linked(evictor: Place): Promise<void> {
+function linked(evictor: ManagedProcess): Promise<void> {
   return vi.waitFor(async () => {
     const { processes } = (await (await fetch(`${evictor.url}/v1/cluster`)).json()) as {
       processes: object[];
@@ -56,8 +56,8 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
   let processes: Processes;
-  let evictor: Place;
-  let victim: Place;
+  let evictor: ManagedProcess;
+  let victim: ManagedProcess;
   let held: HeldLocks;
   let names: string[];
 

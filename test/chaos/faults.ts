@@ -9,7 +9,7 @@
 import { LIMITS } from '../../src/platform/limits.ts';
 import { leaderOf, type EtcdCluster } from '../servers/etcd.ts';
 import { pause } from '../servers/holdfast.ts';
-import type { Place, Processes } from '../servers/processes.ts';
+import type { ManagedProcess, Processes } from '../servers/processes.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { quantile } from './pauses.ts';
@@ -191,17 +191,17 @@ export class Faults {
     return this.step('all slots owned', () => this.settings.processes.settled());
   }
 
-  private started(place: Place): Promise<void> {
+  private started(place: ManagedProcess): Promise<void> {
     return this.step(`${place.name} listens`, () => place.start());
   }
 
-  private async killProcess(place: Place): Promise<void> {
+  private async killProcess(place: ManagedProcess): Promise<void> {
     await place.kill();
     await pause(this.settings.downMs);
     await this.started(place);
   }
 
-  private async freeze(place: Place): Promise<void> {
+  private async freeze(place: ManagedProcess): Promise<void> {
     place.freeze();
     await pause(LIMITS.leaseTtlMs + 2_000);
     place.wake();

@@ -17,7 +17,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { pause, ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { Owners } from '../servers/owners.ts';
-import { Processes, type Place } from '../servers/processes.ts';
+import { Processes, type ManagedProcess } from '../servers/processes.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
@@ -30,7 +30,7 @@ const FREED_LATE_MS = 100;
 const PRELOAD = pathToFileURL(join(ROOT, 'test/chaos/thread-faults.js')).href;
 
 /** The name of a fault, how it starts, and how it ends. */
-type Case = [string, (place: Place) => Promise<void>, (place: Place) => Promise<void>];
+type Case = [string, (place: ManagedProcess) => Promise<void>, (place: ManagedProcess) => Promise<void>];
 
 // Renewals and reads need no commit, only the round trip that proves the term. This case tests them alone.
 const READS_ONLY = 'frozen, with only renewals and reads';
@@ -71,7 +71,7 @@ interface Pair {
  * a token and is released first. Returns the claims on the first locks.
  */
 async function takeAll(
-  place: Place,
+  place: ManagedProcess,
   pairs: readonly Pair[],
   tokens: readonly Uint8Array[],
 ): Promise<{ claims: BinaryResponse[]; tookMs: number }> {
@@ -96,7 +96,7 @@ async function takeAll(
 
 /** Checks that the process reports the new owner of the names. */
 async function expectNew(
-  place: Place,
+  place: ManagedProcess,
   pairs: readonly Pair[],
   claims: readonly BinaryResponse[],
 ): Promise<void> {
@@ -199,12 +199,12 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
   });
 
   /** Triggers a fault of test/chaos/thread-faults.js in the threads of the process. */
-  function fault(place: Place, command: object): void {
+  function fault(place: ManagedProcess, command: object): void {
     writeFileSync(join(place.folder, 'fault.json'), JSON.stringify(command));
     place.server.signal('SIGUSR2');
   }
 
-  function logged(place: Place, words: string): Promise<void> {
+  function logged(place: ManagedProcess, words: string): Promise<void> {
     return vi.waitFor(() => expect(place.server.output).toContain(words), { interval: 10 });
   }
 
@@ -294,7 +294,7 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
   }
 
   /** Returns pairs of locks whose slots the process owns. */
-  async function pairsOf(place: Place, title: string): Promise<Pair[]> {
+  async function pairsOf(place: ManagedProcess, title: string): Promise<Pair[]> {
     const owners = await Owners.read(shards.map((shard) => shard.endpoints));
     const pairs = Array.from({ length: 1_000 }, (_, i) => ({
       name: `{${title} ${i}}/one`,
@@ -341,14 +341,14 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
     await expectSound(100);
   }, 60_000);
 
-  function loggedTimes(place: Place, words: string, times: number): Promise<void> {
+  function loggedTimes(place: ManagedProcess, words: string, times: number): Promise<void> {
     const count = (): number => place.server.output.split(words).length - 1;
     return vi.waitFor(() => expect(count()).toBeGreaterThanOrEqual(times), { interval: 10 });
   }
 });
 
 /** Returns the terms that each process logged. A new one would mean that it lost one. */
-async function termsOf(places: readonly Place[]): Promise<string[][]> {
+async function termsOf(places: readonly ManagedProcess[]): Promise<string[][]> {
   return places.map(({ server }) =>
     [...server.output.matchAll(/term begun .*"term":"(\w+)"/g)].map(([, id]) => id),
   );

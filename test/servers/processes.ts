@@ -25,7 +25,7 @@ export interface ProcessesOptions extends Pick<ServerOptions, 'args' | 'env' | '
 }
 
 /** The port and folder of a process, and its current run. */
-export class Place {
+export class ManagedProcess {
   readonly name: string;
   readonly port: number;
   private readonly options: ServerOptions;
@@ -94,10 +94,13 @@ export class Place {
   }
 }
 
-export class Processes {
-  readonly places: readonly Place[];
+/** The name under which bench/cluster/failover.ts imports the class. */
+export type Place = ManagedProcess;
 
-  private constructor(places: readonly Place[]) {
+export class Processes {
+  readonly places: readonly ManagedProcess[];
+
+  private constructor(places: readonly ManagedProcess[]) {
     this.places = places;
   }
 
@@ -107,7 +110,7 @@ export class Processes {
     const ports = await freePorts(count);
     const places = ports.map((port, i) => {
       const own = { etcd, folder: join(folder, `p${i}`) };
-      return new Place(`p${i}`, port, {
+      return new ManagedProcess(`p${i}`, port, {
         ...own,
         ...(args && { args }),
         env: { ...env, ...(mixesFronts && i % 2 === 1 && { HOLDFAST_FRONT: 'node' }) },

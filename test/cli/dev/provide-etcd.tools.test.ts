@@ -1,36 +1,15 @@
 /** Tests the search for etcd, with fake versions of etcd, go and apt-get in PATH. */
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
+import { folder, script, useFakePrograms } from './fake-programs.ts';
 
-let folder: string;
+useFakePrograms('HOLDFAST_ETCD');
+
 let printed: string[];
-const before = { ...process.env };
 
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-test-provide-'));
-  mkdirSync(join(folder, 'bin'));
-  printed = [];
-  process.env['PATH'] = `${join(folder, 'bin')}:/usr/bin:/bin`;
-  process.env['XDG_CACHE_HOME'] = join(folder, 'cache');
-  delete process.env['HOLDFAST_ETCD'];
-});
-afterEach(() => {
-  for (const name of ['PATH', 'XDG_CACHE_HOME', 'HOLDFAST_ETCD']) {
-    if (before[name] === undefined) delete process.env[name];
-    else process.env[name] = before[name];
-  }
-  rmSync(folder, { recursive: true, force: true });
-});
-
-function script(name: string, ...lines: string[]): string {
-  const path = join(folder, 'bin', name);
-  writeFileSync(path, ['#!/bin/sh', ...lines, ''].join('\n'));
-  chmodSync(path, 0o755);
-  return path;
-}
+beforeEach(() => void (printed = []));
 
 const etcd = (version: string) => `echo "etcd Version: ${version}"`;
 const provide = () => provideProgram('etcd', (line) => printed.push(line));

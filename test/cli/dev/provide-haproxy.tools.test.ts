@@ -1,42 +1,21 @@
 /** Tests the search for HAProxy, with fake versions of haproxy, apt-get and dpkg in PATH. */
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { execFile } from 'node:child_process';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { provide as provideRow } from '../../../src/cli/dev/programs/provisioner.ts';
 import { installed } from '../../../src/cli/dev/programs/sources.ts';
 import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
+import { folder, script, useFakePrograms } from './fake-programs.ts';
 
-let folder: string;
+useFakePrograms('HOLDFAST_HAPROXY');
+
 let printed: string[];
-const before = { ...process.env };
 const realGetuid = process.getuid!;
 
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-test-provide-'));
-  mkdirSync(join(folder, 'bin'));
-  printed = [];
-  process.env['PATH'] = `${join(folder, 'bin')}:/usr/bin:/bin`;
-  process.env['XDG_CACHE_HOME'] = join(folder, 'cache');
-  delete process.env['HOLDFAST_HAPROXY'];
-});
-afterEach(() => {
-  for (const name of ['PATH', 'XDG_CACHE_HOME', 'HOLDFAST_HAPROXY']) {
-    if (before[name] === undefined) delete process.env[name];
-    else process.env[name] = before[name];
-  }
-  process.getuid = realGetuid;
-  rmSync(folder, { recursive: true, force: true });
-});
-
-function script(name: string, ...lines: string[]): string {
-  const path = join(folder, 'bin', name);
-  writeFileSync(path, ['#!/bin/sh', ...lines, ''].join('\n'));
-  chmodSync(path, 0o755);
-  return path;
-}
+beforeEach(() => void (printed = []));
+afterEach(() => void (process.getuid = realGetuid));
 
 const haproxy = (version: string) => `echo "HAProxy version ${version} 2026/01/01 - https://haproxy.org/"`;
 /** Searches only PATH, because this machine may have a real HAProxy elsewhere. */

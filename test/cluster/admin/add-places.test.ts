@@ -42,11 +42,11 @@ it('adds places only when no process serves the cluster and no held lock has a n
   expect(released.code).toBe('');
   second.killWithLease();
   expect(await add()).toBe('');
-  const { slots, birth: bootstrap } = born;
+  const { slots, birth: firstShards } = born;
   expect(record()).toEqual({
     ...born,
     format: 3,
     place: 'home',
-    places: [{ name: 'home', slots, birth: bootstrap, born: true }],
+    places: [{ name: 'home', slots, birth: firstShards, born: true }],
   });
 });

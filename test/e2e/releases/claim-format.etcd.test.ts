@@ -8,7 +8,7 @@ import { temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { Owners } from '../../servers/owners.ts';
-import { type Place, Processes } from '../../servers/processes.ts';
+import { type ManagedProcess, Processes } from '../../servers/processes.ts';
 import { provideRelease, RELEASES } from '../../servers/release.ts';
 import { type Claim, HttpClient } from '../http.ts';
 
@@ -21,8 +21,8 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
   let processes: Processes;
-  let current: Place;
-  let older: Place;
+  let current: ManagedProcess;
+  let older: ManagedProcess;
   let http: HttpClient;
   const exclusive: Claim[] = [];
   const weighted: Claim[] = [];

@@ -9,7 +9,7 @@ import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../se
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { Owners } from '../../servers/owners.ts';
-import { Processes, type Place } from '../../servers/processes.ts';
+import { Processes, type ManagedProcess } from '../../servers/processes.ts';
 import { provideRelease, RELEASES } from '../../servers/release.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { HttpClient } from '../http.ts';
@@ -50,9 +50,9 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
     await folder?.remove();
   });
 
-  const at = (place: Place) => new HttpClient(place.url);
+  const at = (place: ManagedProcess) => new HttpClient(place.url);
 
-  async function take(place: Place, prefix: string): Promise<void> {
+  async function take(place: ManagedProcess, prefix: string): Promise<void> {
     for (let i = 0; i < LOCKS; i++) {
       const { status, body } = await at(place).acquire(`${prefix}-${i}`, { ttlMs: 600_000 });
       expect(status, JSON.stringify(body)).toBe(201);
@@ -64,7 +64,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
    * Sends the request through each of `places`, so that one of them must forward
    * it to the owner of the lock.
    */
-  async function expectAllHeld(places: readonly Place[]): Promise<void> {
+  async function expectAllHeld(places: readonly ManagedProcess[]): Promise<void> {
     for (const place of places) {
       for (const { name, lockToken, fencingToken } of held) {
         const { status, body } = await at(place).renew(name, lockToken);
@@ -74,7 +74,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
     }
   }
 
-  async function upgrade(place: Place): Promise<void> {
+  async function upgrade(place: ManagedProcess): Promise<void> {
     await place.stop();
     place.program = undefined;
     await place.start();

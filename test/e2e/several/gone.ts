@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { pause } from '../../servers/holdfast.ts';
-import type { Place } from '../../servers/processes.ts';
+import type { ManagedProcess } from '../../servers/processes.ts';
 import { type Claim, HttpClient, type HttpResponse } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Several } from './several.ts';
@@ -32,14 +32,14 @@ export const goneProcesses = (several: Several): void => {
     for (const socket of sockets) socket.terminate();
   });
 
-  async function connect(place: Place): Promise<JsonSocket> {
+  async function connect(place: ManagedProcess): Promise<JsonSocket> {
     const socket = await JsonSocket.open(place.wsUrl);
     sockets.push(socket);
     return socket;
   }
 
   /** Queues one waiter at each of `places`, one after the other. */
-  async function queueUp(name: string, places: readonly Place[], http: HttpClient): Promise<Queue> {
+  async function queueUp(name: string, places: readonly ManagedProcess[], http: HttpClient): Promise<Queue> {
     const holder = (await http.acquire(name, { ttlMs: TTL_MS })).body;
     const order: number[] = [];
     const statuses: Promise<number>[] = [];
@@ -129,7 +129,7 @@ export const goneProcesses = (several: Several): void => {
     const batch = names('atomic', 200);
 
     /** Takes and releases the locks of `batch` over and over until its process dies. */
-    async function runBatches(place: Place, onStart: () => void): Promise<never> {
+    async function runBatches(place: ManagedProcess, onStart: () => void): Promise<never> {
       const runner = new HttpClient(place.url);
       for (;;) {
         onStart();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { startTestShards, type EtcdCluster } from '../../servers/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { Owners } from '../../servers/owners.ts';
-import { Processes, type Place } from '../../servers/processes.ts';
+import { Processes, type ManagedProcess } from '../../servers/processes.ts';
 import { HttpClient } from '../http.ts';
 
 export class Several {
@@ -13,7 +13,7 @@ export class Several {
   private shards: EtcdCluster[] = [];
   private folder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
 
-  get places(): readonly Place[] {
+  get places(): readonly ManagedProcess[] {
     return this.processes!.places;
   }
 
@@ -33,7 +33,7 @@ export class Several {
   }
 
   /** Returns the first of `tag/0`, `tag/1` … whose slot the process owns. */
-  async nameOf(place: Place, tag: string): Promise<string> {
+  async nameOf(place: ManagedProcess, tag: string): Promise<string> {
     const owners = await Owners.read(this.shards.map((shard) => shard.endpoints));
     for (let i = 0; ; i++) if (owners.addressOf(`${tag}/${i}`) === place.address) return `${tag}/${i}`;
   }

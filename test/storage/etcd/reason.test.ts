@@ -1,7 +1,6 @@
 /** Tests the reasons derived from error messages. The samples come from the library versions in use. */
-import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
+import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import { reasonOf } from '../../../src/storage/etcd/grpc/reason.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { failureOf } from '../conformance/scene.ts';
@@ -33,7 +32,7 @@ it.each([
 });
 
 it('a failure names the addresses that were tried, over both clients', async () => {
-  const ports = await Promise.all([freePort(), freePort()]);
+  const ports = await freePorts(2);
   const endpoints = ports.map((port) => `http://127.0.0.1:${port}`);
   const store = openEtcdStore({ name: 's0', engine: 'etcd', endpoints, weight: 1 });
   for (const call of [store.confirm('x'), store.get('x')]) {
@@ -47,12 +46,3 @@ it('a failure names the addresses that were tried, over both clients', async () 
   }
   await store.close();
 });
-
-/** Returns an address where nothing listens any more. */
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}

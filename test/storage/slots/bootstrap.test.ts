@@ -47,7 +47,7 @@ describe('openCluster', () => {
   }
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'holdfast-birth-'));
+    folder = mkdtempSync(join(tmpdir(), 'holdfast-bootstrap-'));
     a = open('a');
     b = open('b');
   });

@@ -50,7 +50,7 @@ describe('the bootstrap of places', () => {
     return store;
   }
 
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'holdfast-place-birth-'))));
+  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'holdfast-place-bootstrap-'))));
   afterEach(async () => {
     await Promise.all(opened.splice(0).map((store) => store.close()));
     rmSync(folder, { recursive: true, force: true });

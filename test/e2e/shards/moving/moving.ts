@@ -6,7 +6,7 @@ import { Contenders } from '../../../chaos/contenders.ts';
 import { holdfast, type Ran } from '../../../cli/command.ts';
 import { type EtcdCluster, startTestShards } from '../../../servers/etcd.ts';
 import { temporaryFolder } from '../../../servers/holdfast.ts';
-import { type Place, Processes } from '../../../servers/processes.ts';
+import { type ManagedProcess, Processes } from '../../../servers/processes.ts';
 import { HttpClient } from '../../http.ts';
 
 const TTL_MS = 20 * 60_000;
@@ -27,7 +27,7 @@ export class MovingShards {
   private processes: Processes | undefined;
   private folder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
 
-  get places(): readonly Place[] {
+  get places(): readonly ManagedProcess[] {
     return this.processes!.places;
   }
 
