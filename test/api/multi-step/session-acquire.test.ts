@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { SessionName } from '../../../src/api/multi-step/session-name.ts';
 import type { Responder } from '../../../src/api/multi-step/coordination.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { Section } from '../../../src/protocol/binary/response.ts';
 import { freshToken, homeKey, sessionOp, stubKey } from './coordinator-rig.ts';
 import type { Fate } from '../rig/model-slots.ts';
 import {
