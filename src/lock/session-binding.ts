@@ -8,6 +8,7 @@ import { BATCH_KEY, type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
 import type { Outcome } from './outcome.ts';
 import { KEY_BYTES_MAX } from './journal/records.ts';
+import { ClaimSource } from './table/row-fields.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
 import { openStub } from './transitions.ts';
 import type { Decision } from './decision.ts';
@@ -127,28 +128,15 @@ function wasClosed({ slot, now }: Decision, op: Op, mark: number): boolean {
   return slot.hasEndedStub(source.bytes, 0, source.keyLength, now);
 }
 
-const source = {
-  bytes: new Uint8Array(KEY_BYTES_MAX + 1 + LIMITS.tokenBytesMax + LIMITS.principalBytesMax),
-  hash: 0,
-  keyAt: 0,
-  keyLength: 0,
-  tokenAt: 0,
-  tokenLength: 0,
-  ownerAt: 0,
-  ownerLength: 0,
-  metadataAt: 0,
-  metadataLength: 0,
-  principalAt: 0,
-  principalLength: 0,
-  limit: 0,
-  permits: 0,
-};
+const source = new ClaimSource(
+  new Uint8Array(KEY_BYTES_MAX + 1 + LIMITS.tokenBytesMax + LIMITS.principalBytesMax),
+);
 
 /**
  * Builds the key of a stub: the op's namespace, the mark of a stub, and the id at
  * `at` in the op's bytes. The op's principal follows, as in all rows.
  */
-export function stubKey(op: Op, mark: number, at: number, length: number): typeof source {
+export function stubKey(op: Op, mark: number, at: number, length: number): ClaimSource {
   const { bytes } = source;
   let to = 0;
   // A zero byte ends the namespace. Names never contain one.

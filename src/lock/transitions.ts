@@ -4,7 +4,7 @@
  * replayed slot has the same state as the original. Only the machine sets times.
  */
 import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../platform/op.ts';
-import type { ClaimSource } from './table/claim-table.ts';
+import type { ClaimSource } from './table/row-fields.ts';
 import { ContendedLock } from './table/contended-lock.ts';
 import { latin1 } from './table/latin1.ts';
 import { type SessionSlot } from './outcome.ts';

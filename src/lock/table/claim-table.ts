@@ -9,10 +9,10 @@
  */
 import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
 import type { Arena } from './arena.ts';
-import { RowFields } from './row-fields.ts';
+import { type ClaimSource, extraBytesOf, RowFields } from './row-fields.ts';
 import { homeOf } from './row-index.ts';
 import { RowFlag } from './row-kinds.ts';
-import { ExtraWord, RowField, SEMAPHORE } from './row-layout.ts';
+import { RowField } from './row-layout.ts';
 import {
   addMetadata,
   arm,
@@ -31,30 +31,7 @@ import type { Usage } from './usage.ts';
 import type { Listener } from '../waiter.ts';
 
 const { PROMISED, FREE, HEAD_BYTES } = RowField;
-const { STUB, BATCH, LIMIT } = ExtraWord;
 const { TEXT_BYTES, COUNT, HELD, TABLE, SUMMARY_BYTES } = SummaryField;
-/** Rows with any of these flags have the extra words after their strings. */
-const WITH_WORDS = RowFlag.bound | RowFlag.pending | SEMAPHORE;
-const WORDS_BYTES = 3 + 12;
-
-/** The source of a new row: an `Op`, or an effect that is replayed. */
-export interface ClaimSource {
-  readonly bytes: Uint8Array;
-  readonly hash: number;
-  readonly keyAt: number;
-  readonly keyLength: number;
-  readonly tokenAt: number;
-  readonly tokenLength: number;
-  readonly ownerAt: number;
-  readonly ownerLength: number;
-  readonly metadataAt: number;
-  readonly metadataLength: number;
-  readonly principalAt: number;
-  readonly principalLength: number;
-  readonly limit: number;
-  /** 0 for a single permit. */
-  readonly permits: number;
-}
 
 export class ClaimTable extends RowFields {
   /** Number of waiters. */
@@ -173,8 +150,9 @@ export class ClaimTable extends RowFields {
    */
   insert(from: ClaimSource, number: number, ttlMs: number, flags = 0, stub = 0, batch = 0): number {
     const stringBytes = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
+    const extraBytes = extraBytesOf(flags);
     const { arena } = this;
-    const at = arena.allocateBlock(HEAD_BYTES + stringBytes + (flags & WITH_WORDS ? WORDS_BYTES : 0), 0);
+    const at = arena.allocateBlock(HEAD_BYTES + stringBytes + extraBytes, 0);
     const { view } = arena;
     initRow(
       arena,
@@ -200,7 +178,7 @@ export class ClaimTable extends RowFields {
     if (from.ownerLength > 0) to = copyWords(source, from.ownerAt, from.ownerLength, view, to);
     if (from.principalLength > 0) copyWords(source, from.principalAt, from.principalLength, view, to);
     const row = arena.base + at;
-    if (flags & WITH_WORDS) this.setWords(row, stub, batch, from);
+    if (extraBytes > 0) this.setWords(row, stub, batch, from);
     arena.indexRow(this.tableIndex, flags & RowFlag.byNumber ? number : from.hash, row);
     this.count++;
     this.textBytes += stringBytes;
@@ -308,13 +286,5 @@ export class ClaimTable extends RowFields {
   /** Returns the value by which the index finds the row. */
   private searchValue(row: number): number {
     return this.flags(row) & RowFlag.byNumber ? this.fencingToken(row) : this.hash(row);
-  }
-
-  private setWords(row: number, stub: number, batch: number, { limit, permits }: ClaimSource): void {
-    const { u32 } = this.arena;
-    const at = this.wordsAt(row);
-    u32[at + STUB] = stub;
-    u32[at + BATCH] = batch;
-    u32[at + LIMIT] = limit | (permits << 16);
   }
 }

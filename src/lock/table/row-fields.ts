@@ -1,14 +1,48 @@
-/** Accessors for the fields of a row. row-layout.ts describes where they are. */
+/** The fields of a row, and their accessors. row-layout.ts describes the head, which all rows have. */
 import type { Mode } from '../../platform/op.ts';
 import { Arena } from './arena.ts';
 import { MODE_UNIT, RowFlag, RowKind } from './row-kinds.ts';
-import { ExtraWord, GRANTED_UNIT_MS, RowBits, RowField, SEMAPHORE } from './row-layout.ts';
+import { GRANTED_UNIT_MS, RowBits, RowField, SEMAPHORE } from './row-layout.ts';
 import { hasNumber, hasOwnTime } from './rows.ts';
 
 const { PROMISED, FREE, HASH, TTL, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
 const { KEY_LENGTH_MASK, OWNER_SHIFT, NOT_PLAIN } = RowBits;
-const { STUB, BATCH, LIMIT } = ExtraWord;
+
+// The extra words, at the next multiple of 4 after the strings.
+const STUB = 0;
+const BATCH = 1;
+/** The limit (16 bits), then the permits (16 bits, 0 for a single permit). */
+const LIMIT = 2;
+const EXTRA_WORDS = 3;
+
+/** The bytes that a row with these flags needs after its strings, padding included. */
+export function extraBytesOf(flags: number): number {
+  return flags & (RowFlag.bound | RowFlag.pending | SEMAPHORE) ? 3 + 4 * EXTRA_WORDS : 0;
+}
+
+/** The source of a new row: an `Op`, an effect that is replayed, or an instance of this class. */
+export class ClaimSource {
+  readonly bytes: Uint8Array;
+  hash = 0;
+  keyAt = 0;
+  keyLength = 0;
+  tokenAt = 0;
+  tokenLength = 0;
+  ownerAt = 0;
+  ownerLength = 0;
+  metadataAt = 0;
+  metadataLength = 0;
+  principalAt = 0;
+  principalLength = 0;
+  limit = 0;
+  /** 0 for a single permit. */
+  permits = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+}
 
 /**
  * A base class of ClaimTable rather than a member, because this saves one object load on the way
@@ -184,8 +218,16 @@ export abstract class RowFields {
     return this.batch(row) || this.stub(row);
   }
 
+  protected setWords(row: number, stub: number, batch: number, { limit, permits }: ClaimSource): void {
+    const { u32 } = this.arena;
+    const at = this.wordsAt(row);
+    u32[at + STUB] = stub;
+    u32[at + BATCH] = batch;
+    u32[at + LIMIT] = limit | (permits << 16);
+  }
+
   /** Index in `u32` of the extra words after the strings. */
-  protected wordsAt(row: number): number {
+  private wordsAt(row: number): number {
     return (this.principalAt(row) + this.principalLength(row) + 3) >>> 2;
   }
 }

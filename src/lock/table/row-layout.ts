@@ -17,9 +17,7 @@
  * A row without metadata stores its listener's socket in the metadata word, if that
  * socket is in this process. Other listeners are in a hash table (listeners.ts).
  *
- * Rows that are bound to a stub, and rows of a semaphore, have three more words after
- * their strings, at the next multiple of 4: stub, batch, and limit (16 bits) with permits
- * (16 bits, 0 for a single permit).
+ * Some rows have extra words after their strings, for rare fields (row-fields.ts).
  *
  * Hot modules destructure these objects into their own constants: V8 folds a module's
  * own constants into the code, but loads imported ones at every use.
@@ -48,9 +46,6 @@ export const RowField = {
   METADATA_CLASS: 59,
   HEAD_BYTES: 64,
 } as const;
-
-/** The optional words after the strings. */
-export const ExtraWord = { STUB: 0, BATCH: 1, LIMIT: 2 } as const;
 
 const NOT_PLAIN = (0xffff & ~RowFlag.listener) << 16;
 

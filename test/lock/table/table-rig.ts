@@ -1,7 +1,8 @@
 /** Rows as plain objects, and a table together with a Map that should have the same content. */
 import { expect } from 'vitest';
 import type { Arena } from '../../../src/lock/table/arena.ts';
-import { type ClaimSource, ClaimTable } from '../../../src/lock/table/claim-table.ts';
+import { ClaimTable } from '../../../src/lock/table/claim-table.ts';
+import type { ClaimSource } from '../../../src/lock/table/row-fields.ts';
 
 export interface Fields {
   readonly key: string;
