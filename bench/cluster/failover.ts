@@ -11,7 +11,7 @@ import { Steady } from '../../test/chaos/steady.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { Owners } from '../../test/servers/owners.ts';
-import type { Place, Processes } from '../../test/servers/processes.ts';
+import type { ManagedProcess, Processes } from '../../test/servers/processes.ts';
 import { scrapeSum } from '../scrape.ts';
 
 export interface Figure {
@@ -31,15 +31,15 @@ const FAULTS = {
     title: 'kill -9',
     medianMs: 500,
     worstMs: 1_000,
-    begin: (place: Place): void => place.server.signal('SIGKILL'),
-    end: (place: Place): Promise<void> => place.kill().then(() => place.start()),
+    begin: (target: ManagedProcess): void => target.server.signal('SIGKILL'),
+    end: (target: ManagedProcess): Promise<void> => target.kill().then(() => target.start()),
   },
   freeze: {
     title: 'SIGSTOP',
     medianMs: 2_500,
     worstMs: 2_500,
-    begin: (place: Place): void => place.freeze(),
-    end: async (place: Place): Promise<void> => place.wake(),
+    begin: (target: ManagedProcess): void => target.freeze(),
+    end: async (target: ManagedProcess): Promise<void> => target.wake(),
   },
 } as const;
 
@@ -78,7 +78,7 @@ export async function failover(
 /** Restarts a single process at once, in turns after SIGTERM and after kill -9. Times count from its exit. */
 export async function restart(
   cluster: Cluster,
-  place: Place,
+  target: ManagedProcess,
   held: HeldLocks,
   runs: number,
 ): Promise<Figure[]> {
@@ -86,10 +86,10 @@ export async function restart(
   const times = { stop: [] as number[], kill: [] as number[] };
   for (let run = 0; run < runs; run++) {
     for (const how of ['stop', 'kill'] as const) {
-      await place[how]();
+      await target[how]();
       const from = performance.now();
-      await place.start();
-      await held.renew(place.wsUrl, names);
+      await target.start();
+      await held.renew(target.wsUrl, names);
       times[how].push(performance.now() - from);
       say(`restart after ${how}: all slots served after ${times[how][run].toFixed(0)} ms`);
     }

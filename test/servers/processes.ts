@@ -94,9 +94,6 @@ export class ManagedProcess {
   }
 }
 
-/** The name under which bench/cluster/failover.ts imports the class. */
-export type Place = ManagedProcess;
-
 export class Processes {
   readonly places: readonly ManagedProcess[];
 

@@ -7,7 +7,7 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { JOURNAL_PREFIX, termKey } from '../../src/storage/slots/records.ts';
 import { ShardError } from '../../src/storage/store.ts';
 import { WorkerRig, type RigWorker } from './rig.ts';
-import type { WorkerOp, Said } from './words.ts';
+import type { WorkerOp, ParsedResponse } from './words.ts';
 
 export const SLOT = 5;
 /** The connection of requests that a peer forwarded. Requests of the front itself have connection 1. */
@@ -88,7 +88,7 @@ export function loseNext(rig: WorkerRig, worker: RigWorker): void {
  * current owner of the slot, until it gets a final response.
  */
 export class Wait {
-  said: Said | undefined;
+  said: ParsedResponse | undefined;
   positions: number[] = [];
   readonly codes: string[] = [];
   /** Pause before the wait is sent again. */
@@ -115,7 +115,7 @@ export class Wait {
       this.rig.scheduler.after(LIMITS.resumeMs, 'a wait is sent again', () => this.sendAgain());
   }
 
-  private hear(said: Said): void {
+  private hear(said: ParsedResponse): void {
     if (said.status === 100) this.positions.push(said.queueLength);
     if (said.status < 200) return;
     this.codes.push(said.code);

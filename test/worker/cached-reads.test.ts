@@ -6,14 +6,14 @@ import { describe, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { alone, claim, holdUp, PEER, release, SLOT } from './attached-clients-rig.ts';
 import { CACHE, WorkerRig, type RigWorker } from './rig.ts';
-import type { WorkerOp, Said } from './words.ts';
+import type { WorkerOp, ParsedResponse } from './words.ts';
 
 const get = (more: Partial<WorkerOp> = {}): WorkerOp => ({ kind: 'get', slot: SLOT, name: 'lock', ...more });
 const cached = (): WorkerOp => get({ flags: ['cached'] });
 const forOther = (): WorkerOp => get({ flags: ['cached', 'forwarded'], connection: PEER });
 
 /** From memory: the response has an age. */
-const isAged = ({ sections }: Said): boolean => sections.includes('detail');
+const isAged = ({ sections }: ParsedResponse): boolean => sections.includes('detail');
 
 /** The keys and holders that were reported to the cache. */
 function reports(a: RigWorker): (string | string[])[] {

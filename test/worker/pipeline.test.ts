@@ -4,7 +4,7 @@ import { sleep, type Clock } from '../../src/platform/clock.ts';
 import { journalPrefix, slotKey, termKey } from '../../src/storage/slots/records.ts';
 import { prefixEnd, ShardError, type Commit } from '../../src/storage/store.ts';
 import { acquire, SLOTS, WorkerRig, type RigWorker, type SlotOp } from './rig.ts';
-import type { Said } from './words.ts';
+import type { ParsedResponse } from './words.ts';
 
 const DISTANCE_MS = 20;
 /** Long enough for the next round to be sent. */
@@ -82,7 +82,7 @@ class FarWorker {
     return ids;
   }
 
-  async responsesTo(ids: readonly number[]): Promise<Said[]> {
+  async responsesTo(ids: readonly number[]): Promise<ParsedResponse[]> {
     const { responses } = this.worker;
     expect(await this.rig.until(() => ids.every((id) => responses.has(id)), 5_000)).toBe(true);
     return ids.map((id) => responses.get(id)!);
@@ -109,7 +109,7 @@ class FarWorker {
   }
 }
 
-const statuses = (responses: readonly Said[]): number[] => responses.map(({ status }) => status);
+const statuses = (responses: readonly ParsedResponse[]): number[] => responses.map(({ status }) => status);
 const readOf = ({ slot, name }: SlotOp, more: Partial<SlotOp> = {}): SlotOp => ({
   kind: 'get',
   slot,
@@ -118,7 +118,7 @@ const readOf = ({ slot, name }: SlotOp, more: Partial<SlotOp> = {}): SlotOp => (
 });
 const overlaps = (a: Call, b: Call): boolean => a !== b && a.sentAt < b.endedAt && b.sentAt < a.endedAt;
 
-function expectInOrder(responses: readonly Said[]): void {
+function expectInOrder(responses: readonly ParsedResponse[]): void {
   const times = responses.map(({ at }) => at);
   expect(times).toEqual(times.toSorted((a, b) => a - b));
 }

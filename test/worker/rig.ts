@@ -32,7 +32,7 @@ import { Random } from '../sim/world/random.ts';
 import { Domain, Scheduler } from '../sim/world/scheduler.ts';
 import { SimClock } from '../sim/world/sim-clock.ts';
 import { checkStores } from '../sim/checks/store-audit.ts';
-import { type WorkerOp, opOfWords, type Said, parseResponse } from './words.ts';
+import { type WorkerOp, opOfWords, type ParsedResponse, parseResponse } from './words.ts';
 
 export const SLOTS = 64;
 export const REQUEST_TIMEOUT_MS = 8_000;
@@ -43,7 +43,7 @@ export const SOON_MS = 400;
 
 export type SlotOp = WorkerOp;
 
-export type Heard = WorkerMessage & { readonly by: RigWorker; readonly at: number };
+export type SeenMessage = WorkerMessage & { readonly by: RigWorker; readonly at: number };
 
 type Ownership = Extract<WorkerMessage, { readonly kind: 'owned' | 'lost' }>;
 
@@ -56,7 +56,7 @@ export class WorkerRig {
   readonly store: ModelStore;
   readonly workers: RigWorker[] = [];
   /** All messages of all workers, oldest first. */
-  readonly heard: Heard[] = [];
+  readonly heard: SeenMessage[] = [];
   /** Creates the ShardPositions for workers that are started from now on. */
   positionsOf: ((store: ShardStore, clock: Clock) => ShardPositions) | undefined;
   private readonly random: Random;
@@ -181,13 +181,13 @@ export class RigWorker {
   mainStands = false;
   private heartbeat = 0;
   /** Final responses, by op id. */
-  readonly responses = new Map<number, Said>();
+  readonly responses = new Map<number, ParsedResponse>();
   /** Responses that are not final. */
-  readonly events: Said[] = [];
+  readonly events: ParsedResponse[] = [];
   readonly bounced: number[] = [];
   isDead = false;
   progress = 0;
-  private readonly listeners = new Map<number, (said: Said) => void>();
+  private readonly listeners = new Map<number, (said: ParsedResponse) => void>();
   private readonly rig: WorkerRig;
   private readonly leases = new Set<string>();
   private readonly response = new OpResponse();
@@ -235,15 +235,17 @@ export class RigWorker {
     const { heard } = this.rig;
     return heard.filter(
       (said) => said.by === this && (said.kind === 'owned' || said.kind === 'lost'),
-    ) as (Ownership & Heard)[];
+    ) as (Ownership & SeenMessage)[];
   }
 
-  said<K extends WorkerMessage['kind']>(kind: K): (Extract<WorkerMessage, { readonly kind: K }> & Heard)[] {
+  said<K extends WorkerMessage['kind']>(
+    kind: K,
+  ): (Extract<WorkerMessage, { readonly kind: K }> & SeenMessage)[] {
     return this.rig.heard.filter((said) => said.by === this && said.kind === kind) as (Extract<
       WorkerMessage,
       { readonly kind: K }
     > &
-      Heard)[];
+      SeenMessage)[];
   }
 
   /**
@@ -268,12 +270,12 @@ export class RigWorker {
   }
 
   /** Calls `listener` with every response to the op `id`. */
-  onResponse(id: number, listener: (said: Said) => void): void {
+  onResponse(id: number, listener: (said: ParsedResponse) => void): void {
     this.listeners.set(id, listener);
   }
 
   /** Sends one op and waits for its response. */
-  async ask(op: SlotOp): Promise<Said> {
+  async ask(op: SlotOp): Promise<ParsedResponse> {
     const [id] = this.send([op]);
     const responded = await this.rig.until(() => this.responses.has(id), 2 * REQUEST_TIMEOUT_MS, 0.5);
     expect(responded, `${op.kind} ${op.name} at ${this.name} got no response`).toBe(true);

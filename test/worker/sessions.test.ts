@@ -7,7 +7,7 @@ import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import { WorkerRig, type RigWorker, SOON_MS } from './rig.ts';
 import { tokenBytes } from '../lock/op-words.ts';
 import { alone, claim, entries, release, SLOT, wait } from './attached-clients-rig.ts';
-import type { WorkerOp, Said } from './words.ts';
+import type { WorkerOp, ParsedResponse } from './words.ts';
 
 const HOME = 9;
 const ID = 'uuid:session';
@@ -25,7 +25,7 @@ function bound(token: string, more: Partial<WorkerOp> = {}): WorkerOp {
 }
 
 /** The slots in the detail of a response about a session, and their states. */
-function slotsIn({ detail }: Said): Map<number, number> {
+function slotsIn({ detail }: ParsedResponse): Map<number, number> {
   const bytes = Buffer.from(detail, 'latin1');
   expect(bytes.length % 3).toBe(0);
   const slots = new Map<number, number>();

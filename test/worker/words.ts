@@ -19,7 +19,7 @@ export interface ParsedHolder {
  * A response of any kind. If a section is missing, its fields still have the values of an earlier
  * response.
  */
-export interface Said {
+export interface ParsedResponse {
   readonly id: number;
   readonly connection: number;
   readonly status: number;
@@ -57,7 +57,7 @@ export function parseResponse(
   response: OpResponse,
   connection: number,
   at: number,
-): Said {
+): ParsedResponse {
   const { sections } = response;
   const text = (bytes: Uint8Array, from: number, length: number): string =>
     Buffer.from(bytes.subarray(from, from + length)).toString('latin1');

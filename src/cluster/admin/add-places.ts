@@ -96,9 +96,9 @@ async function change(
 
 function begin(record: ClusterRecord, file: PlacedFile): ClusterRecord {
   if (record.adding !== undefined) return record;
-  const { slots, birth: bootstrap, born, format } = record;
+  const { slots, birth, born, format } = record;
   const [first, ...others] = plannedPlaces(file);
-  const places = [{ ...first, slots, birth: bootstrap, born }, ...others];
+  const places = [{ ...first, slots, birth, born }, ...others];
   return { ...record, format: 3, place: first.name, places, adding: format as 1 | 2 };
 }
 

@@ -134,8 +134,8 @@ function recordIn(place: string | undefined, records: readonly ClusterRecord[]):
   const places = newest.places!.map((one) => {
     return { ...one, born: one.born || records.some((record) => record.place === one.name) };
   });
-  const { slots, birth: bootstrap } = places.find(({ name }) => name === place)!;
-  return { ...newest, place, places, slots, birth: bootstrap };
+  const { slots, birth } = places.find(({ name }) => name === place)!;
+  return { ...newest, place, places, slots, birth };
 }
 
 /**

@@ -28,9 +28,7 @@ export async function checkNoneMissing(
   const places = (cluster.places ?? [{ ...cluster, name: '' }]).filter(({ born }, i) => i === 0 || born);
   // A plan without places covers only the first place, and no plan covers places that were added after it.
   const planned = applied === undefined ? [] : (applied.places ?? [places[0].name]);
-  const unplanned = places
-    .filter(({ name }) => !planned.includes(name))
-    .flatMap(({ birth: bootstrap }) => bootstrap);
+  const unplanned = places.filter(({ name }) => !planned.includes(name)).flatMap(({ birth }) => birth);
   const missing = [...(applied?.shards ?? []), ...unplanned.filter(({ weight }) => weight > 0)]
     .map(({ name }) => name)
     .filter((name) => !used.some((shard) => shard.name === name));

@@ -247,7 +247,7 @@ function checkSame(a: ClusterRecord, b: ClusterRecord): void {
 /** Writes the first cluster record, or reads it if another process was first. */
 async function createCluster(
   stores: readonly ShardStore[],
-  { slots, birth: bootstrap, shared }: Part,
+  { slots, birth, shared }: Part,
   randomHex: (bytes: number) => string,
 ): Promise<ClusterRecord> {
   const first = [...stores].sort((a, b) => (a.name < b.name ? -1 : 1))[0];
@@ -259,7 +259,7 @@ async function createCluster(
     hashKey: randomHex(8),
     secret: randomHex(32),
     shard: first.name,
-    birth: bootstrap,
+    birth,
     born: false,
     ...shared,
   };
@@ -298,8 +298,8 @@ async function checkHalted(store: ShardStore, cluster: ClusterRecord): Promise<v
 }
 
 /** A bootstrap that another process began can be finished only with all of its shards. */
-function checkFirstShards(stores: readonly ShardStore[], { birth: bootstrap }: ClusterRecord): void {
-  const missing = bootstrap.filter(
+function checkFirstShards(stores: readonly ShardStore[], { birth }: ClusterRecord): void {
+  const missing = birth.filter(
     ({ name, weight }) => weight > 0 && !stores.some((store) => store.name === name),
   );
   if (missing.length > 0) throw missingShards(missing.map(({ name }) => name));

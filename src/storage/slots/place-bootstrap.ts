@@ -30,11 +30,11 @@ export type PlacedFile = ShardsFile & { readonly places: readonly PlaceSettings[
 export function plannedPlaces({ places, shards }: PlacedFile): PlaceRecord[] {
   return places.map(({ name, regions }) => {
     const own = shards.filter(({ place }) => place!.name === name);
-    const bootstrap = own.map((shard) => ({ name: shard.name, weight: shard.weight }));
+    const birth = own.map((shard) => ({ name: shard.name, weight: shard.weight }));
     return {
       name,
       slots: regions.length > 1 ? LIMITS.slotsOverRegions : LIMITS.slots,
-      birth: bootstrap,
+      birth,
       born: false,
     };
   });
@@ -88,7 +88,7 @@ async function openFirst(
     throw notYet(stores, 'places are being added to the cluster');
   if (cluster !== undefined) checkListed(cluster.places!, file);
   if (first.regions.includes(region)) {
-    const { slots, birth: bootstrap } = cluster ?? planned[0];
+    const { slots, birth } = cluster ?? planned[0];
     // Other places are bootstrapped after the first, so a record in any of them proves that the first
     // place existed.
     const later = cluster?.born
@@ -98,7 +98,7 @@ async function openFirst(
     const known = later && { id: later.id };
     const part = {
       slots,
-      birth: bootstrap,
+      birth,
       shared: { ...shared, ...known },
       wasBootstrapped: later !== undefined,
     };
@@ -125,15 +125,11 @@ async function openOther(
   firstStores: readonly ShardStore[],
   randomHex: (bytes: number) => string,
 ): Promise<void> {
-  const { slots, birth: bootstrap, born } = places.find((place) => place.name === name)!;
+  const { slots, birth, born } = places.find((place) => place.name === name)!;
   const { id, hashKey, secret } = cluster;
   const shared = { format: 3, id, hashKey, secret, place: name, places } as const;
   try {
-    const record = await openPart(
-      stores,
-      { slots, birth: bootstrap, shared, wasBootstrapped: born },
-      randomHex,
-    );
+    const record = await openPart(stores, { slots, birth, shared, wasBootstrapped: born }, randomHex);
     if (record.id !== id)
       throw new ClusterMismatch(
         `shards ${cluster.shard} and ${record.shard} belong to different clusters (${id}, ${record.id})`,

@@ -82,6 +82,6 @@ export function weightIn(weights: Readonly<Record<string, number>>, shard: strin
 }
 
 /** The shards over which the slots of all places were spread at bootstrap. */
-export function firstShards({ birth: bootstrap, places }: ClusterRecord): ClusterRecord['birth'] {
-  return places?.flatMap((place) => place.birth) ?? bootstrap;
+export function firstShards({ birth, places }: ClusterRecord): ClusterRecord['birth'] {
+  return places?.flatMap((place) => place.birth) ?? birth;
 }

@@ -8,7 +8,7 @@ import { decodeSlotRecord, SLOT_PREFIX, TERM_PREFIX } from '../../../src/storage
 import {
   acquire,
   allSlots,
-  type Heard,
+  type SeenMessage,
   WorkerRig,
   plannedWorker,
   type RigWorker,
@@ -119,7 +119,7 @@ describe('a newcomer', () => {
     const looks = vi.spyOn(a.connection, 'changedAfter');
     const renewed = new Map<number, { id: number; rejected: number }>();
     const left = share(b, [a, b]);
-    const lost = (): Heard | undefined => rig.heard.find(({ kind, by }) => kind === 'lost' && by === a);
+    const lost = (): SeenMessage | undefined => rig.heard.find(({ kind, by }) => kind === 'lost' && by === a);
     for (; lost() === undefined; await rig.run(0.1)) {
       if (looks.mock.lastCall?.[0] !== TERM_PREFIX || left.length === 0) continue;
       const slot = left.shift()!;
@@ -130,7 +130,7 @@ describe('a newcomer', () => {
       renewed.set(slot, { id, rejected });
     }
     await rig.run(SOON_MS);
-    const given = lost() as Heard & { readonly slots: Uint16Array };
+    const given = lost() as SeenMessage & { readonly slots: Uint16Array };
     const underWay = [...given.slots].filter((slot) => {
       const renewal = renewed.get(slot);
       return renewal !== undefined && a.responses.get(renewal.id)!.at > given.at;

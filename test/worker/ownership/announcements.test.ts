@@ -5,9 +5,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { ShardError } from '../../../src/storage/store.ts';
 import { termKey } from '../../../src/storage/slots/records.ts';
-import { acquire, type Heard, WorkerRig, type RigWorker, setLimits, SOON_MS } from '../rig.ts';
+import { acquire, type SeenMessage, WorkerRig, type RigWorker, setLimits, SOON_MS } from '../rig.ts';
 
-function kinds(heard: readonly Heard[]): string[] {
+function kinds(heard: readonly SeenMessage[]): string[] {
   return heard.map(({ kind }) => kind);
 }
 

@@ -16,12 +16,12 @@ const source = fileURLToPath(new URL('./echo-worker.ts', import.meta.url));
 await build({ entryPoints: [source], outfile: entry, bundle: true, format: 'esm', platform: 'node' });
 const identity = { id: 'p', address: '', version: '' };
 
-interface Heard {
+interface SeenMessage {
   worker: number;
   message: WorkerMessage;
 }
 
-let heard: Heard[] = [];
+let heard: SeenMessage[] = [];
 let failures: Error[] = [];
 let workers: WorkerPool | undefined;
 
