@@ -271,6 +271,8 @@ export const LIMITS = {
    * ms.
    */
   takeoverStepBytes: 2 * MiB,
+  /** Time after the last step of a takeover until its slots get new checkpoints. Waiting requests go first. */
+  takeoverQuietMs: 500,
   /** A waiter loses its queue position if its client has not reattached this long after a takeover. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */

@@ -250,7 +250,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
       !this.open.isEmpty() ||
       this.attached.hasWatchStatesDue ||
       this.hasChanges() ||
-      (!this.stopping && this.checkpoints!.isUrgent)
+      (!this.stopping && this.checkpoints!.isUrgent(this.host.clock.now()))
     );
   }
 
@@ -271,7 +271,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     const hasChanges = this.hasChanges();
     const allowsFollowers = !hasChanges && this.pace.depth > 1 && term.canSendEarly;
     const changing: Changing = { left: [], arrived: [] };
-    const isRead = round.effects.count === 0 && !hasChanges && !this.checkpoints!.isUrgent;
+    const isRead = round.effects.count === 0 && !hasChanges && !this.checkpoints!.isUrgent(sentAt);
     const entry = isRead ? undefined : this.planCommit(term, round, sentAt, changing, allowsFollowers);
     this.running++;
     pipeline.send({

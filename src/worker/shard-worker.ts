@@ -249,12 +249,13 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   }
 
   serve(ownedSlots: readonly OwnedSlot[]): void {
+    const now = this.host.clock.now();
     for (const owned of ownedSlots) {
       this.ownedSlots.set(owned.slot.number, owned);
       this.handovers.forget(owned.slot.number);
-      this.checkpoints!.add(owned);
+      this.checkpoints!.add(owned, now);
       if (owned.frozenAt === undefined) continue;
-      this.host.counters.recordMove(this.host.clock.now() - owned.frozenAt);
+      this.host.counters.recordMove(now - owned.frozenAt);
       owned.frozenAt = undefined;
     }
     this.moves.reset();

@@ -19,7 +19,8 @@
  *    the new owner in the record. For a move to another shard, that commit deletes the
  *    record and writes the slot's new location.
  * 3. Slots that were taken over, however short the journal is: the journals of dead terms
- *    must be kept until no record refers to them.
+ *    must be kept until no record refers to them. They wait until the takeover is over, because
+ *    their checkpoints would compete with it for the worker and the store.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
@@ -92,6 +93,8 @@ export class Checkpoints {
   private queue: OwnedSlot[] = [];
   /** Slots that were taken over, and whose records still name other terms. */
   private inherited: OwnedSlot[] = [];
+  /** When their checkpoints may begin (monotonic ms). */
+  private inheritedDueAt = 0;
   private writing: Writing | undefined;
   /** Slots from other shards that are served already: the next commit creates their records. */
   private arrived: Arriving[] = [];
@@ -125,11 +128,12 @@ export class Checkpoints {
   }
 
   /** The worker serves this slot from now on. */
-  add(owned: OwnedSlot): void {
+  add(owned: OwnedSlot, now: number): void {
     this.stateBytes += owned.checkpointBytes;
     if (owned.record.segments.every((segment) => segment.term === this.term)) return;
     owned.inherited = true;
     this.inherited.push(owned);
+    this.inheritedDueAt = now + LIMITS.takeoverQuietMs;
   }
 
   /**
@@ -162,8 +166,8 @@ export class Checkpoints {
   }
 
   /** True when a commit should be made only for checkpoints. */
-  get isUrgent(): boolean {
-    if (this.writing !== undefined || this.inherited.length > 0) return true;
+  isUrgent(now: number): boolean {
+    if (this.writing !== undefined || (this.inherited.length > 0 && now >= this.inheritedDueAt)) return true;
     return this.space.state === 'low' && (this.queue.length > 0 || this.deletedTo < this.unneededTo);
   }
 
@@ -237,7 +241,7 @@ export class Checkpoints {
     const arriving = this.arriving.shift();
     if (arriving !== undefined) return this.beginArriving(arriving, seq, now);
     const leaving = this.nextLeaving();
-    const owned = leaving?.owned ?? this.nextInherited() ?? this.nextDirty();
+    const owned = leaving?.owned ?? this.nextInherited(now) ?? this.nextDirty();
     if (owned === undefined) return undefined;
     const { counter, claims } = owned.slot;
     owned.dirtySince = 0;
@@ -253,7 +257,8 @@ export class Checkpoints {
     return { ...leaving, owned, arrives: false, position, chunks, counter, begunAt: now, chunksPut: 0 };
   }
 
-  private nextInherited(): OwnedSlot | undefined {
+  private nextInherited(now: number): OwnedSlot | undefined {
+    if (now < this.inheritedDueAt) return undefined;
     for (;;) {
       const owned = this.inherited.pop();
       if (owned === undefined || owned.inherited) return owned;

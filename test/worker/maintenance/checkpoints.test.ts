@@ -24,6 +24,22 @@ it('writes the record of a slot from another shard only once in a commit', () =>
   expect(putsOf(3)).toEqual([]);
 });
 
+it('writes no checkpoint of an inherited slot until the takeover has been over for a while', () => {
+  const checkpoints = new Checkpoints('here', { state: 'enough', shareBytes: Infinity }, () => undefined);
+  const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
+  for (const slot of [1, 2]) {
+    const owned = arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
+    owned.record = { ...owned.record, segments: [{ term: 'dead', from: 1, to: null }] };
+    checkpoints.add(owned, 100 * slot);
+  }
+  const stateAt = (now: number) => [
+    checkpoints.isUrgent(now),
+    checkpoints.plan(1, 100, 1_000_000, now, { left: [], arrived: [] }).length,
+  ];
+  expect(stateAt(199 + LIMITS.takeoverQuietMs)).toEqual([false, 0]);
+  expect(stateAt(200 + LIMITS.takeoverQuietMs)).toEqual([true, 2]);
+});
+
 const SLOTS = 1_000;
 const ENTRY_BYTES = 4_096;
 /** The length of the journal, in entries. */
@@ -76,9 +92,9 @@ it('deletes all unneeded entries at once when space is low, even without a new e
   const commits = new Commits();
   commits.run(1, commits.slots);
   while (commits.firstEntry === 1) commits.run(1, []);
-  expect(commits.checkpoints.isUrgent).toBe(false);
+  expect(commits.checkpoints.isUrgent(0)).toBe(false);
   commits.space.state = 'low';
-  expect(commits.checkpoints.isUrgent).toBe(true);
+  expect(commits.checkpoints.isUrgent(0)).toBe(true);
   commits.run(1, []);
-  expect([commits.firstEntry, commits.checkpoints.isUrgent]).toEqual([commits.seq, false]);
+  expect([commits.firstEntry, commits.checkpoints.isUrgent(0)]).toEqual([commits.seq, false]);
 });
