@@ -1,5 +1,5 @@
 /**
- * The front owns the sockets of the process and runs on the main thread (`server/`). It reads requests,
+ * The front runs on the main thread and owns the sockets of the process (`server/`). It reads requests,
  * passes ops to routing, and returns each response to the connection that waits for it. It does no other I/O.
  *
  *   created ─► serving ─► draining ─► closed

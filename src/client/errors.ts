@@ -131,7 +131,7 @@ export function errorOf(response: OpResponse, name: string): HoldfastError {
 function defaultMessage(code: string, name: string): string {
   if (code === 'mode_conflict') return `The lock ${quote(name)} is in use in another mode`;
   if (code !== 'mixed_versions') return code;
-  return `${code}: permits and downgrades need version 0.3.0 or later in every process of the service`;
+  return `${code}: an older process of the service does not support a feature of this request, such as permits or a downgrade`;
 }
 
 /** The caller passed a value that the service would reject. */

@@ -17,7 +17,7 @@ import type { Outcome } from './outcome.ts';
 import { grantWaiting, isGrantable, positionOf } from './queue.ts';
 import { RowKind } from './table/row-kinds.ts';
 import { endExpired } from './end-expired.ts';
-import { addRow, findToken, matchesMode, permitsOf } from './transitions.ts';
+import { addRow, findToken, matchesMode } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
 export function acquire(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -38,7 +38,7 @@ export function acquire(decision: Decision, found: number, op: Op, out: Outcome)
   if (!canBind(decision, op, out)) return;
   if (isGrantable(slot, row, op)) {
     if ((contendedLock?.holders.size ?? 0) >= LIMITS.holdersMax) return out.reject('quota_exceeded');
-    if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.reject('overloaded');
+    if (slot.isFull) return out.reject('overloaded');
     return grantNew(decision, op, out);
   }
   if (op.waitMs > 0 && op.batchLength === 0) return queueNew(decision, row, op, out);
@@ -68,8 +68,7 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
   if (
     !claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength) ||
     claims.mode(row) !== op.mode ||
-    claims.limit(row) !== op.limit ||
-    claims.permits(row) !== permitsOf(op) ||
+    !claims.hasOptionsOf(row, op) ||
     !hasSameSession(decision, row, op) ||
     hasOtherOwner(decision, row, op)
   )
@@ -155,7 +154,7 @@ function queueNew(decision: Decision, lock: number, op: Op, out: Outcome): void 
     out.reject('queue_full');
     return reportLock(decision, lock, out);
   }
-  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.reject('overloaded');
+  if (slot.isFull) return out.reject('overloaded');
   const row = addNewRow(decision, op, RowKind.waiter);
   effects.queued(slot, row);
   startWaiting(decision, row, op);

@@ -56,7 +56,7 @@ function openSession(decision: Decision, found: number, op: Op, out: Outcome): v
     return out.setClaim(claims, found);
   }
   if (slot.hasEndedStub(op.bytes, op.keyAt, op.keyLength, decision.now)) return out.reject('session_ended');
-  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.reject('overloaded');
+  if (slot.isFull) return out.reject('overloaded');
   const ttlMs = op.ttlMs === 0 ? LIMITS.ttlMsDefault : op.ttlMs;
   const row = openStub(slot, op, RowKind.session, decision.nextNumber(), ttlMs);
   effects.opened(slot, row);

@@ -215,6 +215,11 @@ export class Slot extends ClaimTable {
     this.maybeExtras?.endedKeyed.forget(0, now);
   }
 
+  /** True if the slot must not get more rows. */
+  get isFull(): boolean {
+    return this.sizeBytes >= LIMITS.slotBytesMax || this.arena.isOutOfSpace;
+  }
+
   /** Approximate size of a checkpoint of this slot. */
   get sizeBytes(): number {
     return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + this.endedBytes;

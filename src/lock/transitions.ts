@@ -282,7 +282,8 @@ function turnIntoDelay(slot: Slot, row: number, delayMs: number): void {
   claims.uncount(row);
   contendedLock.remove(claims, row);
   const kept =
-    claims.flags(row) & (RowFlag.mode | RowFlag.principal | RowFlag.byNumber | RowFlag.contendedLock);
+    claims.flags(row) &
+    (RowFlag.mode | RowFlag.options | RowFlag.principal | RowFlag.byNumber | RowFlag.contendedLock);
   claims.setFlags(row, kept | RowKind.delay);
   claims.setFreeAt(row, Infinity);
   claims.setTtlMs(row, before === 0 ? delayMs : Math.max(delayMs, claims.ttlMs(before)));

@@ -305,6 +305,13 @@ export const LIMITS = {
   trailEntriesMax: 16,
   /** Size of one slot's state, which a takeover has to load. */
   slotBytesMax: 64 * MiB,
+  /**
+   * Memory of the claims in the up to 512 slots that share an arena. An arena can be twice as large, which
+   * leaves space for free blocks of the wrong sizes.
+   */
+  arenaBytesMax: 2_048 * MiB,
+  /** An arena of this size gets no more slots, so that a takeover never has to copy one. */
+  arenaSharedBytesMax: 128 * MiB,
   /** Ended tokens that each slot remembers; the oldest are forgotten first. */
   endedTokensMax: 65_536,
 
@@ -432,11 +439,9 @@ export const LIMITS = {
    * three heartbeats in this time.
    */
   publisherMs: 6_000,
-  /**
-   * How often the heads of all chains are signed, and how long a sink has to store the events that precede
-   * them.
-   */
+  /** Interval between signatures of the heads of all audit chains. */
   headsSignMs: 60_000,
+  /** Time that a sink has to store the events before a signed head. */
   headsSettleMs: 60_000,
   /** Uncompressed size of the events in one request to Kafka. Brokers accept 1 MB by default. */
   kafkaBatchBytes: 700_000,

@@ -215,9 +215,9 @@ export class Op {
     this.permits = 0;
   }
 
-  /** Whether the op's effect can be stored only in format 2 of claims (storage/slots/formats.ts). */
-  get needsClaimFormat2(): boolean {
-    return this.permits !== 0 || this.kind === Kind.downgrade;
+  /** The oldest format of claims that can store the op's effect (storage/slots/formats.ts). */
+  get claimFormat(): number {
+    return this.permits !== 0 || this.kind === Kind.downgrade ? 2 : 1;
   }
 
   /** Whether the op has none of the optional fields. */

@@ -182,7 +182,7 @@ export class OpIntake {
     const start = round.responses.length;
     if (isTooLate) this.reject(op, CODES.shard_unavailable.wire);
     // The front has checked this too, but an older process may have started since.
-    else if (op.needsClaimFormat2 && writableFormats(this.livingTerms()).claims < 2)
+    else if (op.claimFormat > 1 && writableFormats(this.livingTerms()).claims < op.claimFormat)
       this.reject(op, CODES.mixed_versions.wire);
     else if (overQuota !== '') reject(this.rejections, op, CODES.quota_exceeded.wire, overQuota);
     else if (this.space.state !== 'enough' && isShed(owned.slot, op)) this.reject(op, CODES.overloaded.wire);

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { setLimits } from '../worker/rig.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { EFFECT_BYTES_MAX, EffectKind, EffectWriter, readEffects } from '../../src/lock/journal/effects.ts';
 import { EndReason } from '../../src/lock/table/row-kinds.ts';
@@ -123,6 +124,15 @@ describe('acquire', () => {
     expect(result).toMatchObject({ status: 503, code: 'overloaded', changed: false });
     expect(rig.run({ kind: 'acquire', name: 'n', token: A }).status).toBe(200);
     expect(rig.run({ kind: 'release', name: 'n', token: A }).status).toBe(204);
+  });
+
+  it('rejects new claims while the arena is out of space', () => {
+    rig.run({ kind: 'acquire', name: 'n', token: A, metadata: '{"a":1}' });
+    setLimits({ arenaBytesMax: rig.slot.arena.usedBytes });
+    expect(rig.run({ kind: 'acquire', name: 'm', token: B }).code).toBe('overloaded');
+    expect(rig.run({ kind: 'release', name: 'n', token: A }).status).toBe(204);
+    expect(rig.run({ kind: 'acquire', name: 'm', token: B, metadata: '{"b":1}' }).status).toBe(201);
+    expect(rig.run({ kind: 'acquire', name: 'o', token: A }).code).toBe('overloaded');
   });
 });
 

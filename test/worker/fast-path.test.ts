@@ -154,6 +154,7 @@ const SETUPS: readonly Setup[] = [
     hasTrail: false,
     limits: { slotBytesMax: 1_500, endedTokensMax: 4 },
   },
+  { name: 'with an arena that runs out of space', hasTrail: false, limits: { arenaBytesMax: 700 } },
 ];
 
 describe('the fast path gives the same results as the general path', () => {

@@ -14,9 +14,8 @@
  *   confirming    sends one op to each slot, all at once. It turns all pending claims of
  *                 the slot into real ones in one step, if none has expired. Begins only
  *                 while the pending claims have at least half of their time left
- *   checking      sends verify where the responses do not say how long a claim lasts (in
- *                 sessions), or whether it is real (after not_held to a retried
- *                 confirm: the first one may have taken effect)
+ *   checking      verifies the claims whose expiry is unknown (in sessions), and those whose
+ *                 retried confirm returned not_held: the first one may have taken effect
  *   undoing       ends the stubs of the batch, and with them all pending claims. Waits
  *                 for that until the request's time is up: the claims would expire
  *                 anyway, and this batch never sends a confirm again

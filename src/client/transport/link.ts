@@ -27,8 +27,9 @@ export interface Link {
   /** Called when the response is no longer needed. */
   forget(call: Call): void;
   /**
-   * Called once per tick. Returns true if the server seems gone. `isExpecting`: the client waits for a
-   * response.
+   * Called once per tick. Returns true if the server seems gone.
+   *
+   * @param isExpecting whether a response is outstanding
    */
   check(isExpecting: boolean): boolean | void;
   /** Whether the link alone must keep the process alive. */

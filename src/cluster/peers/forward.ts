@@ -88,8 +88,7 @@ export function readForward(bytes: Uint8Array, view: DataView, at: number, end: 
   op.hash = view.getUint32(at + 6, true);
   op.flags = flags & ~(HAS_OPTIONAL | HAS_ADDRESS);
   if ((op.flags & ~FLAGS) !== 0) return -1;
-  // The response must be able to return a generated token. Only these kinds have one, always of 16
-  // bytes.
+  // A generated token is returned in the response, so it must have 16 bytes and a kind in MAKES_TOKEN.
   if (op.flags & OpFlag.madeToken && (!MAKES_TOKEN.has(op.kind) || op.tokenLength !== 16)) return -1;
   return next;
 }

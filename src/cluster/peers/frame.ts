@@ -15,7 +15,7 @@
  *       id 2^32 - 1:    the response to a ping; page := now:f64, on the owner's clock
  *
  * - `waitedMs`: the time from the receipt of the request to `sentAt`, rounded down.
- * - `sentAt`: no later than when the first forward was added to the frame, on the owner's clock.
+ * - `sentAt`: a lower bound, on the owner's clock, for when the first forward was added to the frame.
  *   Arrival time minus `sentAt` is therefore never less than the frame's age, so the owner can detect
  *   forwards that have already timed out at the sender.
  * - `seenRejections`: how many `not_owner` responses the sender had received on this socket by then. A

@@ -141,7 +141,7 @@ export class ClientRouter {
   private send(op: Op): boolean {
     const { slot } = op;
     const { ownership } = this;
-    if (op.needsClaimFormat2 && !ownership.map.allReadClaimFormat2()) {
+    if (op.claimFormat > 1 && !ownership.map.allReadClaimFormat(op.claimFormat)) {
       this.rejecter.reject(op.connection, op.id, 'mixed_versions');
       return true;
     }

@@ -119,9 +119,9 @@ export class OwnerMap {
     }
   }
 
-  /** Whether the process of every live term, in any shard, reads permits and downgrades. */
-  allReadClaimFormat2(): boolean {
-    for (const { info } of this.byId.values()) if (info?.lacksClaimFormat2) return false;
+  /** Whether the process of every live term, in any shard, reads this format of claims. */
+  allReadClaimFormat(format: number): boolean {
+    for (const { info } of this.byId.values()) if ((info?.claimFormat ?? format) < format) return false;
     return true;
   }
 

@@ -325,7 +325,7 @@ export class Routing {
   private route(op: Op): void {
     const { slot } = op;
     const worker = this.readyWorker[slot];
-    if (worker !== NOBODY && !this.ttlGate.isTooLong(op) && !op.needsClaimFormat2) {
+    if (worker !== NOBODY && !this.ttlGate.isTooLong(op) && op.claimFormat === 1) {
       if (op.isCachedRead) {
         if (this.readCache.takeOwn(op)) return;
         this.readChecker?.watch(op);

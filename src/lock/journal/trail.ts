@@ -10,7 +10,8 @@
  *             [limit:varint] [permits:varint] [why:u8] [sessionLength:u8] [reasonLength:varint] [byLength:u8]
  *             [addressLength:u8] key owner principal session reason by address
  *
- * Every effect has a record, if only one of kind `none`. A reader can therefore detect missing records.
+ * Every effect has a record, so a reader can detect missing ones. Effects with nothing to report get the
+ * kind `none`.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';

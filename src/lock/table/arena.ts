@@ -9,6 +9,7 @@
  * A block that belonged to one table may later belong to another, so use `tableOf` to find the
  * table of a row id. A timer belongs to the block: it serves the row that is there when it fires.
  */
+import { LIMITS } from '../../platform/limits.ts';
 import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
 import { Listeners } from './listeners.ts';
@@ -18,7 +19,7 @@ import { RowBits, RowField } from './row-layout.ts';
 const { TIMER, LENGTHS, CLASS } = RowField;
 const { TABLE_SHIFT, TABLE_MASK } = RowBits;
 
-/** An arena holds at most 4 GiB, so a worker with all slots can hold 32 GiB. */
+/** As many as a row can tell apart. */
 export const SLOTS_PER_ARENA = TABLE_MASK + 1;
 
 /** The word of a free block that links to the next free block. */
@@ -35,10 +36,12 @@ const GROWTH = 4;
  */
 const SMALL_UNITS_MAX = 2 ** 19;
 const LARGE_UNITS_MIN = 2 ** 26;
-/** The longest Uint8Array of Node 20. */
+/** 4 GiB, the longest Uint8Array of Node 20. */
 const UNITS_MAX = 2 ** 29;
 /** An arena that has used more than 1 MiB is released when it is empty. */
 const KEPT_UNITS_MAX = 2 ** 17;
+/** Smaller pieces of spare memory are given up when a block doesn't fit. */
+const SPARE_UNITS_MIN = 32;
 /** Ids have 31 bits. When `base` reaches this value, arenas are no longer released. */
 const BASE_MAX = 2 ** 30;
 
@@ -77,6 +80,7 @@ export class Arena extends RowIndex {
   private top = RESERVED_UNITS;
   /** By size class: the first free block for rows, then for metadata. */
   private freeLists: Int32Array | undefined;
+  private unitsInLists = 0;
   /** Pairs of position and end: zeroed memory of former index regions, from which new blocks are cut. */
   private readonly spare: number[] = [];
 
@@ -138,7 +142,9 @@ export class Arena extends RowIndex {
     const free = (this.freeLists ??= new Int32Array(2 * BLOCK_CLASSES));
     const at = free[list + blockClass];
     this.allocatedClass = blockClass;
-    if (at !== 0) free[list + blockClass] = this.u32[2 * at + (list === 0 ? NEXT : 0)];
+    if (at === 0) return 0;
+    free[list + blockClass] = this.u32[2 * at + (list === 0 ? NEXT : 0)];
+    this.unitsInLists -= unitsOf(blockClass);
     return at;
   }
 
@@ -149,13 +155,17 @@ export class Arena extends RowIndex {
     return at;
   }
 
-  /** Returns 0 if no spare memory is left. Pieces that are too small are given up. */
+  /** Returns 0 if the block doesn't fit into the last piece of spare memory. */
   private takeSpare(units: number): number {
     const { spare } = this;
     for (let last = spare.length - 2; last >= 0; last -= 2) {
       const at = spare[last];
-      spare[last] += units;
-      if (spare[last] <= spare[last + 1]) return at;
+      const left = spare[last + 1] - at;
+      if (left >= units) {
+        spare[last] += units;
+        return at;
+      }
+      if (left >= SPARE_UNITS_MIN) break;
       spare.length = last;
     }
     return 0;
@@ -175,6 +185,7 @@ export class Arena extends RowIndex {
     const blockClass = this.view.getUint8(8 * at + CLASS);
     this.u32[2 * at + NEXT] = this.freeLists![blockClass];
     this.freeLists![blockClass] = at;
+    this.unitsInLists += unitsOf(blockClass);
     if (--this.rows === 0) this.releaseMemory();
   }
 
@@ -182,11 +193,17 @@ export class Arena extends RowIndex {
   freeMetadataBlock(at: number, blockClass: number): void {
     this.u32[2 * at] = this.freeLists![BLOCK_CLASSES + blockClass];
     this.freeLists![BLOCK_CLASSES + blockClass] = at;
+    this.unitsInLists += unitsOf(blockClass);
   }
 
   /** Bytes that the arena has written so far. The rest of its buffer costs no memory. */
   get usedBytes(): number {
     return 8 * this.top;
+  }
+
+  /** True if no more rows should be added. */
+  get isOutOfSpace(): boolean {
+    return 8 * (this.top - this.unitsInLists) >= LIMITS.arenaBytesMax;
   }
 
   protected allocateUnits(units: number): number {
@@ -213,6 +230,7 @@ export class Arena extends RowIndex {
     this.base += this.top;
     this.top = RESERVED_UNITS;
     this.freeLists = undefined;
+    this.unitsInLists = 0;
     this.spare.length = 0;
     this.forgetRegions();
     this.setViews(NO_ARENA);
@@ -243,7 +261,9 @@ export class Arenas {
 
   /** An arena that can take another table. */
   next(): Arena {
-    if (this.current === undefined || this.current.isFull) this.current = new Arena();
-    return this.current;
+    const { current } = this;
+    if (current !== undefined && !current.isFull && current.usedBytes < LIMITS.arenaSharedBytesMax)
+      return current;
+    return (this.current = new Arena());
   }
 }

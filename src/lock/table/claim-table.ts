@@ -9,7 +9,7 @@
  */
 import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
 import type { Arena } from './arena.ts';
-import { type ClaimSource, extraBytesOf, RowFields } from './row-fields.ts';
+import { type ClaimSource, extraBytesOf, optionsFlagOf, RowFields } from './row-fields.ts';
 import { homeOf } from './row-index.ts';
 import { RowFlag } from './row-kinds.ts';
 import { RowField } from './row-layout.ts';
@@ -148,20 +148,14 @@ export class ClaimTable extends RowFields {
    * Adds a row, unarmed. `from.bytes` must not be the arena. Without the flag
    * `byNumber`, the table must not contain the key yet.
    */
-  insert(from: ClaimSource, number: number, ttlMs: number, flags = 0, stub = 0, batch = 0): number {
+  insert(from: ClaimSource, number: number, ttlMs: number, rowFlags = 0, stub = 0, batch = 0): number {
+    const flags = rowFlags | optionsFlagOf(from) | (from.principalLength > 0 ? RowFlag.principal : 0);
     const stringBytes = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
     const extraBytes = extraBytesOf(flags);
     const { arena } = this;
     const at = arena.allocateBlock(HEAD_BYTES + stringBytes + extraBytes, 0);
     const { view } = arena;
-    initRow(
-      arena,
-      at,
-      number,
-      from.hash,
-      ttlMs,
-      from.principalLength > 0 ? flags | RowFlag.principal : flags,
-    );
+    initRow(arena, at, number, from.hash, ttlMs, flags);
     setLengths(
       arena,
       at,

@@ -2,7 +2,7 @@
 import type { Mode } from '../../platform/op.ts';
 import { Arena } from './arena.ts';
 import { MODE_UNIT, RowFlag, RowKind } from './row-kinds.ts';
-import { GRANTED_UNIT_MS, RowBits, RowField, SEMAPHORE } from './row-layout.ts';
+import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
 import { hasNumber, hasOwnTime } from './rows.ts';
 
 const { PROMISED, FREE, HASH, TTL, METADATA, LENGTHS, MORE, GRANTED } = RowField;
@@ -16,9 +16,14 @@ const BATCH = 1;
 const LIMIT = 2;
 const EXTRA_WORDS = 3;
 
+/** RowFlag.options if the source has an option that is stored in the extra words, else 0. */
+export function optionsFlagOf({ limit }: ClaimSource): number {
+  return limit === 0 ? 0 : RowFlag.options;
+}
+
 /** The bytes that a row with these flags needs after its strings, padding included. */
 export function extraBytesOf(flags: number): number {
-  return flags & (RowFlag.bound | RowFlag.pending | SEMAPHORE) ? 3 + 4 * EXTRA_WORDS : 0;
+  return flags & (RowFlag.bound | RowFlag.pending | RowFlag.options) ? 3 + 4 * EXTRA_WORDS : 0;
 }
 
 /** The source of a new row: an `Op`, an effect that is replayed, or an instance of this class. */
@@ -172,14 +177,15 @@ export abstract class RowFields {
   }
   /** The limit of a semaphore, else 0. */
   limit(row: number): number {
-    return (this.flags(row) & RowFlag.mode) === SEMAPHORE
-      ? this.arena.u32[this.wordsAt(row) + LIMIT] & 0xffff
-      : 0;
+    return this.optionWord(row, LIMIT) & 0xffff;
   }
   /** The permits that the row takes from its semaphore; 1 in other modes. */
   permits(row: number): number {
-    if ((this.flags(row) & RowFlag.mode) !== SEMAPHORE) return 1;
-    return this.arena.u32[this.wordsAt(row) + LIMIT] >>> 16 || 1;
+    return this.optionWord(row, LIMIT) >>> 16 || 1;
+  }
+  /** True if the row has the options of `source`. */
+  hasOptionsOf(row: number, source: ClaimSource): boolean {
+    return this.limit(row) === source.limit && this.permits(row) === (source.permits || 1);
   }
   /** The row of the session's stub that this row is bound to, 0 = none. */
   stub(row: number): number {
@@ -224,6 +230,10 @@ export abstract class RowFields {
     u32[at + STUB] = stub;
     u32[at + BATCH] = batch;
     u32[at + LIMIT] = limit | (permits << 16);
+  }
+
+  private optionWord(row: number, word: number): number {
+    return this.flags(row) & RowFlag.options ? this.arena.u32[this.wordsAt(row) + word] : 0;
   }
 
   /** Index in `u32` of the extra words after the strings. */

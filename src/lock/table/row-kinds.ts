@@ -36,6 +36,8 @@ export const RowFlag = {
   contendedLock: 0x0200,
   /** A client is notified when the claim is lost: see listeners.ts. */
   listener: 0x0400,
+  /** The row has options in its extra words, such as a semaphore's limit. */
+  options: 0x0800,
   /** The row is bound to the stub of a session. */
   bound: 0x4000,
   /**

@@ -22,8 +22,7 @@
  * Hot modules destructure these objects into their own constants: V8 folds a module's
  * own constants into the code, but loads imported ones at every use.
  */
-import { Mode } from '../../platform/op.ts';
-import { MODE_UNIT, RowFlag } from './row-kinds.ts';
+import { RowFlag } from './row-kinds.ts';
 
 /** Indexes of fields relative to the row, in the arena's view of each field's width. */
 export const RowField = {
@@ -64,9 +63,6 @@ export const RowBits = {
   /** With any of these flags, the row's times are its stub's. */
   TIMED_BY_STUB: (RowFlag.bound | RowFlag.pending) << 16,
 } as const;
-
-/** The mode bits of a semaphore, in a row's flags. */
-export const SEMAPHORE = Mode.semaphore * MODE_UNIT;
 
 /** `grantedAt` is used only for reporting. In this unit, 32 bits last 497 days. */
 export const GRANTED_UNIT_MS = 10;

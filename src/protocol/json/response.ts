@@ -50,8 +50,8 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
   shards_refused: 'This change to the shards is not possible right now. Nothing was changed.',
   shards_changed: 'The shards were changed in the meantime. Review their current state and try again.',
   mixed_versions:
-    'Weighted permits and downgrades need version 0.3.0 or later in every process, and GET /v1/cluster shows an ' +
-    'older one. Nothing was changed; finish the upgrade first.',
+    'The request uses a feature, such as permits or a downgrade, that an older process in GET /v1/cluster ' +
+    'does not support. Nothing was changed; finish the upgrade first.',
   internal: 'Unexpected error in Holdfast. The log has the details under this request id.',
   not_owner: 'Another process owns the slot of this lock.',
 };

@@ -20,7 +20,7 @@ import type { LongestHeld } from './longest-held.ts';
 export interface BusyWorker {
   readonly activity: Activity;
   readonly longestHeld: LongestHeld;
-  /** The slots that the worker serves, by number, and by arena. */
+  /** The slots that the worker serves, by number. */
   readonly ownedSlots: readonly (OwnedSlot | undefined)[];
 }
 

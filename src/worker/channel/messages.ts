@@ -226,8 +226,8 @@ export interface TermInfo {
   readonly supportsMoves?: boolean;
   /** Whether the process accepts client addresses in forwards, for its audit trail. */
   readonly acceptsAddresses?: boolean;
-  /** Set if the process can't read permits and downgrades, in storage or in forwards. */
-  readonly lacksClaimFormat2?: true;
+  /** The newest format of claims that the process reads, if this version has a newer one. */
+  readonly claimFormat?: number;
 }
 
 /** All living terms of a shard, sent whenever they change. Only worker 0 of a process sends it. */

@@ -190,6 +190,7 @@ export class FastPath {
     const rows = summaries.getInt32(summary + COUNT, true);
     if (sizeBytesBound(rows, summaries.getFloat64(summary + TEXT_BYTES, true)) >= LIMITS.slotBytesMax)
       return false;
+    if (arena.isOutOfSpace) return false;
     const granted = this.insert(record, slot, arena, table);
     writeGranted(this.round.effects, slot, arena, granted);
     if (this.round.effects.trail !== undefined) this.audit(TrailKind.granted, record, slot, arena, granted);

@@ -44,7 +44,7 @@ export interface FinisherHost {
   shardNamed(
     name: string,
   ): { readonly store: ShardStore; readonly currentTerm: Term | undefined } | undefined;
-  /** The worker serves the slot, or has its state in memory while it moves. */
+  /** Whether the worker serves the slot, or holds its state during a move. */
   keepsSlot(slot: number): boolean;
 }
 

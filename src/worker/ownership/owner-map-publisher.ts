@@ -2,7 +2,7 @@
  * Reports to the front of this process which term owns each slot of a shard. It sends only changes. One
  * worker per process does this.
  */
-import { writableFormats } from '../../storage/slots/formats.ts';
+import { READABLE_FORMATS, writableFormats } from '../../storage/slots/formats.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
 import { decodePlan } from '../../storage/slots/shards-plan.ts';
 import { type WorkerMessage, NO_TERM, type TermInfo } from '../channel/messages.ts';
@@ -27,7 +27,7 @@ export class OwnerMapPublisher {
       const knows = {
         supportsMoves: moves > 0,
         acceptsAddresses: forwards > 0,
-        ...(claims < 2 && { lacksClaimFormat2: true as const }),
+        ...(claims < READABLE_FORMATS.claims && { claimFormat: claims }),
       };
       const own = { ...(tls && { tls }), ...(region !== undefined && { region }) };
       terms.push({ id, process, address, ...own, version, worker, state, ...knows });

@@ -105,6 +105,7 @@ export async function* recoverInSteps(
   isWanted: IsWanted,
 ): AsyncGenerator<Recovered[]> {
   const groups = groupsOf(claimed, loaded, isWanted);
+  await readJournals(store, groups, me.term);
   try {
     yield* loadGroups(store, new Set(groups), me, isWanted);
   } catch (error) {
@@ -120,7 +121,6 @@ async function* loadGroups(
   me: Successor,
   isWanted: IsWanted,
 ): AsyncGenerator<Recovered[]> {
-  await readJournals(store, left, me.term);
   const beginStep = () => {
     const groups = takeStep(left, isWanted);
     return {

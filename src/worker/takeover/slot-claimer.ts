@@ -19,7 +19,7 @@ import type { Term } from '../ownership/term.ts';
 export interface ClaimerHost extends ReadAheadHost {
   /** Slots that requests wait for. */
   readonly wanted: ReadonlySet<number>;
-  /** The worker serves the slot, or has its state in memory while it moves. */
+  /** Whether the worker serves the slot, or holds its state during a move. */
   keepsSlot(slot: number): boolean;
 }
 

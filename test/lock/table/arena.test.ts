@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Arena, Arenas, SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';
 import { ClaimTable } from '../../../src/lock/table/claim-table.ts';
+import { setLimits } from '../../worker/rig.ts';
 import { fields, find, read, source, TablePair } from './table-rig.ts';
 
 /** Adds the locks `key <from>` to `key <to - 1>`, and returns their rows. */
@@ -177,6 +178,16 @@ describe('tables that share an arena', () => {
     const arenas = new Arenas();
     const tables = Array.from({ length: SLOTS_PER_ARENA + 1 }, () => new ClaimTable(arenas.next()));
     expect(tables.findIndex(({ arena }) => arena !== tables[0].arena)).toBe(SLOTS_PER_ARENA);
+  });
+
+  it('get a new arena when the current one is large', () => {
+    setLimits({ arenaSharedBytesMax: 10_000 });
+    const arenas = new Arenas();
+    const claims = new ClaimTable(arenas.next());
+    fill(claims, 0, 50);
+    expect(arenas.next() === claims.arena).toBe(true);
+    fill(claims, 50, 200);
+    expect(arenas.next() === claims.arena).toBe(false);
   });
 
   it('reuse the rows and the index that another table freed', () => {
