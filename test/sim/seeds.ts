@@ -4,6 +4,8 @@ import type { ProfileName } from './profiles.ts';
 import { run, type RunResult } from './run.ts';
 
 const TAIL_LINES = 80;
+/** The seeds from 0 that `npm test` runs. */
+export const QUICK_SEEDS = 14;
 
 function failureText({ seed, profile: name, violations, tail }: RunResult, isWhole: boolean): string {
   const lines = violations.slice(0, 10).map(({ rule, text }) => `  ${rule}: ${text}`);

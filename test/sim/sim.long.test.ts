@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import type { ProfileName } from './profiles.ts';
 import { PROFILE_NAMES, run } from './run.ts';
-import { expectSeedsPass } from './seeds.ts';
+import { expectSeedsPass, QUICK_SEEDS } from './seeds.ts';
 
 const profiles = PROFILE_NAMES.length;
 
 it(
-  'the simulation keeps the contract with two more seeds for each profile',
-  () => expectSeedsPass(profiles, 2 * profiles),
+  'the simulation keeps the contract with three seeds for each profile',
+  () => expectSeedsPass(QUICK_SEEDS, 3 * profiles - QUICK_SEEDS),
   900_000,
 );
 

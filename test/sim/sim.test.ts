@@ -1,6 +1,6 @@
 /**
- * Runs whole clusters with faults from a seed. By default it runs one seed for each
- * profile, and sim.long.test.ts runs two more.
+ * Runs whole clusters with faults from a seed. By default it runs the first few seeds;
+ * sim.long.test.ts continues until each profile has had three.
  *
  *   HOLDFAST_SIM_SEEDS=5000   how many seeds
  *   HOLDFAST_SIM_FROM=1000    the first of them
@@ -11,12 +11,12 @@ import { env } from 'node:process';
 import { describe, expect, it } from 'vitest';
 import { PROFILE_NAMES } from './run.ts';
 import type { ProfileName } from './profiles.ts';
-import { expectSeedsPass } from './seeds.ts';
+import { expectSeedsPass, QUICK_SEEDS } from './seeds.ts';
 
 const one = env.HOLDFAST_SIM_SEED === undefined ? undefined : Number(env.HOLDFAST_SIM_SEED);
 const profile = env.HOLDFAST_SIM_PROFILE as ProfileName | undefined;
 const from = one ?? Number(env.HOLDFAST_SIM_FROM ?? 0);
-const count = one === undefined ? Number(env.HOLDFAST_SIM_SEEDS ?? PROFILE_NAMES.length) : 1;
+const count = one === undefined ? Number(env.HOLDFAST_SIM_SEEDS ?? QUICK_SEEDS) : 1;
 const ALL_MS = 180_000 + count * 20_000;
 
 describe('simulation', () => {
