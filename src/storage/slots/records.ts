@@ -62,6 +62,11 @@ export function termKey(term: string): string {
   return TERM_PREFIX + term;
 }
 
+/** Exists from the beginning of a term until its lease ends, even if the term is evicted earlier. */
+export function begunKey(term: string): string {
+  return `${PREFIX}begun/${term}`;
+}
+
 export function usagePrefix(process: string): string {
   return `${USAGE_PREFIX}${process}-`;
 }

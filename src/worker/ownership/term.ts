@@ -27,6 +27,7 @@ import type { Change, Commit, LeaseKeeper, ShardStore } from '../../storage/stor
 import { CommitTooLarge, ShardError } from '../../storage/store.ts';
 import { READABLE_FORMATS } from '../../storage/slots/formats.ts';
 import {
+  begunKey,
   decodeTermRecord,
   encodeTermRecord,
   HALTED_KEY,
@@ -148,12 +149,18 @@ export class Term {
     const value = encodeTermRecord(record);
     const lease = await store.grantLease(LIMITS.leaseTtlMs);
     const key = termKey(id);
+    // An eviction deletes the term key but leaves the lease, so a late copy of this transaction could
+    // create the key again. The second key prevents that for as long as the lease lives.
+    const puts: Change[] =
+      lease === ''
+        ? [{ put: key, value }]
+        : [
+            { put: key, value, lease },
+            { put: begunKey(id), value: new Uint8Array(0), lease },
+          ];
     const result = await store.txn({
-      compares: [
-        { key, modRevision: 0 },
-        { key: HALTED_KEY, modRevision: 0 },
-      ],
-      changes: [lease === '' ? { put: key, value } : { put: key, value, lease }, putTtlMarker(id)],
+      compares: [key, begunKey(id), HALTED_KEY].map((absent) => ({ key: absent, modRevision: 0 })),
+      changes: [...puts, putTtlMarker(id)],
     });
     if (!result.succeeded)
       throw new ShardError('rejected', `the shard has just been halted, or term ${id} already exists`);

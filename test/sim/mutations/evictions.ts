@@ -89,6 +89,13 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
     tests: SUSPECTS_TESTS,
   },
   {
+    name: 'a late copy of its first transaction brings an evicted term back',
+    file: 'src/worker/ownership/term.ts',
+    find: '[key, begunKey(id), HALTED_KEY]',
+    replace: '[key, HALTED_KEY]',
+    tests: 'test/worker/ownership/term.test.ts',
+  },
+  {
     name: 'a refused connection counts although the process has a link here',
     file: SUSPECTS,
     find: 'if (linked.includes(contact.process)) return undefined;',

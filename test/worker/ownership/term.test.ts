@@ -1,5 +1,5 @@
 /** Commits whose reply is lost. Seeds almost never reach these cases, so they are built step by step. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { Term } from '../../../src/worker/ownership/term.ts';
 import { COMMIT_HEADROOM } from '../../../src/storage/store.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
@@ -26,6 +26,7 @@ async function withLostReply() {
   const observer = { doubt: () => undefined, resolved: () => undefined, older: () => undefined };
   const keeper = { keep: () => undefined, drop: () => undefined };
   const process = { id: 'p', address: 'p:1', version: 'sim' };
+  const txn = vi.spyOn(connection, 'txn');
   const begun = Term.begin(connection, clock, observer, keeper, {
     process,
     worker: 0,
@@ -44,13 +45,21 @@ async function withLostReply() {
   const commit = term.commit(entry);
   expect(await play(commit, 100)).toBeUndefined();
   connection.deaf = false;
-  return { store, term, entry, commit, sentAt, play };
+  const [[beginning]] = txn.mock.calls;
+  return { store, connection, beginning, term, entry, commit, sentAt, play };
 }
 
 it('measures times from the first attempt when a commit was sent twice', async () => {
   const { term, commit, sentAt, play } = await withLostReply();
   expect(await play(commit, 3_000)).toBe('committed');
   expect(term.sentAt).toBe(sentAt);
+});
+
+// Seeds 5243 and 5918: the key came back with seq 0, and the shard was halted as an older copy.
+it('stays evicted when a late copy of its first transaction arrives while its lease lives', async () => {
+  const { connection, beginning, term, play } = await withLostReply();
+  await play(connection.txn({ compares: [], changes: [{ delete: term.key }] }), 100);
+  expect(await play(connection.txn(beginning), 100)).toMatchObject({ succeeded: false });
 });
 
 // The revision of its key is 0 then. The term must not take that for the revision of its last write.
