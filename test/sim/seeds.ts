@@ -1,5 +1,6 @@
 /** Runs a range of seeds as a test. If a seed fails, it prints how to run it again and the end of its trace. */
 import { expect } from 'vitest';
+import { bundledRun } from './bundled.ts';
 import type { ProfileName } from './profiles.ts';
 import { run, type RunResult } from './run.ts';
 
@@ -21,11 +22,13 @@ function failureText({ seed, profile: name, violations, tail }: RunResult, isWho
 }
 
 export async function expectSeedsPass(from: number, count: number, profile?: ProfileName): Promise<void> {
+  // A single seed is run for debugging, so its stack traces should name the sources.
+  const runSeed = count === 1 ? run : bundledRun();
   const failures: string[] = [];
   const grants = { granted: 0, waited: 0, inSessions: 0, shared: 0, weighted: 0, downgraded: 0, forced: 0 };
   const sum = { ...grants, unknown: 0, terms: 0, evictions: 0, handovers: 0, moves: 0, forwards: 0 };
   for (let seed = from; seed < from + count; seed++) {
-    const result = await run(seed, profile);
+    const result = await runSeed(seed, profile);
     if (result.violations.length > 0) failures.push(failureText(result, count === 1));
     for (const key of Object.keys(sum) as (keyof typeof sum)[]) sum[key] += result[key];
     if (failures.length >= 3) break;

@@ -1,0 +1,23 @@
+/**
+ * The simulation as one module that Node loads itself. Vitest turns every use of an import into a
+ * call of a getter, which makes a seed take twice as long.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { buildSync } from 'esbuild';
+import type { run } from './run.ts';
+
+export function bundledRun(): typeof run {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-sim-'));
+  const outfile = join(folder, 'run.mjs');
+  try {
+    const entryPoints = [fileURLToPath(new URL('run.ts', import.meta.url))];
+    buildSync({ entryPoints, outfile, bundle: true, format: 'esm', platform: 'node' });
+    return (createRequire(import.meta.url)(outfile) as { run: typeof run }).run;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
