@@ -19,7 +19,8 @@ test("the README's example of the client runs, and ends by itself", async () => 
     const path = join(folder, 'example.mjs');
     await writeFile(path, code.replace('http://127.0.0.1:7420', live.server.url));
     const { stdout } = await promisify(execFile)(process.execPath, [path], { timeout: 30_000 });
-    expect(stdout).toBe('order-3 is ours, fencing token 1\n');
+    // Other tests use this server too, and their locks may share the slot that counts the tokens.
+    expect(stdout).toMatch(/^order-3 is ours, fencing token [1-9]\d*\n$/);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
