@@ -38,11 +38,8 @@ export class Line {
 
   /** Sends a request. Rejects with a CutError if the connection ends before the response. */
   async ask(request: BinaryRequest): Promise<Reply> {
-    const mine = (this.socket ??= this.connect());
-    const socket = await mine.catch((error: unknown) => {
-      if (this.socket === mine) this.socket = undefined;
-      throw error;
-    });
+    const mine = (this.socket ??= this.open());
+    const socket = await mine;
     const response = await this.inTime(socket, socket.ask(request));
     if (response.code === CODES.draining.wire && this.socket === mine) this.socket = undefined;
     return { response, url: socket.socket.url };
@@ -71,6 +68,16 @@ export class Line {
     }
   }
 
+  /** Connects, and forgets the connection when it fails or closes. */
+  private open(): Promise<BinarySocket> {
+    const mine = this.connect();
+    const forget = (): void => {
+      if (this.socket === mine) this.socket = undefined;
+    };
+    void mine.then((socket) => socket.closed.then(forget), forget);
+    return mine;
+  }
+
   private async connect(): Promise<BinarySocket> {
     const until = performance.now() + GIVE_UP_MS;
     for (let tries = 0; ; tries++) {
@@ -78,10 +85,6 @@ export class Line {
       try {
         const socket = await BinarySocket.open(url);
         this.url = url;
-        const mine = this.socket;
-        void socket.closed.then(() => {
-          if (this.socket === mine) this.socket = undefined;
-        });
         return socket;
       } catch (error) {
         if (performance.now() > until || this.isClosed) throw error;
@@ -92,6 +95,8 @@ export class Line {
 }
 
 async function closeWhenIdle(socket: BinarySocket): Promise<void> {
-  while (socket.open > 0) await pause(RECONNECT_MS);
+  // Pause first: requests that waited for this socket to connect have not been sent yet.
+  do await pause(RECONNECT_MS);
+  while (socket.open > 0);
   socket.close();
 }
