@@ -305,6 +305,7 @@ export class WorkerLoop implements WorkerHost {
   async leave(): Promise<void> {
     for (const shard of this.shards) shard.setState('leaving');
     await this.until(() => this.shards.every((shard) => shard.isHandedOver));
+    for (const shard of this.shards) shard.reportKeptSlots();
   }
 
   /** Completes the ops in flight, waiting at most the request timeout, then ends the terms. */

@@ -301,6 +301,14 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     return this.termLoop.isHandedOver || this.isSilent;
   }
 
+  /** Warns if the process stops with slots that another process could have taken. */
+  reportKeptSlots(): void {
+    const slots = this.ownedSlots.size;
+    if (slots === 0 || this.termLoop.isHandedOver) return;
+    const message = 'the handover timed out; other processes will load the remaining slots from the journal';
+    this.report.log('warn', message, undefined, { slots });
+  }
+
   /** From now on no commit is made for checkpoints alone. */
   drain(): void {
     this.roundTrips.drain();

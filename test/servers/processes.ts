@@ -58,12 +58,13 @@ export class ManagedProcess {
     return `ws://127.0.0.1:${this.port}/v1/ws`;
   }
 
-  /** Starts the process. Resolves once it listens. */
-  async start(): Promise<void> {
+  /** Starts the process, with further arguments for this run. Resolves once it listens. */
+  async start(...moreArgs: string[]): Promise<void> {
     await mkdir(this.options.folder, { recursive: true });
     const { program: _, ...options } = this.options;
     const { port, program } = this;
-    this.server = await spawnHoldfast({ ...options, port, ...(program && { program }) });
+    const args = [...(options.args ?? []), ...moreArgs];
+    this.server = await spawnHoldfast({ ...options, args, port, ...(program && { program }) });
     await this.server.listening();
   }
 

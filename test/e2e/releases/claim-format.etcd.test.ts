@@ -17,6 +17,17 @@ const NAMES = Array.from({ length: 24 }, (_, i) => `lock-${i}`);
 const OF_THREE = { mode: 'semaphore', limit: 3, ttlMs: 600_000 };
 const PATIENT = { timeout: 60_000, interval: 50 };
 
+/** Asks for one permit of each lock whose permits are all taken, and returns the statuses. */
+function acquireFullLocks(client: HttpClient): Promise<(number | 'no response')[]> {
+  const attempts = NAMES.map((name) =>
+    client.acquire(`full-${name}`, OF_THREE).then(
+      ({ status }) => status,
+      () => 'no response' as const,
+    ),
+  );
+  return Promise.all(attempts);
+}
+
 describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside %s', (release) => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
@@ -31,7 +42,8 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside
     folder = await temporaryFolder();
     etcd = await startTestEtcd();
     const { path: program } = await provideRelease(release);
-    const args = ['--workers', '1', '--request-timeout-ms', '2000'];
+    // The request timeout also limits the handover of a stopping process, which a rollback relies on.
+    const args = ['--workers', '1', '--request-timeout-ms', '60000'];
     processes = await Processes.start({
       count: 2,
       etcd: [etcd.endpoints],
@@ -113,25 +125,17 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside
     });
 
   it.sequential('an older process that joins later grants no taken permit, and loses no claim', async () => {
-    await older.start();
+    await older.start('--request-timeout-ms', '2000');
     // The slot of one of these locks has gone to the older process.
     await vi.waitUntil(async () => {
       const owners = await Owners.read([etcd.endpoints]);
       return NAMES.some((name) => owners.addressOf(`full-${name}`) === older.address);
     }, PATIENT);
-    const attempts = [http, new HttpClient(older.url)].flatMap((client) =>
-      NAMES.map((name) => client.acquire(`full-${name}`, OF_THREE)),
-    );
-    const statuses = await Promise.all(
-      attempts.map((attempt) =>
-        attempt.then(
-          ({ status }) => status,
-          () => 'no response',
-        ),
-      ),
-    );
-    expect(statuses).not.toContain(201);
+    const throughCurrent = acquireFullLocks(http);
+    expect(await acquireFullLocks(new HttpClient(older.url))).not.toContain(201);
+    // The current process holds requests for unserved slots until the older one is gone.
     await older.kill();
+    expect(await throughCurrent).not.toContain(201);
     for (const name of NAMES) {
       await vi.waitUntil(async () => (await http.get(`full-${name}`)).status === 200, PATIENT);
       expect((await http.get(`full-${name}`)).body.holders).toMatchObject([{ permits: 3 }]);
@@ -144,6 +148,7 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside
     await older.start();
     await processes.settled();
     await current.stop();
+    expect(current.server.output).not.toContain('the handover timed out');
     for (const { name, lockToken } of exclusive)
       expect((await new HttpClient(older.url).renew(name, lockToken)).body).toMatchObject({ mode: 'shared' });
   });

@@ -21,6 +21,13 @@ async function leave(rig: WorkerRig, worker: RigWorker): Promise<number> {
   return rig.now - began;
 }
 
+/** Returns the fields of each warning about an unfinished handover. */
+function timeoutWarnings(rig: WorkerRig): unknown[] {
+  return rig.heard.flatMap((heard) =>
+    heard.kind === 'log' && heard.message.startsWith('the handover timed out') ? [heard.fields] : [],
+  );
+}
+
 /**
  * Acquires and releases one lock again and again, one op at a time. It sends each op
  * to the last known owner of its slot. When an op comes back, it looks for the owner
@@ -78,6 +85,7 @@ describe('a worker that leaves', () => {
     const took = await leave(rig, a);
     expect(took).toBeLessThan(SOON_MS);
     expect(a.served.size).toBe(0);
+    expect(timeoutWarnings(rig)).toEqual([]);
     for (const slot of allSlots()) expect([b.term, c.term]).toContain(rig.record(slot).owner);
     expect(rig.terms().get(aTerm)).toMatchObject({ state: 'leaving' });
     await rig.run(20);
@@ -109,6 +117,7 @@ describe('a worker that leaves', () => {
     const took = await leave(rig, a);
     expect(took).toBeLessThan(LIMITS.termPollMs);
     expect(rig.owned(a.term)).toEqual(allSlots());
+    expect(timeoutWarnings(rig)).toEqual([]);
     expect(await a.ask(acquire(3, 'uuid:1'))).toMatchObject({ status: 201 });
     rig.check();
   });
@@ -144,6 +153,17 @@ describe('a worker that leaves', () => {
     rig.scheduler.resume(b.domain);
     expect(await rig.until(() => b.served.size === SLOTS, SOON_MS)).toBe(true);
     rig.check();
+  });
+
+  it('warns of the slots that it still has when the time is up', async () => {
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    setLimits({ handoversStoppingMax: 1 });
+    const [a, b] = workers;
+    const slots = a.served.size - 1;
+    rig.scheduler.pause(b.domain);
+    await leave(rig, a);
+    await rig.run(SOON_MS);
+    expect(timeoutWarnings(rig)).toMatchObject([{ slots }]);
   });
 
   it('stops afterwards without a loss, and the others never notice', async () => {
