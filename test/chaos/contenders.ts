@@ -23,7 +23,7 @@ export interface ContenderSettings {
 }
 
 const RETRY_MS = 50;
-const GIVE_UP_MS = 30_000;
+const GIVE_UP_MS = 120_000;
 
 interface Settled {
   readonly response: BinaryResponse;

@@ -122,16 +122,6 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
     120_000,
   );
 
-  test('frozen for a moment: requests wait, none fails', async () => {
-    const socket = await BinarySocket.open(stage.server.wsUrl);
-    stage.etcd[1].members[0].pause();
-    const results = acquireEach(socket, namesOf('moment'));
-    await pause(600);
-    stage.etcd[1].members[0].resume();
-    expect(judge(await results).failed).toEqual([]);
-    socket.close();
-  });
-
   test('frozen repeatedly under load: one holder, rising tokens, nothing acknowledged lost', async () => {
     const contenders = new Contenders({
       wsUrl: () => stage.server.wsUrl,
@@ -161,12 +151,25 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
   }, 120_000);
 });
 
-describe.skipIf(etcdMissing)('a process that is stopped while its etcd is down', () => {
+describe.skipIf(etcdMissing)('a process with a long request timeout', () => {
   const stage = new Stage('etcd', [1]);
   beforeAll(() => stage.open(), PROVISION_MS);
   afterAll(() => stage.close());
 
-  test.each(['kill', 'pause'] as const)('does not wait long for etcd (%s)', async (fault) => {
+  test('lets requests wait while etcd is frozen for a moment, and none fails', async () => {
+    const server = await stage.start({ args: ['--request-timeout-ms', String(LONG_TIMEOUT_MS)] });
+    const socket = await BinarySocket.open(server.wsUrl);
+    const [member] = stage.etcd[0].members;
+    member.pause();
+    const results = acquireEach(socket, namesOf('moment'));
+    await pause(600);
+    member.resume();
+    expect(judge(await results).failed).toEqual([]);
+    socket.close();
+    await server.stop();
+  });
+
+  test.each(['kill', 'pause'] as const)('stops without waiting long for etcd (%s)', async (fault) => {
     const server = await stage.start({ args: ['--request-timeout-ms', String(LONG_TIMEOUT_MS)] });
     const [member] = stage.etcd[0].members;
     await member[fault]();

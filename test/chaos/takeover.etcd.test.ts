@@ -157,8 +157,8 @@ test.skipIf(etcdMissing)(
 
 // A forward that crosses the closing of its link has an unknown outcome.
 test.skipIf(etcdMissing)('a stopping process lets its peer close their link', async () => {
-  first = await stage.start();
-  second = await stage.start();
+  first = await stage.start(PATIENT);
+  second = await stage.start(PATIENT);
   await expect.poll(() => second.output).toContain('connected to a peer');
   const before = second.output.length;
   let isStopped = false;

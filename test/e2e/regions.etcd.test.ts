@@ -191,7 +191,10 @@ describe.skipIf(etcdMissing)('three regions', () => {
       expect((await http.release(name, lockToken)).status).toBe(204);
       expect((await sites['us-west'].http.acquire(name)).body.fencingToken).toBeGreaterThan(fencingToken);
     }
-    expect((await owners(sites['eu-west'])).s0).toEqual([4_096, addressOf(sites['us-west'])]);
+    // Slots that requests wait for are taken over first.
+    await expect
+      .poll(async () => (await owners(sites['eu-west'])).s0)
+      .toEqual([4_096, addressOf(sites['us-west'])]);
   });
 
   test('a region serves its own place while all others are gone, also after a restart', async () => {

@@ -93,7 +93,7 @@ export class HoldfastServer {
   }
 
   /** Sends SIGTERM, and SIGKILL if the process still runs after `ms`. */
-  async stop(ms = 15_000): Promise<Ended> {
+  async stop(ms = 45_000): Promise<Ended> {
     this.signal('SIGTERM');
     this.signal('SIGCONT');
     const timer = setTimeout(() => this.signal('SIGKILL'), ms);

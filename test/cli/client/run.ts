@@ -29,6 +29,9 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
+/** The lock is lost soon after a fault, but not because one renewal is a few seconds late. */
+const SHORT_TTL = ['--ttl', '6s', '--grace', '1s'];
+
 /** Starts a command whose heartbeat shows whether it is still running. */
 async function beating(name: string, ...flags: string[]): Promise<Started> {
   const started = start(name, ...flags, '--', process.execPath, '-e', BEAT, join(folder.path, name));
@@ -266,7 +269,7 @@ describe.skipIf(!HAS_PROC)('when the lock of a command with a daemon is lost', (
   );
 
   it.concurrent('kills it even if the whole process group of holdfast run was killed', async ({ expect }) => {
-    const [started, daemon] = await withDaemon(['group-killed', '--ttl', '3s']);
+    const [started, daemon] = await withDaemon(['group-killed', ...SHORT_TTL]);
     process.kill(-started.process.pid!, 'SIGKILL');
     await using _ = await live.client().acquire('group-killed', { waitMs: 60_000 });
     expect(isRunning(daemon)).toBe(false);
@@ -275,7 +278,7 @@ describe.skipIf(!HAS_PROC)('when the lock of a command with a daemon is lost', (
 
 describe('when the lock is lost', () => {
   it.concurrent('ends the command in time even if holdfast run is stopped', async () => {
-    const started = await beating('stopped', '--ttl', '3s');
+    const started = await beating('stopped', ...SHORT_TTL);
     started.signal('SIGSTOP');
     await expectGoneBeforeNextGrant('stopped');
     started.signal('SIGCONT');
@@ -284,7 +287,7 @@ describe('when the lock is lost', () => {
   });
 
   it.concurrent('ends the command in time even if holdfast run is killed', async () => {
-    const started = await beating('killed', '--ttl', '3s');
+    const started = await beating('killed', ...SHORT_TTL);
     started.signal('SIGKILL');
     await expectGoneBeforeNextGrant('killed');
   });
@@ -300,7 +303,7 @@ describe('when the lock is lost', () => {
 
 describe('when the server does not respond', () => {
   it('exits without waiting for the release of a lock that it could not renew', async () => {
-    const started = start('silent', '--ttl', '3s', '--', 'sh', '-c', 'echo ready; exec cat');
+    const started = start('silent', ...SHORT_TTL, '--', 'sh', '-c', 'echo ready; exec cat');
     await started.waitForOutput(/ready/);
     live.server.signal('SIGSTOP');
     const exited = await started.exited;
@@ -315,14 +318,13 @@ describe('when the server is killed', () => {
     const long = start('long', '--ttl', '60s', '--', 'sh', '-c', 'echo ready; read line; echo $line');
     const short = start(
       'short',
-      '--ttl',
-      '3s',
+      ...SHORT_TTL,
       '--',
       'sh',
       '-c',
-      'trap "echo told" TERM; echo ready; sleep 9 & wait; wait',
+      'trap "echo told" TERM; echo ready; sleep 60 & wait; wait',
     );
-    const stubborn = await beating('stubborn', '--ttl', '3s');
+    const stubborn = await beating('stubborn', ...SHORT_TTL);
     await Promise.all([long.waitForOutput(/ready/), short.waitForOutput(/ready/)]);
     // Kill the guard of this run, so that it has to enforce the deadline itself.
     const guards = listProcesses().filter(

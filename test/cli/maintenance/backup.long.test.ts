@@ -13,7 +13,7 @@ import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
-const options = () => ({ folder: folder.path, args: ['--workers', '1', '--request-timeout-ms', '2000'] });
+const options = () => ({ folder: folder.path, args: ['--workers', '1'] });
 const at = (...parts: string[]): string => join(folder.path, ...parts);
 const shards = (words: string, env = {}): Promise<Ran> =>
   holdfast(['shards', ...words.split(' ')], folder.path, env);
@@ -54,6 +54,7 @@ it('copies a serving folder; the copy grants nothing until it is accepted, and t
   expect(statSync(at('live', 's0', 'data.mdb')).mode & 0o077).toBe(0);
   expect(readdirSync(at('data')).filter((name) => name.startsWith('backup'))).toEqual([]);
   const lost = await acquireAll(server, 'lost');
+  expect(statusesOf(lost)).toEqual([201]);
   await server.kill();
 
   // Nothing is left that could reveal the restore.

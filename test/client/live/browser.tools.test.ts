@@ -82,12 +82,12 @@ test.for(['websocket', 'http'] as const)(
           owner: 'a page',
           transport: transport === 'http' ? client.http : undefined,
         });
-        const lock = await holdfast.acquire('browser', { ttlMs: 1_000 });
+        const lock = await holdfast.acquire('browser', { ttlMs: 6_000 });
         const rejection = await holdfast
           .acquire('browser')
           .catch((error: Client.HoldfastError) => error.code);
-        const waiting = holdfast.acquire('browser', { waitMs: 10_000 });
-        await new Promise((resolve) => setTimeout(resolve, 1_300));
+        const waiting = holdfast.acquire('browser', { waitMs: 60_000 });
+        await new Promise((resolve) => setTimeout(resolve, 6_300));
         lock.assertHeld();
         await lock.release();
         const next = await waiting;

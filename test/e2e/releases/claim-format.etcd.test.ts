@@ -147,7 +147,7 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside
       expect((await http.release(name, lockToken)).status).toBe(204);
     await older.start();
     await processes.settled();
-    await current.stop();
+    expect(await current.stop()).toMatchObject({ code: 0 });
     expect(current.server.output).not.toContain('the handover timed out');
     for (const { name, lockToken } of exclusive)
       expect((await new HttpClient(older.url).renew(name, lockToken)).body).toMatchObject({ mode: 'shared' });

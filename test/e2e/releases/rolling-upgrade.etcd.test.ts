@@ -39,7 +39,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
       etcd: [etcd.endpoints],
       folder: folder.path,
       program,
-      args: ['--workers', '1'],
+      args: ['--workers', '1', '--request-timeout-ms', '60000'],
       // The first release doesn't know this setting, and has to read what the new one writes with it.
       env: { HOLDFAST_AUDIT: 'audit' },
     });

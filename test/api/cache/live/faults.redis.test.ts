@@ -117,7 +117,8 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
       await onRedis(server.port, async (redis) => {
         for (let i = 0; i < 500; i++) await redis.set(`other-${i}`, 'x'.repeat(50_000));
       });
-      expect(world.reader.isUp).toBe(true);
+      await hits(world);
+      expect(world.log.join()).not.toContain('OOM');
     });
   });
 

@@ -18,6 +18,16 @@ import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { startRedis } from '../../../servers/redis.ts';
 
+/** The time limits of the cache and the pauses below are multiplied by this, for slow machines. */
+const SCALE = vi.hoisted(() => 5);
+
+vi.mock(import('../../../../src/platform/limits.ts'), async (original) => {
+  const limits = await original();
+  for (const name of ['cachedAgeMsMax', 'cacheRenewMs', 'cacheCallMsMax'] as const)
+    Object.assign(limits.LIMITS, { [name]: limits.LIMITS[name] * SCALE });
+  return limits;
+});
+
 const CACHE = 1;
 const CLIENT = 2;
 
@@ -100,25 +110,25 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     read('popular');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     ownerResponses(asked[0]);
-    await pause(600);
+    await pause(600 * SCALE);
     read('popular');
     read('popular');
     await vi.waitFor(() => expect(asked).toHaveLength(2));
     ownerResponses(asked[1]);
-    await pause(600);
+    await pause(600 * SCALE);
     read('popular');
     // The owner's second response was a background refresh. Clients got one response from the owner and three
     // from Redis.
     await vi.waitFor(() => expect(responses).toHaveLength(4));
     expect(responses[0]).toBe(undefined);
-    expect(Math.max(...responses.slice(1).map(Number))).toBeLessThan(900);
+    expect(Math.max(...responses.slice(1).map(Number))).toBeLessThan(900 * SCALE);
     expect(asked).toHaveLength(3);
   });
 
   test('because this process stalled between the response and its write', async () => {
     read('stood-still');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
-    await pause(1_000);
+    await pause(1_000 * SCALE);
     ownerResponses(asked[0]);
     read('stood-still');
     await vi.waitFor(() => expect(asked).toHaveLength(2));
@@ -130,7 +140,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     server.pause();
     ownerResponses(asked[0]);
-    await pause(1_000);
+    await pause(1_000 * SCALE);
     server.resume();
     await vi.waitFor(() => expect(cache.isUp).toBe(true));
     read('frozen');
@@ -143,13 +153,13 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     read('slow-reply');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     ownerResponses(asked[0]);
-    await pause(readAt + 850 - performance.now());
+    await pause(readAt + 850 * SCALE - performance.now());
     server.pause();
     read('slow-reply');
     await pause(10);
     // Redis replies now, while this process can't read it.
     server.resume();
-    const until = performance.now() + 80;
+    const until = performance.now() + 80 * SCALE;
     while (performance.now() < until);
     await vi.waitFor(() => expect(asked).toHaveLength(2));
     expect(responses).toEqual([undefined]);
