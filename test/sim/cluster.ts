@@ -385,9 +385,10 @@ export class Cluster {
     const isLost = random.chance(loseRequest);
     const sent = isLost ? undefined : this.carry(random, client, wire, frame, extraMs);
     const cancel = (index: number) => {
-      if (sent === undefined || random.chance(loseRequest)) return;
+      if (sent === undefined || random.chance(loseRequest)) return false;
       const label = `${client} cancels a wait at ${wire.process?.id}`;
       this.reach(random, wire, label, 0, () => wire.connection?.cancel(sent, index));
+      return true;
     };
     if (!random.chance(duplicate)) return { wire: isLost ? 0 : wire.number, copies: 0, cancel };
     const other = random.chance(0.5) ? usual.process : random.pick(this.machines);

@@ -26,7 +26,8 @@ export interface Way {
   readonly wire: number;
   readonly copies: number;
   /** Sent after the frame: cancels the wait that is request `index`. */
-  cancel(index: number): void;
+  /** Returns false if the cancellation is lost. */
+  cancel(index: number): boolean;
 }
 
 /** A frame that a client sends, with the callbacks for its replies. */
@@ -277,9 +278,7 @@ export class Client {
       records.push(record);
       open.add(index);
       queue[index].cancel = () => {
-        if (!open.has(index)) return;
-        record.cancelledAt = Math.min(record.cancelledAt, this.now);
-        way.cancel(index);
+        if (open.has(index) && way.cancel(index)) record.cancelledAt = Math.min(record.cancelledAt, this.now);
       };
       if (queue[index].isCancelled) queue[index].cancel();
     }

@@ -80,7 +80,7 @@ export interface OpRecord {
   unheardAt: number;
   /**
    * For a wait: when the client was first told that it is in the queue, and when it
-   * cancelled the wait. Infinity: never.
+   * sent a cancellation that the network did not lose. Infinity: never.
    */
   queuedAt: number;
   cancelledAt: number;
