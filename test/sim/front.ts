@@ -283,9 +283,9 @@ export class Front implements ConnectionHost {
       open: this.audit.watch(open),
       routing: {
         forwardDone: (slot) => routing.forwardDone(slot),
-        returned: (op) => {
+        returned: (op, sequence) => {
           this.audit.returned(op);
-          routing.returned(op);
+          routing.returned(op, sequence);
         },
         linkUp: (peer) => routing.linkUp(peer),
       },

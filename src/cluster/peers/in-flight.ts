@@ -40,6 +40,8 @@ export class InFlight {
   slot = new Uint16Array(FIRST_CAPACITY);
   kind = new Uint8Array(FIRST_CAPACITY);
   flags = new Uint8Array(FIRST_CAPACITY);
+  /** The number of forwards that were added before this one. */
+  sequence = new Float64Array(FIRST_CAPACITY);
   private waitMs = new Uint32Array(FIRST_CAPACITY);
   private attached = new Uint8Array(FIRST_CAPACITY);
   private generation = new Uint16Array(FIRST_CAPACITY);
@@ -49,6 +51,7 @@ export class InFlight {
   private firstFree = NONE;
   private lastFree = NONE;
   private untouched = 0;
+  private added = 0;
 
   get isFull(): boolean {
     return this.count - this.attachedCount >= LIMITS.peerRequestsMax;
@@ -69,6 +72,7 @@ export class InFlight {
     this.slot[i] = op.slot;
     this.kind[i] = op.kind;
     this.flags[i] = op.flags;
+    this.sequence[i] = this.added++;
     this.waitMs[i] = op.waitMs;
     this.attached[i] = 0;
     if (op.flags & OpFlag.madeToken) {
@@ -178,6 +182,7 @@ export class InFlight {
     this.slot = copied(this.slot, new Uint16Array(capacity));
     this.kind = copied(this.kind, new Uint8Array(capacity));
     this.flags = copied(this.flags, new Uint8Array(capacity));
+    this.sequence = copied(this.sequence, new Float64Array(capacity));
     this.waitMs = copied(this.waitMs, new Uint32Array(capacity));
     this.attached = copied(this.attached, new Uint8Array(capacity));
     this.generation = copied(this.generation, new Uint16Array(capacity));

@@ -74,7 +74,7 @@ export interface ForwardRouting {
    * The peer doesn't own the slot, or the op was never sent. The op is unchanged; no `forwardDone`
    * follows.
    */
-  returned(op: Op): void;
+  returned(op: Op, sequence: number): void;
   /** The link to `process` is up, so ops that were waiting for it can be sent. */
   linkUp(process: string): void;
 }
@@ -361,7 +361,7 @@ export class PeerLink {
   private returnToRouting(i: number, op: Op): void {
     this.inFlight.restore(i, op);
     this.inFlight.remove(i);
-    this.settings.routing.returned(op);
+    this.settings.routing.returned(op, this.inFlight.sequence[i]);
   }
 
   private finish(i: number): void {

@@ -17,6 +17,7 @@ import { NO_FORWARDER } from './forwarding/forwarder.ts';
 import { NOBODY } from './local-ownership.ts';
 import { TtlGate } from '../longest-ttl/gate.ts';
 import { OpenForwards } from './forwarding/open-forwards.ts';
+import { ReturnOrder } from './forwarding/return-order.ts';
 import type { Term } from './owner-map.ts';
 import { NO_REJECTER } from './rejecter.ts';
 import type { SlotOwnership } from './slot-ownership.ts';
@@ -30,6 +31,7 @@ export class ClientRouter {
   private readonly ownership: SlotOwnership;
   private readonly clock: Clock;
   private readonly forwards: OpenForwards;
+  private readonly returnOrder = new ReturnOrder();
   private readonly cleanup: ForwardCleanup;
   private readonly waiting: UnroutedOps;
   private readonly onRetry: (slot: number) => void;
@@ -105,13 +107,16 @@ export class ClientRouter {
 
   /** A forward for the slot completed or was abandoned. Returns whether it was the last one in flight. */
   forwardDone(slot: number): boolean {
-    return this.forwards.done(slot);
+    const isLast = this.forwards.done(slot);
+    if (isLast) this.returnOrder.restore(slot, this.waiting);
+    return isLast;
   }
 
   /** Queues a forward that the other process rejected with `not_owner`. `forwardDone` follows. */
-  forwardReturned(op: Op): void {
+  forwardReturned(op: Op, sequence: number): void {
     const { slot } = op;
     op.flags &= ~OpFlag.forwarded;
+    this.returnOrder.returned(op, sequence);
     this.returned(op);
     const term = this.forwards.returned(slot);
     // The map still shows the term that rejected the op, so either the map or the owner is slightly

@@ -259,11 +259,14 @@ export class Routing {
     if (this.clients.forwardDone(slot)) this.sendWaiting(slot);
   }
 
-  /** A forward was rejected because its term doesn't own the slot. The op is unchanged. */
-  returned(op: Op): void {
+  /**
+   * A forward was rejected because its term doesn't own the slot. The op is unchanged.
+   * @param sequence the position of the op among the forwards of its link
+   */
+  returned(op: Op, sequence: number): void {
     if (op.kind === Kind.list) return this.rejecter.reject(op.connection, op.id, 'moving');
     this.readyWorker[op.slot] = NOBODY;
-    this.clients.forwardReturned(op);
+    this.clients.forwardReturned(op, sequence);
     this.forwardDone(op.slot);
   }
 

@@ -4,7 +4,7 @@
  *
  * Each slot has two queues. Ops that a worker or another process sent back are
  * older than the ops that already wait here, so they go first, in the order in
- * which they came back.
+ * which they came back unless they are sorted (forwarding/return-order.ts).
  */
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -68,6 +68,23 @@ class Fifo {
     batch.length = to;
   }
 
+  /** Sorts the records by `rankOf`. Those of equal rank keep their order. */
+  sort(op: Op, rankOf: (op: Op) => number): void {
+    const { batch } = this;
+    const records: { bytes: Uint8Array; rank: number }[] = [];
+    for (let at = this.at; at < batch.length;) {
+      const next = readRecord(batch, at, op);
+      records.push({ bytes: batch.bytes.slice(at, next), rank: rankOf(op) });
+      at = next;
+    }
+    let to = this.at;
+    for (const { bytes } of records.sort((a, b) => a.rank - b.rank)) {
+      batch.bytes.set(bytes, to);
+      to += bytes.length;
+    }
+    this.isUnsorted = true;
+  }
+
   /** Reclaims the space of removed records, or doubles the buffer. */
   private ensureCapacity(size: number): void {
     const { batch, at } = this;
@@ -119,6 +136,11 @@ export class UnroutedOps {
   /** Adds an op that a worker or another process sent back. Returns false if the queue is full. */
   addReturned(op: Op): boolean {
     return this.addTo(op, true);
+  }
+
+  /** Sorts the ops of `slot` that were sent back, lowest rank first. */
+  sortReturned(slot: number, rankOf: (op: Op) => number): void {
+    this.queues.get(slot)?.returned?.sort(this.op, rankOf);
   }
 
   /** The next op of `slot`; valid until the next call. */

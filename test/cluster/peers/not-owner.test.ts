@@ -132,6 +132,7 @@ describe('not_owner', () => {
     sender.forward(pair.op(3, { slot: 6 }));
     pair.run();
     expect(keysOf(sender.returned)).toEqual(['k1', 'k2']);
+    expect(sender.sequences).toEqual([0, 1]);
     expect(keysOf(owner.taken)).toEqual(['k3']);
     sender.forward(pair.op(4, { slot: 5 }));
     pair.run();

@@ -105,6 +105,8 @@ export class Sender {
     key: string;
     flags: number;
   }[] = [];
+  /** The sequence number of each returned op. */
+  readonly sequences: number[] = [];
   readonly up: string[] = [];
   readonly told: Told[] = [];
   readonly logged: string[] = [];
@@ -124,7 +126,8 @@ export class Sender {
           this.done.push(slot);
           this.react();
         },
-        returned: (op) => {
+        returned: (op, sequence) => {
+          this.sequences.push(sequence);
           const { id, connection, receivedAt, slot, flags } = op;
           const key = Buffer.from(op.bytes.slice(op.keyAt, op.keyAt + op.keyLength)).toString();
           this.returned.push({ id, connection, receivedAt, slot, key, flags });

@@ -86,7 +86,7 @@ describe('forwarding', () => {
     rig.submit('a', 2);
     rig.submit('a', 3);
     const back = (id: number): void =>
-      rig.routing.returned(Object.assign(opOf('a', id), { slot, flags: OpFlag.full | OpFlag.forwarded }));
+      rig.routing.returned(Object.assign(opOf('a', id), { slot, flags: OpFlag.full | OpFlag.forwarded }), id);
     rig.routing.forwardDone(slot);
     back(2);
     rig.submit('a', 4);
@@ -99,11 +99,24 @@ describe('forwarding', () => {
     expect(ids(rig.forwarded)).toEqual([1, 2, 3, 2, 3, 4]);
   });
 
+  test('rejected ops are sent again in their first order, however they came back', () => {
+    rig.terms(termOf(FOREIGN, 'other'));
+    const slot = rig.submit('a', 1);
+    rig.give(slot, FOREIGN);
+    for (const id of [2, 3, 4]) rig.submit('a', id);
+    for (const id of [3, 4, 2]) rig.routing.returned(Object.assign(opOf('a', id), { slot }), id);
+    rig.submit('a', 5);
+    // The response to the first op arrives last.
+    rig.routing.forwardDone(slot);
+    rig.clock.advance(LIMITS.notOwnerRetryMs);
+    expect(ids(rig.forwarded).slice(4)).toEqual([2, 3, 4, 5]);
+  });
+
   test('the delay doubles while the owner keeps rejecting, until something changes', () => {
     rig.terms(termOf(FOREIGN, 'other'));
     const slot = rig.submit('a', 1);
     rig.give(slot, FOREIGN);
-    const reject = (): void => rig.routing.returned(Object.assign(opOf('a', 1), { slot }));
+    const reject = (): void => rig.routing.returned(Object.assign(opOf('a', 1), { slot }), 1);
     let asked = 1;
     for (const waitMs of [20, 40, 80, 160, 320, 500, 500]) {
       reject();
@@ -124,12 +137,12 @@ describe('forwarding', () => {
     rig.terms(termOf(FOREIGN, 'other'), termOf(second, 'third'));
     const slot = rig.submit('a', 1);
     rig.give(slot, FOREIGN);
-    rig.routing.returned(Object.assign(opOf('a', 1), { slot }));
+    rig.routing.returned(Object.assign(opOf('a', 1), { slot }), 1);
     expect(ids(rig.forwarded)).toEqual([1]);
     rig.give(slot, second);
     expect(rig.forwarded.map(({ term }) => term)).toEqual([FOREIGN, second]);
     rig.give(slot, FOREIGN);
-    rig.routing.returned(Object.assign(opOf('a', 1), { slot }));
+    rig.routing.returned(Object.assign(opOf('a', 1), { slot }), 1);
     expect(rig.forwarded.map(({ term }) => term)).toEqual([FOREIGN, second, FOREIGN]);
   });
 
@@ -154,7 +167,7 @@ describe('forwarding', () => {
   });
 
   test('a page of a listing is not sent again', () => {
-    rig.routing.returned(Object.assign(opOf('', 3), { kind: Kind.list, slot: 0 }));
+    rig.routing.returned(Object.assign(opOf('', 3), { kind: Kind.list, slot: 0 }), 3);
     expect(rig.rejected).toEqual([{ connection: 5, id: 3, code: 'moving' }]);
   });
 });

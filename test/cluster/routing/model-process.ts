@@ -194,10 +194,11 @@ export class ModelLink {
       this.from.respond(original.id, outcome);
       return this.from.routing.forwardDone(original.slot);
     }
+    const sequence = forward.id;
     forward.connection = original.connection;
     forward.id = original.id;
     forward.receivedAt = original.receivedAt;
-    this.from.routing.returned(forward);
+    this.from.routing.returned(forward, sequence);
   }
 
   /** Gives up all forwards in flight; the receiving end reads no more. */

@@ -325,6 +325,13 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 200,
   },
   {
+    name: 'forwards are sent again in the order in which they came back',
+    file: 'src/cluster/routing/client-router.ts',
+    find: 'if (isLast) this.returnOrder.restore(slot, this.waiting);',
+    replace: '',
+    tests: 'test/cluster/routing/forwarding.test.ts',
+  },
+  {
     name: 'ops of a slot go to its new owner while forwards to the old one are in flight',
     file: 'src/cluster/routing/forwarding/open-forwards.ts',
     find: 'return this.returning[slot] === 0 && this.term[slot] === term;',
