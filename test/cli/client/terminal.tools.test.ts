@@ -1,6 +1,7 @@
 /** The commands in a terminal. Needs bash, script(1) of util-linux and timeout(1). */
 import { describe, it } from 'vitest';
 import { widthOf } from '../../../src/cli/client/fitting.ts';
+import { readProcFile } from '../../../src/cli/client/run/process-table.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
 import { useServer } from '../../client/live/server.ts';
 import { startIfInstalled } from '../../servers/installed.ts';
@@ -70,10 +71,12 @@ const SESSIONS: readonly (readonly [string, (terminal: Terminal) => Promise<unkn
     async (terminal) => {
       terminal.workspace.script(
         'steps',
-        `$RUN sh -c 'trap "exit 130" INT; echo 1 >>log; while [ -d bin ]; do sleep 0.02; done'; echo $? >>log`,
+        `echo $$ >pid; $RUN sh -c 'trap "exit 130" INT; echo 1 >>log; while [ -d bin ]; do sleep 0.02; done'; echo $? >>log`,
       );
       terminal.type('bash steps\n');
       await terminal.wrote('log', '1');
+      // Bash survives the signal only once it has begun to wait for the step.
+      await until(() => readProcFile(Number(terminal.workspace.read('pid')), 'stat')!.includes(') S '));
       terminal.type(CTRL_C);
       return [await terminal.prompt(), terminal.workspace.read('log')];
     },
