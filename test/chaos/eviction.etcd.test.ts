@@ -18,7 +18,8 @@ import { Contenders } from './contenders.ts';
 import { HeldLocks } from './held-locks.ts';
 
 const SOON = { timeout: 30_000, interval: 50 };
-const TEST_MS = 120_000;
+/** etcd extends leases to 1.5 election timeouts: 12 s, so that an eviction does not race the lease. */
+const LONG_LEASES = [['election-timeout', '8000']] as const;
 
 /** The causes for which the current run of `evictor` has evicted the process at the address of `victim`. */
 function evictions(evictor: ManagedProcess, victim: ManagedProcess): string[] {
@@ -63,7 +64,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
 
   beforeAll(async () => {
     folder = await temporaryFolder();
-    etcd = await startTestEtcd();
+    etcd = await startTestEtcd({ settings: LONG_LEASES });
     const program = release === undefined ? {} : { program: (await provideRelease(release)).path };
     const args = ['--workers', release === undefined ? '2' : '1'];
     processes = await Processes.start({
@@ -116,36 +117,27 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
       const metrics = await (await fetch(`${evictor.url}/metrics`)).text();
       expect(metrics).toContain('holdfast_evictions_total{shard="s0",cause="silent"} 1');
     },
-    TEST_MS,
   );
 
-  test.sequential(
-    'evicts it when it is killed',
-    async () => {
-      await linked(evictor);
-      await victim.kill();
-      await held.renew(evictor.wsUrl, names);
-      await vi.waitFor(
-        () => expect(evictions(evictor, victim)).toEqual(['silent', 'connection_refused']),
-        SOON,
-      );
-    },
-    TEST_MS,
-  );
+  test.sequential('evicts it when it is killed', async () => {
+    await linked(evictor);
+    await victim.kill();
+    await held.renew(evictor.wsUrl, names);
+    await vi.waitFor(
+      () => expect(evictions(evictor, victim)).toEqual(['silent', 'connection_refused']),
+      SOON,
+    );
+  });
 
-  test.sequential(
-    'evicts it as its predecessor after a restart on the same port',
-    async () => {
-      await evictor.stop();
-      await victim.start();
-      await held.renew(victim.wsUrl, names);
-      await victim.kill();
-      await detachFromLeases(etcd);
-      victim.program = undefined;
-      await victim.start();
-      await held.renew(victim.wsUrl, names);
-      await vi.waitFor(() => expect(evictions(victim, victim)).toEqual(['restarted']), SOON);
-    },
-    TEST_MS,
-  );
+  test.sequential('evicts it as its predecessor after a restart on the same port', async () => {
+    await evictor.stop();
+    await victim.start();
+    await held.renew(victim.wsUrl, names);
+    await victim.kill();
+    await detachFromLeases(etcd);
+    victim.program = undefined;
+    await victim.start();
+    await held.renew(victim.wsUrl, names);
+    await vi.waitFor(() => expect(evictions(victim, victim)).toEqual(['restarted']), SOON);
+  });
 });
