@@ -25,8 +25,7 @@ import { SimClock } from '../world/sim-clock.ts';
 export interface Way {
   readonly wire: number;
   readonly copies: number;
-  /** Sent after the frame: cancels the wait that is request `index`. */
-  /** Returns false if the cancellation is lost. */
+  /** Sent after the frame: cancels the wait that is request `index`. Returns false if it is lost. */
   cancel(index: number): boolean;
 }
 

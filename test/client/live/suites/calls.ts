@@ -59,10 +59,10 @@ describe.concurrent.each([
 
   test('a session renews all its locks, and its end releases them', async () => {
     const holdfast = client();
-    const session = await holdfast.session({ ttlMs: 3_000 });
+    const session = await holdfast.session({ ttlMs: 4_500 });
     const locks = await Promise.all(['a', 'b', 'c'].map((name) => session.acquire(named(`session/${name}`))));
     await expect(session.acquire(named('session/d'), { ttlMs: 5_000 })).rejects.toThrow(/session/);
-    await pause(3_200);
+    await pause(4_700);
     for (const lock of locks) lock.assertHeld();
     expect(session.remainingMs()).toBeGreaterThan(0);
     await locks[0].release();

@@ -69,9 +69,9 @@ describe.concurrent.each(services)('a lock of %s', (_, service) => {
 
   test('is waited for in turn, and renews itself while it is held', async () => {
     const holdfast = service.client();
-    const first = await holdfast.acquire('turns', { ttlMs: 3_000 });
+    const first = await holdfast.acquire('turns', { ttlMs: 4_500 });
     const waiting = holdfast.acquire('turns', { waitMs: 60_000 });
-    await pause(3_200);
+    await pause(4_700);
     first.assertHeld();
     const released = first.release();
     const second = await waiting;
