@@ -1,5 +1,5 @@
 /**
- * The groups of tests. `npm test` runs those that need only Node: `logic`, `parts` and `embedded`.
+ * The groups of tests. `npm test` runs those that need only Node: `unit`, `isolated` and `embedded`.
  * Every other file has its group in its name, such as `takeover.etcd.test.ts`.
  */
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -9,15 +9,22 @@ const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
 const CLIENTS = 'test/**/*.clients.test.ts';
 const NODE_VERSIONS = 'test/node-versions/*.test.ts';
 const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, CLIENTS, NODE_VERSIONS];
-/** They only compute. They share processes, because starting one takes longer than most of them. */
-const LOGIC = [
-  'test/{console,loadtest,lock,protocol,sim}/**/*.test.ts',
-  'test/{cli/capacity,cluster/{admin,longest-ttl,routing},platform/{config,metrics},storage/slots}/*.test.ts',
-  'test/worker/*.test.ts',
-  'test/worker/{activity,handover,maintenance,ownership,takeover}/*.test.ts',
+/**
+ * They replace modules or change global state, so each gets its own process. Other unit tests share processes
+ * and modules, because loading those takes longer than most of the tests.
+ */
+const ISOLATED = [
+  'test/{api/added-option,bench/alternatives/measure,storage/embedded/{copy,folder-lock}}.test.ts',
+  'test/{client/tracing,platform/traces/traces}.test.ts',
 ];
 /** They start the program from dist/, as users do. */
-const PROGRAM = ['test/{e2e,cli,deploy}/**/*.test.ts', 'test/**/live/**/*.test.ts'];
+const PROGRAM = [
+  'test/{e2e,deploy}/**/*.test.ts',
+  'test/cli/*.test.ts',
+  'test/cli/!(capacity)/**/*.test.ts',
+  'test/**/live/**/*.test.ts',
+  'test/client/package.test.ts',
+];
 /** They use the listener, so they run once more with `--front node`. */
 const API = [
   'test/api/**/{http,http-*,*-http,*-socket,exceptions,host-check,keys,lifecycle,listing,orphans,processes}.test.ts',
@@ -58,14 +65,14 @@ const SETUP = { globalSetup: 'test/servers/setup.ts' };
 export default defineConfig({
   test: {
     projects: [
-      group('logic', {
-        include: LOGIC,
-        exclude: NOT_IN_NPM_TEST,
+      group('unit', {
+        include: ['test/**/*.test.ts'],
+        exclude: [...ISOLATED, ...PROGRAM, ...NOT_IN_NPM_TEST],
         isolate: false,
-        setupFiles: ['test/patience.ts', 'test/fresh-modules.ts'],
+        setupFiles: ['test/patience.ts', 'test/shared-process.ts'],
       }),
-      group('parts', { include: ['test/**/*.test.ts'], exclude: [...LOGIC, ...PROGRAM, ...NOT_IN_NPM_TEST] }),
-      group('embedded', { ...SETUP, include: PROGRAM, exclude: [...LOGIC, ...NOT_IN_NPM_TEST] }),
+      group('isolated', { include: ISOLATED }),
+      group('embedded', { ...SETUP, include: PROGRAM, exclude: NOT_IN_NPM_TEST }),
       group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
       ...NAMED_GROUPS.map((name) => group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`] })),
       group('clients', { ...SETUP, include: [CLIENTS], maxConcurrency: 32 }),

@@ -1,6 +1,6 @@
 /** Tests `holdfast/client` as users get it when they install the package. */
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -14,22 +14,15 @@ const MINIFIED_BYTES_MAX = 42_000;
 const GZIPPED_BYTES_MAX = 14_500;
 let folder: string;
 
-/** The package as it is installed: with its own package.json, and dist/ built for this test. */
+/** The package as it is installed: package.json and dist/, without the sources. */
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'holdfast-package-'));
   const installed = join(folder, 'node_modules', 'holdfast');
   await mkdir(installed, { recursive: true });
   await symlink(join(ROOT, 'package.json'), join(installed, 'package.json'));
-  const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
-  await run(process.execPath, [
-    compiler,
-    '-p',
-    join(ROOT, 'tsconfig.build.json'),
-    '--outDir',
-    join(installed, 'dist'),
-  ]);
+  await cp(join(ROOT, 'dist'), join(installed, 'dist'), { recursive: true });
   await symlink(join(ROOT, 'node_modules/ws'), join(folder, 'node_modules/ws'));
-}, 120_000);
+});
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
 test('it is small in a browser, and nothing of Node or the server is in it', async () => {
