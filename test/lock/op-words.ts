@@ -81,6 +81,7 @@ export function keyOf(words: OpWords): Uint8Array {
 }
 
 const NOTHING = new Uint8Array(0);
+const OTHER_BYTES = Uint8Array.of(1, 2, 3, 4, 5);
 
 /** Builds an op with other bytes before it, as in a batch. */
 export function opOf(words: OpWords): Op {
@@ -96,9 +97,9 @@ export function opOf(words: OpWords): Op {
     encoder.encode(words.principal ?? ''),
     words.batch === undefined || isStub ? NOTHING : tokenBytes(words.batch),
   ];
-  op.bytes = Uint8Array.from([1, 2, 3, 4, 5, ...texts.flatMap((text) => [...text])]);
+  op.bytes = new Uint8Array(Buffer.concat([OTHER_BYTES, ...texts]));
   const at: number[] = [];
-  let next = 5;
+  let next = OTHER_BYTES.length;
   for (const text of texts) {
     at.push(next);
     next += text.length;

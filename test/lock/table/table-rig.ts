@@ -108,9 +108,8 @@ export class TablePair {
   compare(): void {
     const { claims, map } = this;
     expect(claims.count).toBe(map.size);
-    const rows = claims.rows();
-    expect(rows.length).toBe(map.size);
-    expect(new Set(rows)).toEqual(new Set([...map.values()].map(({ row }) => row)));
+    const rows = Uint32Array.from(map.values(), ({ row }) => row);
+    expect(Uint32Array.from(claims.rows()).sort()).toEqual(rows.sort());
     let bytes = 0;
     for (const key of KEYS) {
       const known = map.get(key);
