@@ -152,4 +152,36 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside
     for (const { name, lockToken } of exclusive)
       expect((await new HttpClient(older.url).renew(name, lockToken)).body).toMatchObject({ mode: 'shared' });
   });
+
+  it.sequential('a rollback whose handover did not finish can be repeated, and loses no claim', async () => {
+    await older.stop();
+    await current.start();
+    // Each downgrade leaves a journal record that the older process cannot read.
+    const claims: Claim[] = [];
+    for (const name of NAMES.map((one) => `again-${one}`)) {
+      const claim = (await http.acquire(name, { ttlMs: 600_000 })).body as Claim;
+      await vi.waitUntil(async () => (await http.downgrade(name, claim.lockToken)).status === 200, PATIENT);
+      claims.push(claim);
+    }
+    await older.start();
+    await processes.settled();
+    const before = await Owners.read([etcd.endpoints]);
+    const kept = claims.filter(({ name }) => before.addressOf(name) === current.address);
+    // Like a handover that times out, this leaves slots that can be loaded only from the journal.
+    await current.kill();
+    await vi.waitUntil(async () => {
+      const owners = await Owners.read([etcd.endpoints]);
+      return kept.some(({ name }) => owners.addressOf(name) === older.address);
+    }, PATIENT);
+
+    // The steps in docs/operating/upgrading.md.
+    await older.stop();
+    await current.start();
+    for (const { name, lockToken } of claims) expect((await http.renew(name, lockToken)).status).toBe(200);
+    await older.start();
+    await processes.settled();
+    expect(await current.stop()).toMatchObject({ code: 0 });
+    for (const { name, lockToken } of claims)
+      expect((await new HttpClient(older.url).renew(name, lockToken)).status).toBe(200);
+  });
 });
