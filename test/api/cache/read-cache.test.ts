@@ -30,8 +30,8 @@ class Started {
   /** The id of the last read that was sent to an owner. */
   askedId = 0;
   readonly log: string[] = [];
-  /** Advances only when the test says so, however busy the machine is. */
-  now = systemClock.now();
+  /** Advances only when the test says so. It is a whole number, so that ages have no rounding error. */
+  now = 60_000_000;
   /** The time that Redis returns to calls that request it. */
   redisMs = 1_000_000;
   /** Number of calls that requested the time. */
