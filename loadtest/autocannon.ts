@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import autocannon from 'autocannon';
 import { Command } from 'commander';
 import { CpuSampler } from './cpu.ts';
-import { freePorts } from '../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../src/cli/dev/servers/ports.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
 import { aligned } from './report/text.ts';
 

@@ -16,7 +16,7 @@ import type { ChainedEvent } from '../../src/audit/chain.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
 import { KafkaProducer } from '../../src/audit/kafka/producer.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import { chained } from '../../test/servers/audit-events.ts';
 import { TestKafka } from '../../test/servers/kafka.ts';

@@ -1,6 +1,6 @@
 /** The faults that are injected into Redis, one after another, during cached reads. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import {
   joinRedisCluster,

@@ -2,7 +2,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { command, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Child } from '../../src/cli/dev/servers/children.ts';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { startTestEtcd } from '../servers/etcd.ts';
 
 export interface ApiServer {

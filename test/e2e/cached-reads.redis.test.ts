@@ -1,7 +1,7 @@
 /** Cached reads over two processes and a real Redis, as clients see them. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { localTls } from '../../src/cli/dev/local-authority.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';

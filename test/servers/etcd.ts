@@ -5,9 +5,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { Child } from '../../src/cli/dev/servers/children.ts';
-import { freePorts, startEtcd } from '../../src/cli/dev/servers/etcd.ts';
+import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import type { EtcdCluster, EtcdMember, EtcdOptions } from '../../src/cli/dev/servers/etcd.ts';
 
 export type { EtcdCluster, EtcdMember } from '../../src/cli/dev/servers/etcd.ts';
@@ -53,7 +55,7 @@ export async function startGrpcProxy(
   const child = new Child({ command: cluster.binary.path, args, stdio: 'ignore' });
   while (!(await fetch(`${url}/health`).catch(() => undefined))?.ok) {
     if (!child.isRunning) throw new Error('etcd grpc-proxy ended while starting');
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await pause(50);
   }
   return { url, stop: async () => void (await child.stop(1_000)) };
 }
@@ -76,29 +78,40 @@ export async function startTestShards(members: readonly (1 | 3)[]): Promise<Etcd
   throw failed.reason;
 }
 
-/** Returns the current leader of the cluster, as reported by any member. */
+const LEADER_MS = 60_000;
+
+/** Returns the member that reports itself as the leader. Members may be stopped or paused. */
 export async function leaderOf(cluster: EtcdCluster): Promise<EtcdMember> {
-  for (let tries = 0; tries < 100; tries++) {
-    for (const member of cluster.members) {
-      const status = await statusOf(member);
-      if (status !== undefined && status.leader === status.header.member_id) return member;
-    }
-    await new Promise((resolve) => setTimeout(resolve, 100));
+  const search = new AbortController();
+  const timer = setTimeout(() => search.abort(), LEADER_MS);
+  try {
+    return await Promise.any(cluster.members.map((member) => untilLeader(member, search.signal)));
+  } catch (error) {
+    throw new Error(`no leader: ${(error as AggregateError).errors.join('; ')}`, { cause: error });
+  } finally {
+    clearTimeout(timer);
+    search.abort();
   }
-  throw new Error(`no leader: ${cluster.endpoints.join(', ')}`);
 }
 
 interface MemberStatus {
-  readonly header: { readonly member_id: string };
-  readonly leader: string;
+  readonly header?: { readonly member_id: string };
+  readonly leader?: string;
 }
 
-async function statusOf(member: EtcdMember): Promise<MemberStatus | undefined> {
-  try {
-    const url = `${member.url}/v3/maintenance/status`;
-    const response = await fetch(url, { method: 'POST', body: '{}', signal: AbortSignal.timeout(1_000) });
-    return (await response.json()) as MemberStatus;
-  } catch {
-    return undefined;
+/** Polls until the member leads. When `signal` aborts, throws with the member's state and last response. */
+async function untilLeader(member: EtcdMember, signal: AbortSignal): Promise<EtcdMember> {
+  let last = 'no response';
+  for (; !signal.aborted; await pause(100)) {
+    try {
+      const url = `${member.url}/v3/maintenance/status`;
+      last = await (await fetch(url, { method: 'POST', body: '{}', signal })).text();
+      const { header, leader } = JSON.parse(last) as MemberStatus;
+      if (leader !== undefined && leader === header?.member_id) return member;
+    } catch (error) {
+      if (!signal.aborted) last = String((error as Error).cause ?? error);
+    }
   }
+  const state = member.pid === undefined ? `ended with ${await member.ended}` : 'running';
+  throw new Error(`${member.url} (${state}): ${last}`);
 }

@@ -9,7 +9,7 @@ import {
   ResourcePatternTypes,
   ResourceTypes,
 } from '@platformatic/kafka';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { KafkaServer } from '../../src/cli/dev/servers/kafka.ts';
 

@@ -1,7 +1,7 @@
 /** A real PostgreSQL for tests, on a free port and with data in a temporary folder. */
 import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { PostgresServer } from '../../src/cli/dev/servers/postgres.ts';
 

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { pause } from './holdfast.ts';

@@ -1,5 +1,5 @@
 /** A real S3 server for tests, on a free port. */
-import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { type S3Access, S3Server as Server } from '../../src/cli/dev/servers/s3.ts';
 

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 import { providePackage, startProgram } from '../program.ts';

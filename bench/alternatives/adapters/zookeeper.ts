@@ -9,7 +9,7 @@
 import { access, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import zookeeper, { type Client } from 'node-zookeeper-client';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 import { providePackage, startProgram } from '../program.ts';

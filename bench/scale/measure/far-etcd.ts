@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { Child, killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import type { Binary } from '../../../src/cli/dev/programs/provisioner.ts';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { Namespace, hasNetem } from './namespace.ts';
 

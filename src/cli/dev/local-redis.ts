@@ -3,7 +3,7 @@
  */
 import { join } from 'node:path';
 import { endedBySignals, reportExit } from './servers/children.ts';
-import { portOrAnyFree } from './local-shards.ts';
+import { portOrAnyFree } from './servers/ports.ts';
 import type { Say } from './programs/provide.ts';
 import { provideProgram } from './programs/table.ts';
 import { RedisServer } from './servers/redis.ts';

@@ -9,14 +9,14 @@
  *     haproxy.cfg       with --processes
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import * as z from 'zod';
 import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { reportExit } from './servers/children.ts';
-import { freePorts, startEtcd, type EtcdCluster, type EtcdOptions } from './servers/etcd.ts';
+import { startEtcd, type EtcdCluster, type EtcdOptions } from './servers/etcd.ts';
+import { freePorts, isFree, reserve } from './servers/ports.ts';
 import { provideProgram } from './programs/table.ts';
 import { CommandError, Exit } from '../exit.ts';
 import type { Say } from './programs/provide.ts';
@@ -160,7 +160,7 @@ function readPlan(root: string): Plan {
 async function portsOf(shard: number): Promise<number[]> {
   const client = FIRST_PORT + shard * PORT_STEP;
   const usual = client < PORTS_END ? [client, client + 1] : [];
-  const free = await Promise.all(usual.map(isFree));
+  const free = await Promise.all(usual.map(reserve));
   return usual.length > 0 && free.every(Boolean) ? usual : freePorts(2);
 }
 
@@ -185,18 +185,6 @@ export async function processPorts(
   for (const { name, port } of plan.processes.slice(0, count)) await mustBeFree(name, [port], planPath(root));
   if (processes.length > plan.processes.length) writePlan(root, { ...plan, processes });
   return processes.slice(0, count);
-}
-
-export async function portOrAnyFree(port: number): Promise<number> {
-  return (await isFree(port)) ? port : (await freePorts(1))[0];
-}
-
-export function isFree(port: number): Promise<boolean> {
-  const server = createServer();
-  return new Promise((done) => {
-    server.once('error', () => done(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => done(true)));
-  });
 }
 
 function writeShardsFile(root: string, plan: Plan): string {

@@ -7,7 +7,7 @@ import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { ChainedEvent } from '../../../src/audit/chain.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
 import type { KafkaSettings } from '../../../src/platform/config/kafka.ts';
 import { pause, ROOT, temporaryFolder } from '../../servers/holdfast.ts';

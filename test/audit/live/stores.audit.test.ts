@@ -14,7 +14,7 @@ import { restoreDay } from '../../../src/audit/archive/s3/restore.ts';
 import { SinkHealth, type SinkRun } from '../../../src/audit/archive/retries.ts';
 import { type ArchivedEvent, readArchived } from '../../../src/audit/archive/postgres/rows.ts';
 import type { AuditEvent } from '../../../src/audit/event.ts';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
 import { holdfast } from '../../cli/command.ts';

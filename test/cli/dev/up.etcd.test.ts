@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { isFree } from '../../../src/cli/dev/local-shards.ts';
+import { isFree } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { redisMissing } from '../../servers/missing/redis.ts';

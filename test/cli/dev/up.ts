@@ -3,28 +3,24 @@ import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { isFree } from '../../../src/cli/dev/local-shards.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { ROOT } from '../../servers/holdfast.ts';
 
-/** These ports are below the ephemeral range. */
-const [FIRST_PORT, BLOCK, BLOCKS] = [20_000, 10, 1_200];
+/** The port of `up` itself, and those of its processes, which follow it. */
+const NEIGHBOURS = 6;
 
 /**
- * Returns a free port for `holdfast up` in `folder`, and records neighbouring ports for its two shards. With
- * etcd's default ports, a concurrent test could take them between two runs.
+ * Returns a free port for `holdfast up` in `folder`, and records ports for its two shards. With etcd's default
+ * ports, a concurrent test could take them between two runs.
  */
 export async function planPorts(folder: string): Promise<number> {
-  for (let block = process.pid % BLOCKS; ; block = (block + 1) % BLOCKS) {
-    const ports = Array.from({ length: BLOCK }, (_, i) => FIRST_PORT + block * BLOCK + i);
-    if (!(await Promise.all(ports.map(isFree))).every(Boolean)) continue;
-    const shards = ['s0', 's1'].map((name, i) => ({
-      name,
-      client: ports[6 + 2 * i],
-      peer: ports[7 + 2 * i],
-    }));
-    mkdirSync(join(folder, 'up'), { recursive: true, mode: 0o700 });
-    writeFileSync(join(folder, 'up', 'up.json'), JSON.stringify({ shards }));
-    return ports[0];
+  const ports = await freePorts(4);
+  const shards = ['s0', 's1'].map((name, i) => ({ name, client: ports[2 * i], peer: ports[2 * i + 1] }));
+  mkdirSync(join(folder, 'up'), { recursive: true, mode: 0o700 });
+  writeFileSync(join(folder, 'up', 'up.json'), JSON.stringify({ shards }));
+  for (;;) {
+    const block = await freePorts(NEIGHBOURS);
+    if (block.every((port, i) => port === block[0] + i)) return block[0];
   }
 }
 

@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { checkFileSystem } from '../../../src/cli/doctor/disk.ts';
 import { checkResources, cpuQuota } from '../../../src/cli/doctor/machine.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';

@@ -9,7 +9,8 @@ import { promisify } from 'node:util';
 import { Etcd3 } from 'etcd3';
 import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePorts, startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
+import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { type EtcdCluster, leaderOf, PROVISION_MS, startTestEtcd } from '../../servers/etcd.ts';
 import {
   type HoldfastServer,

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Haproxy } from '../../../src/cli/dev/servers/haproxy.ts';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
 import { haproxyMissing } from '../../servers/missing/haproxy.ts';

@@ -17,10 +17,13 @@ export async function provideDns(): Promise<DnsPrograms> {
   return { gdnsd: (await provideTool('gdnsd')).path, dig: (await provideTool('dig')).path };
 }
 
-/** Starts gdnsd on 127.0.0.1 with the files in `folder`, after adding the port to its configuration. */
+/** Not 127.0.0.1, where `freePorts` binds the UDP port. */
+export const DNS_ADDRESS = '127.0.0.10';
+
+/** Starts gdnsd with the files in `folder`, after adding the port to its configuration. */
 export async function startGdnsd({ gdnsd }: DnsPrograms, folder: string, port: number): Promise<Supervisor> {
   const config = join(folder, 'config');
-  const own = `options => { listen => 127.0.0.1, dns_port => ${port}, run_dir => ${folder}, state_dir => ${folder} }\n`;
+  const own = `options => { listen => ${DNS_ADDRESS}, dns_port => ${port}, run_dir => ${folder}, state_dir => ${folder} }\n`;
   await writeFile(config, own + (await readFile(config, 'utf8')));
   const log = join(folder, 'gdnsd.log');
   return startServer({
@@ -39,6 +42,6 @@ export async function dig(
   networks: readonly string[],
 ): Promise<string[]> {
   const queries = networks.flatMap((network) => [name, 'A', `+subnet=${network}`]);
-  const { stdout } = await run(dig, ['@127.0.0.1', '-p', String(port), '+short', ...queries]);
+  const { stdout } = await run(dig, [`@${DNS_ADDRESS}`, '-p', String(port), '+short', ...queries]);
   return stdout.trim().split('\n');
 }

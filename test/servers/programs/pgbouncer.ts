@@ -1,7 +1,7 @@
 /** A real PgBouncer in transaction mode. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { startServer } from '../../../src/cli/dev/servers/supervisor.ts';
 import { provideTool } from './table.ts';
 

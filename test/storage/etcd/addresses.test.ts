@@ -2,7 +2,7 @@
 import dns from 'node:dns';
 import { createServer } from 'node:net';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { parseEndpoint } from '../../../src/platform/config/urls/address.ts';
 import { Addresses } from '../../../src/storage/etcd/grpc/addresses.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';

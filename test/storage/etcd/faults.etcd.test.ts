@@ -6,7 +6,7 @@
 import { createServer, connect } from 'node:net';
 import type { Server, Socket } from 'node:net';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import type { EtcdStore } from '../../../src/storage/etcd/store.ts';

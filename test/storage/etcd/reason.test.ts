@@ -1,6 +1,6 @@
 /** Tests the reasons derived from error messages. The samples come from the library versions in use. */
 import { expect, it } from 'vitest';
-import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { reasonOf } from '../../../src/storage/etcd/grpc/reason.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { failureOf } from '../conformance/scene.ts';

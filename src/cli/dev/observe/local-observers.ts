@@ -10,7 +10,7 @@ import { readShardsFile } from '../../../platform/config/shards.ts';
 import { endedBySignals, reportExit } from '../servers/children.ts';
 import { poll, startServer, type Supervisor } from '../servers/supervisor.ts';
 import type { LocalTls } from '../local-authority.ts';
-import { portOrAnyFree } from '../local-shards.ts';
+import { portOrAnyFree } from '../servers/ports.ts';
 import type { Say } from '../programs/provide.ts';
 import { writeAlertmanagerFile, writeGrafanaFiles, writePrometheusFiles, type Job } from './files.ts';
 import { startGrafana } from './grafana.ts';

@@ -1,21 +1,14 @@
 /** etcd clusters on 127.0.0.1, with fsync, for `holdfast up`, the tests and the benchmarks. */
 import { execFile } from 'node:child_process';
-import { randomInt } from 'node:crypto';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Say } from '../programs/provide.ts';
 import type { Binary } from '../programs/provisioner.ts';
 import { provideProgram } from '../programs/table.ts';
+import { freePorts, isFree } from './ports.ts';
 import { poll, Supervisor } from './supervisor.ts';
 
 const GiB = 1024 ** 3;
-
-/** Above every port that `fetch` blocks, and below the ephemeral ports of Linux and macOS. */
-const PORTS_FROM = 10_100;
-const PORTS_TO = 32_768;
-/** Counts up, so that this process never hands out the port of one of its stopped servers. */
-let nextPort = randomInt(PORTS_TO - PORTS_FROM);
 
 /**
  * In etcd 3.6 these names lost the prefix `experimental-`. A setting that a
@@ -66,6 +59,10 @@ export async function startEtcd(options: EtcdOptions): Promise<EtcdCluster> {
   const plans = Array.from({ length: count }, (_, i): MemberPlan => {
     return { name: `m${i}`, client: ports[i * 2], peer: ports[i * 2 + 1], health: ports[count * 2 + i] };
   });
+  for (const { client } of plans) {
+    // Another etcd there would pass the health check, while the new member exits.
+    if (!(await isFree(client))) throw new Error(`cannot start etcd: port ${client} is in use`);
+  }
   const cluster = plans.map((plan) => `${plan.name}=http://127.0.0.1:${plan.peer}`).join(',');
   const members = plans.map(
     (plan) => new EtcdMember(binary.path, parametersOf(plan, cluster, options, flags), plan, options),
@@ -151,25 +148,4 @@ export class EtcdMember extends Supervisor {
 /** Removes ETCD_… variables, because etcd reads settings from them. */
 function environment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD_')));
-}
-
-/**
- * Returns ports of 127.0.0.1 that are free now. They lie below the range from which the system assigns ports
- * to outgoing connections, which could otherwise take one before its server starts or while it restarts.
- */
-export async function freePorts(count: number): Promise<number[]> {
-  const ports = new Set<number>();
-  for (let attempts = 0; ports.size < count; attempts++) {
-    if (attempts > PORTS_TO - PORTS_FROM) throw new Error(`no free port from ${PORTS_FROM} to ${PORTS_TO}`);
-    const port = PORTS_FROM + (nextPort++ % (PORTS_TO - PORTS_FROM));
-    if (await isFree(port)) ports.add(port);
-  }
-  return [...ports];
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer().once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
-  });
 }

@@ -7,7 +7,7 @@ import tls from 'node:tls';
 import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, it, type TestContext, vi } from 'vitest';
 import { connectRedis } from '../../../../src/api/cache/redis-link.ts';
-import { freePorts } from '../../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
 import { pause, temporaryFolder } from '../../../servers/holdfast.ts';

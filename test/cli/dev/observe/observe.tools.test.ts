@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { drawGraph, drawTable, readPanels } from '../../../../bench/panels/draw.ts';
 import { postgresFolder } from '../../../../src/cli/dev/local-archive.ts';
-import { isFree } from '../../../../src/cli/dev/local-shards.ts';
+import { isFree } from '../../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../../servers/missing/etcd.ts';
 import { ROOT, temporaryFolder } from '../../../servers/holdfast.ts';
 import { kafkaMissing } from '../../../servers/missing/kafka.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { freePorts } from '../../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
 import {
   HoldfastError,
   type Lock,

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePorts } from '../../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
 import { ROOT } from '../../../servers/holdfast.ts';
 import { useServer } from '../server.ts';
 
