@@ -1,5 +1,6 @@
 /** Tests processes of a released and the current version on the same shard, as in a rolling upgrade. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { eachEntry } from '../../../src/storage/store.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
@@ -135,6 +136,8 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
   it('can be rolled back: the old version reads what the new one wrote before it was killed', async () => {
     const [first, second] = processes.places;
     await first.kill();
+    // Until it notices the closed link, a forwarded request has an unknown outcome.
+    await expect.poll(() => second.slotsOwned(), { timeout: 90_000 }).toBe(LIMITS.slots);
     await expectAllHeld([second]);
     await first.start();
     await processes.settled();
