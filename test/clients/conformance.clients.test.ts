@@ -4,5 +4,8 @@
  */
 await import('./scenarios/servers.ts');
 await import('./scenarios/faults.ts');
+await import('./scenarios/copies.ts');
+await import('./scenarios/closing.ts');
+await import('./scenarios/sessions.ts');
 await import('./scenarios/calls.ts');
 await import('./scenarios/together.ts');

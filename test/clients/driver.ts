@@ -1,13 +1,14 @@
 /**
  * Controls a client in another process. Each program in drivers/ reads one JSON command per line, runs the
  * commands concurrently, and writes `{ id, result }` or `{ id, error }` for each. What a command creates (a
- * client, a lock, a group, a watch) is later named by the command's id, as `target`.
+ * client, a session, a lock, a group, a watch) is later named by the command's id, as `target`.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import type { LockHandle } from '../../src/client/index.ts';
 import { ROOT } from '../servers/holdfast.ts';
 import { DRIVERS, ENV, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
 
@@ -47,6 +48,8 @@ export interface State {
   readonly holders: readonly { owner: string; fencingToken: number }[];
 }
 
+export type Handle = LockHandle & { readonly pendingTtlMs?: number };
+
 const GO_DRIVER = join(ROOT, 'build/clients/go-driver');
 /** Long enough for any slow machine. Scenarios about timeouts set their own. */
 const TIMEOUT_MS = 120_000;
@@ -65,6 +68,7 @@ const COMMANDS: Record<Language, readonly string[]> = {
 
 export class Driver {
   readonly language: Language;
+  stderr = '';
   private readonly child: ChildProcessWithoutNullStreams;
   private readonly open = new Map<number, (response: any) => void>();
   private readonly ended: Promise<unknown>;
@@ -76,8 +80,7 @@ export class Driver {
     this.language = language;
     this.child = spawn(program, args, { env });
     killAtExit(this.child);
-    let errors = '';
-    this.child.stderr.on('data', (chunk) => (errors += chunk));
+    this.child.stderr.on('data', (chunk) => (this.stderr += chunk));
     this.child.stdin.on('error', () => undefined);
     createInterface(this.child.stdout).on('line', (line) => {
       const response = JSON.parse(line);
@@ -85,7 +88,8 @@ export class Driver {
       this.open.delete(response.id);
     });
     this.ended = once(this.child, 'close').then(() => {
-      for (const settle of this.open.values()) settle({ error: { message: `the driver ended: ${errors}` } });
+      for (const settle of this.open.values())
+        settle({ error: { message: `the driver ended: ${this.stderr}` } });
     });
   }
 
@@ -136,6 +140,11 @@ class Remote {
   protected send(op: string, fields: object = {}): Promise<any> & { id: number } {
     return this.driver.send(op, { target: this.target, ...fields });
   }
+
+  protected claim(op: string, fields: object): Promise<Held> {
+    const holding = this.send(op, fields);
+    return handled(holding.then((tokens) => tokens && new Held(this.driver, holding.id, tokens)));
+  }
 }
 
 export class Client extends Remote {
@@ -182,13 +191,26 @@ export class Client extends Remote {
     };
   }
 
-  close(): Promise<void> {
-    return this.send('close');
+  async session(ttlMs = TTL_MS): Promise<Session> {
+    const opening = this.send('session', { ttlMs });
+    return new Session(this.driver, opening.id, await opening);
+  }
+
+  /** Returns the locks of all pages. `limit` is the size of a page. */
+  list(filter: { prefix?: string; owner?: string; limit?: number }): Promise<State[]> {
+    return this.send('list', filter);
+  }
+
+  forceRelease(name: string, reason: string, fencingToken?: number): Promise<number> {
+    return this.send('forceRelease', { name, reason, fencingToken });
+  }
+
+  close(options: { release?: boolean; graceMs?: number } = { graceMs: 0 }): Promise<void> {
+    return this.send('close', options);
   }
 
   private hold(op: string, fields: object, options: LockOptions): Promise<Held> {
-    const holding = this.send(op, { ...fields, ttlMs: TTL_MS, ...options });
-    return handled(holding.then((tokens) => tokens && new Held(this.driver, holding.id, tokens)));
+    return this.claim(op, { ...fields, ttlMs: TTL_MS, ...options });
   }
 }
 
@@ -216,7 +238,22 @@ export class Held extends Remote {
     return this.send('release');
   }
 
-  detach(): Promise<object> {
+  downgrade(): Promise<void> {
+    return this.send('downgrade');
+  }
+
+  detach(): Promise<Handle> {
     return this.send('detach');
+  }
+}
+
+/** `release` ends it. */
+export class Session extends Held {
+  acquire(name: string, options: LockOptions = {}): Promise<Held> {
+    return this.claim('acquire', { name, ...options });
+  }
+
+  acquireAll(names: readonly string[]): Promise<Held> {
+    return this.claim('acquireAll', { names });
   }
 }

@@ -33,13 +33,25 @@ const OPS = {
   verify: async (client, { name, fencingToken }) => (await client.verify(name, fencingToken)).current,
   watch: (client, { id, name }) => void objects.set(id, client.watch(name)),
   next: async (watch) => (await watch.next()).value,
-  close: (client) => client.close(),
+  async session(client, { id, ttlMs, owner }) {
+    objects.set(id, await client.session({ ttlMs, owner }));
+    return [];
+  },
+  async list(client, { prefix, owner, limit }) {
+    const states = [];
+    for await (const state of client.list({ prefix, owner, limit })) states.push(state);
+    return states;
+  },
+  forceRelease: (client, { name, reason, fencingToken }) =>
+    client.forceRelease(name, { reason, fencingToken }),
+  close: (client, { release, graceMs }) => client.close({ release, graceMs }),
   remaining: (held) => held.remainingMs(),
   async lost({ signal }) {
     if (!signal.aborted) await once(signal, 'abort');
     return signal.reason.reason;
   },
-  release: (held) => held.release(),
+  release: (held) => (held.end ? held.end() : held.release()),
+  downgrade: (held) => held.downgrade(),
   detach: (held) => held.detach(),
 };
 

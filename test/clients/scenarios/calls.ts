@@ -96,15 +96,38 @@ scenario('watches report changes, also after a reconnect', async ({ client, rela
   await allSee(0);
 });
 
-scenario('close ends calls, signals the loss and releases', async ({ client, name }) => {
+scenario('a downgrade admits readers, but no writer', async ({ client, witness, name }) => {
   const lock = await client.acquire(name);
-  const waiting = client.acquire(name, WAIT);
+  const reader = client.acquire(name, { ...WAIT, shared: true });
   await untilQueued(name, 1);
-  await client.close();
-  await expect(waiting).rejects.toMatchObject({ code: 'closed' });
-  expect(await lock.lost()).toBe('closed');
-  await expect(client.get(name)).rejects.toMatchObject({ code: 'closed' });
-  await untilFree(name);
+  await lock.downgrade();
+  await (await reader).release();
+  expect(await witness.tryAcquire(name)).toBeNull();
+  await lock.release();
+  await expect(lock.downgrade()).rejects.toMatchObject({ code: 'lock_lost' });
+  const permit = await client.acquire(name, { limit: 2 });
+  await expect(permit.downgrade()).rejects.toMatchObject({ code: 'mode_conflict' });
+});
+
+scenario('a list has the matching locks of all pages', async ({ client, witness, name }) => {
+  const [prefix, owner] = [`${name}/é &+#%/`, 'a&b=c+d é'];
+  const names = [1, 2, 3, 4, 5].map((i) => `${prefix}${i}`);
+  await witness.acquireAll([name, ...names.slice(1)]);
+  const { fencingToken } = await witness.acquire(names[0], { owner });
+  expect((await client.list({ prefix, limit: 2 })).map((state) => state.name).sort()).toEqual(names);
+  expect(await client.list({ prefix, owner })).toMatchObject([{ holders: [{ owner, fencingToken }] }]);
+  await expect(client.list({ limit: 1_001 })).rejects.toMatchObject({ code: 'bad_request' });
+});
+
+scenario('a forced release ends one claim or all', async ({ client, witness, name }) => {
+  const [odd, reason] = [`${name}/../é ?#%2F+`, 'stuck & gone #1'];
+  const [{ fencingToken }] = await Promise.all([1, 2, 3].map(() => witness.acquire(odd, { mode: 'shared' })));
+  await expect(client.forceRelease(odd, '')).rejects.toMatchObject({ code: 'bad_request' });
+  await expect(client.forceRelease('..', reason)).rejects.toMatchObject({ code: 'bad_request' });
+  expect(await client.forceRelease(odd, reason, fencingToken)).toBe(1);
+  await expect(client.forceRelease(odd, reason, fencingToken)).rejects.toMatchObject({ code: 'not_held' });
+  expect(await client.forceRelease(odd, reason)).toBe(2);
+  expect(await client.forceRelease(odd, reason)).toBe(0);
 });
 
 scenario('odd names reach the server unchanged', async ({ client, witness, name }) => {

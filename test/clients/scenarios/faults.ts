@@ -142,3 +142,17 @@ scenario("a timeout reports the proxy's status", async ({ driver, relay, name, o
     return error.message.includes('status 404');
   });
 });
+
+for (const call of ['elect', 'watch'] as const) {
+  scenario(`${call} warns if it reaches no server, and keeps trying`, async (scene) => {
+    const { driver, relay, name, onTestFinished } = scene;
+    relay.ownResponse = '';
+    const client = await driver.client({ urls: [relay.url], timeoutMs: 300 });
+    onTestFinished(() => client.close());
+    const before = driver.stderr.length;
+    const result = call === 'elect' ? client.elect(name) : (await client.watch(name))(() => true);
+    await until(() => driver.stderr.includes(new URL(relay.url).host, before));
+    relay.ownResponse = undefined;
+    await result;
+  });
+}

@@ -91,7 +91,10 @@ describe.concurrent('in all languages', () => {
     };
     const [old, fresh] = [makeKey(), makeKey()];
     const writeKeys = ({ id, hash }: typeof old): Promise<string> =>
-      write('keys.yaml', JSON.stringify({ keys: [{ id, hash, principal: 'worker', rights: ['lock'] }] }));
+      write(
+        'keys.yaml',
+        JSON.stringify({ keys: [{ id, hash, principal: 'worker', rights: ['lock', 'read'] }] }),
+      );
     const { cert, key } = await stage.authority.issue();
     const tls = ['--tls-cert', await write('cert.pem', cert), '--tls-key', await write('key.pem', key)];
     const server = await spawnHoldfast({ folder, args: [...tls, '--keys', await writeKeys(old)] });
@@ -109,6 +112,7 @@ describe.concurrent('in all languages', () => {
     const [renewing, fixed] = [await open({ tokenFile }), await open({ apiKey: old.key })];
     const locks = await acquireEach(renewing, 'held', 600_000);
     await acquireEach(fixed, 'fixed', 600_000);
+    for (const client of renewing) expect(await client.list({ prefix: 'held-' })).toHaveLength(locks.length);
     const failing = fixed.map((client, i) => client.acquire(`held-${i}`, WAIT));
 
     await write('token', fresh.key);

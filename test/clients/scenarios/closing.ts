@@ -1,0 +1,53 @@
+/** Closing a client must not hand a lock on while its work is still stopping. */
+import { expect } from 'vitest';
+import { pause } from '../../servers/holdfast.ts';
+import { scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
+
+const PATIENTLY = { graceMs: 3_600_000 };
+
+scenario('close waits for holders, and renews their claims meanwhile', async ({ client, witness, name }) => {
+  const session = await client.session(3_000);
+  const names = [name, `${name}/in-session`];
+  const locks = [await client.acquire(names[0], { ttlMs: 3_000 }), await session.acquire(names[1])];
+  const closing = client.close(PATIENTLY);
+  for (const held of [...locks, session]) expect(await held.lost()).toBe('closed');
+  await pause(3_200);
+  for (const [i, lock] of locks.entries()) {
+    expect(await lock.remainingMs()).toBe(0);
+    expect((await witness.get(names[i])).held).toBe(true);
+    await expect(lock.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+    await untilFree(names[i]);
+  }
+  await expect(session.release()).rejects.toMatchObject({ code: 'lock_lost' });
+  await closing;
+});
+
+scenario('by default, close gives a lock in use two seconds', async ({ client, witness, name }) => {
+  const lock = await (await client.session()).acquire(name);
+  await lock.remainingMs();
+  const startedAt = performance.now();
+  const closing = client.close({});
+  await witness.elect(name);
+  expect(performance.now() - startedAt).toBeGreaterThan(1_900);
+  await closing;
+});
+
+scenario('close ends calls, signals the loss and releases', async ({ client, name }) => {
+  const lock = await client.acquire(name);
+  const waiting = client.acquire(name, WAIT);
+  await untilQueued(name, 1);
+  await client.close({});
+  await expect(waiting).rejects.toMatchObject({ code: 'closed' });
+  expect(await lock.lost()).toBe('closed');
+  await expect(client.get(name)).rejects.toMatchObject({ code: 'closed' });
+  await untilFree(name);
+});
+
+scenario('close can leave locks to expire', async ({ client, witness, name }) => {
+  const names = [name, `${name}/in-session`];
+  const locks = [await client.acquire(names[0]), await (await client.session()).acquire(names[1])];
+  await client.close({ release: false });
+  await client.close({});
+  for (const lock of locks) expect(await lock.lost()).toBe('closed');
+  for (const one of names) expect((await witness.get(one)).held).toBe(true);
+});

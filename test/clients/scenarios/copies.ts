@@ -1,0 +1,54 @@
+/** Requests that are sent twice, and whose first copy arrives late. */
+import { expect } from 'vitest';
+import type { Client } from '../driver.ts';
+import { expectEndsFirst, scenario, type Scene, stage, until } from '../stage.ts';
+import { Tap } from '../tap.ts';
+
+const SHORT_MS = 300_000;
+const LONG_MS = 3_600_000;
+
+async function tapped({ driver, onTestFinished }: Scene): Promise<{ tap: Tap; client: Client }> {
+  const tap = await Tap.start(stage.server.port);
+  const client = await driver.client({ urls: [tap.url] });
+  onTestFinished(() => client.close().finally(() => tap.stop()));
+  return { tap, client };
+}
+
+scenario("a late renewal can't shorten a lock unnoticed, even after handovers", async (scene) => {
+  const { witness, name } = scene;
+  const { tap, client } = await tapped(scene);
+  const original = (await witness.acquire(name)).detach();
+  const withheld = tap.withhold(({ op, ttlMs }) => op === 'renew' && ttlMs === SHORT_MS);
+  const handle = await (await client.adopt({ ...original, ttlMs: SHORT_MS })).detach();
+  expect(handle).toEqual({ ...original, ttlMs: SHORT_MS, pendingTtlMs: SHORT_MS });
+
+  const lock = await scene.client.adopt({ ...handle, ttlMs: LONG_MS });
+  const isShort = async () => (await witness.get(name)).holders[0].expiresInMs <= SHORT_MS;
+  expect(await isShort()).toBe(false);
+  (await withheld)();
+  await until(isShort);
+  await expectEndsFirst(lock, name);
+  expect(await lock.detach()).toEqual(handle);
+});
+
+scenario('a lock is renewed in time for the shortest pending TTL', async ({ client, witness, name }) => {
+  const handle = (await witness.acquire(name)).detach();
+  await expect(client.adopt({ ...handle, pendingTtlMs: -1 })).rejects.toMatchObject({ code: 'bad_request' });
+  const lock = await client.adopt({ ...handle, pendingTtlMs: 3_000 });
+  const endAt = performance.now() + 3_200;
+  await until(async () => {
+    expect(await lock.remainingMs()).toBeLessThan(3_000);
+    return performance.now() > endAt;
+  });
+  await lock.release();
+});
+
+scenario('adopt sends a TTL only to change it, and then trusts the response', async (scene) => {
+  const { tap, client } = await tapped(scene);
+  const handle = (await scene.witness.acquire(scene.name)).detach();
+  expect(await (await client.adopt(handle)).detach()).toEqual(handle);
+  expect(tap.requests.filter(({ ttlMs }) => ttlMs)).toEqual([]);
+  const shorter = { ...handle, ttlMs: SHORT_MS };
+  expect(await (await client.adopt(shorter)).detach()).toEqual(shorter);
+  expect(await (await client.adopt({ ...handle, ttlMs: LONG_MS })).remainingMs()).toBeGreaterThan(SHORT_MS);
+});

@@ -1,0 +1,44 @@
+/** Locks that live and end together. */
+import { expect } from 'vitest';
+import { pause } from '../../servers/holdfast.ts';
+import { expectEndsFirst, scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
+
+scenario('a session renews its locks, and its end releases them', async ({ client, witness, name }) => {
+  const session = await client.session(3_000);
+  const lock = await session.acquire(name);
+  const group = await session.acquireAll([`${name}/a`, `${name}/b`]);
+  await expect(session.acquire(name, { ttlMs: 5_000 })).rejects.toMatchObject({ code: 'bad_request' });
+  await expect(lock.detach()).rejects.toMatchObject({ code: 'session_bound' });
+  await pause(3_200);
+  await lock.release();
+  expect(await group.remainingMs()).toBeGreaterThan(0);
+  await witness.acquire(name);
+  const waiting = session.acquire(name, WAIT);
+  await untilQueued(name, 1);
+  await session.release();
+  expect(await group.lost()).toBe('session_ended');
+  await expect(waiting).rejects.toMatchObject({ code: 'session_ended' });
+  await untilFree(`${name}/a`);
+  await expect(session.acquire(`${name}/a`)).rejects.toMatchObject({ code: 'session_ended' });
+});
+
+scenario('a silent cut ends a session and its locks at the client first', async ({ client, relay, name }) => {
+  const session = await client.session(3_000);
+  const lock = await session.acquire(name);
+  relay.isCut = true;
+  await pause(500);
+  await expectEndsFirst(lock, name);
+  expect(await session.lost()).toBe('expired');
+  expect(await lock.lost()).toMatch(/^(expired|session_ended)$/);
+  relay.isCut = false;
+});
+
+scenario('a session notices a forced release after a reconnect', async ({ client, relay, witness, name }) => {
+  const session = await client.session(6_000);
+  const [lock, other] = [await session.acquire(name), await session.acquire(`${name}/other`)];
+  relay.reset();
+  await client.get(name);
+  await witness.forceRelease(name, { reason: 'test' });
+  expect(await lock.lost()).toBe('not_held');
+  await other.release();
+});
