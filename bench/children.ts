@@ -46,6 +46,9 @@ export interface LoadRun {
   readonly processes?: number;
   readonly drainSeconds?: number;
   readonly isSpinning?: boolean;
+  readonly usesSentOnce?: boolean;
+  /** A certificate authority to trust. */
+  readonly caFile?: string | undefined;
 }
 
 /**
@@ -86,8 +89,10 @@ export async function runLoadDriver(
   const given = Object.entries(flags).filter(([, value]) => value !== undefined);
   const args = given.flatMap(([name, value]) => [`--${name}`, String(value)]);
   if (run.isSpinning === true) args.push('--spin');
+  if (run.usesSentOnce === false) args.push('--no-sent-once');
+  const env = { ...process.env, ...(run.caFile !== undefined && { NODE_EXTRA_CA_CERTS: run.caFile }) };
   const window = (result: LoadResult): [number, number] => [result.fromWallMs, result.toWallMs];
-  return runProgram<LoadResult>(LOAD_DRIVER, args, others, window, signal);
+  return runProgram<LoadResult>(LOAD_DRIVER, args, others, window, signal, env);
 }
 
 /** Runs the ceiling. `others` and `signal` work as in `runLoadDriver`. */
@@ -106,10 +111,11 @@ async function runProgram<T>(
   others: ReadonlyMap<string, number>,
   windowOf: (result: T) => [number, number],
   signal: AbortSignal | undefined,
+  env = process.env,
 ): Promise<Measured<T>> {
   signal?.throwIfAborted();
   const program = fileURLToPath(url);
-  const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [program, ...args], { env, stdio: ['ignore', 'pipe', 'inherit'] });
   killAtExit(child);
   const sampler = new CpuSampler(new Map([...others, ['load', child.pid!]]));
   let output = '';

@@ -2,13 +2,24 @@
 
 /** The sum of one sample name over all label sets; 0 if it is absent. */
 export async function scrapeSum(url: string, sample: string): Promise<number> {
-  const samples = await scrape(url, sample);
-  return [...samples.values()].reduce((sum, value) => sum + value, 0);
+  return sumOf(await metricsOf(url), sample);
+}
+
+/** Like `scrapeSum`, for metrics that have already been fetched. */
+export function sumOf(text: string, sample: string): number {
+  return [...valuesOf(text, sample).values()].reduce((sum, value) => sum + value, 0);
 }
 
 /** Values by label set (`{shard="s0"}`, or '' without labels). */
 export async function scrape(url: string, sample: string): Promise<Map<string, number>> {
-  const text = await (await fetch(`${url}/metrics`)).text();
+  return valuesOf(await metricsOf(url), sample);
+}
+
+async function metricsOf(url: string): Promise<string> {
+  return (await fetch(`${url}/metrics`)).text();
+}
+
+function valuesOf(text: string, sample: string): Map<string, number> {
   const values = new Map<string, number>();
   for (const line of text.split('\n')) {
     const match = /^([a-z_:]+)(\{.*\})? (\S+)$/.exec(line);

@@ -49,6 +49,7 @@ interface Flags {
   readonly ttl?: number;
   readonly pipelining: number;
   readonly spin?: true;
+  readonly sentOnce: boolean;
   readonly drain: number;
   readonly processes: number;
   readonly p95: number;
@@ -107,6 +108,7 @@ function newProgram(): Command {
     .option('--ttl <ms>', 'override the TTL of the locks', number)
     .option('--pipelining <n>', 'HTTP: requests in flight per connection', number, 1)
     .option('--spin', 'busy-poll the clock: uses a whole core, but avoids up to 1 ms of send lag')
+    .option('--no-sent-once', 'never say in a release that its acquire was sent only once')
     .option('--drain <s>', 'how long to wait for outstanding responses at the end', number, 10)
     .option('--processes <n>', 'driver processes', number, 1)
     .option('--p95 <ms>', 'step: maximum P95 for a step to count as sustained', number, 25)
@@ -154,6 +156,7 @@ export function readOptions(args: readonly string[]): Options {
     areNamesShared: flags.shareNames === true,
     pipelining: flags.pipelining,
     isSpinning: flags.spin === true,
+    usesSentOnce: flags.sentOnce,
     drainSeconds: flags.drain,
     process: 0,
     processes: 1,

@@ -37,6 +37,8 @@ export interface LoadSettings {
   readonly pipelining: number;
   /** Busy-polls the clock instead of using a 1 ms timer. This uses a whole core. */
   readonly isSpinning: boolean;
+  /** Whether a release says that its acquire was sent once, if that is true and the server accepts it. */
+  readonly usesSentOnce: boolean;
   /** How long to wait for responses after the last request. */
   readonly drainSeconds: number;
   readonly process: number;
@@ -67,7 +69,7 @@ export function share(settings: LoadSettings, processes: number): LoadSettings[]
 
 /**
  * Whether the fast engine can run the workload. There, each client owns one frame's worth of names and sends
- * the same plain op for all of them at once.
+ * the same op for all of them at once.
  */
 export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol' | 'workload'>): boolean {
   const isPlain = (step: Step): boolean =>
@@ -75,8 +77,7 @@ export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol
       ? step.ms[0] === step.ms[1]
       : ['acquire', 'renew', 'release', 'get', 'cached'].includes(step.call) &&
         step.times === 1 &&
-        step.mode === 'exclusive' &&
-        step.waitMs === 0;
+        (isUncontended(workload) || (step.mode === 'exclusive' && step.waitMs === 0));
   const areAlternating = (steps: readonly Step[]): boolean =>
     steps.every((step, i) => step.call !== 'hold' || (i > 0 && steps[i - 1].call !== 'hold'));
   return (
@@ -86,6 +87,16 @@ export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol
     workload.parts.every(
       ({ before, cycle, after }) => [...before, ...cycle, ...after].every(isPlain) && areAlternating(cycle),
     )
+  );
+}
+
+/** Whether every acquire finds its lock free. The fast engine does not measure queues or count holders. */
+function isUncontended({ parts }: Workload): boolean {
+  const steps = parts.flatMap(({ before, cycle, after }) => [...before, ...cycle, ...after]);
+  const endsFree = (cycle: readonly Step[]): boolean =>
+    cycle.findLast(({ call }) => call === 'acquire' || call === 'release')?.call !== 'acquire';
+  return (
+    steps.filter(({ call }) => call === 'acquire').length <= 1 && parts.every(({ cycle }) => endsFree(cycle))
   );
 }
 

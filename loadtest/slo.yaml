@@ -33,7 +33,7 @@ quick:
 profiles:
   steady:
     about: durable lock ops at the everyday rate
-    workload: acquire-release
+    workload: client-example
     rate: 66667
     sockets: 8
     opsPerFrame: 64
@@ -49,7 +49,7 @@ profiles:
 
   busy:
     about: durable lock ops at three times the rate of steady
-    workload: acquire-release
+    workload: client-example
     rate: 200000
     sockets: 8
     opsPerFrame: 64
@@ -102,6 +102,31 @@ profiles:
       cacheHits: 0.8
     stretchTargets:
       strongOverCached: 3
+
+  production:
+    about: the load of steady with TLS, an API key, a rate limit, quotas and the audit trail
+    workload: client-example
+    rate: 66667
+    sockets: 8
+    opsPerFrame: 64
+    secured: true
+    audit: true
+    targets:
+      p50Ms: 7
+      p95Ms: 25
+
+  cluster:
+    about: the load of steady on three processes, which forward two thirds of the ops
+    workload: client-example
+    rate: 66667
+    sockets: 9
+    opsPerFrame: 64
+    servers: 3
+    # Three processes compile the same code, each with a third of the ops.
+    warmupSeconds: 6
+    targets:
+      p50Ms: 7
+      p95Ms: 25
 
   summit:
     about: one million durable lock ops per second

@@ -59,11 +59,17 @@ export interface Part {
 /** With `own`, each client has private names. */
 export type Popularity = 'own' | 'uniform' | { readonly zipf: number };
 
+/** The 16 bytes of a UUID, or 22 characters as the TypeScript client sends them. */
+export type TokenFormat = 'uuid' | 'text';
+
 export interface Workload {
   readonly name: string;
   readonly about: string;
   readonly parts: readonly Part[];
   readonly popularity: Popularity;
+  /** Whether binary acquires and renewals subscribe to the events of their claims. JSON always does. */
+  readonly events: boolean;
+  readonly tokens: TokenFormat;
   /** The error codes that the workload expects and that do not count as errors. */
   readonly expect: readonly string[];
   /** Settings that flags can override. */
@@ -137,6 +143,8 @@ const fileSchema = strict({
       error: () => 'own, uniform, or zipf: 0–10',
     })
     .default('own'),
+  events: z.boolean('true or false').default(false),
+  tokens: z.enum(['uuid', 'text'], 'uuid or text').default('uuid'),
   expect: z.array(z.string('error codes'), 'a list of codes').default([]),
   before: steps.optional(),
   cycle: partShape.cycle.optional(),
@@ -200,6 +208,8 @@ export function parseWorkload(content: unknown, name: string, where = name): Wor
     about: file.about,
     parts: all,
     popularity: file.popularity,
+    events: file.events,
+    tokens: file.tokens,
     expect: file.expect,
     defaults: defaultsSchema.parse(file),
   };

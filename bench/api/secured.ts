@@ -2,52 +2,34 @@
  * `npm run bench:secured -- [runs]`: measures the combined cost of TLS, API keys, rate limits and quotas. It
  * runs the load of the `steady` service level with and without them, alternately.
  */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { localTls } from '../../src/cli/dev/local-authority.ts';
-import { makeKey } from '../../src/platform/config/access/keys.ts';
 import { runWithCluster } from '../../test/servers/cluster.ts';
-import { spawnHoldfast } from '../../test/servers/holdfast.ts';
 import { median } from '../../loadtest/results/median.ts';
 import { runLoadDriver } from '../children.ts';
+import { plainTarget, startSecured } from '../security.ts';
 
 const RATE = 66_667;
 const SECONDS = 12;
 const WARMUP_SECONDS = 4;
 const SOCKETS = 8;
 const OPS_PER_FRAME = 64;
-const PRINCIPAL = 'load';
 
 const runs = Number(process.argv[2] ?? 3);
 
 await runWithCluster('secured', async (cluster) => {
   await cluster.startShards(1);
-  const tls = await localTls(join(cluster.folder, 'tls'), Date.now());
-  // The load driver inherits this variable.
-  process.env['NODE_EXTRA_CA_CERTS'] = tls.ca;
-  const { key, id, hash } = makeKey();
-  const keys = join(cluster.folder, 'keys.yaml');
-  const limits = [
-    { principal: PRINCIPAL, requestsPerSecond: 10 * RATE, locks: 10_000_000, sockets: 100 },
-    { namespace: 'default', locks: 10_000_000 },
-  ];
-  writeFileSync(
-    keys,
-    JSON.stringify({ keys: [{ id, hash, principal: PRINCIPAL, rights: ['lock'] }], limits }),
-  );
-  const all = ['--tls-cert', tls.cert, '--tls-key', tls.key, '--keys', keys];
-  const kinds = { without: [] as string[], with: all };
   const found = { without: [] as number[][], with: [] as number[][] };
   for (let run = 0; run < runs; run++) {
     for (const kind of ['without', 'with'] as const) {
-      const { folder, endpoints } = cluster;
-      const server = cluster.stopLater(await spawnHoldfast({ folder, etcd: endpoints, args: kinds[kind] }));
-      await server.listening();
-      const url = kind === 'with' ? `wss://:${key}@localhost:${server.port}/v1/ws` : server.wsUrl;
+      const {
+        server,
+        wsUrl: url,
+        caFile,
+      } = kind === 'with' ? await startSecured(cluster) : plainTarget(await cluster.startHoldfast());
       const { result, cpu } = await runLoadDriver(
         {
           url,
-          workload: 'acquire-release',
+          caFile,
+          workload: 'client-example',
           rate: RATE,
           seconds: SECONDS,
           warmupSeconds: WARMUP_SECONDS,

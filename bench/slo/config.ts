@@ -48,6 +48,8 @@ const sizeShape = {
   ttlMs: count.optional(),
   /** Whether the driver busy-polls its clock, to measure latencies far below a millisecond. */
   spin: z.boolean('true or false').optional(),
+  /** `false` is the driver's `--no-sent-once`. */
+  sentOnce: z.boolean('true or false').optional(),
 };
 
 const profileSchema = strict({
@@ -63,6 +65,10 @@ const profileSchema = strict({
   servers: count.max(9, 'at most 9').default(1),
   /** Whether Holdfast has a Redis for cached reads. */
   redis: z.boolean('true or false').default(false),
+  /** Whether Holdfast has TLS, an API key, and a rate limit and quotas that the load does not reach. */
+  secured: z.boolean('true or false').optional(),
+  /** Whether each process keeps an audit log. */
+  audit: z.boolean('true or false').optional(),
   /** Whether to measure the ceiling (the bare journal) at the same rate too. */
   ceiling: z.boolean('true or false').default(false),
   /** The profile is not a service level: it runs only with `--stretch` or when `--only` names it. */
@@ -71,6 +77,8 @@ const profileSchema = strict({
   /** Targets that `--stretch` adds or tightens. */
   stretchTargets: strict(targetsShape).optional(),
 }).superRefine((profile, context) => {
+  if (profile.secured === true && profile.servers > 1)
+    context.addIssue({ code: 'custom', path: ['servers'], message: '1, where secured is true' });
   const { overCeilingP50Ms } = { ...profile.targets, ...profile.stretchTargets };
   if (overCeilingP50Ms === undefined || profile.ceiling) return;
   context.addIssue({

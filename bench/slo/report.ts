@@ -19,11 +19,11 @@ import { median, type Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
 import {
-  figuresText,
   grouped,
   missedText,
   ms,
   percent,
+  rowsOf,
   setupText,
   targetName,
   targetText,
@@ -78,7 +78,7 @@ function introOf({ isQuick, isInterrupted, passed, verdicts, runs, startedAt }: 
     ...(isInterrupted
       ? ['The gate was interrupted, so some runs are missing and the result counts as failed.']
       : []),
-    `${repeated} etcd (with fsync), Holdfast with every feature on, and the load all ran on this one machine. ` +
+    `${repeated} etcd (with fsync), Holdfast and the load all ran on this one machine. ` +
       'Latency counts from the time at which an op was meant to be sent (open model): a stall delays every op ' +
       `that was due during it. Started ${timeText(startedAt)}.`,
   ].join('\n\n');
@@ -97,13 +97,14 @@ function verdictTable({ profiles, verdicts, isQuick }: Outcome): string {
     'verdict',
   ];
   const rows = verdicts.flatMap((verdict, i) => {
-    const { profile, figures, ceiling, checks, errors } = verdict;
+    const { checks, errors } = verdict;
     const targets = checks.map(targetText).join(', ');
     const measured = profiles[i].runs.some(isMeasured);
-    const own: Cell[] = [profile, ...figuresText(figures), measured ? errors : '–', targets];
-    const rows = [[...own, verdictCell(verdict, isQuick)]];
-    if (ceiling !== undefined) rows.push(['– ceiling', ...figuresText(ceiling), '', '', '']);
-    return rows;
+    const [judged, ...others] = rowsOf(verdict);
+    return [
+      [...judged, measured ? errors : '–', targets, verdictCell(verdict, isQuick)],
+      ...others.map(([label, ...cells]) => [`– ${label}`, ...cells, '', '', '']),
+    ];
   });
   const missed = verdicts.flatMap((verdict) =>
     missedText(verdict).map((what): Cell[] => [

@@ -5,7 +5,7 @@
  *   for each run ─► for each profile ─► (ceiling) ─► new Holdfast ─► load ─► stop
  */
 import { runCeilingProgram, runLoadDriver } from '../children.ts';
-import type { HoldfastServer } from '../../test/servers/holdfast.ts';
+import type { Target } from '../security.ts';
 import type { Profile } from './config.ts';
 import type { Plan } from './options.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';
@@ -92,9 +92,10 @@ export class Runner {
 
   private async load(profile: Profile, run: number): Promise<Measurement> {
     const startedAt = new Date().toISOString();
-    const holdfasts = await this.servers.startHoldfasts(profile);
+    const targets = await this.servers.startHoldfasts(profile);
+    const holdfasts = targets.map(({ server }) => server);
     try {
-      const measured = await this.measure(profile, holdfasts);
+      const measured = await this.measure(profile, targets);
       this.servers.checkAlive(holdfasts);
       return { run, startedAt, ...measured };
     } catch (error) {
@@ -108,24 +109,28 @@ export class Runner {
 
   private async measure(
     profile: Profile,
-    holdfasts: readonly HoldfastServer[],
+    targets: readonly Target[],
   ): Promise<Pick<Measurement, 'result' | 'cpu' | 'footprint' | 'counters'>> {
-    const [holdfast] = holdfasts;
-    const countersUntilNow = await this.servers.countersFromNow(holdfasts, profile.redis);
+    const holdfasts = targets.map(({ server }) => server);
+    const countersUntilNow = await this.servers.countersFromNow(targets, profile.redis);
     const { servers, redis, names } = profile;
     const files = servers > 1 && redis && names ? await this.servers.writeNames(holdfasts, names) : {};
     const { result, cpu } = await runLoadDriver(
       {
         ...sizeOf(profile),
         ...files,
-        url: holdfasts.map(({ wsUrl }) => wsUrl).join(','),
+        caFile: targets[0].caFile,
+        url: targets.map(({ wsUrl }) => wsUrl).join(','),
         drainSeconds: DRAIN_SECONDS,
       },
       this.servers.pids(holdfasts),
       this.deadline(profile),
     );
     const counters = await countersUntilNow();
-    const footprint = this.servers.footprint(holdfast);
+    const footprint = this.servers.footprint(holdfasts[0]);
+    // A history query fails if the audit log is too far behind to catch up within the request timeout.
+    if (profile.audit === true)
+      await Promise.all(targets.map((target) => target.get('/v1/locks/any/history')));
     // The per-second histograms are only needed for merging, and they make up most of the file.
     const timeline = result.timeline.map((second) => ({ ...second, histogram: '' }));
     return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), footprint, counters };
@@ -153,6 +158,7 @@ function sizeOf(profile: Profile) {
     holdMs: profile.holdMs,
     ttlMs: profile.ttlMs,
     isSpinning: profile.spin,
+    usesSentOnce: profile.sentOnce,
   }).filter(([, value]) => value !== undefined);
   const { workload, rate, seconds, warmupSeconds } = profile;
   return { workload, rate, seconds, warmupSeconds, ...Object.fromEntries(given) };

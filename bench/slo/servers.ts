@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { memberPids, type Members } from '../etcd-members.ts';
 import { folderBytes } from '../children.ts';
 import { peakResidentBytes, residentBytes } from '../../loadtest/cpu.ts';
-import { scrapeSum } from '../scrape.ts';
+import { scrapeSum, sumOf } from '../scrape.ts';
+import { plainTarget, startSecured, type Target } from '../security.ts';
 import type { EtcdCluster } from '../../src/cli/dev/servers/etcd.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import type { HoldfastServer } from '../../test/servers/holdfast.ts';
@@ -73,14 +74,15 @@ export class Servers {
   }
 
   /** The report takes its counters and memory usage from the first process. */
-  async startHoldfasts({ workers, servers, redis }: Profile): Promise<HoldfastServer[]> {
+  async startHoldfasts({ workers, servers, redis, secured, audit }: Profile): Promise<Target[]> {
     const env: Record<string, string> = {};
     if (workers !== undefined) env['HOLDFAST_WORKERS'] = String(workers);
     if (redis) env['HOLDFAST_REDIS'] = await this.redisUrl();
-    const options = { nodeArgs: this.nodeArgs, env };
-    if (servers === 1) return [await this.cluster.startHoldfast(options)];
+    const options = { nodeArgs: this.nodeArgs, env, args: audit === true ? ['--audit', 'audit'] : [] };
+    if (secured === true) return [await startSecured(this.cluster, options)];
+    if (servers === 1) return [plainTarget(await this.cluster.startHoldfast(options))];
     const { places } = await this.cluster.startProcesses(servers, options);
-    return places.map(({ server }) => server);
+    return places.map(({ server }) => plainTarget(server));
   }
 
   /** One Redis serves all runs. */
@@ -123,10 +125,7 @@ export class Servers {
   }
 
   /** Starts counting. Call the returned function when the run has finished. */
-  async countersFromNow(
-    holdfasts: readonly HoldfastServer[],
-    hasCache: boolean,
-  ): Promise<() => Promise<Counters>> {
+  async countersFromNow(holdfasts: readonly Target[], hasCache: boolean): Promise<() => Promise<Counters>> {
     const [holdfast] = holdfasts;
     const from = await this.counts(holdfast);
     const readsBefore = await cachedReads(holdfasts);
@@ -144,16 +143,16 @@ export class Servers {
     };
   }
 
-  private async counts(holdfast: HoldfastServer) {
-    const [etcd, own] = [this.endpoints[0], holdfast.url];
+  private async counts(holdfast: Target) {
+    const [etcd, own] = [this.endpoints[0], await holdfast.get('/metrics')];
     const fsync = 'etcd_disk_wal_fsync_duration_seconds';
     const collection = 'nodejs_gc_duration_seconds';
     return {
-      commits: await scrapeSum(own, 'holdfast_commit_duration_seconds_count'),
+      commits: sumOf(own, 'holdfast_commit_duration_seconds_count'),
       fsyncs: await scrapeSum(etcd, `${fsync}_count`),
       fsyncSeconds: await scrapeSum(etcd, `${fsync}_sum`),
-      collections: await scrapeSum(own, `${collection}_count`),
-      collectionSeconds: await scrapeSum(own, `${collection}_sum`),
+      collections: sumOf(own, `${collection}_count`),
+      collectionSeconds: sumOf(own, `${collection}_sum`),
     };
   }
 }
@@ -163,12 +162,10 @@ interface CachedReads {
   readonly misses: number;
 }
 
-async function cachedReads(holdfasts: readonly HoldfastServer[]): Promise<CachedReads> {
-  const sum = async (name: string): Promise<number> => {
-    const counts = await Promise.all(holdfasts.map(({ url }) => scrapeSum(url, name)));
-    return counts.reduce((total, count) => total + count, 0);
-  };
-  return { hits: await sum('holdfast_cache_hits_total'), misses: await sum('holdfast_cache_misses_total') };
+async function cachedReads(holdfasts: readonly Target[]): Promise<CachedReads> {
+  const metrics = await Promise.all(holdfasts.map((holdfast) => holdfast.get('/metrics')));
+  const sum = (name: string): number => metrics.reduce((total, text) => total + sumOf(text, name), 0);
+  return { hits: sum('holdfast_cache_hits_total'), misses: sum('holdfast_cache_misses_total') };
 }
 
 function hitsSince(from: CachedReads, to: CachedReads): number {

@@ -75,10 +75,11 @@ const HEAD = ['profile', 'offered/s', 'achieved', 'P50 ms', 'P95 ms', 'P99 ms', 
 /** The table for the terminal, followed by the missed targets. */
 export function tableText(verdicts: readonly Verdict[], isQuick: boolean): string {
   const lines = verdicts.flatMap((verdict) => {
-    const { profile, figures, ceiling } = verdict;
-    const rows = [[profile, ...figuresText(figures), verdictText(verdict, isQuick)]];
-    if (ceiling !== undefined) rows.push(['  its ceiling', ...figuresText(ceiling), '']);
-    return rows;
+    const [judged, ...others] = rowsOf(verdict);
+    return [
+      [...judged, verdictText(verdict, isQuick)],
+      ...others.map(([label, ...cells]) => [`  ${label}`, ...cells, '']),
+    ];
   });
   const all = [HEAD, ...lines];
   const widths = HEAD.map((_, column) => Math.max(...all.map((line) => line[column].length)));
@@ -100,8 +101,38 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
   ].join('\n');
 }
 
+/**
+ * The rows of a profile: a label, offered, achieved, P50, P95 and P99. The first row stands beside the verdict,
+ * so if only cached reads have a latency target, it shows their latency.
+ */
+export function rowsOf({ profile, figures, ceiling, checks, errors }: Verdict): string[][] {
+  const measured = new Map(checks.map((check) => [check.target, check.measured]));
+  const has = (...targets: TargetName[]): boolean => targets.some((target) => measured.has(target));
+  const cell = (target: TargetName): string => {
+    const value = measured.get(target);
+    return value === undefined ? '–' : valueText(target, value).replace(/ ms$/, '');
+  };
+  const [offered, share, ...ofAll] = figuresText(figures);
+  const rates = [offered, has('achieved') ? cell('achieved') : share];
+  const ofCached = [cell('cachedP50Ms'), '–', '–'];
+  const rows = [[profile, ...rates, ...ofAll]];
+  if (has('cachedP50Ms')) {
+    if (has('p50Ms', 'p95Ms', 'p99Ms')) rows.push(['cached reads', '', '', ...ofCached]);
+    else rows[0] = [`${profile} (cached reads)`, ...rates, ...ofCached];
+  }
+  if (has('cacheHits')) rows.push(['cache hits', '', cell('cacheHits'), '', '', '']);
+  if (has('strongOverCached'))
+    rows.push(['strong ÷ cached', '', '', `${cell('strongOverCached')} ×`, '', '']);
+  if (has('handOffP50Ms', 'handOffP95Ms'))
+    rows.push(['release to next grant', '', '', cell('handOffP50Ms'), cell('handOffP95Ms'), '']);
+  if (has('errorRate') && errors > 0) rows.push(['errors', '', cell('errorRate'), '', '', '']);
+  if (ceiling !== undefined) rows.push(['its ceiling', ...figuresText(ceiling)]);
+  if (has('overCeilingP50Ms')) rows.push(['over the ceiling', '', '', cell('overCeilingP50Ms'), '', '']);
+  return rows;
+}
+
 /** Offered, achieved, P50, P95, P99. */
-export function figuresText(figures: Figures | undefined): string[] {
+function figuresText(figures: Figures | undefined): string[] {
   if (figures === undefined) return ['–', '–', '–', '–', '–'];
   const { offered, achieved, p50Ms, p95Ms, p99Ms } = figures;
   return [grouped(offered), percent(achieved / offered), ms(p50Ms), ms(p95Ms), ms(p99Ms)];

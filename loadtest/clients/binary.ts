@@ -13,6 +13,7 @@ import {
 } from '../../src/protocol/binary/response.ts';
 import { type GrowingBytes, readU64 } from '../../src/protocol/bytes.ts';
 import { writeRequest } from '../../src/protocol/binary/request.ts';
+import { FLAGS_AT, SENT_ONCE } from '../frames/frames.ts';
 import { BINARY } from '../transport/masked.ts';
 import type { Call as CallKind } from '../workload.ts';
 import type { Call } from './call.ts';
@@ -37,12 +38,18 @@ export class BinaryCodec implements Codec {
   readonly opcode = BINARY;
   private readonly op = new Op();
   private readonly bytes = Buffer.alloc(1024);
+  private readonly wantsEvents: boolean;
 
-  write(payload: GrowingBytes, id: number, call: Call): void {
+  constructor(wantsEvents: boolean) {
+    this.wantsEvents = wantsEvents;
+  }
+
+  write(payload: GrowingBytes, id: number, call: Call, isSentOnce: boolean): void {
     const op = this.op;
     op.clear();
     op.kind = KINDS[call.kind];
     if (call.kind === 'cached') op.flags = OpFlag.cached;
+    if (this.wantsEvents && (call.kind === 'acquire' || call.kind === 'renew')) op.flags = OpFlag.events;
     op.id = id;
     op.bytes = this.bytes;
     const { session, name } = call;
@@ -57,7 +64,9 @@ export class BinaryCodec implements Codec {
       op.tokenLength = this.put(op.tokenAt, token);
       if (call.kind === 'acquire') this.fillAcquire(op, call);
     }
+    const at = payload.length;
     writeRequest(payload, op);
+    if (isSentOnce) payload.bytes[at + FLAGS_AT] |= SENT_ONCE;
   }
 
   finish(): void {}

@@ -1,13 +1,13 @@
 /** One op of a client: the request and its response. */
 import { makeToken } from '../../src/protocol/token.ts';
 import { tokenText as textOf, UUID_BYTES } from '../../src/protocol/field-checks.ts';
-import type { Call as CallKind } from '../workload.ts';
+import type { Call as CallKind, TokenFormat } from '../workload.ts';
 
-/** A UUID in 16 bytes: a lock token or the id of a session. */
-export function newToken(): Buffer {
+/** A lock token or the id of a session. */
+export function newToken(format: TokenFormat = 'uuid'): Buffer {
   const token = Buffer.allocUnsafe(UUID_BYTES);
   makeToken(token, 0);
-  return token;
+  return format === 'uuid' ? token : Buffer.from(token.toString('base64url'));
 }
 
 /** Formats a token as a string. */
@@ -27,6 +27,8 @@ export interface Call {
   readonly mode: number;
   readonly limit: number;
   readonly waitMs: number;
+  /** A release whose acquire was sent once and got 201. */
+  readonly isSentOnce: boolean;
   readonly dueAt: number;
 
   // ---- the response; status 0 means that the connection was lost before it arrived

@@ -145,11 +145,11 @@ export class ClientsEngine {
   }
 
   private newTransport(): Transport {
-    const { protocol, url, sockets, opsPerFrame, pipelining } = this.settings;
+    const { protocol, url, sockets, pipelining, workload } = this.settings;
     const onResponse = (call: Call): void => this.responded(call as OpenCall);
     if (protocol === 'http') return new HttpTransport(url, sockets, pipelining, onResponse);
-    const codec = protocol === 'json' ? new JsonCodec() : new BinaryCodec();
-    return new WebSocketTransport(url, sockets, opsPerFrame, codec, onResponse);
+    const codec = protocol === 'json' ? new JsonCodec() : new BinaryCodec(workload.events);
+    return new WebSocketTransport(this.settings, codec, onResponse);
   }
 
   private safety(): Safety {
@@ -264,7 +264,7 @@ export class ClientsEngine {
   }
 
   private acquire(client: Client, step: CallStep, name: number): void {
-    const held = { number: ++this.claims, name, token: newToken() };
+    const held = { number: ++this.claims, name, token: newToken(this.settings.workload.tokens) };
     this.observer.requested(performance.now(), held.number, name, MODE_NAMES.indexOf(step.mode), step.limit);
     if (step.waitMs > 0) this.handOffs.requested(name);
     this.send(client, step, name, held);
@@ -305,6 +305,8 @@ export class ClientsEngine {
       mode: MODE_NAMES.indexOf(step.mode),
       limit: step.limit,
       waitMs: step.waitMs,
+      // A step releases only granted claims, and the driver never resends an acquire.
+      isSentOnce: step.call === 'release' && client.session === undefined,
       dueAt,
       sentAt,
       status: 0,

@@ -44,8 +44,9 @@ export class JsonCodec implements Codec {
   readonly opcode = TEXT;
 
   /** Always writes an array, even for one request, so that more requests can be appended. */
-  write(payload: GrowingBytes, id: number, call: Call, isFirst: boolean): void {
-    const text = JSON.stringify({ id, ...requestOf(call) });
+  write(payload: GrowingBytes, id: number, call: Call, isSentOnce: boolean): void {
+    const isFirst = payload.length === 0;
+    const text = JSON.stringify({ id, ...requestOf(call), sentOnce: isSentOnce || undefined });
     payload.ensure(text.length + 2);
     payload.bytes[payload.length++] = isFirst ? OPEN : COMMA;
     // The request is ASCII: the driver generates the names or reads fixed-length names from a file.

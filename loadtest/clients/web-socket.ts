@@ -3,6 +3,7 @@
  * `opsPerFrame`.
  */
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
+import type { LoadSettings } from '../settings.ts';
 import type { Subprotocol } from '../transport/connection.ts';
 import { maskedHeaderBytes, writeMaskedHeader } from '../transport/masked.ts';
 import { Sockets } from '../transport/sockets.ts';
@@ -13,7 +14,7 @@ export interface Codec {
   readonly subprotocol: Subprotocol;
   readonly opcode: number;
   /** Appends the request to a frame's payload. */
-  write(payload: GrowingBytes, id: number, call: Call, isFirst: boolean): void;
+  write(payload: GrowingBytes, id: number, call: Call, isSentOnce: boolean): void;
   /** Completes the payload of a frame. */
   finish(payload: GrowingBytes, ops: number): void;
   /**
@@ -45,17 +46,17 @@ export class WebSocketTransport implements Transport {
   private readonly find = (id: number): Call | undefined => this.calls[id];
   private readonly done: OnDone;
 
-  constructor(url: string, sockets: number, opsPerFrame: number, codec: Codec, onResponse: OnResponse) {
+  constructor(settings: LoadSettings, codec: Codec, onResponse: OnResponse) {
     this.codec = codec;
-    this.count = sockets;
-    this.opsPerFrame = opsPerFrame;
+    this.count = settings.sockets;
+    this.opsPerFrame = settings.opsPerFrame;
     this.onResponse = onResponse;
     this.done = (id, call) => {
       this.calls[id] = undefined;
       this.free.push(id);
       this.onResponse(call);
     };
-    this.sockets = new Sockets(url, codec.subprotocol, {
+    this.sockets = new Sockets(settings, codec.subprotocol, {
       onResponses: (view, at, end) => {
         codec.read(view, at, end, this.find, this.done);
         this.flush();
@@ -74,7 +75,7 @@ export class WebSocketTransport implements Transport {
     this.calls[id] = call;
     const outgoing = (this.outgoing[socket] ??= { payload: new GrowingBytes(new ArrayBuffer(256)), ops: 0 });
     if (outgoing.ops === 0) this.touched.push(socket);
-    this.codec.write(outgoing.payload, id, call, outgoing.ops === 0);
+    this.codec.write(outgoing.payload, id, call, call.isSentOnce && this.sockets.acceptsSentOnce(socket));
     if (++outgoing.ops >= this.opsPerFrame) this.sendFrame(socket, outgoing);
   }
 

@@ -12,11 +12,10 @@
  * that no read shows two holders. Each lock has one sequential client here, so only the general engine can
  * detect two clients that both believe they hold a lock.
  */
-import { randomBytes } from 'node:crypto';
 import { Clock, type EngineHooks } from '../schedule/clock.ts';
 import { codeOfWire } from '../../src/platform/errors.ts';
-import { Kind } from '../../src/platform/op.ts';
-import { RESPONSE_HEAD_BYTES } from '../../src/protocol/binary/response.ts';
+import { Kind, Mode } from '../../src/platform/op.ts';
+import { FINAL_STATUS_MIN, RESPONSE_HEAD_BYTES } from '../../src/protocol/binary/response.ts';
 import { readU64 } from '../../src/protocol/bytes.ts';
 import { namesOf } from '../names.ts';
 import { Recorder } from '../results/recorder.ts';
@@ -35,7 +34,8 @@ const CACHED = 5;
 const EXPECTED = Uint16Array.from([0, 201, 200, 204, 200, 200, 0, 0]);
 const LABELS: readonly string[] = ['', 'acquire', 'renew', 'release', 'get', 'cached'];
 const NOT_HELD_STATUS = 410;
-/** The offset of the number of holders in the response to a get. */
+/** The offsets of the mode and of the number of holders in the response to a get. */
+const MODE_AT = RESPONSE_HEAD_BYTES + 1;
 const HOLDERS_AT = RESPONSE_HEAD_BYTES + 16;
 /** Blocks in flight during setup and teardown. */
 const QUIET_BLOCKS = 64;
@@ -78,6 +78,8 @@ export class FramesEngine {
   private readonly fence: Float64Array;
   /** 1 if the acquire failed or its outcome is unknown, so the release may find the lock not held. */
   private readonly doubt: Uint8Array;
+  /** 1 if the last acquire got 201. The driver never resends an acquire. */
+  private readonly granted: Uint8Array;
 
   /** By part. */
   private readonly idle: readonly Ring[];
@@ -105,6 +107,7 @@ export class FramesEngine {
     this.rejected = new Int32Array(this.blocks);
     this.fence = new Float64Array(this.blocks * this.ops);
     this.doubt = new Uint8Array(this.blocks * this.ops);
+    this.granted = new Uint8Array(this.blocks * this.ops);
     this.idle = this.parts.map(() => new Ring(this.blocksEach));
     this.cycles = this.parts.map((part) => this.cycleOf(part));
     const used = new Set(this.parts.flatMap((part) => part.cycle.map((step): string => step.call)));
@@ -113,7 +116,7 @@ export class FramesEngine {
       onSecond(second, this.open, this.recorder.failures),
     );
     this.clock = new Clock(settings, this.recorder, this.ops);
-    this.sockets = new Sockets(settings.url, 'holdfast.v1.bin', {
+    this.sockets = new Sockets(settings, 'holdfast.v1.bin', {
       onResponses: (view, at, end) => this.responses(view, at, end),
       onCut: (socket) => this.cut(socket),
     });
@@ -166,7 +169,9 @@ export class FramesEngine {
     const shape = {
       blocks,
       opsPerFrame: this.ops,
-      ttlMs: calls.find(({ call }) => call === 'acquire')?.ttlMs ?? 0,
+      lock: calls.find(({ call }) => call === 'acquire'),
+      events: this.settings.workload.events,
+      tokens: this.settings.workload.tokens,
       names: namesOf(this.settings, blocks * this.ops),
       firstId: partNumber * blocks * this.ops,
     };
@@ -176,13 +181,7 @@ export class FramesEngine {
     // instead.
     frames[RECOVER] = frames[Kind.release] ?? frames[Kind.get] ?? frames[CACHED];
     this.frames.push(frames);
-    for (let block = 0; block < blocks; block++) {
-      const seeds = randomBytes(12 * this.ops);
-      for (let i = 0; i < this.ops; i++) {
-        const seed = seeds.subarray(12 * i, 12 * (i + 1));
-        for (const kind of kinds) frames[kindOf(kind)]?.setToken(block, i, seed, 0);
-      }
-    }
+    Frames.seedTokens([...kinds].map((kind) => frames[kindOf(kind)]!));
   }
 
   private send(block: number, step: number, intendedAt: number): void {
@@ -193,16 +192,24 @@ export class FramesEngine {
     this.intendedAt[block] = intendedAt;
     this.open += this.ops;
     const part = this.partOf(block);
-    const frame = this.frames[part][step]!.of(block - part * this.blocksEach);
-    this.sockets.send(block % this.sockets.count, frame);
+    const ofPart = block - part * this.blocksEach;
+    const socket = block % this.sockets.count;
+    const frames = this.frames[part][step]!;
+    if (frames === this.frames[part][Kind.release]) {
+      const isAccepted = this.sockets.acceptsSentOnce(socket);
+      for (let i = 0, id = block * this.ops; i < this.ops; i++, id++)
+        frames.setSentOnce(ofPart, i, isAccepted && this.granted[id] === 1);
+    }
+    this.sockets.send(socket, frames.of(ofPart));
   }
 
   private freshTokens(block: number): void {
     const claim = ++this.claims;
+    this.granted.fill(0, block * this.ops, (block + 1) * this.ops);
     const part = this.partOf(block);
     const ofPart = block - part * this.blocksEach;
     for (let kind = 0; kind < RECOVER; kind++) {
-      this.frames[part][kind]?.countTokens(ofPart, this.ops, claim);
+      this.frames[part][kind]?.countTokens(ofPart, claim);
     }
   }
 
@@ -216,7 +223,9 @@ export class FramesEngine {
     const ops = this.ops;
     let block = -1;
     let good = 0;
-    while (at < end) {
+    for (; at < end; at += view.getUint32(at, true)) {
+      // An event is not the response to a request.
+      if (view.getUint16(at + 8, true) < FINAL_STATUS_MIN) continue;
       const id = view.getUint32(at + 4, true);
       const of = (id / ops) | 0;
       if (of !== block) {
@@ -231,7 +240,6 @@ export class FramesEngine {
         this.done(of, now);
       }
       this.open--;
-      at += view.getUint32(at, true);
     }
     if (block >= 0) this.responded(block, good, now);
   }
@@ -250,8 +258,10 @@ export class FramesEngine {
       if (fence <= this.fence[id]) this.fallingFences++;
       this.fence[id] = fence;
       this.doubt[id] = 0;
+      this.granted[id] = 1;
     } else if (step === Kind.get || step === CACHED) {
-      if (view.getUint16(at + HOLDERS_AT, true) > 1) this.twoHolders++;
+      if (view.getUint16(at + HOLDERS_AT, true) > 1 && view.getUint8(at + MODE_AT) === Mode.exclusive)
+        this.twoHolders++;
     } else if (step === Kind.renew) {
       if (readU64(view, at + RESPONSE_HEAD_BYTES) !== this.fence[id]) this.fallingFences++;
     }

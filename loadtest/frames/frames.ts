@@ -1,15 +1,22 @@
 /**
  * Prepared frames. The driver must cost little compared with the server, so every frame is encoded once and
- * only its lock tokens change. All names of a run have the same length, so the offset of each token can be
+ * only its lock tokens and flags change. All names of a run have the same length, so the offset of each token can be
  * computed.
  */
-import { Kind, Op, OpFlag } from '../../src/platform/op.ts';
+import { randomBytes } from 'node:crypto';
+import { Kind, MODE_NAMES, Op, OpFlag } from '../../src/platform/op.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { writeRequest } from '../../src/protocol/binary/request.ts';
 import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../transport/masked.ts';
 import type { Names } from '../names.ts';
+import type { Lock, TokenFormat } from '../workload.ts';
 
-const TOKEN_BYTES = 16;
+/** A token is a random seed followed by a counter. As text, the seed takes 16 characters and the counter 6. */
+const TOKEN_BYTES: Readonly<Record<TokenFormat, number>> = { uuid: 16, text: 22 };
+const SEED_BYTES = 12;
+const COUNTER_DIGITS = 6;
+export const FLAGS_AT = 3;
+export const SENT_ONCE = 16;
 
 /** The ops for which frames can be prepared. */
 export type FrameKind = 'acquire' | 'renew' | 'release' | 'get' | 'cached';
@@ -17,7 +24,10 @@ export type FrameKind = 'acquire' | 'renew' | 'release' | 'get' | 'cached';
 export interface FrameSettings {
   readonly blocks: number;
   readonly opsPerFrame: number;
-  readonly ttlMs: number;
+  /** The parameters of the acquires; undefined if there are none. */
+  readonly lock: Lock | undefined;
+  readonly events: boolean;
+  readonly tokens: TokenFormat;
   readonly names: Names;
   /** The id of the first op of the first block. */
   readonly firstId: number;
@@ -26,6 +36,9 @@ export interface FrameSettings {
 /** The frames of one kind, one per block. */
 export class Frames {
   private readonly bytes: Buffer;
+  private readonly view: DataView;
+  private readonly ops: number;
+  private readonly isText: boolean;
   private readonly frameBytes: number;
   private readonly headerBytes: number;
   private readonly requestBytes: number;
@@ -34,6 +47,8 @@ export class Frames {
 
   constructor(kind: FrameKind, settings: FrameSettings) {
     const { blocks, opsPerFrame } = settings;
+    this.ops = opsPerFrame;
+    this.isText = settings.tokens === 'text';
     const payload = new GrowingBytes();
     const op = new Op();
     const write = (block: number): void => {
@@ -46,10 +61,11 @@ export class Frames {
     write(0);
     this.requestBytes = payload.length / opsPerFrame;
     // The token is the last field of a request without owner and metadata.
-    this.tokenAt = kind === 'get' || kind === 'cached' ? -1 : this.requestBytes - TOKEN_BYTES;
+    this.tokenAt = kind === 'get' || kind === 'cached' ? -1 : this.requestBytes - op.tokenLength;
     this.headerBytes = maskedHeaderBytes(payload.length);
     this.frameBytes = this.headerBytes + payload.length;
     this.bytes = Buffer.alloc(this.frameBytes * blocks);
+    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
     for (let block = 0; block < blocks; block++) {
       const frame = this.bytes.subarray(block * this.frameBytes, (block + 1) * this.frameBytes);
       this.frames.push(frame);
@@ -63,25 +79,52 @@ export class Frames {
     return this.frames[block];
   }
 
-  /** Puts the token `seed ‖ count` (12 random bytes, 4 counted) into op `i` of `block`. */
-  setToken(block: number, i: number, seed: Buffer, count: number): void {
-    if (this.tokenAt < 0) return;
-    const at = block * this.frameBytes + this.headerBytes + i * this.requestBytes + this.tokenAt;
-    seed.copy(this.bytes, at);
-    this.bytes.writeUInt32LE(count, at + seed.length);
+  /** Gives each name a random token that is the same in all of these frames. */
+  static seedTokens(kinds: readonly Frames[]): void {
+    const [{ frames, ops, isText }] = kinds;
+    for (let block = 0; block < frames.length; block++) {
+      const random = randomBytes(SEED_BYTES * ops);
+      const seeds = isText ? Buffer.from(random.toString('base64url')) : random;
+      for (const kind of kinds) kind.setSeeds(block, seeds);
+    }
   }
 
   /** Updates only the counter in every token of `block`. */
-  countTokens(block: number, opsPerFrame: number, count: number): void {
+  countTokens(block: number, count: number): void {
     if (this.tokenAt < 0) return;
-    const bytes = this.bytes;
-    let at = block * this.frameBytes + this.headerBytes + this.tokenAt + 12;
-    for (let i = 0; i < opsPerFrame; i++, at += this.requestBytes) {
-      bytes[at] = count;
-      bytes[at + 1] = count >>> 8;
-      bytes[at + 2] = count >>> 16;
-      bytes[at + 3] = count >>> 24;
+    const { view, ops, requestBytes } = this;
+    let end = this.startOf(block) + requestBytes;
+    if (!this.isText) {
+      for (let i = 0; i < ops; i++, end += requestBytes) view.setUint32(end - 4, count, true);
+      return;
     }
+    const digits = (count % 36 ** COUNTER_DIGITS).toString(36).padStart(COUNTER_DIGITS, '0');
+    this.bytes.write(digits, end - COUNTER_DIGITS, 'latin1');
+    const high = view.getUint16(end - COUNTER_DIGITS, true);
+    const low = view.getUint32(end - 4, true);
+    for (let i = 0; i < ops; i++, end += requestBytes) {
+      view.setUint16(end - COUNTER_DIGITS, high, true);
+      view.setUint32(end - 4, low, true);
+    }
+  }
+
+  /** Sets or clears the "sent once" option of release `i` of `block`. */
+  setSentOnce(block: number, i: number, isSentOnce: boolean): void {
+    this.bytes[this.startOf(block) + i * this.requestBytes + FLAGS_AT] = isSentOnce ? SENT_ONCE : 0;
+  }
+
+  private setSeeds(block: number, seeds: Buffer): void {
+    if (this.tokenAt < 0) return;
+    const each = seeds.length / this.ops;
+    let at = this.startOf(block) + this.tokenAt;
+    for (let i = 0; i < this.ops; i++, at += this.requestBytes)
+      seeds.copy(this.bytes, at, i * each, (i + 1) * each);
+    this.countTokens(block, 0);
+  }
+
+  /** The offset of the first request of `block`. */
+  private startOf(block: number): number {
+    return block * this.frameBytes + this.headerBytes;
   }
 }
 
@@ -91,9 +134,16 @@ function fillOp(op: Op, kind: FrameKind, index: number, settings: FrameSettings)
   op.kind = kind === 'cached' ? Kind.get : Kind[kind];
   op.flags = kind === 'cached' ? OpFlag.cached : 0;
   op.id = settings.firstId + index;
-  op.ttlMs = kind === 'acquire' ? settings.ttlMs : 0;
-  op.bytes = Buffer.concat([Buffer.from(nameOf(index)), Buffer.alloc(TOKEN_BYTES)]);
+  if (settings.events && (kind === 'acquire' || kind === 'renew')) op.flags |= OpFlag.events;
+  if (kind === 'acquire') {
+    const lock = settings.lock!;
+    op.ttlMs = lock.ttlMs;
+    op.waitMs = lock.waitMs;
+    op.mode = MODE_NAMES.indexOf(lock.mode);
+    op.limit = lock.limit;
+  }
+  op.tokenLength = TOKEN_BYTES[settings.tokens];
+  op.bytes = Buffer.concat([Buffer.from(nameOf(index)), Buffer.alloc(op.tokenLength)]);
   op.keyLength = nameBytes;
   op.tokenAt = nameBytes;
-  op.tokenLength = TOKEN_BYTES;
 }

@@ -32,7 +32,16 @@ export interface ConnectionHandlers {
 
 export type Subprotocol = 'holdfast.v1.bin' | 'holdfast.v1.json';
 
+/** The versions that add the "sent once" option of a release. */
+const WITH_SENT_ONCE: Readonly<Record<Subprotocol, string>> = {
+  'holdfast.v1.bin': 'holdfast.v1.1.bin',
+  'holdfast.v1.json': 'holdfast.v1.1.json',
+};
+
 export class Connection {
+  /** False while the connection is not open, because a queued frame may reach an older server. */
+  acceptsSentOnce = false;
+  private readonly offered: string;
   private readonly url: URL;
   private readonly subprotocol: Subprotocol;
   private readonly handlers: ConnectionHandlers;
@@ -48,7 +57,8 @@ export class Connection {
   private accept = '';
   private readonly opcode: number;
 
-  constructor(url: URL, handlers: ConnectionHandlers, subprotocol: Subprotocol = 'holdfast.v1.bin') {
+  constructor(url: URL, handlers: ConnectionHandlers, subprotocol: Subprotocol, offersSentOnce: boolean) {
+    this.offered = offersSentOnce ? `${WITH_SENT_ONCE[subprotocol]}, ${subprotocol}` : subprotocol;
     this.url = url;
     this.subprotocol = subprotocol;
     this.opcode = subprotocol === 'holdfast.v1.bin' ? BINARY : TEXT;
@@ -100,7 +110,7 @@ export class Connection {
     const socket = isSecure ? connectWithTls(options as object) : connect(options);
     this.socket = socket;
     socket.on(isSecure ? 'secureConnect' : 'connect', () =>
-      socket.write(handshake(this.url, key, this.subprotocol)),
+      socket.write(handshake(this.url, key, this.offered)),
     );
     socket.on('error', () => {});
     socket.on('close', () => this.closed('the server closed the connection'));
@@ -109,6 +119,7 @@ export class Connection {
   private closed(reason: string): void {
     const wasOpen = this.open;
     this.open = false;
+    this.acceptsSentOnce = false;
     this.corked = false;
     this.socket = undefined;
     if (this.ended) return;
@@ -179,6 +190,8 @@ export class Connection {
     if (!head.startsWith('HTTP/1.1 101') || !head.includes(this.accept)) {
       throw new Error(`the server rejected the WebSocket upgrade: ${head.split('\r\n')[0]}`);
     }
+    const selected = /^sec-websocket-protocol: *(\S+)/im.exec(head)?.[1];
+    this.acceptsSentOnce = selected === WITH_SENT_ONCE[this.subprotocol];
     this.open = true;
     this.handlers.onOpen();
     const waiting = this.backlog;
@@ -192,7 +205,7 @@ function viewOf(bytes: Buffer): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-function handshake(url: URL, key: string, subprotocol: Subprotocol): string {
+function handshake(url: URL, key: string, subprotocols: string): string {
   return [
     `GET ${url.pathname === '/' ? '/v1/ws' : url.pathname} HTTP/1.1`,
     `Host: ${url.host}`,
@@ -200,7 +213,7 @@ function handshake(url: URL, key: string, subprotocol: Subprotocol): string {
     'Connection: Upgrade',
     `Sec-WebSocket-Key: ${key}`,
     'Sec-WebSocket-Version: 13',
-    `Sec-WebSocket-Protocol: ${subprotocol}`,
+    `Sec-WebSocket-Protocol: ${subprotocols}`,
     ...(url.password === '' ? [] : [`Authorization: Bearer ${decodeURIComponent(url.password)}`]),
     '\r\n',
   ].join('\r\n');

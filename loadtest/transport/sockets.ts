@@ -1,4 +1,5 @@
 /** The WebSockets of a run. */
+import type { LoadSettings } from '../settings.ts';
 import { Connection, type Subprotocol } from './connection.ts';
 
 /** The limit on concurrent handshakes, because a server's accept queue is short. */
@@ -17,13 +18,15 @@ export class Sockets {
   private readonly urls: readonly URL[];
   private readonly handlers: SocketHandlers;
   private readonly subprotocol: Subprotocol;
+  private readonly usesSentOnce: boolean;
   private readonly connections: Connection[] = [];
   private touched: Connection[] = [];
   private opened = 0;
 
-  /** @param urls comma-separated server URLs, over which the sockets are spread evenly */
-  constructor(urls: string, subprotocol: Subprotocol, handlers: SocketHandlers) {
-    this.urls = urls.split(',').map((url) => new URL(url));
+  /** The sockets are spread evenly over the comma-separated servers in `settings.url`. */
+  constructor(settings: LoadSettings, subprotocol: Subprotocol, handlers: SocketHandlers) {
+    this.urls = settings.url.split(',').map((url) => new URL(url));
+    this.usesSentOnce = settings.usesSentOnce;
     this.subprotocol = subprotocol;
     this.handlers = handlers;
   }
@@ -51,6 +54,11 @@ export class Sockets {
     });
   }
 
+  /** Whether a release that is sent on this socket now may have the "sent once" option. */
+  acceptsSentOnce(socket: number): boolean {
+    return this.connections[socket].acceptsSentOnce;
+  }
+
   /** `frame` must not change until its responses have arrived. */
   send(socket: number, frame: Buffer): void {
     const connection = this.connections[socket];
@@ -73,7 +81,7 @@ export class Sockets {
     const { onResponses, onCut } = this.handlers;
     const handlers = { onResponses, onOpen, onCut: () => onCut(socket) };
     const url = this.urls[socket % this.urls.length];
-    this.connections.push(new Connection(url, handlers, this.subprotocol));
+    this.connections.push(new Connection(url, handlers, this.subprotocol, this.usesSentOnce));
   }
 
   private get hosts(): string {

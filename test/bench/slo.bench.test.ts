@@ -54,7 +54,7 @@ test.skipIf(etcdMissing)(
     const { code, stdout, stderr } = await gate(
       '--quick',
       '--only',
-      'steady,contended',
+      'steady,production,contended',
       '--out',
       folder.path,
     );
@@ -84,6 +84,7 @@ test.skipIf(etcdMissing)(
     for (const text of [
       'smoke test',
       'steady: works',
+      'production: works',
       'contended: works',
       'Latency by percentile',
       '4,000 ops/s',

@@ -24,10 +24,28 @@ describe('the built-in workloads', () => {
       return isForFrames({ protocol: workload.defaults.protocol ?? 'binary', workload });
     });
     expect(fast).toEqual([
-      ...['acquire-release', 'cached-mixed', 'get', 'hold', 'locks-some-read', 'mixed-80-20'],
+      ...[
+        'acquire-release',
+        'cached-mixed',
+        'client-example',
+        'get',
+        'hold',
+        'locks-some-read',
+        'mixed-80-20',
+      ],
       ...['renew', 'renewals', 'small-clients'],
     ]);
     expect(isForFrames({ protocol: 'json', workload: readWorkload('get') })).toBe(false);
+  });
+
+  test('the fast engine runs waits and modes only on locks that are free', () => {
+    const cycle = ['acquire', 'release'];
+    const isFast = (file: object): boolean =>
+      isForFrames({ protocol: 'binary', workload: parseWorkload({ about, ...file }, 'test') });
+    expect(isFast({ mode: 'semaphore', limit: 3, waitMs: 100, cycle })).toBe(true);
+    expect(isFast({ mode: 'shared', before: ['acquire'], cycle: ['renew'] })).toBe(true);
+    expect(isFast({ waitMs: 100, cycle: ['acquire'] })).toBe(false);
+    expect(isFast({ waitMs: 100, mix: [1, 2].map((weight) => ({ weight, cycle })) })).toBe(false);
   });
 });
 

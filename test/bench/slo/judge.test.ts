@@ -232,3 +232,15 @@ test('the table has a line for each profile and its ceiling, and what was missed
     '  peak: P95 ≤ 6 ms (7.00 ms)',
   ]);
 });
+
+test('the table shows the figures that are judged', () => {
+  const run = newRun({ byOp: { cached: latencies(0.4, 1, 2) }, handOff: latencies(3, 4, 5) });
+  const runs = [{ ...run, counters: { ...run.counters, cacheHits: 0.9 } }];
+  const profile = newProfile({ targets: { cachedP50Ms: 1, cacheHits: 0.8, handOffP50Ms: 4 } });
+  const lines = tableText([judge(newFound({ profile, runs }))], false).split('\n');
+  expect(lines.slice(1).map((line) => line.trim().split(/ {2,}/))).toEqual([
+    ['steady (cached reads)', '500', '100 %', '0.40', '–', '–', 'met'],
+    ['cache hits', '90 %'],
+    ['release to next grant', '3.00', '–'],
+  ]);
+});

@@ -36,7 +36,7 @@ function planOf(...args: string[]): Plan {
   return task.plan;
 }
 
-test('by default the gate checks the five service levels', () => {
+test('by default the gate checks the seven service levels', () => {
   const { profiles, runs, members } = planOf('--config', FILE);
   const all = { achieved: 0.99, errorRate: 0.0001 };
   expect(profiles.map(({ name, rate, targets }) => [name, rate, targets])).toEqual([
@@ -45,13 +45,15 @@ test('by default the gate checks the five service levels', () => {
     ['peak', 600_000, { ...all, p95Ms: 50 }],
     ['mixed', 600_000, { ...all, p95Ms: 50 }],
     ['cached-cluster', 1_000, { ...all, cachedP50Ms: 1, cacheHits: 0.8 }],
+    ['production', 66_667, { ...all, p50Ms: 7, p95Ms: 25 }],
+    ['cluster', 66_667, { ...all, p50Ms: 7, p95Ms: 25 }],
   ]);
   expect(members).toBe(1);
-  // Leave four of the ten minutes for starting servers and draining overloaded runs.
+  // Leave three of the ten minutes for starting servers and draining overloaded runs.
   const loads = profiles.map(
     ({ seconds, warmupSeconds, ceiling }) => (seconds + warmupSeconds) * (ceiling ? 2 : 1),
   );
-  expect(runs * loads.reduce((sum, seconds) => sum + seconds)).toBeLessThanOrEqual(360);
+  expect(runs * loads.reduce((sum, seconds) => sum + seconds)).toBeLessThanOrEqual(420);
 });
 
 test('--only accepts stretch profiles, and --stretch runs all profiles', () => {
@@ -60,8 +62,8 @@ test('--only accepts stretch profiles, and --stretch runs all profiles', () => {
     { name: 'summit', targets: { p95Ms: 25, errorRate: 0 } },
   ]);
   expect(planOf('--config', FILE, '--stretch').profiles.map(({ name }) => name)).toEqual([
-    ...['steady', 'busy', 'peak', 'mixed', 'cached-cluster', 'summit', 'renew', 'reads'],
-    ...['contended', 'hot', 'small', 'sockets', 'cached'],
+    ...['steady', 'busy', 'peak', 'mixed', 'cached-cluster', 'production', 'cluster'],
+    ...['summit', 'renew', 'reads', 'contended', 'hot', 'small', 'sockets', 'cached'],
   ]);
 });
 
@@ -119,6 +121,10 @@ describe('a file', () => {
     ['f: profiles is {}; allowed: at least one profile', (c) => (c.profiles = {})],
     ['f: profiles.one.ceiling is', (c) => (c.profiles.one.targets.overCeilingP50Ms = 1)],
     ['f: profiles.two.ceiling is', (c) => (c.profiles.two.stretchTargets = { overCeilingP50Ms: 1 })],
+    [
+      'f: profiles.one.servers is 3; allowed: 1, where secured',
+      (c) => Object.assign(c.profiles.one, { servers: 3, secured: true }),
+    ],
     ['f: runs is missing; allowed: a whole number above 0', (c) => delete c.runs],
     ['f: one is measured for less than a second', (c) => (c.profiles.one.seconds = 0.5)],
   ])('that is invalid is rejected: %s', (message, change) => {

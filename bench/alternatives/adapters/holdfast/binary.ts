@@ -1,5 +1,4 @@
 /** Holdfast's binary WebSocket with prepared frames, as the load driver uses it. */
-import { randomBytes } from 'node:crypto';
 import { Frames } from '../../../../loadtest/frames/frames.ts';
 import { codeOfWire } from '../../../../src/platform/errors.ts';
 import { RESPONSE_HEAD_BYTES } from '../../../../src/protocol/binary/response.ts';
@@ -16,21 +15,31 @@ class BinaryFrames implements Codec {
 
   constructor({ blocks, locksPerBlock, nameOf }: Shape) {
     const names = { nameBytes: NAME_BYTES, nameOf };
-    const settings = { blocks, opsPerFrame: locksPerBlock, ttlMs: TTL_MS, names, firstId: 0 };
+    const lock = { mode: 'exclusive', limit: 0, waitMs: 0, ttlMs: TTL_MS } as const;
+    const settings = {
+      blocks,
+      opsPerFrame: locksPerBlock,
+      lock,
+      events: false,
+      tokens: 'uuid',
+      names,
+      firstId: 0,
+    } as const;
     this.locks = locksPerBlock;
     this.acquires = new Frames('acquire', settings);
     this.releases = new Frames('release', settings);
-    for (let block = 0; block < blocks; block++) this.seedTokens(block);
+    Frames.seedTokens([this.acquires, this.releases]);
   }
 
   acquire(block: number): Buffer {
     const claim = ++this.claims;
-    this.acquires.countTokens(block, this.locks, claim);
-    this.releases.countTokens(block, this.locks, claim);
+    this.acquires.countTokens(block, claim);
+    this.releases.countTokens(block, claim);
     return this.acquires.of(block);
   }
 
-  release(block: number): Buffer {
+  release(block: number, isSentOnce: boolean): Buffer {
+    for (let i = 0; i < this.locks; i++) this.releases.setSentOnce(block, i, isSentOnce);
     return this.releases.of(block);
   }
 
@@ -40,15 +49,6 @@ class BinaryFrames implements Codec {
       const fence = code === 0 && view.getUint8(at + 11) !== 0 ? readU64(view, at + RESPONSE_HEAD_BYTES) : 0;
       const status = view.getUint16(at + 8, true);
       onResponse(view.getUint32(at + 4, true), status, fence, code === 0 ? '' : (codeOfWire(code) ?? ''));
-    }
-  }
-
-  private seedTokens(block: number): void {
-    const seeds = randomBytes(12 * this.locks);
-    for (let i = 0; i < this.locks; i++) {
-      const seed = seeds.subarray(12 * i, 12 * (i + 1));
-      this.acquires.setToken(block, i, seed, 0);
-      this.releases.setToken(block, i, seed, 0);
     }
   }
 }

@@ -20,8 +20,8 @@ export interface Codec {
   readonly subprotocol: Subprotocol;
   /** The frame that acquires the names of a block, with new tokens. */
   acquire(block: number): Buffer;
-  /** The frame that releases them. */
-  release(block: number): Buffer;
+  /** The frame that releases them. It may have the "sent once" option if `isSentOnce` is set. */
+  release(block: number, isSentOnce: boolean): Buffer;
   read(view: DataView, at: number, end: number, onResponse: OnResponse): void;
 }
 
@@ -43,6 +43,8 @@ export class SocketClient implements LockClient {
   private readonly open = new Map<number, Open>();
   /** The last fencing token of each name. */
   private readonly fences: Float64Array;
+  /** 1 for a block whose last acquires were all granted. */
+  private readonly granted: Uint8Array;
   private flushing = false;
   private readonly onResponse: OnResponse = (id, status, fence, code) =>
     this.responded(id, status, fence, code);
@@ -50,6 +52,7 @@ export class SocketClient implements LockClient {
   constructor(codec: Codec, blocks: number, locks: number) {
     this.codec = codec;
     this.locks = locks;
+    this.granted = new Uint8Array(blocks);
     this.fences = new Float64Array(blocks * locks);
   }
 
@@ -63,7 +66,7 @@ export class SocketClient implements LockClient {
           onOpen: resolve,
           onCut: (reason: string) => this.cut(reason),
         };
-        this.connections.push(new Connection(new URL(url), handlers, subprotocol));
+        this.connections.push(new Connection(new URL(url), handlers, subprotocol, true));
       });
     });
     await Promise.all(opened);
@@ -71,11 +74,13 @@ export class SocketClient implements LockClient {
   }
 
   acquire(block: number): Promise<void> {
+    this.granted[block] = 0;
     return this.send(block, this.codec.acquire(block), GRANTED);
   }
 
   release(block: number): Promise<void> {
-    return this.send(block, this.codec.release(block), RELEASED);
+    const isSentOnce = this.granted[block] === 1 && this.connections[block % SOCKETS].acceptsSentOnce;
+    return this.send(block, this.codec.release(block, isSentOnce), RELEASED);
   }
 
   async close(): Promise<void> {
@@ -110,6 +115,7 @@ export class SocketClient implements LockClient {
     if (code === 'overloaded' && open.expected === GRANTED) open.rejected++;
     if (--open.left > 0) return;
     this.open.delete(block);
+    if (open.wrong === '' && status === GRANTED) this.granted[block] = 1;
     if (open.wrong === '') open.resolve();
     else open.reject(open.rejected === this.locks ? new Overloaded(open.wrong) : new Error(open.wrong));
   }

@@ -1,0 +1,90 @@
+/** Checks the requests that the load driver sends, with a server that records them. */
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import { describe, expect, test } from 'vitest';
+import { WebSocketServer } from 'ws';
+import { ClientsEngine } from '../../loadtest/clients/engine.ts';
+import { FramesEngine } from '../../loadtest/frames/engine.ts';
+import { readOptions } from '../../loadtest/options.ts';
+import { Writer } from '../../src/client/protocol/bytes.ts';
+import { writeCall } from '../../src/client/protocol/codec.ts';
+import { Call } from '../../src/client/transport/call.ts';
+import { Kind } from '../../src/platform/op.ts';
+
+const SENT_ONCE = 16;
+const OUTCOME_UNKNOWN = 24;
+const LOAD =
+  '--workload client-example --rate 4000 --seconds 1 --warmup 0 --names 8 --ops-per-frame 4 --sockets 1';
+
+const tokenOf = (request: Buffer): string => request.subarray(-22).toString();
+
+function response(request: Buffer, status: number, fencingToken = 0): Buffer {
+  const bytes = Buffer.alloc(32);
+  bytes.writeUInt32LE(bytes.length);
+  request.copy(bytes, 4, 4, 8);
+  bytes.writeUInt16LE(status, 8);
+  bytes[10] = status === 504 ? OUTCOME_UNKNOWN : 0;
+  bytes[11] = status === 201 ? 1 : 0;
+  bytes.writeUInt32LE(fencingToken, 12);
+  return bytes;
+}
+
+/** Every acquire gets a `queued` event first, and every third one has an unknown outcome. */
+async function record(
+  Engine: typeof FramesEngine | typeof ClientsEngine,
+  newest: string,
+  ...flags: string[]
+) {
+  const handleProtocols = (offered: Set<string>): string =>
+    offered.has(newest) ? newest : 'holdfast.v1.bin';
+  const server = new WebSocketServer({ host: '127.0.0.1', port: 0, handleProtocols });
+  await once(server, 'listening');
+  const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const engine = new Engine(readOptions(['--url', url, ...LOAD.split(' '), ...flags]).settings, () => {});
+  const acquires: Buffer[] = [];
+  const releases: Buffer[] = [];
+  const granted = new Set<string>();
+  const respond = (request: Buffer): Buffer => {
+    if (request[2] === Kind.release) {
+      if (releases.push(request) === 24) engine.stop();
+      return response(request, 204);
+    }
+    const isGranted = acquires.push(request) % 3 !== 0;
+    if (isGranted) granted.add(tokenOf(request));
+    return Buffer.concat([response(request, 100), response(request, isGranted ? 201 : 504, acquires.length)]);
+  };
+  server.on('connection', (socket) =>
+    socket.on('message', (frame: Buffer) => {
+      for (let at = 0; at < frame.length;)
+        socket.send(respond(frame.subarray(at, (at += frame.readUInt16LE(at)))));
+    }),
+  );
+  const result = await engine.run({ ready: async () => performance.now() }).finally(() => server.close());
+  expect(Object.keys(result.errors)).toEqual(['outcome_unknown']);
+  return { acquires, releases, granted };
+}
+
+describe.each([FramesEngine, ClientsEngine])('$name', (Engine) => {
+  test("sends the TypeScript client's acquires, and marks only the releases of granted locks", async () => {
+    const { acquires, releases, granted } = await record(Engine, 'holdfast.v1.1.bin');
+    for (const request of acquires) {
+      const name = request.subarray(-22 - request.readUInt16LE(12), -22).toString();
+      const call = new Call(Kind.acquire, name, tokenOf(request), 0);
+      const out = new Writer();
+      writeCall(out, Object.assign(call, { id: request.readUInt32LE(4), ttlMs: 10_000, waitMs: 5_000 }));
+      expect(request).toEqual(Buffer.from(out.view.buffer, out.view.byteOffset, out.length));
+    }
+    expect(new Set(acquires.map(tokenOf)).size).toBe(acquires.length);
+    const flags = releases.map((request) => request[3]);
+    expect(flags).toEqual(releases.map((request) => (granted.has(tokenOf(request)) ? SENT_ONCE : 0)));
+    expect(new Set(flags).size).toBe(2);
+  });
+
+  test.each([
+    ['an older server', 'holdfast.v1.bin', []],
+    ['--no-sent-once', 'holdfast.v1.1.bin', ['--no-sent-once']],
+  ])('marks no release with %s', async (_, newest, flags) => {
+    const { releases } = await record(Engine, newest, ...flags);
+    expect(new Set(releases.map((request) => request[3]))).toEqual(new Set([0]));
+  });
+});
