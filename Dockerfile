@@ -5,10 +5,15 @@ FROM node:24-trixie-slim AS build
 WORKDIR /holdfast
 COPY . .
 RUN npm ci --ignore-scripts && npm run build && npm prune --omit=dev --ignore-scripts
-# uWebSockets.js ships 370 MB of binaries for all platforms. Keep only the one that this Node loads.
-RUN rm -rf node_modules/uwebsockets-node20 \
+# The URL of an official release of uWebSockets.js as a tarball. It replaces the third party's copy from npm.
+ARG UWS_TARBALL=
+# A release has binaries for all platforms. Keep only the one that this Node loads.
+RUN if [ -n "$UWS_TARBALL" ]; then \
+    npm install --prefix /official --ignore-scripts --no-audit --allow-remote=all "$UWS_TARBALL" \
+    && rm -rf node_modules/@uwsjs && mv /official/node_modules/uWebSockets.js node_modules/ \
     && find node_modules/uWebSockets.js -name 'uws_*.node' \
-    ! -name "uws_$(node -p 'process.platform + "_" + process.arch + "_" + process.versions.modules').node" -delete
+    ! -name "uws_$(node -p 'process.platform + "_" + process.arch + "_" + process.versions.modules').node" -delete; \
+    fi
 
 # The runtime image contains neither npm nor a compiler.
 FROM debian:trixie-slim
@@ -22,7 +27,8 @@ COPY --from=build /holdfast/deploy/container /holdfast/deploy/container
 COPY --from=build /holdfast/node_modules /holdfast/node_modules
 COPY --from=build /holdfast/dist /holdfast/dist
 # Fail the build if uWebSockets.js does not load. Holdfast would otherwise fall back to the slower front end.
-RUN node -e "require('/holdfast/node_modules/uWebSockets.js')"
+RUN node -e "require('/holdfast/dist/api/server/load-uws.js').loadUws()"
+RUN ln -s /holdfast/dist/cli/main.js /usr/local/bin/holdfast
 # The only folder that Holdfast writes to. Everything else can be read-only.
 RUN install -d -o 10001 -g 10001 -m 700 /data
 VOLUME /data

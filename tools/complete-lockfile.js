@@ -5,6 +5,9 @@
  * no integrity hash, because they were never downloaded. npm only downloads
  * those for the system that it runs on.
  *
+ * It also records the version of Node that each build of uWebSockets.js is for,
+ * because npm skips an optional package whose `engines` don't match.
+ *
  *   npm install … ; node tools/complete-lockfile.js
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -70,6 +73,10 @@ for (const [location, facts] of Object.entries(packages)) {
     };
     added++;
   }
+}
+for (const [location, facts] of Object.entries(packages)) {
+  const [, major] = /\/(?:uwebsockets-node|@uwsjs\/\w+-\w+-)(\d+)$/.exec(location) ?? [];
+  if (major !== undefined) facts.engines ??= { node: `${major}.x` };
 }
 lock.packages = Object.fromEntries(Object.entries(packages).sort(([a], [b]) => (a < b ? -1 : 1)));
 writeFileSync(path, `${JSON.stringify(lock, null, 2)}\n`);

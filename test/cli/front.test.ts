@@ -11,7 +11,7 @@ const NO_BUILD = `
   const Module = require('node:module');
   const load = Module._load;
   Module._load = (name, ...more) => {
-    if (/uwebsockets/i.test(name)) throw new Error('GLIBC_2.38 not found');
+    if (/uwebsockets|@uwsjs/i.test(name)) throw new Error('GLIBC_2.38 not found');
     return load(name, ...more);
   };`;
 
@@ -26,7 +26,7 @@ beforeAll(async () => {
 afterAll(() => folder.remove());
 
 it.each([
-  ['auto', /does not load on Node v\d+.*npm install uNetworking\/uWebSockets\.js#v/],
+  ['auto', /does not load on Node v\d+.*@20\.\d+.*GLIBC_2\.38 not found.*npm ci/],
   ['node', /the setting front is node/],
 ])('serves without uWebSockets.js with --front %s, and logs why once', async (front, reason) => {
   const server = await startHoldfast({ folder: folder.path, args: ['--front', front], env: withoutUws });
@@ -52,7 +52,12 @@ it('prefers an official uWebSockets.js to the bundled ones', async () => {
   const modules = join(folder.path, 'modules');
   const official = join(modules, 'uWebSockets.js');
   mkdirSync(official, { recursive: true });
-  writeFileSync(join(official, 'package.json'), '{"name":"uWebSockets.js"}');
+  writeFileSync(join(official, 'package.json'), '{"name":"uWebSockets.js","version":"20.1.2"}');
   writeFileSync(join(official, 'index.js'), 'exports.App = () => process.exit(42);');
   expect((await holdfast(['serve', '--port', '0'], folder.path, { NODE_PATH: modules })).code).toBe(42);
+  const doctor = async (): Promise<string> =>
+    (await holdfast(['doctor', '--port', '0'], folder.path, { NODE_PATH: modules })).stdout;
+  expect(await doctor()).toContain('from uWebSockets.js@20.1.2, an official release');
+  writeFileSync(join(official, 'index.js'), 'throw new Error("no binary");');
+  expect(await doctor()).toMatch(/^warn +machine\.front.*uWebSockets\.js@20\.1\.2: no binary/m);
 });

@@ -70,14 +70,15 @@ it('serves, and has a working health check', async () => {
   await expect(check('/healthz')).rejects.toMatchObject({ code: 1 });
 });
 
-it('has a binary of uWebSockets.js for its version of Node', () => {
-  // NODE_MODULE_VERSION by major version.
-  const modules = { 22: 127, 24: 137 }[Number(/^FROM node:(\d+)/m.exec(dockerfile)![1])];
-  for (const arch of ['x64', 'arm64']) {
-    expect(existsSync(join(image, `node_modules/uWebSockets.js/uws_linux_${arch}_${modules}.node`))).toBe(
-      true,
+it('installs uWebSockets.js for its version of Node, and for no other', () => {
+  const major = /^FROM node:(\d+)/m.exec(dockerfile)![1];
+  const { packages } = JSON.parse(textOf('package-lock.json'));
+  for (const arch of ['x64', 'arm64'])
+    expect(packages[`node_modules/@uwsjs/linux-${arch}-${major}`]).toBeDefined();
+  for (const path of Object.keys(packages).filter((one) => /(@uwsjs|uwebsockets).*\d\d$/.test(one)))
+    expect(packages[path].engines?.node, `${path}: run tools/complete-lockfile.js`).toContain(
+      `${path.slice(-2)}.`,
     );
-  }
 });
 
 it('has the version of the package', () => {

@@ -4,10 +4,7 @@
  *
  *   1. an official release that the user has installed, here or in a project above
  *   2. the package uwebsockets-node20: for Node 20, with glibc 2.34 or newer on Linux
- *   3. the package uWebSockets.js: for Node 20, 22 and 24; from Node 22 on it needs glibc 2.38
- *
- * The Node 20 build in the third package rejects a request line that arrives in two TCP segments, which
- * happens to lines of more than 1,448 bytes.
+ *   3. the package @uwsjs/core: for Node 22, 24 and 26, with glibc 2.38 or newer on Linux
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -18,51 +15,85 @@ import { LIMITS } from '../../platform/limits.ts';
 
 export type Uws = typeof UwsModule;
 
+export interface UwsBuild {
+  readonly uws: Uws;
+  /** The package that it came from, as `name@version`. */
+  readonly source: string;
+  readonly isOfficial: boolean;
+  /** Why installed builds with a higher priority did not load. */
+  readonly failures: readonly string[];
+}
+
+interface Candidate {
+  readonly name: string;
+  readonly version: string;
+  readonly entry: string;
+}
+
 const require = createRequire(import.meta.url);
 const { platform, arch, versions, version } = process;
-const PACKAGE = 'uWebSockets.js';
+const OFFICIAL = 'uWebSockets.js';
 /** Version of Node 20's interface for native modules. */
 const NODE_20_MODULES = '115';
 const ADVICE =
-  'it needs Node 20, or Node 22 or 24 with glibc 2.38 or newer (Debian 13, Ubuntu 24.04); ' +
-  'for Node 26 also run: npm install uNetworking/uWebSockets.js#v20.67.0';
+  'it needs Node 20 with glibc 2.34, or Node 22, 24 or 26 with glibc 2.38 (Debian 13, Ubuntu 24.04), ' +
+  'and an install with optional dependencies on that version of Node (npm ci)';
 
 /** @throws UnsupportedSystem when no build loads */
 export function loadUws(): Uws {
+  return loadUwsBuild().uws;
+}
+
+/** @throws UnsupportedSystem when no build loads */
+export function loadUwsBuild(): UwsBuild {
   // Read by uWS when it is loaded. The build for Node 20 ignores it: there the limit is 4 KiB.
   process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(LIMITS.headerBytesMax);
-  // Load the binary directly, because the package's entry point would fall back to a slow JavaScript version.
-  const node20 = `uwebsockets-node20/binaries/uws_${platform}_${arch}_${NODE_20_MODULES}.node`;
-  const builds = [...officialReleases(), ...(versions.modules === NODE_20_MODULES ? [node20] : []), PACKAGE];
-  let cause: unknown;
-  for (const build of builds) {
+  const failures: string[] = [];
+  for (const candidate of candidates()) {
+    const source = `${candidate.name}@${candidate.version}`;
     try {
-      return require(build) as Uws;
+      return {
+        uws: require(candidate.entry) as Uws,
+        source,
+        isOfficial: candidate.name === OFFICIAL,
+        failures,
+      };
     } catch (error) {
-      cause ??= error;
+      // The packages put a paragraph of general advice before the cause.
+      const [cause] = (error as Error).message.split('\n\n').at(-1)!.split('\n');
+      failures.push(`${source}: ${cause}`);
     }
   }
   const system = [platform, arch, ...(platform === 'linux' ? [cLibrary()] : [])].join(', ');
-  throw new UnsupportedSystem(`${PACKAGE} does not load on Node ${version} (${system}): ${ADVICE}`, {
-    cause,
+  const causes = failures.join('; ') || 'no build is installed';
+  throw new UnsupportedSystem(
+    `${OFFICIAL} does not load on Node ${version} (${system}): ${causes}; ${ADVICE}`,
+  );
+}
+
+function candidates(): Candidate[] {
+  // A copy that is installed under the official name as an alias has its own name in its manifest.
+  const official = installed(OFFICIAL).filter(({ name }) => name === OFFICIAL);
+  if (versions.modules !== NODE_20_MODULES) return [...official, ...installed('@uwsjs/core').slice(0, 1)];
+  // Load the binary directly, because the package's entry point would fall back to a slow JavaScript version.
+  const binary = `binaries/uws_${platform}_${arch}_${NODE_20_MODULES}.node`;
+  return [...official, ...installed('uwebsockets-node20', binary).slice(0, 1)];
+}
+
+/** Returns the installations of a package, nearest first. `exports` hides their manifests from `require`. */
+function installed(folderName: string, file = ''): Candidate[] {
+  return (require.resolve.paths(folderName) ?? []).flatMap((modules) => {
+    const folder = join(modules, folderName);
+    try {
+      const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Omit<
+        Candidate,
+        'entry'
+      >;
+      return { name: manifest.name, version: manifest.version, entry: join(folder, file) };
+    } catch {
+      return [];
+    }
   });
-}
-
-/**
- * Returns the folders of official releases. Holdfast's own dependency has the same folder name,
- * and hides a release that is installed further up, but its manifest has another name.
- */
-function officialReleases(): string[] {
-  const folders = (require.resolve.paths(PACKAGE) ?? []).map((modules) => join(modules, PACKAGE));
-  return folders.filter((folder) => packageName(folder) === PACKAGE);
-}
-
-function packageName(folder: string): string | undefined {
-  try {
-    return (JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { name?: string }).name;
-  } catch {
-    return undefined;
-  }
 }
 
 function cLibrary(): string {

@@ -143,7 +143,8 @@ export class UwsListener implements Listener {
     app.ws<Data>(path, {
       maxPayloadLength: route.messageBytesMax,
       maxBackpressure: route.unsentBytesMax,
-      closeOnBackpressureLimit: 1,
+      // Every build accepts 1, but their typings disagree on whether this is a number or a boolean.
+      closeOnBackpressureLimit: 1 as never,
       idleTimeout: route.idleSeconds,
       sendPingsAutomatically: true,
       upgrade,

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
-import { loadUws } from '../../api/server/load-uws.ts';
+import { loadUwsBuild } from '../../api/server/load-uws.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { UnsupportedSystem } from '../../platform/errors.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
@@ -26,8 +26,13 @@ export function checkFront(front: Settings['front']): Finding {
   const check = new Check('machine.front');
   if (front === 'node') return check.ok('node:http, as configured');
   try {
-    loadUws();
-    return check.ok('uWebSockets.js');
+    const { source, isOfficial, failures } = loadUwsBuild();
+    const message = `uWebSockets.js from ${source}, ${isOfficial ? 'an official release' : "a third party's copy"}`;
+    if (failures.length === 0) return check.ok(message);
+    return check.warn(
+      `${message}, because of ${failures.join('; ')}`,
+      'install an official release for this version of Node, or remove it',
+    );
   } catch (error) {
     if (!(error instanceof UnsupportedSystem)) throw error;
     const fix = 'use a system on which it loads, or set --front node';
