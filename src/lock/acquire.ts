@@ -15,7 +15,7 @@ import { findBindings, createBindings, canBind, stubKey } from './session-bindin
 import { delayLeftMs, oldestHolder } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
 import { grantWaiting, isGrantable, positionOf } from './queue.ts';
-import { RowKind } from './table/row-kinds.ts';
+import { RowFlag, RowKind } from './table/row-kinds.ts';
 import { endExpired } from './end-expired.ts';
 import { addRow, findToken, matchesMode } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
@@ -73,6 +73,7 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
     hasOtherOwner(decision, row, op)
   )
     return out.reject('idempotency_mismatch');
+  markResent(decision, row);
   if (claims.kind(row) === RowKind.waiter) {
     if (op.waitMs > 0) return reattach(decision, row, op, out);
   } else if (!claims.isPending(row)) {
@@ -174,5 +175,12 @@ function addNewRow(decision: Decision, op: Op, kind: typeof RowKind.claim | type
   const { stub, batch } = createBindings(decision, op, ownMs);
   const ttlMs = stub === 0 ? ownMs : claims.ttlMs(stub);
   const keyed = (op.flags & OpFlag.keyed) !== 0;
-  return addRow(slot, op, { kind, number: decision.nextNumber(), ttlMs }, { keyed, stub, batch });
+  const row = addRow(slot, op, { kind, number: decision.nextNumber(), ttlMs }, { keyed, stub, batch });
+  // The front retries the steps of an atomic batch without flagging them.
+  if (op.flags & OpFlag.resumed || batch !== 0) markResent(decision, row);
+  return row;
+}
+
+function markResent({ slot: { claims } }: Decision, row: number): void {
+  claims.setFlags(row, claims.flags(row) | RowFlag.resent);
 }

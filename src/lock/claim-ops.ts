@@ -9,6 +9,7 @@ import { countHolders, holdersOf } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
 import { grantWaiting, leaveQueue } from './queue.ts';
 import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
+import { mustRememberToken } from './table/rows.ts';
 import { endExpired } from './end-expired.ts';
 import type { Slot } from './slot.ts';
 import { findToken, makeShared } from './transitions.ts';
@@ -81,7 +82,8 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
     leaveQueue(decision, row, WithdrawReason.released, 'cancelled');
   } else {
     out.heldMs = heldFor(slot, row, now);
-    endOneClaim(decision, row, EndReason.released);
+    const mustRemember = mustRememberToken(slot.arena, row - slot.arena.base, op.flags, slot.servedFrom);
+    endOneClaim(decision, row, EndReason.released, mustRemember);
   }
   if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
   out.status = 204;

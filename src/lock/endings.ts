@@ -3,7 +3,7 @@
  * session or batch. queue.ts decides who gets the lock next.
  */
 import { EndReason, RowKind } from './table/row-kinds.ts';
-import { closeStub, endClaim, endBoundRow, lockDelayMs } from './transitions.ts';
+import { closeStub, endClaim, endBoundRow } from './transitions.ts';
 import type { Decision } from './decision.ts';
 import { LostEvent } from './machine-observer.ts';
 
@@ -14,15 +14,15 @@ export function endExpiredClaim(decision: Decision, row: number): void {
   else closeWithClaims(decision, timeRow, EndReason.expired);
 }
 
-/** Ends one claim and writes an effect for it. */
-export function endOneClaim(decision: Decision, row: number, reason: EndReason): void {
+/** Ends one claim and writes an effect for it. `mustRemember` is as in `endClaim`. */
+export function endOneClaim(decision: Decision, row: number, reason: EndReason, mustRemember = true): void {
   decision.nextNumber();
   decision.effects.ended(decision.slot, row, reason);
-  applyClaimEnd(decision, row, reason);
+  applyClaimEnd(decision, row, reason, mustRemember);
 }
 
 /** Updates the state and notifies the listener, after the effect of the end has been written. */
-export function applyClaimEnd(decision: Decision, row: number, reason: EndReason): void {
+export function applyClaimEnd(decision: Decision, row: number, reason: EndReason, mustRemember = true): void {
   const { slot, now, observer } = decision;
   const { claims } = slot;
   const listener = claims.listener(row);
@@ -31,8 +31,8 @@ export function applyClaimEnd(decision: Decision, row: number, reason: EndReason
   decision.notifyWatchers(row);
   const before = slot.contendedLockOf(row)?.delay ?? 0;
   const until = before === 0 ? 0 : claims.freeAt(before);
-  const delayMs = lockDelayMs(slot, row);
-  const delay = endClaim(slot, row, reason, now);
+  const delayMs = claims.lockDelayMs(row);
+  const delay = endClaim(slot, row, reason, now, mustRemember);
   if (delay === 0) return;
   const freeAt = Math.max(until, now + delayMs);
   claims.setFreeAt(delay, freeAt);

@@ -68,8 +68,6 @@ class Extras {
   readonly boundRows = new Map<number, Set<number>>();
   /** Row of a session → the slots that it has locks in. */
   readonly sessionSlots = new Map<number, Map<number, SessionSlot>>();
-  /** Row of a claim or waiter → its lock delay in ms. */
-  readonly lockDelays = new Map<number, number>();
   /** The tokens of ended claims that were acquired with an Idempotency-Key. */
   readonly endedKeyed = new EndedTokens(LIMITS.idempotencyWindowMs);
 
@@ -86,6 +84,8 @@ export class Slot extends ClaimTable {
   readonly number: number;
   /** Shared with the other slots of the arena. This slot's tokens are those of its table. */
   readonly ended: EndedTokens;
+  /** True once `addRow` has added a row with a lock delay. Read when a loaded slot is first served. */
+  hadLockDelay = false;
   private maybeExtras: Extras | undefined;
 
   /**
@@ -144,9 +144,16 @@ export class Slot extends ClaimTable {
 
   /** Data that only few rows have. Created on first use, so check `hasExtras` first. */
   get extras(): Extras {
-    if (this.maybeExtras !== undefined) return this.maybeExtras;
+    // The caller may add a watch or a keyed token.
     this.setSummaryFlag(EXTRAS, true);
-    return (this.maybeExtras = new Extras());
+    return (this.maybeExtras ??= new Extras());
+  }
+
+  /** Whether any key is watched or any keyed token has ended. If not, clears the summary's flag EXTRAS. */
+  refreshExtrasFlag(): boolean {
+    const isSet = this.isWatched || (this.maybeExtras?.endedKeyed.count(0) ?? 0) > 0;
+    this.setSummaryFlag(EXTRAS, isSet);
+    return isSet;
   }
 
   get hasExtras(): boolean {

@@ -14,7 +14,6 @@ import type { Slot } from './slot.ts';
 /** The data of a new claim or waiter: an `Op`, or a record from the journal. */
 export interface RowSource extends ClaimSource {
   readonly mode: number;
-  readonly lockDelayMs: number;
 }
 
 /** The permits that a new claim or waiter takes. */
@@ -47,10 +46,7 @@ export function addRow(
   const added = claims.insert(from, row.number, row.ttlMs, flags, stub, batch);
   if (contendedLock !== undefined) addToContended(slot, contendedLock, added);
   else if (row.kind === RowKind.waiter) addToContended(slot, new ContendedLock(added), added);
-  if (from.lockDelayMs > 0) {
-    slot.extras.lockDelays.set(added, from.lockDelayMs);
-    claims.setFlags(added, claims.flags(added) | RowFlag.extras);
-  }
+  if (from.lockDelayMs > 0) slot.hadLockDelay = true;
   if (stub !== 0) slot.extras.boundRows.get(stub)!.add(added);
   if (batch !== 0) slot.extras.boundRows.get(batch)!.add(added);
   if (row.kind === RowKind.waiter) claims.waiting++;
@@ -95,19 +91,22 @@ export function withdraw(slot: Slot, row: number, released: boolean, now: number
  * Ends a claim. If it has a lock delay and was not released, a delay of the lock
  * remains. If there are several delays, the longest applies.
  *
+ * @param mustRemember false if no copy of the claim's acquire can arrive later
  * @returns the row of the delay, which reuses the claim's row; 0 = no delay
  */
-export function endClaim(slot: Slot, row: number, reason: EndReason, now: number): number {
+export function endClaim(
+  slot: Slot,
+  row: number,
+  reason: EndReason,
+  now: number,
+  mustRemember = true,
+): number {
   const isPending = slot.claims.isPending(row);
-  if (!isPending) slot.rememberToken(row, now);
-  const delayMs = isPending || reason === EndReason.released ? 0 : lockDelayMs(slot, row);
+  if (!isPending && mustRemember) slot.rememberToken(row, now);
+  const delayMs = isPending || reason === EndReason.released ? 0 : slot.claims.lockDelayMs(row);
   if (delayMs === 0) removeRow(slot, row);
   else turnIntoDelay(slot, row, delayMs);
   return delayMs === 0 ? 0 : row;
-}
-
-export function lockDelayMs(slot: Slot, row: number): number {
-  return slot.claims.flags(row) & RowFlag.extras ? (slot.extras.lockDelays.get(row) ?? 0) : 0;
 }
 
 /** Adds a delay from a checkpoint. Returns false if the lock already has one. */
@@ -304,7 +303,6 @@ function removeRow(slot: Slot, row: number): void {
 
 function forgetExtras(slot: Slot, row: number): void {
   if ((slot.claims.flags(row) & RowFlag.extras) === 0) return;
-  slot.extras.lockDelays.delete(row);
   slot.extras.attached.delete(row);
 }
 

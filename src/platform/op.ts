@@ -120,6 +120,11 @@ export const OpFlag = {
    * process forwarded the get, that process will cache the response.
    */
   cached: 64,
+  /**
+   * Only on a release, which reuses the bit of `newStub`: the client sent the claim's acquire exactly once,
+   * so no copy of it can arrive later. Versions that don't know the flag ignore it in a forward.
+   */
+  sentOnce: 64,
 } as const;
 
 /** The acquire options among the fields of `Op`. protocol/acquire-options.ts declares their rules. */

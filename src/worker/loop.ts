@@ -10,7 +10,8 @@ import type { Clock, Timer } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { Arena } from '../lock/table/arena.ts';
 import type { ClaimTable } from '../lock/table/claim-table.ts';
-import { SOCKETS, type Usage } from '../lock/table/usage.ts';
+import type { UsageReport } from '../lock/table/usage.ts';
+import { SOCKETS } from '../lock/table/usage-table.ts';
 import { rearm } from '../lock/journal/replay.ts';
 import { TimingWheel } from '../lock/table/timing-wheel.ts';
 import type { Slot } from '../lock/slot.ts';
@@ -31,6 +32,7 @@ import type { WorkerMessage, WorkerQuotas, ProcessIdentity, SocketCounts } from 
 import type { UndecidedOps } from './undecided-ops.ts';
 import { Rejected } from './channel/rejected.ts';
 import { BatchBytes, readRecord, recordBytes, sizeAt, slotAt, writeRecord } from './channel/op-record.ts';
+import { prefetch } from './fast-path/prefetch.ts';
 import { NOT_SERVED, ServedSlots } from './fast-path/served-slots.ts';
 import type { WorkerHost } from './worker-host.ts';
 import { Quotas } from './quotas.ts';
@@ -200,6 +202,7 @@ export class WorkerLoop implements WorkerHost {
     const { served, shards } = this;
     let at = from;
     for (; at < batch.length; at += sizeAt(batch, at)) {
+      if (at >= batch.prefetched) batch.prefetched = prefetch(served, batch, at);
       const shard = served.shardSeenBy(slotAt(batch, at), seen);
       if (shard === NOT_SERVED || !shards[shard].intake.fastPath.decide(at)) break;
       this.received++;
@@ -262,8 +265,8 @@ export class WorkerLoop implements WorkerHost {
   }
 
   setSockets({ principals, namespaces }: SocketCounts): void {
-    this.quotas?.usage.setSockets('principals', principals);
-    this.quotas?.usage.setSockets('namespaces', namespaces);
+    this.quotas?.usage.principals.setSockets(principals);
+    this.quotas?.usage.namespaces.setSockets(namespaces);
   }
 
   /** The connection has closed. Its waits can resume on another connection; its watches end. */
@@ -408,10 +411,10 @@ export class WorkerLoop implements WorkerHost {
     return this.shards.find(({ currentTerm }) => currentTerm !== undefined);
   }
 
-  exchanged(elsewhere: Usage): void {
+  exchanged(elsewhere: UsageReport): void {
     if (this.worker !== 0) return;
     const { principals, namespaces } = elsewhere;
-    const of = (all: Usage['principals']): Map<string, number> =>
+    const of = (all: UsageReport['principals']): Map<string, number> =>
       new Map(Array.from(all, ([name, counts]) => [name, counts[SOCKETS]]));
     this.emit({ kind: 'socketsElsewhere', principals: of(principals), namespaces: of(namespaces) });
   }
@@ -477,7 +480,7 @@ export class WorkerLoop implements WorkerHost {
         this.scheduleRow(owned.slot.arena, row, slot.freeAt(row));
       };
       rearm(slot, now, visit);
-      if (slot.hasExtras && slot.extras.lockDelays.size > 0) this.ttls.sawLockDelay();
+      if (slot.hadLockDelay) this.ttls.sawLockDelay();
     }
     const slots = Uint16Array.from(ownedSlots, (owned) => owned.slot.number);
     const term = shard.currentTerm!.id;

@@ -10,11 +10,13 @@
  */
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
+import { type MaybeReason, NO_REASON, Reason } from '../platform/metrics/general-path.ts';
 import { Kind, type Op, OpFlag } from '../platform/op.ts';
 import { writableFormats } from '../storage/slots/formats.ts';
 import type { TermRecord } from '../storage/slots/records.ts';
 import { type BatchBytes, sizeAt, slotAt } from './channel/op-record.ts';
 import { FastPath } from './fast-path/fast-path.ts';
+import { prefetch } from './fast-path/prefetch.ts';
 import { decide, isShed, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
@@ -61,7 +63,7 @@ export class OpIntake {
     this.undecided = undecided;
     this.space = space;
     this.livingTerms = livingTerms;
-    this.fastPath = new FastPath(host.served, attached.notifications, roundTrips, host.requestTimeoutMs);
+    this.fastPath = new FastPath(host, attached.notifications, roundTrips);
   }
 
   /** True if undecided ops are queued; every further op must queue behind them. */
@@ -76,15 +78,16 @@ export class OpIntake {
 
   /** Prepares the fast path for a new batch. It stays closed while older ops wait. */
   beginBatch(batch: BatchBytes, now: number): void {
-    this.fastPath.begin(batch, now, !this.isBehind && this.roundTrips.acceptsOps(now) && this.needsNoChecks);
+    const isStalled = this.isBehind || !this.roundTrips.acceptsOps(now);
+    this.fastPath.begin(batch, now, isStalled ? Reason.stalled : this.spaceReason);
   }
 
-  /** Quotas and a shortage of space require a check of each op, which only the general path does. */
-  private get needsNoChecks(): boolean {
-    return this.host.quotas === undefined && this.space.state === 'enough';
+  /** A shortage of space requires a check of each op, which only the general path does. */
+  private get spaceReason(): MaybeReason {
+    return this.space.state === 'enough' ? NO_REASON : Reason.low_space;
   }
 
-  /** Decides, rejects or queues an op on a slot that this worker serves. */
+  /** Decides, rejects or queues an op that the fast path has just declined. */
   take(op: Op, owned: OwnedSlot, now: number): void {
     if (op.isCachedRead && this.respondFromMemory(op, owned, now)) return;
     if (this.undecided.count === 0 && this.roundTrips.acceptsOps(now)) this.decide(op, owned, now);
@@ -125,10 +128,11 @@ export class OpIntake {
     const { fastPath, index } = this;
     const { served } = this.host;
     const chunk = this.undecided.oldestChunk;
-    fastPath.begin(chunk, now, this.needsNoChecks);
+    fastPath.begin(chunk, now, this.spaceReason);
     let { at } = chunk;
     let ops = 0;
     for (; at < chunk.length; at += sizeAt(chunk, at), ops++) {
+      if (at >= chunk.prefetched) chunk.prefetched = prefetch(served, chunk, at);
       if (served.shardOf(slotAt(chunk, at)) !== index || !fastPath.decide(at)) break;
     }
     this.undecided.skip(ops, at);
@@ -169,6 +173,7 @@ export class OpIntake {
   }
 
   private decide(op: Op, owned: OwnedSlot, now: number): void {
+    this.host.counters.countGeneralPath(this.fastPath.reason);
     if (op.isCachedRead) {
       this.attached.cachedNames.add(owned.slot, op);
       op.flags &= ~OpFlag.cached;

@@ -5,42 +5,52 @@
  */
 import type { Slot } from '../lock/slot.ts';
 import { findToken } from '../lock/transitions.ts';
-import { type Counts, namespaceOf, principalOf, Usage } from '../lock/table/usage.ts';
+import { RowKind } from '../lock/table/row-kinds.ts';
+import { emptyReport, type Scope, SCOPES, Usage, type UsageReport } from '../lock/table/usage.ts';
+import type { Counts } from '../lock/table/usage-table.ts';
+import { viewOf } from '../platform/byte-ranges.ts';
 import { Kind, type Op, OpFlag } from '../platform/op.ts';
 import type { WorkerQuotas } from './channel/messages.ts';
 
 type Rows = WorkerQuotas['quotas'];
 type Quota = Rows[number];
-const SCOPES = ['principals', 'namespaces'] as const;
-type Scope = (typeof SCOPES)[number];
 /** The name of the default quota, for those without their own. */
 const ANYONE = '*';
 const NONE: Counts = [0, 0, 0, 0];
 
 export class Quotas {
   /** Usage in this worker's slots. */
-  readonly usage = new Usage();
+  readonly usage: Usage;
   /** Usage that other workers and processes reported last. */
-  elsewhere: Usage;
+  elsewhere: UsageReport;
   private readonly limits: Readonly<Record<Scope, ReadonlyMap<string, Quota>>>;
 
-  constructor(rows: Rows, elsewhere = new Usage()) {
+  constructor(rows: Rows, elsewhere = emptyReport()) {
     this.elsewhere = elsewhere;
     const of = (scope: Scope) =>
       new Map(rows.filter((row) => row.scope === scope).map((row) => [keyOf(row), row]));
     this.limits = { principals: of('principals'), namespaces: of('namespaces') };
+    this.usage = new Usage((scope, name) => {
+      const [locks, waiters] = this.elsewhere[scope].get(name) ?? NONE;
+      return (this.quotaOf(scope, name)?.locks ?? Infinity) - locks - waiters;
+    });
+  }
+
+  setElsewhere(elsewhere: UsageReport): void {
+    this.elsewhere = elsewhere;
+    for (const scope of SCOPES) this.usage[scope].refreshLimits();
   }
 
   /** Returns a message that names the quota which the op would exceed, or '' if there is none. */
   rejectionOf(slot: Slot, op: Op): string {
     const isAcquire = op.kind === Kind.acquire;
     if ((!isAcquire && op.kind !== Kind.sessionOpen) || op.flags & OpFlag.resumed) return '';
+    this.usage.select(viewOf(op.bytes), op.keyAt, op.keyLength, op.principalAt, op.principalLength);
     for (const scope of SCOPES) {
-      const name = scope === 'principals' ? principalOf(op) : namespaceOf(op);
-      const quota = this.limits[scope].get(name) ?? this.limits[scope].get(ANYONE);
+      const { name } = this.usage[scope];
+      const quota = this.quotaOf(scope, name);
       if (quota === undefined) continue;
-      const used = this.usedBy(scope, name);
-      const over = isAcquire ? overLocks(quota, used, slot, op) : overSessions(quota, used);
+      const over = isAcquire ? this.overLocks(quota, slot, op) : this.overSessions(quota);
       if (over !== '' && !isRetry(slot, op)) {
         const whose = `${scope.slice(0, -1)} ${Buffer.from(name || 'default', 'latin1').toString()}`;
         return `The ${whose} has used up its quota of ${over}. Nothing was changed.`;
@@ -49,25 +59,31 @@ export class Quotas {
     return '';
   }
 
-  private usedBy(scope: Scope, name: string): Counts {
-    const [a, b] = [this.usage[scope].get(name) ?? NONE, this.elsewhere[scope].get(name) ?? NONE];
-    return a.map((count, i) => count + b[i]) as Counts;
+  private quotaOf(scope: Scope, name: string): Quota | undefined {
+    return this.limits[scope].get(name) ?? this.limits[scope].get(ANYONE);
+  }
+
+  private overLocks({ scope, locks, waiters }: Quota, slot: Slot, op: Op): string {
+    if (this.usage[scope].isAtLockLimit) return `locks (${locks})`;
+    if (waiters === undefined || op.waitMs === 0 || this.used(scope, RowKind.waiter) < waiters) return '';
+    return rowOf(slot, op) === 0 ? '' : `waiters (${waiters})`;
+  }
+
+  private overSessions({ scope, sessions }: Quota): string {
+    return sessions !== undefined && this.used(scope, RowKind.session) >= sessions
+      ? `sessions (${sessions})`
+      : '';
+  }
+
+  /** The usage of the selected name in all workers. */
+  private used(scope: Scope, kind: number): number {
+    const table = this.usage[scope];
+    return table.count(kind) + (this.elsewhere[scope].get(table.name) ?? NONE)[kind];
   }
 }
 
 function keyOf({ scope, name }: Quota): string {
   return scope === 'namespaces' && name === 'default' ? '' : Buffer.from(name).toString('latin1');
-}
-
-/** A waiter may get its lock at any time, so it counts as a lock. */
-function overLocks(quota: Quota, [locks, waiters]: Counts, slot: Slot, op: Op): string {
-  if (quota.locks !== undefined && locks + waiters >= quota.locks) return `locks (${quota.locks})`;
-  if (quota.waiters === undefined || waiters < quota.waiters || op.waitMs === 0) return '';
-  return rowOf(slot, op) === 0 ? '' : `waiters (${quota.waiters})`;
-}
-
-function overSessions(quota: Quota, [, , sessions]: Counts): string {
-  return quota.sessions !== undefined && sessions >= quota.sessions ? `sessions (${quota.sessions})` : '';
 }
 
 /** Whether the op is a retry of one that took effect. Its response must report that effect. */

@@ -53,7 +53,7 @@ export function rowInWords(slot: Slot, row: number): RowWords {
     mode: MODE_NAMES[claims.mode(row)],
     limit: claims.limit(row),
     permits: claims.permits(row),
-    lockDelayMs: slot.extras.lockDelays.get(row) ?? 0,
+    lockDelayMs: claims.lockDelayMs(row),
     keyed: (claims.flags(row) & KEYED) !== 0,
     session: claims.stub(row) === 0 ? 0 : claims.fencingToken(claims.stub(row)),
     batch: claims.batch(row) === 0 ? 0 : claims.fencingToken(claims.batch(row)),

@@ -5,8 +5,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { KIND_NAMES } from '../../src/platform/op.ts';
-import { BatchBytes, kindAt } from '../../src/worker/channel/op-record.ts';
+import { Reason } from '../../src/platform/metrics/general-path.ts';
+import { KIND_NAMES, MODE_NAMES, Op, OpFlag } from '../../src/platform/op.ts';
+import type { WorkerQuotas } from '../../src/worker/channel/messages.ts';
+import { BatchBytes, readRecord } from '../../src/worker/channel/op-record.ts';
 import { EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
 import { type RigWorker, setLimits, SLOTS, type SlotOp, WorkerRig } from './rig.ts';
 
@@ -24,7 +26,7 @@ function anOp(epoch: number): fc.Arbitrary<SlotOp> {
     .record({
       kind: fc.oneof(
         { weight: 12, arbitrary: fc.constantFrom('acquire', 'acquire', 'release', 'renew', 'get', 'verify') },
-        { weight: 1, arbitrary: fc.constantFrom('force', 'watch', 'cancel') },
+        { weight: 1, arbitrary: fc.constantFrom('force', 'watch', 'cancel', 'downgrade') },
       ),
       lock: fc.nat(NAMES.length - 1),
       token: fc.constantFrom(`uuid:${epoch}`, `uuid:${epoch}`, `text-${epoch}`, `uuid:${epoch - 1}`),
@@ -33,26 +35,39 @@ function anOp(epoch: number): fc.Arbitrary<SlotOp> {
       owner: fc.constantFrom('', 'me', 'o'.repeat(LIMITS.ownerBytesMax)),
       metadata: fc.constantFrom('', '', '', '{}', `{"k":"${'v'.repeat(1_000)}"}`),
       fencingToken: fc.nat(6),
-      mode: rarely<'exclusive' | 'shared'>('exclusive', 'shared'),
-      waitMs: rarely(0, 300),
-      lockDelayMs: rarely(0, 200),
+      mode: fc.constantFrom('exclusive', 'exclusive', 'shared', 'semaphore'),
+      limit: fc.constantFrom(2, 2, 300),
+      permits: rarely(0, 2),
+      waitMs: fc.constantFrom(0, 0, 0, 300),
+      lockDelayMs: fc.constantFrom(0, 0, 0, 200),
+      isSentOnce: fc.boolean(),
       flags: fc.subarray(['full', 'madeToken', 'events', 'forwarded'] as const),
-      specialFlags: rarely<readonly ('keyed' | 'cached')[]>([], ['keyed'], ['cached']),
+      specialFlags: rarely<readonly ('keyed' | 'cached' | 'resumed')[]>(
+        [],
+        ['keyed'],
+        ['cached'],
+        ['resumed'],
+      ),
       connection: fc.constantFrom(1, 1, 2, 0xffff_fff0),
       address: fc.constantFrom('', '7f000001', '20010db8000000000000000000000001'),
     })
-    .map(({ lock, flags, specialFlags, waitMs, ...op }) => {
+    .map(({ lock, flags, specialFlags, waitMs, limit, permits, isSentOnce, ...op }) => {
       const isAcquire = op.kind === 'acquire';
       return {
         ...op,
         name: NAMES[lock],
         slot: [0, 0, 1, SLOTS - 1, 0][lock],
         ...(isAcquire ? { waitMs } : { mode: 'exclusive', lockDelayMs: 0 }),
+        ...(isAcquire && op.mode === 'semaphore' && { limit, permits }),
         ...(op.kind === 'force' && { metadata: '' }),
         ...(op.kind !== 'verify' && { fencingToken: 0 }),
         attempt: (isAcquire && waitMs > 0) || op.kind === 'watch' ? 1 : 0,
         origin: flags.includes('events') ? 70_000 : 0,
-        flags: [...flags, ...specialFlags],
+        flags: [
+          ...flags,
+          ...specialFlags,
+          ...(isSentOnce && op.kind === 'release' ? ['sentOnce' as const] : []),
+        ],
       };
     });
 }
@@ -83,19 +98,28 @@ interface Setup {
   readonly principal?: string;
   /** The slots' counters begin here. */
   readonly counter?: number;
+  readonly quotas?: WorkerQuotas['quotas'];
   readonly limits?: Parameters<typeof setLimits>[0];
 }
 
-/** Counts by kind the ops that the fast path decides, or makes it decline them all. */
+/** Counts by kind and option the ops that the fast path decides, or makes it decline them all. */
 function observeFastPath({ worker }: RigWorker, decided: Map<string, number> | undefined): void {
   const { fastPath } = worker.shards[0].intake;
   const [begin, decide] = [fastPath.begin.bind(fastPath), fastPath.decide.bind(fastPath)];
   let current = new BatchBytes(new ArrayBuffer(0));
-  fastPath.begin = (batch, now, isOpen) => begin((current = batch), now, isOpen && decided !== undefined);
+  fastPath.begin = (batch, now, closedFor) =>
+    begin((current = batch), now, decided === undefined ? Reason.stalled : closedFor);
+  // The one counter in which the paths differ.
+  worker.counters.countGeneralPath = () => {};
   fastPath.decide = (record) => {
     if (!decide(record)) return false;
-    const kind = KIND_NAMES[kindAt(current, record)];
-    decided!.set(kind, (decided!.get(kind) ?? 0) + 1);
+    const op = new Op();
+    readRecord(current, record, op);
+    const cases: string[] = [KIND_NAMES[op.kind], MODE_NAMES[op.mode]];
+    if (op.waitMs > 0) cases.push('waitMs');
+    if (op.lockDelayMs > 0) cases.push('lockDelayMs');
+    if (op.flags & OpFlag.sentOnce) cases.push('sentOnce');
+    for (const one of cases) decided!.set(one, (decided!.get(one) ?? 0) + 1);
     return true;
   };
 }
@@ -107,6 +131,7 @@ async function run(history: readonly Step[], setup: Setup, decided?: Map<string,
   const a = rig.start('a', setup);
   await rig.until(() => a.served.size === SLOTS, 5_000, 10);
   for (const owned of a.worker.served.owned) owned!.slot.counter = setup.counter ?? 0;
+  a.worker.setQuotas(setup.quotas ?? []);
   observeFastPath(a, decided);
   let id = 0;
   const slots: unknown[] = [];
@@ -154,7 +179,16 @@ const SETUPS: readonly Setup[] = [
     hasTrail: false,
     limits: { slotBytesMax: 1_500, endedTokensMax: 4 },
   },
-  { name: 'with an arena that runs out of space', hasTrail: false, limits: { arenaBytesMax: 700 } },
+  {
+    name: 'with quotas that are often reached',
+    hasTrail: false,
+    principal: 'ci',
+    quotas: [
+      { scope: 'principals', name: 'ci', locks: 4, waiters: 1, sessions: 0, sockets: 0 },
+      { scope: 'namespaces', name: '*', locks: 3, waiters: 9, sessions: 0, sockets: 0 },
+    ],
+  },
+  { name: 'with an arena that runs out of space', hasTrail: false, limits: { arenaBytesMax: 1_200 } },
 ];
 
 describe('the fast path gives the same results as the general path', () => {
@@ -171,5 +205,7 @@ describe('the fast path gives the same results as the general path', () => {
     });
     for (const kind of ['acquire', 'renew', 'release', 'get', 'verify'])
       expect(decided.get(kind), `${kind} on the fast path`).toBeGreaterThanOrEqual(5);
+    for (const option of ['shared', 'semaphore', 'waitMs', 'lockDelayMs', 'sentOnce'])
+      expect(decided.get(option), `${option} on the fast path`).toBeGreaterThan(0);
   });
 });

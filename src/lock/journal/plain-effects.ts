@@ -1,7 +1,7 @@
 /**
- * Writes the effects of bare claims, and their audit records, straight from a row. A bare
- * claim is exclusive, the only row of its lock, and has no option except a principal. The
- * bytes are the same as EffectWriter and TrailWriter produce, but no Slot object is needed.
+ * Writes the effects of simple claims (worker/fast-path/fast-path.ts), and their audit records,
+ * straight from a row. The bytes are the same as EffectWriter and TrailWriter produce, but no
+ * Slot object is needed.
  *
  * `at` is the row's position in the arena (lock/table/rows.ts), and `number` is the effect's number.
  * The caller ensures that the entry has space for EFFECT_BYTES_MAX.
@@ -10,6 +10,7 @@ import { copyWords } from '../../platform/byte-ranges.ts';
 import type { Arena } from '../table/arena.ts';
 import { EndReason } from '../table/row-kinds.ts';
 import { RowBits, RowField } from '../table/row-layout.ts';
+import { limitAt, lockDelayAt, modeAt } from '../table/row-options.ts';
 import { putVarint } from './codec.ts';
 import { EffectKind, type EffectWriter } from './effects.ts';
 import { ClaimFlag, MoreFlag, UUID_BYTES } from './records.ts';
@@ -22,12 +23,8 @@ const GRANTED_HEAD = EffectKind.granted;
 const RELEASED_HEAD = EffectKind.ended | (EndReason.released << 4);
 const { uuid: HAS_UUID, owner: HAS_OWNER, metadata: HAS_METADATA, more: HAS_MORE } = ClaimFlag;
 
-export function writeGranted(
-  effects: EffectWriter,
-  slot: number,
-  { u32, f64, view }: Arena,
-  at: number,
-): void {
+export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, at: number): void {
+  const { u32, f64, view } = arena;
   const out = effects.view;
   const keyLength = u32[2 * at + LENGTHS] & KEY_LENGTH_MASK;
   const ownerLength = u32[2 * at + LENGTHS] >>> OWNER_SHIFT;
@@ -35,19 +32,27 @@ export function writeGranted(
   const tokenLength = view.getUint8(8 * at + TOKEN_LENGTH);
   const principalLength = view.getUint8(8 * at + PRINCIPAL_LENGTH);
   const isUuid = tokenLength === UUID_BYTES;
+  const limit = limitAt(arena, at);
+  const lockDelayMs = lockDelayAt(arena, at);
+  const more =
+    modeAt(arena, at) |
+    (lockDelayMs > 0 ? MoreFlag.lockDelay : 0) |
+    (principalLength > 0 ? MoreFlag.principal : 0);
   const flags =
     (isUuid ? HAS_UUID : 0) |
     (ownerLength > 0 ? HAS_OWNER : 0) |
     (metadataLength > 0 ? HAS_METADATA : 0) |
-    (principalLength > 0 ? HAS_MORE : 0);
+    (more !== 0 ? HAS_MORE : 0);
   out.setUint8(effects.at, GRANTED_HEAD | flags);
   let to = putVarint(out, putVarint(out, effects.at + 1, slot), f64[at]);
-  if (principalLength > 0) out.setUint8(to++, MoreFlag.principal);
+  if (more !== 0) out.setUint8(to++, more);
   out.setUint32(to, u32[2 * at + HASH], true);
   to = putVarint(out, putVarint(out, to + 4, u32[2 * at + TTL]), keyLength);
   if (!isUuid) out.setUint8(to++, tokenLength);
   if (ownerLength > 0) to = putVarint(out, to, ownerLength);
   if (metadataLength > 0) to = putVarint(out, to, metadataLength);
+  if (limit > 0) to = putVarint(out, to, limit);
+  if (lockDelayMs > 0) to = putVarint(out, to, lockDelayMs);
   if (principalLength > 0) to = putVarint(out, to, principalLength);
   const length = keyLength + tokenLength + ownerLength;
   to = copyWords(view, 8 * at + HEAD_BYTES, length, out, to);
@@ -113,9 +118,10 @@ export function writeTrailRecord(
   trail: TrailWriter,
   event: PlainEvent,
   request: DataView,
-  { u32, f64, view }: Arena,
+  arena: Arena,
   at: number,
 ): void {
+  const { u32, f64, view } = arena;
   const { kind, number, addressLength } = event;
   const writer = trail.open;
   const out = writer.view;
@@ -129,10 +135,12 @@ export function writeTrailRecord(
     value = f64[at] <= event.servedFrom ? GRANT_UNKNOWN : u32[2 * at + GRANTED] || JUST_GRANTED;
   out.setUint8(writer.at, kind | flags);
   let to = putVarint(out, putVarint(out, writer.at + 1, event.slot), number);
-  out.setUint8(to, addressLength > 0 ? TrailMore.address : 0);
+  out.setUint8(to, modeAt(arena, at) | (addressLength > 0 ? TrailMore.address : 0));
   to = putVarint(out, putVarint(out, putVarint(out, to + 1, number - f64[at]), value), keyLength);
   if (ownerLength > 0) to = putVarint(out, to, ownerLength);
   if (principalLength > 0) out.setUint8(to++, principalLength);
+  const limit = limitAt(arena, at);
+  if (limit > 0) to = putVarint(out, to, limit);
   if (addressLength > 0) out.setUint8(to++, addressLength);
   to = copyWords(view, 8 * at + HEAD_BYTES, keyLength, out, to);
   if (flags !== 0) {

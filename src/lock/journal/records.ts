@@ -14,7 +14,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
 import type { ByteReader, ByteWriter } from './codec.ts';
-import { lockDelayMs, type RowSource, stubKindOf } from '../transitions.ts';
+import { type RowSource, stubKindOf } from '../transitions.ts';
 import { MODE_UNIT, RowFlag } from '../table/row-kinds.ts';
 import type { Slot } from '../slot.ts';
 
@@ -116,7 +116,7 @@ function moreFlags(slot: Slot, row: number): number {
   return (
     ((flags & RowFlag.mode) / MODE_UNIT) |
     (flags & RowFlag.keyed ? MoreFlag.keyed : 0) |
-    (lockDelayMs(slot, row) > 0 ? MoreFlag.lockDelay : 0) |
+    (flags & RowFlag.lockDelay ? MoreFlag.lockDelay : 0) |
     (flags & RowFlag.principal ? MoreFlag.principal : 0) |
     (flags & RowFlag.bound ? MoreFlag.stub : 0) |
     (flags & RowFlag.pending ? MoreFlag.batch : 0) |
@@ -151,7 +151,7 @@ function writeMore(writer: ByteWriter, slot: Slot, row: number, more: number): v
   const number = claims.fencingToken(row);
   if ((more & MoreFlag.mode) === Mode.semaphore) writer.varint(claims.limit(row));
   if (more & MoreFlag.permits) writer.varint(claims.permits(row));
-  if (more & MoreFlag.lockDelay) writer.varint(lockDelayMs(slot, row));
+  if (more & MoreFlag.lockDelay) writer.varint(claims.lockDelayMs(row));
   if (more & MoreFlag.principal) writer.varint(claims.principalLength(row));
   if (more & MoreFlag.stub) writer.varint(number - claims.fencingToken(claims.stub(row)));
   if (more & MoreFlag.batch) writer.varint(number - claims.fencingToken(claims.batch(row)));

@@ -9,10 +9,11 @@
  */
 import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
 import type { Arena } from './arena.ts';
-import { type ClaimSource, extraBytesOf, optionsFlagOf, RowFields } from './row-fields.ts';
+import { type ClaimSource, RowFields } from './row-fields.ts';
 import { homeOf } from './row-index.ts';
 import { RowFlag } from './row-kinds.ts';
 import { RowField } from './row-layout.ts';
+import { extraBytesOf, optionFlagsOf, setOptions, setStubs } from './row-options.ts';
 import {
   addMetadata,
   arm,
@@ -149,7 +150,10 @@ export class ClaimTable extends RowFields {
    * `byNumber`, the table must not contain the key yet.
    */
   insert(from: ClaimSource, number: number, ttlMs: number, rowFlags = 0, stub = 0, batch = 0): number {
-    const flags = rowFlags | optionsFlagOf(from) | (from.principalLength > 0 ? RowFlag.principal : 0);
+    const flags =
+      rowFlags |
+      optionFlagsOf(from.limit, from.lockDelayMs) |
+      (from.principalLength > 0 ? RowFlag.principal : 0);
     const stringBytes = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
     const extraBytes = extraBytesOf(flags);
     const { arena } = this;
@@ -172,7 +176,10 @@ export class ClaimTable extends RowFields {
     if (from.ownerLength > 0) to = copyWords(source, from.ownerAt, from.ownerLength, view, to);
     if (from.principalLength > 0) copyWords(source, from.principalAt, from.principalLength, view, to);
     const row = arena.base + at;
-    if (extraBytes > 0) this.setWords(row, stub, batch, from);
+    if (extraBytes > 0) {
+      setStubs(arena, at, stub, batch);
+      setOptions(arena, at, from.limit, from.permits, from.lockDelayMs);
+    }
     arena.indexRow(this.tableIndex, flags & RowFlag.byNumber ? number : from.hash, row);
     this.count++;
     this.textBytes += stringBytes;
@@ -262,14 +269,15 @@ export class ClaimTable extends RowFields {
   // ---- internals
 
   private countRow(row: number, by: number): void {
-    const of = {
-      bytes: this.bytes,
-      keyAt: this.keyAt(row),
-      keyLength: this.keyLength(row),
-      principalAt: this.principalAt(row),
-      principalLength: this.principalLength(row),
-    };
-    this.usage!.change(of, this.kind(row), by);
+    const usage = this.usage!;
+    usage.select(
+      this.arena.view,
+      this.keyAt(row),
+      this.keyLength(row),
+      this.principalAt(row),
+      this.principalLength(row),
+    );
+    usage.add(this.kind(row), by);
   }
 
   private freeRow(row: number): void {

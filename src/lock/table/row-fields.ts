@@ -1,30 +1,14 @@
 /** The fields of a row, and their accessors. row-layout.ts describes the head, which all rows have. */
 import type { Mode } from '../../platform/op.ts';
 import { Arena } from './arena.ts';
-import { MODE_UNIT, RowFlag, RowKind } from './row-kinds.ts';
+import { RowFlag, RowKind } from './row-kinds.ts';
 import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
+import { batchAt, limitAt, lockDelayAt, modeAt, permitsAt, stubAt } from './row-options.ts';
 import { hasNumber, hasOwnTime } from './rows.ts';
 
 const { PROMISED, FREE, HASH, TTL, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
 const { KEY_LENGTH_MASK, OWNER_SHIFT, NOT_PLAIN } = RowBits;
-
-// The extra words, at the next multiple of 4 after the strings.
-const STUB = 0;
-const BATCH = 1;
-/** The limit (16 bits), then the permits (16 bits, 0 for a single permit). */
-const LIMIT = 2;
-const EXTRA_WORDS = 3;
-
-/** RowFlag.options if the source has an option that is stored in the extra words, else 0. */
-export function optionsFlagOf({ limit }: ClaimSource): number {
-  return limit === 0 ? 0 : RowFlag.options;
-}
-
-/** The bytes that a row with these flags needs after its strings, padding included. */
-export function extraBytesOf(flags: number): number {
-  return flags & (RowFlag.bound | RowFlag.pending | RowFlag.options) ? 3 + 4 * EXTRA_WORDS : 0;
-}
 
 /** The source of a new row: an `Op`, an effect that is replayed, or an instance of this class. */
 export class ClaimSource {
@@ -43,6 +27,7 @@ export class ClaimSource {
   limit = 0;
   /** 0 for a single permit. */
   permits = 0;
+  lockDelayMs = 0;
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
@@ -173,15 +158,18 @@ export abstract class RowFields {
     return (this.flags(row) & RowFlag.kind) as RowKind;
   }
   mode(row: number): Mode {
-    return ((this.flags(row) & RowFlag.mode) / MODE_UNIT) as Mode;
+    return modeAt(this.arena, row - this.arena.base);
   }
   /** The limit of a semaphore, else 0. */
   limit(row: number): number {
-    return this.optionWord(row, LIMIT) & 0xffff;
+    return limitAt(this.arena, row - this.arena.base);
   }
   /** The permits that the row takes from its semaphore; 1 in other modes. */
   permits(row: number): number {
-    return this.optionWord(row, LIMIT) >>> 16 || 1;
+    return permitsAt(this.arena, row - this.arena.base);
+  }
+  lockDelayMs(row: number): number {
+    return lockDelayAt(this.arena, row - this.arena.base);
   }
   /** True if the row has the options of `source`. */
   hasOptionsOf(row: number, source: ClaimSource): boolean {
@@ -189,11 +177,11 @@ export abstract class RowFields {
   }
   /** The row of the session's stub that this row is bound to, 0 = none. */
   stub(row: number): number {
-    return this.flags(row) & RowFlag.bound ? this.arena.u32[this.wordsAt(row) + STUB] : 0;
+    return stubAt(this.arena, row - this.arena.base);
   }
   /** The row of the batch's stub, if this row is a pending part of an atomic batch, 0 = none. */
   batch(row: number): number {
-    return this.flags(row) & RowFlag.pending ? this.arena.u32[this.wordsAt(row) + BATCH] : 0;
+    return batchAt(this.arena, row - this.arena.base);
   }
   isPending(row: number): boolean {
     return (this.flags(row) & RowFlag.pending) !== 0;
@@ -222,22 +210,5 @@ export abstract class RowFields {
   timeRow(row: number): number {
     if (this.hasOwnTime(row) || this.kind(row) === RowKind.waiter) return row;
     return this.batch(row) || this.stub(row);
-  }
-
-  protected setWords(row: number, stub: number, batch: number, { limit, permits }: ClaimSource): void {
-    const { u32 } = this.arena;
-    const at = this.wordsAt(row);
-    u32[at + STUB] = stub;
-    u32[at + BATCH] = batch;
-    u32[at + LIMIT] = limit | (permits << 16);
-  }
-
-  private optionWord(row: number, word: number): number {
-    return this.flags(row) & RowFlag.options ? this.arena.u32[this.wordsAt(row) + word] : 0;
-  }
-
-  /** Index in `u32` of the extra words after the strings. */
-  private wordsAt(row: number): number {
-    return (this.principalAt(row) + this.principalLength(row) + 3) >>> 2;
   }
 }

@@ -28,7 +28,7 @@ export const RowFlag = {
   /** The end of this claim is remembered with the keyed tokens. */
   keyed: 0x0020,
   principal: 0x0040,
-  /** The row has an entry in one of the slot's maps that are keyed by row. */
+  /** The row is or was a waiter with an attached client. */
   extras: 0x0080,
   /** The row is found by its number, not by its key: it is a stub, or not the first row of its lock. */
   byNumber: 0x0100,
@@ -36,8 +36,12 @@ export const RowFlag = {
   contendedLock: 0x0200,
   /** A client is notified when the claim is lost: see listeners.ts. */
   listener: 0x0400,
-  /** The row has options in its extra words, such as a semaphore's limit. */
+  /** The row has a semaphore's limit in its extra words. */
   options: 0x0800,
+  /** A server or client may have sent the row's acquire more than once. In memory only. */
+  resent: 0x1000,
+  /** The row has a lock delay in its extra words. */
+  lockDelay: 0x2000,
   /** The row is bound to the stub of a session. */
   bound: 0x4000,
   /**

@@ -17,7 +17,7 @@
  * A row without metadata stores its listener's socket in the metadata word, if that
  * socket is in this process. Other listeners are in a hash table (listeners.ts).
  *
- * Some rows have extra words after their strings, for rare fields (row-fields.ts).
+ * Some rows have extra words after their strings, for rare fields (row-options.ts).
  *
  * Hot modules destructure these objects into their own constants: V8 folds a module's
  * own constants into the code, but loads imported ones at every use.
@@ -46,7 +46,8 @@ export const RowField = {
   HEAD_BYTES: 64,
 } as const;
 
-const NOT_PLAIN = (0xffff & ~RowFlag.listener) << 16;
+const NOT_PLAIN = (0xffff & ~(RowFlag.listener | RowFlag.resent)) << 16;
+const SIMPLE = RowFlag.principal | RowFlag.mode | RowFlag.options | RowFlag.lockDelay | RowFlag.extras;
 
 export const RowBits = {
   // In the word LENGTHS.
@@ -58,8 +59,10 @@ export const RowBits = {
   LISTENER: RowFlag.listener << 16,
   /** The flags that a plain row doesn't have. */
   NOT_PLAIN,
-  /** The flags that a bare row doesn't have. A bare row is a plain one that may have a principal. */
-  NOT_BARE: NOT_PLAIN & ~(RowFlag.principal << 16),
+  /** The flags that a simple claim doesn't have: the only row of its lock, without a stub or an Idempotency-Key. */
+  NOT_SIMPLE: NOT_PLAIN & ~(SIMPLE << 16),
+  /** With any of these flags, a copy of the row's acquire may exist whatever its client knows. */
+  MAY_HAVE_COPY: (RowFlag.resent | RowFlag.keyed | RowFlag.bound) << 16,
   /** With any of these flags, the row's times are its stub's. */
   TIMED_BY_STUB: (RowFlag.bound | RowFlag.pending) << 16,
 } as const;

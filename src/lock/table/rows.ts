@@ -6,6 +6,7 @@
  * units of 8 bytes. `table` is the index of a slot's table in the arena.
  */
 import { copyWords, equalWords } from '../../platform/byte-ranges.ts';
+import { OpFlag } from '../../platform/op.ts';
 import type { Arena } from './arena.ts';
 import { BLOCK_CLASSES } from './block-classes.ts';
 import { homeOf } from './row-index.ts';
@@ -14,7 +15,7 @@ import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
 
 const { PROMISED, FREE, HASH, TTL, ARMINGS, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, METADATA_CLASS, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK, TABLE_SHIFT, OWNER_SHIFT, LISTENER, TIMED_BY_STUB } = RowBits;
+const { KEY_LENGTH_MASK, TABLE_SHIFT, OWNER_SHIFT, LISTENER, TIMED_BY_STUB, MAY_HAVE_COPY } = RowBits;
 
 /** Returns the first row of the lock with this key, 0 = none. Does not find stubs. */
 export function findRow(
@@ -148,6 +149,16 @@ export function hasNumber(arena: Arena, table: number, row: number, number: numb
 /** False for a row that is bound to a stub, and therefore has the stub's times. */
 export function hasOwnTime({ u32 }: Arena, at: number): boolean {
   return (u32[2 * at + MORE] & TIMED_BY_STUB) === 0;
+}
+
+/**
+ * Whether the release of this claim must remember its token, so that a late copy of the acquire is
+ * rejected. A client can only rule out its own copies. It doesn't know whether a server resent the
+ * acquire, and this worker doesn't either if the claim is older than `servedFrom` (see Slot).
+ */
+export function mustRememberToken(arena: Arena, at: number, opFlags: number, servedFrom: number): boolean {
+  if ((opFlags & OpFlag.sentOnce) === 0) return true;
+  return (arena.u32[2 * at + MORE] & MAY_HAVE_COPY) !== 0 || arena.f64[at] <= servedFrom;
 }
 
 /** Call when a grant or renewal is decided: the claim can't expire before its round is committed. */

@@ -24,7 +24,7 @@ export const SummaryField = {
 
 /** Reasons why a plain op has to consult the slot's objects. A busy slot usually has none. */
 export const SummaryFlag = {
-  /** The slot has `extras`, so a key may be watched or a token may have ended as a keyed one. */
+  /** A key may be watched or a token may have ended as a keyed one. */
   EXTRAS: 1,
   /** No effect since the last checkpoint, so the next effect has to queue the slot for another. */
   CLEAN: 2,

@@ -2,55 +2,61 @@
  * Counts the locks, waiters and sessions of each principal and namespace in the slots of a
  * worker, for its quotas. Without quotas nothing is counted.
  */
-import { latin1 } from './latin1.ts';
+import { skipWordsWithout } from '../../platform/byte-ranges.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { BATCH_KEY } from '../../platform/op.ts';
 import { RowKind } from './row-kinds.ts';
+import { type Counts, UsageTable } from './usage-table.ts';
 
-/** Counts, indexed by RowKind. Sockets are counted by the front. */
-export type Counts = [locks: number, waiters: number, sessions: number, sockets: number];
+export const SCOPES = ['principals', 'namespaces'] as const;
+export type Scope = (typeof SCOPES)[number];
 
-/** The index of the socket count in Counts. */
-export const SOCKETS = 3;
+/** Counts by name. Names are latin1 strings: one character per byte of their UTF-8. */
+export type UsageReport = Readonly<Record<Scope, Map<string, Counts>>>;
 
-/** The fields of a row or op that identify its namespace and principal. */
-export interface Belongings {
-  readonly bytes: Uint8Array;
-  readonly keyAt: number;
-  readonly keyLength: number;
-  readonly principalAt: number;
-  readonly principalLength: number;
+export function emptyReport(): UsageReport {
+  return { principals: new Map(), namespaces: new Map() };
 }
 
-/** Names are latin1 strings: one character per byte of their UTF-8. */
 export class Usage {
-  readonly principals = new Map<string, Counts>();
-  readonly namespaces = new Map<string, Counts>();
+  readonly principals: UsageTable;
+  readonly namespaces: UsageTable;
 
-  /** Sets the number of open sockets in this process for each name. Names that are not listed have none. */
-  setSockets(scope: 'principals' | 'namespaces', sockets: ReadonlyMap<string, number>): void {
-    for (const [name, counts] of this[scope]) change(this[scope], name, SOCKETS, -counts[SOCKETS]);
-    for (const [name, count] of sockets) change(this[scope], name, SOCKETS, count);
+  /** @param lockLimitOf how many locks and waiters a name may have in this worker */
+  constructor(lockLimitOf: (scope: Scope, name: string) => number) {
+    this.principals = new UsageTable((name) => lockLimitOf('principals', name));
+    this.namespaces = new UsageTable((name) => lockLimitOf('namespaces', name));
   }
 
-  change(of: Belongings, kind: number, by: number): void {
+  /** Selects the namespace and the principal of a row or op, for `isAtLockLimit` and `add`. */
+  select(
+    view: DataView,
+    keyAt: number,
+    keyLength: number,
+    principalAt: number,
+    principalLength: number,
+  ): void {
+    this.principals.select(view, principalAt, principalLength);
+    this.namespaces.select(view, keyAt, namespaceLength(view, keyAt, keyLength));
+  }
+
+  get isAtLockLimit(): boolean {
+    return this.principals.isAtLockLimit || this.namespaces.isAtLockLimit;
+  }
+
+  add(kind: RowKind, by: number): void {
     if (kind > RowKind.session) return;
-    change(this.principals, principalOf(of), kind, by);
-    change(this.namespaces, namespaceOf(of), kind, by);
+    this.principals.add(kind, by);
+    this.namespaces.add(kind, by);
   }
 }
 
-export function principalOf({ bytes, principalAt, principalLength }: Belongings): string {
-  return latin1(bytes, principalAt, principalLength);
-}
-
-/** The part of the key before its zero byte; '' for the default namespace, which has no prefix in keys. */
-export function namespaceOf({ bytes, keyAt, keyLength }: Belongings): string {
-  const end = bytes.indexOf(0, keyAt);
-  return end < 0 || end >= keyAt + keyLength ? '' : latin1(bytes, keyAt, end - keyAt);
-}
-
-function change(all: Map<string, Counts>, name: string, kind: number, by: number): void {
-  const counts: Counts = all.get(name) ?? [0, 0, 0, 0];
-  counts[kind] += by;
-  if (counts.every((count) => count === 0)) all.delete(name);
-  else all.set(name, counts);
+/** The length of the key before its zero byte; 0 for the default namespace, which has no prefix in keys. */
+function namespaceLength(view: DataView, keyAt: number, keyLength: number): number {
+  // A session of the default namespace, whose id may contain a zero byte.
+  if (view.getUint8(keyAt) <= BATCH_KEY) return 0;
+  const end = keyAt + Math.min(keyLength, LIMITS.namespaceBytesMax + 1);
+  for (let at = skipWordsWithout(0, view, keyAt, end); at < end; at++)
+    if (view.getUint8(at) === 0) return at - keyAt;
+  return 0;
 }

@@ -7,11 +7,13 @@
  * number by itself is consistent (aligned 64-bit stores do not tear on the
  * machines that Node runs on) and exact up to 2^53.
  *
- *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl shard*
+ *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl
+ *                generalPath[reason] shard*
  *   shard     := commit durations, commit ops, gauges[10], commits too large, commits resent, failing[task],
  *                evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
+import { Reason } from './general-path.ts';
 
 /** Op kinds from op.ts, with spare capacity. */
 const KINDS = 32;
@@ -74,7 +76,8 @@ const MOVE_AT = MEMORY_READS_AT + 1;
 const LOOP_DELAY_AT = MOVE_AT + DURATION_SIZE;
 const DECIDED_AT = LOOP_DELAY_AT + DURATION_SIZE;
 const LONGEST_TTL_AT = DECIDED_AT + 1;
-const SHARDS_AT = LONGEST_TTL_AT + 1;
+const GENERAL_PATH_AT = LONGEST_TTL_AT + 1;
+const SHARDS_AT = GENERAL_PATH_AT + Math.max(...Object.values(Reason)) + 1;
 
 const COMMIT_OPS_AT = DURATION_SIZE;
 const UP_AT = COMMIT_OPS_AT + histogramSize(COMMIT_OPS_BOUNDS);
@@ -136,6 +139,10 @@ export class WorkerCounters {
   /** Records that a claim ended after it was held for `ms`. */
   recordHold(ms: number): void {
     this.record(HOLD_AT, SPAN_BOUNDS_MS, ms);
+  }
+
+  countGeneralPath(reason: Reason): void {
+    this.cells[GENERAL_PATH_AT + reason] += 1;
   }
 
   /** Counts a cached read that was served without a round trip. */
@@ -228,6 +235,10 @@ export class WorkerCounters {
 
   ops(kind: number, wireCode: number): number {
     return this.cells[kind * CODES + wireCode];
+  }
+
+  generalPath(reason: Reason): number {
+    return this.cells[GENERAL_PATH_AT + reason];
   }
 
   get decided(): number {

@@ -16,6 +16,7 @@ import {
   histogramSize,
   type WorkerCounters,
 } from './counters.ts';
+import { Reason } from './general-path.ts';
 
 /**
  * Interval for measuring the event loop delay. The library default of 10 ms
@@ -104,6 +105,7 @@ export class Metrics {
     this.sources = sources;
     this.workers = sources.writers.filter((writer) => writer.shardNames.length > 0);
     this.addOps();
+    this.addGeneralPath();
     this.addClaims();
     this.addShards();
     this.addLoopDelays();
@@ -204,6 +206,19 @@ export class Metrics {
       },
     });
     void counter;
+  }
+
+  private addGeneralPath(): void {
+    const { workers } = this;
+    const counts = Object.entries(Reason).map(
+      ([name, reason]) => [name, () => total(workers, (worker) => worker.generalPath(reason))] as const,
+    );
+    this.addCounter(
+      'holdfast_general_path_total',
+      'Ops that a worker decided on its slower general path instead of its fast path.',
+      'reason',
+      Object.fromEntries(counts),
+    );
   }
 
   private addClaims(): void {

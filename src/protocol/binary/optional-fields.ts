@@ -11,6 +11,10 @@
 import type { Op } from '../../platform/op.ts';
 import { OPTIONS_BYTES_MAX, readOptions, writeOptions } from './options.ts';
 
+/** Byte offsets in the context. */
+export const ContextField = { ATTEMPT: 4, SESSION_LENGTH: 8, PRINCIPAL_LENGTH: 9, BATCH_LENGTH: 10 } as const;
+const { ATTEMPT, SESSION_LENGTH, PRINCIPAL_LENGTH, BATCH_LENGTH } = ContextField;
+
 export const CONTEXT_BYTES = 11;
 /** The size in an op record, and the maximum size in a forward. */
 export const OPTIONAL_FIELDS_BYTES = OPTIONS_BYTES_MAX + CONTEXT_BYTES;
@@ -29,19 +33,19 @@ export function readOptionalFields(view: DataView, at: number, stringsAt: number
 
 export function writeContext(view: DataView, at: number, op: Op): void {
   view.setUint32(at, op.origin, true);
-  view.setUint32(at + 4, op.attempt, true);
-  view.setUint8(at + 8, op.sessionLength);
-  view.setUint8(at + 9, op.principalLength);
-  view.setUint8(at + 10, op.batchLength);
+  view.setUint32(at + ATTEMPT, op.attempt, true);
+  view.setUint8(at + SESSION_LENGTH, op.sessionLength);
+  view.setUint8(at + PRINCIPAL_LENGTH, op.principalLength);
+  view.setUint8(at + BATCH_LENGTH, op.batchLength);
 }
 
 /** Reads the context of an op whose strings begin at `stringsAt`. Returns the end of the strings. */
 export function readContext(view: DataView, at: number, stringsAt: number, op: Op): number {
   op.origin = view.getUint32(at, true);
-  op.attempt = view.getUint32(at + 4, true);
-  op.sessionLength = view.getUint8(at + 8);
-  op.principalLength = view.getUint8(at + 9);
-  op.batchLength = view.getUint8(at + 10);
+  op.attempt = view.getUint32(at + ATTEMPT, true);
+  op.sessionLength = view.getUint8(at + SESSION_LENGTH);
+  op.principalLength = view.getUint8(at + PRINCIPAL_LENGTH);
+  op.batchLength = view.getUint8(at + BATCH_LENGTH);
   op.sessionAt = stringsAt;
   op.principalAt = op.sessionAt + op.sessionLength;
   op.batchAt = op.principalAt + op.principalLength;

@@ -16,6 +16,10 @@ const FIXED_OPTIONS = 4;
 const EXTENDED = ACQUIRE_OPTIONS.slice(FIXED_OPTIONS).map(({ name }) => name);
 const HAS_EXTENSION = 0x80;
 
+/** Byte offsets of the fixed options. */
+export const OptionField = { MODE: 0, LIMIT: 1, WAIT: 3, LOCK_DELAY: 7 } as const;
+const { LIMIT, WAIT, LOCK_DELAY } = OptionField;
+
 export const OPTIONS_BYTES_MIN = 11;
 export const OPTIONS_BYTES_MAX = OPTIONS_BYTES_MIN + extensionBytes(EXTENDED.length);
 
@@ -29,6 +33,10 @@ function extensionCount(op: Op): number {
   return count;
 }
 
+export function hasExtension(view: DataView, start: number): boolean {
+  return (view.getUint8(start) & HAS_EXTENSION) !== 0;
+}
+
 /** The number of bytes that `writeOptions` writes for `op`. */
 export function optionsBytes(op: Op): number {
   return OPTIONS_BYTES_MIN + extensionBytes(extensionCount(op));
@@ -37,9 +45,9 @@ export function optionsBytes(op: Op): number {
 /** Writes the options at `start`, where the caller has reserved space. Returns their end. */
 export function writeOptions(view: DataView, start: number, op: Op): number {
   view.setUint8(start, op.mode);
-  view.setUint16(start + 1, op.limit, true);
-  view.setUint32(start + 3, op.waitMs, true);
-  view.setUint32(start + 7, op.lockDelayMs, true);
+  view.setUint16(start + LIMIT, op.limit, true);
+  view.setUint32(start + WAIT, op.waitMs, true);
+  view.setUint32(start + LOCK_DELAY, op.lockDelayMs, true);
   let at = start + OPTIONS_BYTES_MIN;
   const count = op.hasOptions ? extensionCount(op) : 0;
   if (count === 0) return at;
@@ -57,11 +65,11 @@ export function readOptions(view: DataView, start: number, end: number, op: Op):
   if (start + OPTIONS_BYTES_MIN > end) return -1;
   op.clearOptions();
   op.mode = view.getUint8(start);
-  op.limit = view.getUint16(start + 1, true);
-  op.waitMs = view.getUint32(start + 3, true);
-  op.lockDelayMs = view.getUint32(start + 7, true);
+  op.limit = view.getUint16(start + LIMIT, true);
+  op.waitMs = view.getUint32(start + WAIT, true);
+  op.lockDelayMs = view.getUint32(start + LOCK_DELAY, true);
   let at = start + OPTIONS_BYTES_MIN;
-  if ((op.mode & HAS_EXTENSION) === 0) return at;
+  if (!hasExtension(view, start)) return at;
   op.mode &= ~HAS_EXTENSION;
   const count = at < end ? view.getUint8(at++) : 0;
   if (count === 0 || count > EXTENDED.length || at + 4 * count > end) return -1;

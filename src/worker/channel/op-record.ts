@@ -56,6 +56,8 @@ export class BatchBytes {
   length = 0;
   /** Offset of the next record, for a batch that is read in steps. */
   at = 0;
+  /** Offset of the first record whose row has not been prefetched (fast-path/prefetch.ts). */
+  prefetched = 0;
 
   constructor(buffer: ArrayBuffer, length = 0) {
     this.bytes = new Uint8Array(buffer);
@@ -66,14 +68,7 @@ export class BatchBytes {
 
 /** True if `op` has no optional field except origin and principal, which are in the head. */
 function isShort(op: Op): boolean {
-  const { origin, principalLength } = op;
-  if ((origin | principalLength) === 0) return op.isPlain;
-  op.origin = 0;
-  op.principalLength = 0;
-  const { isPlain } = op;
-  op.origin = origin;
-  op.principalLength = principalLength;
-  return isPlain;
+  return !op.hasOptions && (op.attempt | op.sessionLength | op.batchLength) === 0;
 }
 
 /** Size of the record of `op` in bytes. */
@@ -123,9 +118,10 @@ export function writeRecord(batch: BatchBytes, op: Op): void {
 
 function writeMore({ view }: BatchBytes, op: Op, at: number): number {
   const source = viewOf(op.bytes);
-  let to = copyWords(source, op.sessionAt, op.sessionLength, view, at);
-  to = copyWords(source, op.principalAt, op.principalLength, view, to);
-  to = copyWords(source, op.batchAt, op.batchLength, view, to);
+  let to = at;
+  if (op.sessionLength > 0) to = copyWords(source, op.sessionAt, op.sessionLength, view, to);
+  if (op.principalLength > 0) to = copyWords(source, op.principalAt, op.principalLength, view, to);
+  if (op.batchLength > 0) to = copyWords(source, op.batchAt, op.batchLength, view, to);
   writeOptionalFields(view, to, op);
   return to + OPTIONAL_FIELDS_BYTES;
 }
@@ -145,6 +141,14 @@ export function slotAt({ view }: BatchBytes, at: number): number {
 
 export function receivedAtAt({ view }: BatchBytes, at: number): number {
   return view.getFloat64(at + RECEIVED_AT, true);
+}
+
+/** The offset of the optional fields of the record at `at`; 0 = it has none. */
+export function optionalFieldsAt(view: DataView, at: number): number {
+  const kind = view.getUint8(at + KIND);
+  if ((kind & HAS_MORE) === 0) return 0;
+  const end = at + view.getUint16(at + SIZE, true);
+  return end - OPTIONAL_FIELDS_BYTES - (kind & HAS_ADDRESS ? view.getUint8(end - 1) + 1 : 0);
 }
 
 /** Makes `op` refer to the record at offset `at`, without copying. Returns the offset of the next record. */
@@ -174,14 +178,12 @@ export function readRecord(batch: BatchBytes, at: number, op: Op): number {
   op.principalAt = op.metadataAt + op.metadataLength;
   op.principalLength = view.getUint8(at + PRINCIPAL_LENGTH);
   const next = at + sizeAt(batch, at);
-  let end = next;
   if (kind & HAS_ADDRESS) {
     op.addressBytes = batch.bytes;
     op.addressLength = batch.bytes[next - 1];
-    end = next - 1 - op.addressLength;
-    op.addressAt = end;
+    op.addressAt = next - 1 - op.addressLength;
   }
   if (kind & HAS_MORE)
-    readOptionalFields(view, end - OPTIONAL_FIELDS_BYTES, op.metadataAt + op.metadataLength, op);
+    readOptionalFields(view, optionalFieldsAt(view, at), op.metadataAt + op.metadataLength, op);
   return next;
 }

@@ -2,7 +2,7 @@
  * Writes the fast path's responses straight from a row, in the format of
  * protocol/binary/response.ts. Times are written as 0; delivery fills them in.
  *
- * `at` is the position of a bare claim in the arena (lock/table/rows.ts); 0 = the lock is
+ * `at` is the position of a simple claim in the arena (lock/table/rows.ts); 0 = the lock is
  * free. Each function returns the offset at which its response begins.
  */
 import { copyWords } from '../../platform/byte-ranges.ts';
@@ -11,6 +11,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { OpFlag } from '../../platform/op.ts';
 import type { Arena } from '../../lock/table/arena.ts';
 import { RowBits, RowField } from '../../lock/table/row-layout.ts';
+import { limitAt, modeAt } from '../../lock/table/row-options.ts';
 import { RESPONSE_HEAD_BYTES, Section } from '../../protocol/binary/response.ts';
 import { type GrowingBytes, writeU64 } from '../../protocol/bytes.ts';
 
@@ -47,10 +48,11 @@ export function writeClaim(
   }
   if (opFlags & WITH_LABELS) {
     sections |= LABELS;
-    // The mode is exclusive, and there is neither a limit nor a session.
-    view.setUint32(to, 0, true);
+    view.setUint8(to, modeAt(arena, at));
+    view.setUint16(to + 1, limitAt(arena, at), true);
     view.setUint16(to + 3, ownerLength(arena, at), true);
     to = copyOwner(arena, at, view, to + 5);
+    // The claim has no session.
     view.setUint8(to++, 0);
   }
   return finish(out, id, status, 0, sections, to);
@@ -80,8 +82,10 @@ export function writeState(
   const view = reserve(out);
   const holders = at === 0 ? 0 : 1;
   let to = out.length + BODY;
-  // `held`, then mode, limit and queue length, which are all 0.
-  view.setUint32(to, holders, true);
+  view.setUint8(to, holders);
+  view.setUint8(to + 1, modeAt(arena, at));
+  view.setUint16(to + 2, limitAt(arena, at), true);
+  // The queue is empty.
   view.setUint32(to + 4, 0, true);
   writeU64(view, to + 8, revision);
   view.setUint16(to + 16, holders, true);
@@ -111,7 +115,7 @@ export function writeVerdict(out: GrowingBytes, id: number, fencingToken: number
 function writeHolder(view: DataView, to: number, arena: Arena, at: number): number {
   view.setUint32(to, 0, true);
   writeU64(view, to + 4, arena.f64[at]);
-  view.setUint8(to + 12, 0);
+  view.setUint8(to + 12, modeAt(arena, at));
   view.setUint16(to + 13, ownerLength(arena, at), true);
   return to + 15;
 }

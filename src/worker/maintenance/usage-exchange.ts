@@ -9,7 +9,8 @@
 import { Buffer } from 'node:buffer';
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { type Counts, Usage } from '../../lock/table/usage.ts';
+import { emptyReport, type Scope, SCOPES, type UsageReport } from '../../lock/table/usage.ts';
+import type { Counts } from '../../lock/table/usage-table.ts';
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
 import { USAGE_PREFIX, usageKey } from '../../storage/slots/records.ts';
 import type { ProcessIdentity } from '../channel/messages.ts';
@@ -31,10 +32,10 @@ export interface UsageExchangeHost {
       }
     | undefined;
   /** Called with the total usage of all other workers. */
-  exchanged(elsewhere: Usage): void;
+  exchanged(elsewhere: UsageReport): void;
 }
 
-type UsageRecord = Readonly<Record<'principals' | 'namespaces', readonly (readonly [string, Counts])[]>>;
+type UsageRecord = Readonly<Record<Scope, readonly (readonly [string, Counts])[]>>;
 
 export class UsageExchange {
   private readonly host: UsageExchangeHost;
@@ -79,8 +80,8 @@ export class UsageExchange {
     if (quotas === undefined || shard === undefined || term === undefined) return;
     const key = usageKey(this.host.process.id, this.host.worker);
     const value = JSON.stringify({
-      principals: largest(quotas.usage.principals),
-      namespaces: largest(quotas.usage.namespaces),
+      principals: largest(quotas.usage.principals.report()),
+      namespaces: largest(quotas.usage.namespaces.report()),
     } satisfies UsageRecord);
     const written = term.id + value;
     if (written !== this.lastWritten) {
@@ -91,17 +92,17 @@ export class UsageExchange {
       });
       this.lastWritten = written;
     }
-    const elsewhere = new Usage();
+    const elsewhere = emptyReport();
     await eachEntry(shard.store, USAGE_PREFIX, {}, (entry) => {
       if (entry.key !== key) add(elsewhere, JSON.parse(Buffer.from(entry.value).toString()) as UsageRecord);
     });
-    quotas.elsewhere = elsewhere;
+    quotas.setElsewhere(elsewhere);
     this.host.exchanged(elsewhere);
   }
 }
 
-function add(sum: Usage, record: UsageRecord): void {
-  for (const scope of ['principals', 'namespaces'] as const) {
+function add(sum: UsageReport, record: UsageRecord): void {
+  for (const scope of SCOPES) {
     for (const [name, counts] of record[scope]) {
       const before = sum[scope].get(name);
       sum[scope].set(

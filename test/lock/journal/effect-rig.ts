@@ -93,6 +93,7 @@ const NOWHERE = {
   principalLength: 0,
   limit: 0,
   permits: 0,
+  lockDelayMs: 0,
 };
 
 function sourceOf(made: Made) {

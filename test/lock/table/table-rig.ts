@@ -32,6 +32,7 @@ export function source(fields: Fields): ClaimSource {
     principalLength: 0,
     limit: 0,
     permits: 0,
+    lockDelayMs: 0,
   };
 }
 

@@ -65,6 +65,7 @@ describe('Metrics', () => {
     }).metricsText();
     for (const [name, type] of [
       ['holdfast_ops_total', 'counter'],
+      ['holdfast_general_path_total', 'counter'],
       ['holdfast_op_duration_seconds', 'histogram'],
       ['holdfast_wait_seconds', 'histogram'],
       ['holdfast_hold_seconds', 'histogram'],
@@ -197,7 +198,7 @@ describe('Metrics', () => {
     expect(samples.get('holdfast_event_loop_delay_seconds_sum{thread="lane"}')).toBe(0.05);
   });
 
-  it('labels with ops, codes, causes, shards, tasks and threads only', async () => {
+  it('labels with ops, codes, causes, reasons, shards, tasks and threads only', async () => {
     const metrics = new Metrics({
       writers: [writer()],
       shardNames: SHARDS,
@@ -211,6 +212,6 @@ describe('Metrics', () => {
       if (!sample.startsWith('holdfast_')) continue;
       for (const match of sample.matchAll(/(\w+)="/g)) labels.add(match[1]);
     }
-    expect([...labels].sort()).toEqual(['cause', 'code', 'le', 'op', 'shard', 'task', 'thread']);
+    expect([...labels].sort()).toEqual(['cause', 'code', 'le', 'op', 'reason', 'shard', 'task', 'thread']);
   });
 });

@@ -7,23 +7,37 @@ const tests = 'test/worker/fast-path.test.ts';
 export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'the fast path treats an expired claim as held',
-    file,
-    find: 'arena.f64[at + FREE] <= this.now',
+    file: 'src/worker/fast-path/eligibility.ts',
+    find: 'arena.f64[at + FREE] <= now',
     replace: 'false',
     tests,
   },
   {
     name: 'the fast path changes a watched lock without notifying the watcher',
     file,
-    find: 'if (slot.isWatchedKey(batch.bytes, record + KEY, keyLength)) return true;',
+    find: 'if (slot.isWatchedKey(batch.bytes, record + KEY, keyLength)) return Reason.watched;',
     replace: '',
     tests,
   },
   {
     name: 'the fast path accepts a token with the wrong principal',
-    file,
-    find: 'return length === 0 || this.hasPrincipal(record, arena, at, length);',
+    file: 'src/worker/fast-path/record-rows.ts',
+    find: 'return length === 0 || hasPrincipal(view, record, arena, at, length);',
     replace: 'return true;',
+    tests,
+  },
+  {
+    name: 'the fast path grants a lock beyond a quota',
+    file,
+    find: 'if (usage.isAtLockLimit) return this.decline(Reason.quota);',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'the fast path rejects a wait for a held lock',
+    file,
+    find: 'optionalFieldsAt(this.view, record) !== 0 || ',
+    replace: '',
     tests,
   },
   {
@@ -36,7 +50,7 @@ export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'the general path forgets an ended token at once',
     file: 'src/lock/transitions.ts',
-    find: 'if (!isPending) slot.rememberToken(row, now);',
+    find: 'if (!isPending && mustRemember) slot.rememberToken(row, now);',
     replace: '',
     tests: 'test/lock/machine.test.ts',
   },

@@ -1,0 +1,91 @@
+/**
+ * The extra words that some rows have for their rare fields. They begin at the next multiple of 4
+ * after the row's strings. `at` is the row's position in the arena (rows.ts).
+ */
+import type { Mode } from '../../platform/op.ts';
+import type { Arena } from './arena.ts';
+import { MODE_UNIT, RowFlag } from './row-kinds.ts';
+import { RowBits, RowField } from './row-layout.ts';
+
+const { LENGTHS, MORE, TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
+const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
+const { mode: MODE, options: HAS_LIMIT, lockDelay: HAS_LOCK_DELAY, bound: BOUND, pending: PENDING } = RowFlag;
+
+const STUB = 0;
+const BATCH = 1;
+/** The limit (16 bits), then the permits (16 bits, 0 for a single permit). */
+const LIMIT = 2;
+/** Only rows with a lock delay have this word. */
+const LOCK_DELAY = 3;
+const PADDING_BYTES_MAX = 3;
+
+/** The flags of a row with these options. */
+export function optionFlagsOf(limit: number, lockDelayMs: number): number {
+  return (limit === 0 ? 0 : HAS_LIMIT) | (lockDelayMs === 0 ? 0 : HAS_LOCK_DELAY);
+}
+
+/** The bytes that a row with these flags needs after its strings. */
+export function extraBytesOf(flags: number): number {
+  if (flags & HAS_LOCK_DELAY) return PADDING_BYTES_MAX + 4 * (LOCK_DELAY + 1);
+  return flags & (BOUND | PENDING | HAS_LIMIT) ? PADDING_BYTES_MAX + 4 * (LIMIT + 1) : 0;
+}
+
+/** For a new row that has extra words. */
+export function setOptions(
+  arena: Arena,
+  at: number,
+  limit: number,
+  permits: number,
+  lockDelayMs: number,
+): void {
+  const words = wordsAt(arena, at);
+  arena.u32[words + LIMIT] = limit | (permits << 16);
+  if (lockDelayMs !== 0) arena.u32[words + LOCK_DELAY] = lockDelayMs;
+}
+
+/** For a new row that has extra words. */
+export function setStubs(arena: Arena, at: number, stub: number, batch: number): void {
+  const words = wordsAt(arena, at);
+  arena.u32[words + STUB] = stub;
+  arena.u32[words + BATCH] = batch;
+}
+
+export function modeAt({ u32 }: Arena, at: number): Mode {
+  return (((u32[2 * at + MORE] >>> 16) & MODE) / MODE_UNIT) as Mode;
+}
+
+export function limitAt(arena: Arena, at: number): number {
+  return wordOf(arena, at, HAS_LIMIT, LIMIT) & 0xffff;
+}
+
+export function permitsAt(arena: Arena, at: number): number {
+  return wordOf(arena, at, HAS_LIMIT, LIMIT) >>> 16 || 1;
+}
+
+export function lockDelayAt(arena: Arena, at: number): number {
+  return wordOf(arena, at, HAS_LOCK_DELAY, LOCK_DELAY);
+}
+
+export function stubAt(arena: Arena, at: number): number {
+  return wordOf(arena, at, BOUND, STUB);
+}
+
+export function batchAt(arena: Arena, at: number): number {
+  return wordOf(arena, at, PENDING, BATCH);
+}
+
+/** Returns 0 unless the row has `flag`. */
+function wordOf(arena: Arena, at: number, flag: number, word: number): number {
+  return (arena.u32[2 * at + MORE] >>> 16) & flag ? arena.u32[wordsAt(arena, at) + word] : 0;
+}
+
+/** The index of the first extra word in `u32`. */
+function wordsAt({ u32, view }: Arena, at: number): number {
+  const lengths = u32[2 * at + LENGTHS];
+  const strings =
+    (lengths & KEY_LENGTH_MASK) +
+    (lengths >>> OWNER_SHIFT) +
+    view.getUint8(8 * at + TOKEN_LENGTH) +
+    view.getUint8(8 * at + PRINCIPAL_LENGTH);
+  return 2 * at + ((HEAD_BYTES + strings + PADDING_BYTES_MAX) >>> 2);
+}

@@ -1,0 +1,106 @@
+/**
+ * Compares an op record with a row, and copies it into a new one. `record` is the op's offset in `view`,
+ * and `at` is the row's position in `arena`. The op has neither a session nor an atomic batch.
+ */
+import type { Arena } from '../../lock/table/arena.ts';
+import { MODE_UNIT, RowFlag } from '../../lock/table/row-kinds.ts';
+import { RowBits, RowField } from '../../lock/table/row-layout.ts';
+import { extraBytesOf, optionFlagsOf, setOptions } from '../../lock/table/row-options.ts';
+import { addMetadata, initRow, setLengths } from '../../lock/table/rows.ts';
+import type { Usage } from '../../lock/table/usage.ts';
+import { copyWords, equalWords } from '../../platform/byte-ranges.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { OptionField } from '../../protocol/binary/options.ts';
+import { optionalFieldsAt, RecordField } from '../channel/op-record.ts';
+
+const { HASH, TTL, KEY_LENGTH, OWNER_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, PRINCIPAL_LENGTH, KEY } =
+  RecordField;
+const {
+  LENGTHS,
+  HEAD_BYTES,
+  TOKEN_LENGTH: ROW_TOKEN_LENGTH,
+  PRINCIPAL_LENGTH: ROW_PRINCIPAL_LENGTH,
+} = RowField;
+const { OWNER_SHIFT } = RowBits;
+const { MODE, LIMIT, LOCK_DELAY } = OptionField;
+
+/** True if the lock is held, and the op has the claim's token and principal. */
+export function isHolder(view: DataView, record: number, arena: Arena, at: number): boolean {
+  if (at === 0 || !hasToken(view, record, arena, at)) return false;
+  const length = view.getUint8(record + PRINCIPAL_LENGTH);
+  if (length !== arena.view.getUint8(8 * at + ROW_PRINCIPAL_LENGTH)) return false;
+  return length === 0 || hasPrincipal(view, record, arena, at, length);
+}
+
+export function hasToken(view: DataView, record: number, arena: Arena, at: number): boolean {
+  const keyLength = view.getUint16(record + KEY_LENGTH, true);
+  const length = view.getUint8(record + TOKEN_LENGTH);
+  return (
+    length === arena.view.getUint8(8 * at + ROW_TOKEN_LENGTH) &&
+    equalWords(arena.view, 8 * at + HEAD_BYTES + keyLength, view, record + KEY + keyLength, length)
+  );
+}
+
+/** Call only if key and token are equal. */
+function hasPrincipal(view: DataView, record: number, arena: Arena, at: number, length: number): boolean {
+  const both = view.getUint16(record + KEY_LENGTH, true) + view.getUint8(record + TOKEN_LENGTH);
+  const inRow = 8 * at + HEAD_BYTES + both + (arena.u32[2 * at + LENGTHS] >>> OWNER_SHIFT);
+  return equalWords(arena.view, inRow, view, principalAt(view, record), length);
+}
+
+/** Selects the op's namespace and principal. */
+export function selectCaller(view: DataView, record: number, usage: Usage): void {
+  const keyLength = view.getUint16(record + KEY_LENGTH, true);
+  usage.select(
+    view,
+    record + KEY,
+    keyLength,
+    principalAt(view, record),
+    view.getUint8(record + PRINCIPAL_LENGTH),
+  );
+}
+
+/** The bytes of all the op's strings. */
+export function textBytesOf(view: DataView, record: number): number {
+  return principalAt(view, record) + view.getUint8(record + PRINCIPAL_LENGTH) - record - KEY;
+}
+
+function principalAt(view: DataView, record: number): number {
+  return (
+    record +
+    KEY +
+    view.getUint16(record + KEY_LENGTH, true) +
+    view.getUint8(record + TOKEN_LENGTH) +
+    view.getUint16(record + OWNER_LENGTH, true) +
+    view.getUint16(record + METADATA_LENGTH, true)
+  );
+}
+
+/** Adds the claim that the op acquires, still without its number. Returns its position in the arena. */
+export function insertClaim(view: DataView, record: number, arena: Arena, table: number): number {
+  const hash = view.getInt32(record + HASH, true);
+  const keyLength = view.getUint16(record + KEY_LENGTH, true);
+  const tokenLength = view.getUint8(record + TOKEN_LENGTH);
+  const ownerLength = view.getUint16(record + OWNER_LENGTH, true);
+  const metadataLength = view.getUint16(record + METADATA_LENGTH, true);
+  const principalLength = view.getUint8(record + PRINCIPAL_LENGTH);
+  const options = optionalFieldsAt(view, record);
+  const mode = options === 0 ? 0 : view.getUint8(options + MODE);
+  const limit = options === 0 ? 0 : view.getUint16(options + LIMIT, true);
+  const lockDelayMs = options === 0 ? 0 : view.getInt32(options + LOCK_DELAY, true);
+  const flags =
+    (mode * MODE_UNIT) | optionFlagsOf(limit, lockDelayMs) | (principalLength > 0 ? RowFlag.principal : 0);
+  const extraBytes = extraBytesOf(flags);
+  // Key, token and owner are adjacent in both the record and the row.
+  const length = keyLength + tokenLength + ownerLength;
+  const at = arena.allocateBlock(HEAD_BYTES + length + principalLength + extraBytes, 0);
+  initRow(arena, at, 0, hash, view.getUint32(record + TTL, true) || LIMITS.ttlMsDefault, flags);
+  setLengths(arena, at, table, keyLength, tokenLength, ownerLength, principalLength);
+  const end = copyWords(view, record + KEY, length, arena.view, 8 * at + HEAD_BYTES);
+  const metadataAt = record + KEY + length;
+  if (principalLength > 0) copyWords(view, metadataAt + metadataLength, principalLength, arena.view, end);
+  if (extraBytes > 0) setOptions(arena, at, limit, 0, lockDelayMs);
+  arena.indexRow(table, hash, arena.base + at);
+  if (metadataLength > 0) addMetadata(arena, at, view, metadataAt, metadataLength);
+  return at;
+}
