@@ -232,13 +232,22 @@ export const LIMITS = {
    * otherwise. At most a quarter of a buffer.
    */
   waitingBatchBytesMin: 16 * KiB,
-  /** Journal entry plus checkpoint chunks of one commit. etcd rejects requests over 1.5 MiB. */
-  commitBytesMax: 1_228_800,
   /**
-   * Size of the effects in one journal entry. Larger entries would fit in a commit, but their rounds overflow
-   * the CPU caches and slow the worker down (docs/internals/decisions.md).
+   * Journal entry, audit records and checkpoint chunks of one commit. With its keys and framing it stays below
+   * 1 MiB, nginx's default limit. etcd's is 1.5 MiB.
    */
-  entryBytesMax: 256 * KiB,
+  commitBytesMax: 1_000 * KiB,
+  /** Size of the effects in one journal entry. The rest of a commit is for checkpoints. */
+  entryBytesMax: 640 * KiB,
+  /** Size of a journal entry whose commit also carries its audit records, which can be twice as large. */
+  auditedEntryBytesMax: 256 * KiB,
+  /** Expiries and postponed grants fill a share of this much of an entry, because requests wait meanwhile. */
+  backgroundEntryBytes: 256 * KiB,
+  /** After a commit was rejected for its size, entries and checkpoint chunks shrink, but not below this. */
+  commitPartBytesMin: 16 * KiB,
+  /** A term ends after this many failures, spanning this time, that no outage of the store explains. */
+  commitFailuresMin: 5,
+  commitFailingMs: 10_000,
   /** Number and total size of the responses of one round, which are held in memory until its commit. */
   roundResponsesMax: 65_536,
   roundResponseBytesMax: 8 * MiB,
@@ -279,10 +288,17 @@ export const LIMITS = {
   unconfirmedMs: 10_000,
   /** `Retry-After` for a request that was rejected because its shard is unavailable. */
   retryAfterMs: 250,
-  /** Checkpoints are split into chunks of this size, so that several fit in a commit. */
-  checkpointChunkBytes: 256 * KiB,
+  /** Checkpoints are split into chunks of this size, so that one fits in any commit. */
+  checkpointChunkBytes: 192 * KiB,
   /** Slots are checkpointed once the journal exceeds both this size and the size of the state. */
   journalBytesMax: 64 * MiB,
+  /** A successor replays this much journal in about 50 ms. Beyond it, slots get checkpoints in turn. */
+  journalReplayBytes: 1 * MiB,
+  /** The time in which each slot has one turn: at most 512 checkpoints per second in a whole cluster. */
+  checkpointCycleMs: 8_000,
+  /** Turns per commit. Each commit with checkpoints wakes every worker, and a commit with many is slow. */
+  pacedCheckpointsMin: 4,
+  pacedCheckpointsMax: 16,
   /**
    * Smallest share of a shard's space that a worker gets. With less, it would trim its journal constantly.
    */
@@ -355,6 +371,12 @@ export const LIMITS = {
    * trip between distant regions.
    */
   lostWriteMs: 150,
+  /**
+   * Interval between pings on a silent connection to etcd, which allows one per 5 s by default. After
+   * `too_many_pings` it doubles, until it exceeds the 5 minutes that other gRPC servers demand.
+   */
+  etcdPingMsMin: 5_500,
+  etcdPingMsMax: 600_000,
   /** How long a stopping process waits for an unresponsive shard. An etcd election takes up to 2 s. */
   stopSilenceMs: 3_000,
   /** etcd takes 0.1 s to check a password, or seconds with a high --bcrypt-cost, and does so for every thread that starts. */
@@ -537,7 +559,7 @@ export const LIMITS = {
    * Total size of the slots that arrived from other shards and are served before they have records. Their
    * checkpoints must fit in the next commit, whatever else it carries.
    */
-  arrivedBytesMax: 320 * KiB,
+  arrivedBytesMax: 192 * KiB,
   /** How often a worker looks for slots to move to other shards after it found none. */
   homesCheckMs: 200,
   /** Default and maximum rate at which the whole cluster moves slots between shards. */
@@ -679,6 +701,8 @@ export const LIMITS = {
   /** Failed requests that are logged individually per interval. Further failures are only counted. */
   failuresLoggedMax: 10,
   failuresLoggedMs: 10_000,
+  /** Failed requests per interval that are examined for causes other than overload. */
+  failuresExaminedMax: 1_000,
 
   // ---- the busiest locks
   /** Entries per response. */

@@ -13,6 +13,7 @@ const REASON_TEXT: Readonly<Record<ShardReason, string>> = {
   refused: 'connection refused',
   name_not_found: 'host name not found',
   no_answer: 'no response',
+  unavailable: 'etcd is unavailable',
   certificate: 'certificate rejected',
   wrong_password: 'wrong user name or password',
   login_required: 'a user name is needed',
@@ -24,6 +25,7 @@ const REASON_TEXT: Readonly<Record<ShardReason, string>> = {
   file: 'a file cannot be used',
   full: 'out of space',
   too_large: 'a message exceeds a size limit',
+  invalid: 'the request is invalid',
   halted: 'halted, because its data went back in time',
   other: 'unexpected error',
 };
@@ -38,6 +40,8 @@ const WITH_DETAIL: ReadonlySet<ShardReason> = new Set([
   'not_understood',
   'file',
   'too_large',
+  'invalid',
+  'unavailable',
   'other',
 ]);
 

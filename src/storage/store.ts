@@ -246,6 +246,8 @@ export type ShardReason =
   | 'name_not_found'
   /** No response in time: a frozen member, a firewall, or a network failure. */
   | 'no_answer'
+  /** A proxy can't reach the store or is throttling, or the store says that it can't serve at the moment. */
+  | 'unavailable'
   /** The client rejected the server's certificate, or the server rejected the client's. */
   | 'certificate'
   | 'wrong_password'
@@ -266,6 +268,8 @@ export type ShardReason =
   | 'full'
   /** The store, or a proxy in front of it, limits the size of messages. */
   | 'too_large'
+  /** The store will never accept this request, such as a transaction that writes a key twice. */
+  | 'invalid'
   /** The shard is halted until an operator confirms that its data is valid. */
   | 'halted'
   | 'other';

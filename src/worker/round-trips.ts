@@ -80,8 +80,9 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   /** When the shard came into doubt (monotonic ms); 0: it is not in doubt. */
   private doubtSince = 0;
   private doubtCause: ShardError | undefined;
-  /** Lowered when the shard rejects a commit for its size. */
+  /** Both are lowered when the shard rejects a commit for its size. */
   private commitBytesMax: number = LIMITS.commitBytesMax;
+  private entryBytesMax: number = LIMITS.entryBytesMax;
   private termRecordChanged = false;
   private stopping = false;
 
@@ -194,8 +195,9 @@ export class RoundTrips implements PipelineOwner<SentRound> {
 
   beginDoubt(cause: ShardError): void {
     if (cause instanceof CommitTooLarge) {
-      this.commitBytesMax = Math.min(this.commitBytesMax, cause.bytes / 2);
-      this.shard.report.commitTooLarge(cause);
+      this.commitBytesMax = Math.min(this.commitBytesMax, cause.bytes >> 1);
+      this.entryBytesMax = Math.max(LIMITS.commitPartBytesMin, this.commitBytesMax >> 1);
+      this.open.limitEntry(this.entryBytesMax);
     }
     this.doubtCause = cause;
     if (this.doubtSince === 0) this.doubtSince = this.host.clock.now();
@@ -267,6 +269,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     const sentAt = this.host.clock.now();
     this.attached.writeWatchStates(round, sentAt);
     this.open = this.spare.pop() ?? new Round(this.trail);
+    this.open.limitEntry(this.entryBytesMax);
     this.attached.notifications.round = this.open;
     const hasChanges = this.hasChanges();
     const allowsFollowers = !hasChanges && this.pace.depth > 1 && term.canSendEarly;

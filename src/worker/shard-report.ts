@@ -5,7 +5,7 @@
 import type { Clock } from '../platform/clock.ts';
 import type { EvictionCause, StoreSize, WorkerCounters } from '../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../storage/outage.ts';
-import type { CommitTooLarge } from '../storage/store.ts';
+import { CommitTooLarge, type ShardError } from '../storage/store.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { WorkerLog, WorkerMessage } from './channel/messages.ts';
 import { BackgroundTasks } from './maintenance/background-tasks.ts';
@@ -64,7 +64,15 @@ export class ShardReport {
     this.sendState();
   }
 
-  commitTooLarge(error: CommitTooLarge): void {
+  /** Called when the term ends because a round trip can never succeed. */
+  commitAbandoned(error: ShardError): void {
+    this.host.counters.countAbandoned(this.index);
+    if (error instanceof CommitTooLarge) return this.commitTooLarge(error);
+    const message = 'a commit cannot succeed, so its operations fail and the worker begins a new term';
+    this.log('error', message, error.message);
+  }
+
+  private commitTooLarge(error: CommitTooLarge): void {
     this.host.counters.countTooLarge(this.index);
     const message =
       `a commit of ${error.bytes} bytes was rejected for its size, so its operations fail and the worker ` +

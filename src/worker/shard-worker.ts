@@ -229,6 +229,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     },
     resolved: (): void => this.roundTrips.endDoubt(),
     older: (how: string): void => this.termLoop.storeIsOlder(how),
+    resigned: (cause: ShardError): void => this.report.commitAbandoned(cause),
   };
 
   begin(term: Term): void {

@@ -43,17 +43,21 @@ export const CHUNK_BYTES_MIN = CHUNK_HEAD_BYTES_MAX + RECORD_BYTES_MAX + CRC_BYT
 /** Every chunk is written here, and copied when its size is known. */
 let scratch = new ByteWriter(new Uint8Array(0), 0);
 
+type CopyChunk = (chunk: Uint8Array) => Uint8Array;
+
 class ChunkWriter {
   readonly chunks: Uint8Array[] = [];
   private readonly slot: Slot;
   private readonly writer: ByteWriter;
   private readonly full: number;
+  private readonly copy: CopyChunk;
 
-  constructor(slot: Slot, chunkBytes: number) {
+  constructor(slot: Slot, chunkBytes: number, copy: CopyChunk) {
     if (chunkBytes < CHUNK_BYTES_MIN) throw new RangeError(`chunks of ${chunkBytes} bytes are too small`);
     this.slot = slot;
     if (scratch.bytes.length < chunkBytes) scratch = new ByteWriter(new Uint8Array(chunkBytes), 0);
     this.writer = scratch;
+    this.copy = copy;
     this.full = chunkBytes - RECORD_BYTES_MAX - CRC_BYTES;
     this.begin();
   }
@@ -86,7 +90,7 @@ class ChunkWriter {
     const { writer } = this;
     writer.bytes[1] = flags;
     writer.u32(crc32(writer.bytes.subarray(0, writer.at)));
-    this.chunks.push(writer.bytes.slice(0, writer.at));
+    this.chunks.push(this.copy(writer.bytes.subarray(0, writer.at)));
   }
 }
 
@@ -98,9 +102,15 @@ class ChunkWriter {
  * @param handOverAt set when the slot is handed over: monotonic ms from which the time
  *   left of each claim counts. A claim whose grant or renewal is not committed yet has
  *   its full time left
+ * @param copy copies each chunk out of the memory in which the next one is written
  */
-export function encodeCheckpoint(slot: Slot, chunkBytes: number, handOverAt?: number): Uint8Array[] {
-  const chunks = new ChunkWriter(slot, chunkBytes);
+export function encodeCheckpoint(
+  slot: Slot,
+  chunkBytes: number,
+  handOverAt?: number,
+  copy: CopyChunk = (chunk) => chunk.slice(),
+): Uint8Array[] {
+  const chunks = new ChunkWriter(slot, chunkBytes, copy);
   let claims = 0;
   const extras = slot.hasExtras ? slot.extras : undefined;
   for (const row of extras?.sessionSlots.keys() ?? []) putStub(chunks, slot, row, handOverAt);

@@ -9,8 +9,8 @@
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl
  *                generalPath[reason] shard*
- *   shard     := commit durations, commit ops, gauges[10], commits too large, commits resent, failing[task],
- *                evictions[cause], eviction errors
+ *   shard     := commit durations, commit ops, gauges[10], commits too large, commits resent,
+ *                commits abandoned, failing[task], evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
 import { Reason } from './general-path.ts';
@@ -45,6 +45,7 @@ export const BACKGROUND_TASKS = [
   'ttl_records',
   'leader_check',
   'usage_exchange',
+  'takeover',
 ] as const;
 export type BackgroundTask = (typeof BACKGROUND_TASKS)[number];
 
@@ -89,7 +90,8 @@ const LEADER_AWAY_AT = UP_AT + 5;
 const SIZE_AT = UP_AT + 6;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const RESENT_AT = TOO_LARGE_AT + 1;
-const FAILING_AT = RESENT_AT + 1;
+const ABANDONED_AT = RESENT_AT + 1;
+const FAILING_AT = ABANDONED_AT + 1;
 const EVICTIONS_AT = FAILING_AT + BACKGROUND_TASKS.length;
 const EVICTION_ERRORS_AT = EVICTIONS_AT + EVICTION_CAUSES.length;
 const SHARD_SIZE = EVICTION_ERRORS_AT + 1;
@@ -214,6 +216,11 @@ export class WorkerCounters {
     this.cells[this.shardAt(shard) + TOO_LARGE_AT] += 1;
   }
 
+  /** Counts a round trip that could never succeed, and ended its term. */
+  countAbandoned(shard: number): void {
+    this.cells[this.shardAt(shard) + ABANDONED_AT] += 1;
+  }
+
   countEviction(shard: number, cause: EvictionCause): void {
     this.cells[this.shardAt(shard) + EVICTIONS_AT + EVICTION_CAUSES.indexOf(cause)] += 1;
   }
@@ -285,6 +292,10 @@ export class WorkerCounters {
 
   evictionErrors(shard: number): number {
     return this.cells[this.shardAt(shard) + EVICTION_ERRORS_AT];
+  }
+
+  commitsAbandoned(shard: number): number {
+    return this.cells[this.shardAt(shard) + ABANDONED_AT];
   }
 
   commitsResent(shard: number): number {

@@ -336,6 +336,11 @@ export class Metrics {
       [{ read: (worker, shard) => worker.commitsTooLarge(shard) }],
     );
     this.addShardCounter(
+      'holdfast_commits_abandoned_total',
+      'Commits that could never succeed. Each ended the term of its worker.',
+      [{ read: (worker, shard) => worker.commitsAbandoned(shard) }],
+    );
+    this.addShardCounter(
       'holdfast_commits_resent_total',
       'Pipelined commits that failed and had to be sent again, usually because etcd reordered them.',
       [{ read: (worker, shard) => worker.commitsResent(shard) }],

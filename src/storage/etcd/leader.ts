@@ -3,7 +3,7 @@
  * member, and has no priorities. Only the leader can transfer its role, so that call goes to the leader's
  * own address.
  */
-import { type AddressFailure, ShardError, type StoreLeader } from '../store.ts';
+import type { AddressFailure, StoreLeader } from '../store.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
 import { addressesOf, decodeResponse, noneReached } from './grpc/failure.ts';
@@ -15,6 +15,13 @@ import { Session } from './session.ts';
 
 interface MemberAt extends Member {
   readonly address: Address;
+}
+
+interface Survey {
+  readonly leader: MemberAt;
+  /** The members that responded, and why the others did not. */
+  readonly members: readonly MemberAt[];
+  readonly failures: readonly AddressFailure[];
 }
 
 export class EtcdLeader implements StoreLeader {
@@ -30,22 +37,21 @@ export class EtcdLeader implements StoreLeader {
   }
 
   async regions(): Promise<readonly string[]> {
-    const { url } = leaderOf(await this.members(), this.access.shard).address;
+    const { url } = (await this.survey()).leader.address;
     return Object.keys(this.urlsByRegion).filter((region) => this.urlsByRegion[region].includes(url));
   }
 
   async moveTo(region: string): Promise<void> {
-    const members = await this.members();
-    const leader = leaderOf(members, this.access.shard);
+    const { leader, members, failures } = await this.survey();
     const there = members.filter(({ address }) => this.urlsByRegion[region].includes(address.url));
     if (there.length === 0)
-      throw new ShardError('rejected', `${this.access.shard}: no member in ${region} can be reached`);
+      throw noneReached(this.access.shard, failures, `no member in ${region} can be reached`);
     if (there.some(({ id }) => id === leader.id)) return;
     await this.call(leader.address, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
   }
 
-  /** Returns the members that respond. @throws ShardError with the causes if none does */
-  private async members(): Promise<MemberAt[]> {
+  /** @throws ShardError with the causes if the leader is not among the members that respond */
+  private async survey(): Promise<Survey> {
     const { shard, endpoints, addresses, limits } = this.access;
     const failures: AddressFailure[] = [];
     const members: MemberAt[] = [];
@@ -62,24 +68,18 @@ export class EtcdLeader implements StoreLeader {
       calls.push(readStatus(address));
     await Promise.all(calls);
     if (members.length === 0) throw noneReached(shard, failures, 'no member reports its status');
-    return members;
+    const leader = members.find(({ id, leader: known }) => id === known);
+    if (leader === undefined) throw noneReached(shard, failures, "the leader can't be reached");
+    return { leader, members, failures };
   }
 
   private async call(address: Address, path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
-    const token = await this.login.token();
     const timeoutMs = this.access.limits.commitTimeoutMs;
     const session = await Session.open(this.access, address, timeoutMs);
     try {
-      return await session.call(path, token, pieces, timeoutMs);
+      return await this.login.withToken((token) => session.call(path, token, pieces, timeoutMs));
     } finally {
       session.cut('the call is over');
     }
   }
-}
-
-/** @throws ShardError if no member has a leader, or if the leader is not among the members that responded */
-function leaderOf(members: readonly MemberAt[], shard: string): MemberAt {
-  const leader = members.find(({ id, leader: known }) => id === known);
-  if (leader === undefined) throw new ShardError('rejected', `${shard}: the leader can't be reached`);
-  return leader;
 }

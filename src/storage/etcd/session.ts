@@ -13,7 +13,7 @@
  * reaches its deadline.
  *
  * etcd closes the connection (GOAWAY) after pings less than 5 s apart while it
- * sends nothing else. So all calls of a connection share one ping.
+ * sends nothing else. So all calls of a connection share one ping (grpc/ping-backoff.ts).
  *
  * A call also fails if it was lost in a change of etcd's leader (lost-writes.ts). The member is not at
  * fault then, so the connection stays open.
@@ -26,11 +26,9 @@ import { openFrameConnection } from './http2/connection.ts';
 import { LostWrites } from './lost-writes.ts';
 import { encodeEmpty, raftTermOf } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
+import type { PingBackoff } from './grpc/ping-backoff.ts';
 import { encodeProbe } from './grpc/rare-messages.ts';
-import type { OpenTransport, Request, Transport } from './grpc/transport.ts';
-
-/** The minimum interval between pings that etcd allows, plus a margin for the network. */
-const PING_EVERY_MS = 5_500;
+import type { OpenTransport, Request, Transport, TransportEvents } from './grpc/transport.ts';
 
 /** The timeout for a query of the Raft term. A member that takes longer is frozen. */
 const TERM_QUERY_MS_MAX = 3_000;
@@ -43,6 +41,9 @@ export class Session implements CallConnection {
   hasLeader = true;
   /** The member reports its status only to the role root, which this user lacks. */
   isStatusDenied = false;
+  /** The peer has ended the connection on purpose, which does not mean that the member has failed. */
+  isDismissed = false;
+  private readonly pings: PingBackoff;
   private readonly transport: Transport;
   private readonly onReady: () => void;
   private readonly onEnd: (session: Session, reason: string) => void;
@@ -59,8 +60,8 @@ export class Session implements CallConnection {
 
   /** `onEnd` is called once, when the connection accepts no more calls. */
   private constructor(
-    openTransport: OpenTransport,
-    certificates: Certificates | undefined,
+    connect: (events: TransportEvents) => Transport,
+    pings: PingBackoff,
     address: Address,
     onReady: () => void,
     onEnd: (session: Session, reason: string) => void,
@@ -68,10 +69,17 @@ export class Session implements CallConnection {
     this.address = address;
     this.onReady = onReady;
     this.onEnd = onEnd;
-    this.transport = openTransport(address, certificates, {
+    this.pings = pings;
+    this.transport = connect({
       ready: () => this.ready(),
-      goingAway: () => this.retire('the member is going away'),
-      lost: (reason) => this.cut(reason),
+      goingAway: () => {
+        this.isDismissed = true;
+        this.retire('the member is going away');
+      },
+      lost: (reason) => {
+        if (pings.slowDownIfAsked(reason)) this.isDismissed = true;
+        this.cut(reason);
+      },
     });
   }
 
@@ -98,7 +106,8 @@ export class Session implements CallConnection {
         ready = true;
         resolve(session);
       };
-      const session = new Session(openTransport, certificates, address, begin, (ended, reason) => {
+      const connect = (events: TransportEvents): Transport => openTransport(address, certificates, events);
+      const session = new Session(connect, access.pings, address, begin, (ended, reason) => {
         clearTimeout(timer);
         if (ready) onEnd(ended, reason);
         else reject(neverSent(reason, { address: address.label }));
@@ -174,9 +183,9 @@ export class Session implements CallConnection {
   ping(): Ping {
     const now = performance.now();
     const last = this.currentPing;
+    const isExempt = this.respondedSincePing && !this.pings.isSlowed;
     const maySend =
-      last === undefined ||
-      (last.responded && (this.respondedSincePing || now - last.sentAt > PING_EVERY_MS));
+      last === undefined || (last.responded && (isExempt || now - last.sentAt > this.pings.intervalMs));
     if (!maySend) return last ?? { responded: false };
     const ping = { responded: false, sentAt: now };
     this.currentPing = ping;

@@ -72,6 +72,8 @@ export class EtcdStore implements ShardStore {
   private readonly compactions: Channel;
   private readonly watches = new Set<EtcdWatch>();
   private readonly pages = new PageSizer();
+  /** Reused memory for the encoded changes of commits, one buffer for each commit that was in flight at once. */
+  private readonly spareBuffers: Uint8Array[] = [];
   readonly leader: EtcdLeader | undefined;
   /** The watch that etcd cancelled last, until another one is started. */
   private cancelled: EtcdWatch | undefined;
@@ -94,7 +96,11 @@ export class EtcdStore implements ShardStore {
   }
 
   async commit(commit: Commit): Promise<CommitResult> {
-    const pieces = encodeCommit(commit);
+    let buffer = this.spareBuffers.pop() ?? new Uint8Array(0);
+    const pieces = encodeCommit(commit, (bytes) => {
+      if (buffer.length < bytes) buffer = new Uint8Array(Math.max(bytes, 2 * buffer.length));
+      return buffer.subarray(0, bytes);
+    });
     try {
       const response = await this.channel.call(Method.txn, pieces);
       this.wasFull = false;
@@ -105,6 +111,8 @@ export class EtcdStore implements ShardStore {
       if (error.reason !== 'too_large') throw error;
       const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
       throw new CommitTooLarge(bytes, error);
+    } finally {
+      this.spareBuffers.push(buffer);
     }
   }
 

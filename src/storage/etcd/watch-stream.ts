@@ -10,23 +10,26 @@ import { GrpcMessages } from './grpc/grpc-messages.ts';
 import { openFrameConnection } from './http2/connection.ts';
 import { grpcPieces } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
+import type { PingBackoff } from './grpc/ping-backoff.ts';
 import { decodeWatchResponse, type WatchResponse } from './grpc/rare-messages.ts';
 import type { Receiver, Transport } from './grpc/transport.ts';
 import { WireError } from './grpc/wire.ts';
 
-/** etcd allows a ping every 5 s, and only while a call is open. */
-const PING_MS = 6_000;
 const PING_RESPONSE_MS_MAX = 2_000;
 
 export interface WatchListener {
   responded(response: WatchResponse): void;
-  /** The stream has ended, or the member is gone. Called at most once. */
-  lost(reason: string): void;
+  /**
+   * The stream has ended, or the member is gone. Called at most once.
+   * @param isDismissed the peer has ended the connection on purpose
+   */
+  lost(reason: string, isDismissed: boolean): void;
 }
 
 export class WatchStream implements Receiver {
   isOpen = true;
   private readonly listener: WatchListener;
+  private readonly pings: PingBackoff;
   private readonly transport: Transport;
   private readonly messages = new GrpcMessages();
   private timer: NodeJS.Timeout | undefined;
@@ -34,8 +37,9 @@ export class WatchStream implements Receiver {
   /** @throws ConfigError when a certificate can't be read */
   constructor(access: Access, address: Address, token: string, request: Uint8Array, listener: WatchListener) {
     this.listener = listener;
-    const lost = (reason: string) => this.lose(reason);
-    const goingAway = () => this.lose('the member is going away');
+    this.pings = access.pings;
+    const lost = (reason: string) => this.lose(reason, this.pings.slowDownIfAsked(reason));
+    const goingAway = () => this.lose('the member is going away', true);
     const ready = () => {
       this.transport.request(
         { path: Method.watch, token, needsLeader: true, pieces: grpcPieces(request) },
@@ -84,12 +88,12 @@ export class WatchStream implements Receiver {
         clearTimeout(this.timer);
         if (this.isOpen) this.pingLater();
       });
-    }, PING_MS);
+    }, this.pings.intervalMs);
   }
 
-  private lose(reason: string): void {
+  private lose(reason: string, isDismissed = false): void {
     if (!this.isOpen) return;
     this.close();
-    this.listener.lost(reason);
+    this.listener.lost(reason, isDismissed);
   }
 }

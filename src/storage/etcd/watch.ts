@@ -80,9 +80,11 @@ export class EtcdWatch implements Watch {
     this.disconnect();
   }
 
-  private async open(): Promise<void> {
+  /** @param same the member to use again, instead of the next one */
+  private async open(same?: Endpoint): Promise<void> {
     const { endpoints, addresses, limits } = this.access;
-    const endpoint = endpoints[this.pick(this.tries++) % endpoints.length];
+    const endpoint = same ?? endpoints[this.pick(this.tries) % endpoints.length];
+    this.tries++;
     try {
       this.token = await this.login.token();
       const [address] = await addresses.of(endpoint, limits.commitTimeoutMs);
@@ -90,7 +92,11 @@ export class EtcdWatch implements Watch {
       const request = encodeWatch(this.from, this.to, this.afterRevision + 1);
       const stream = new WatchStream(this.access, address, this.token, request, {
         responded: (response) => this.responded(response),
-        lost: (reason) => this.stream === stream && this.lost(address, reason),
+        lost: (reason, isDismissed) => {
+          if (this.stream !== stream) return;
+          if (isDismissed && this.tries === 0) this.reconnect(endpoint);
+          else this.lost(address, reason);
+        },
       });
       this.address = address;
       this.stream = stream;
@@ -105,8 +111,7 @@ export class EtcdWatch implements Watch {
 
   private lost(address: Address, reason: string): void {
     this.failure = neverSent(reason, { address: address.label });
-    if (isStaleToken(reason)) this.login.renew(this.token);
-    else this.access.addresses.failed(address);
+    if (!this.login.discardIfStale(this.token, reason)) this.access.addresses.failed(address);
     this.reconnect();
   }
 
@@ -133,11 +138,11 @@ export class EtcdWatch implements Watch {
     this.onEvents(events);
   }
 
-  /** Connects to the next member after a pause. */
-  private reconnect(): void {
+  /** Connects again after a pause. */
+  private reconnect(same?: Endpoint): void {
     this.disconnect();
     this.pauseMs = nextBackoffMs(this.pauseMs, PAUSE_MS_MAX, PAUSE_MS_MIN);
-    this.timer = setTimeout(() => void this.open(), this.pauseMs);
+    this.timer = setTimeout(() => void this.open(same), this.pauseMs);
   }
 
   private disconnect(): void {

@@ -225,6 +225,8 @@ export interface TermRecord {
   readonly tls?: true;
   /** Where the process runs, if the cluster has places. */
   readonly region?: string;
+  /** How long a call to the store took when the term began. Missing if it is negligible, and in older versions. */
+  readonly roundTripMs?: number;
   /** These two fields have a fixed width and come last, because the commit path overwrites them in place. */
   readonly state: TermState;
   readonly seq: number;

@@ -1,6 +1,6 @@
 /**
  * Reports a worker's background tasks on one shard when they keep failing. The tasks retry by
- * themselves and no request waits for them, so nothing else would show it.
+ * themselves, so nothing else would show the cause.
  *
  *   working ──several failures in a row, for some time──► failing: the metric is 1, and the
  *      ▲                                                  log has the cause once a minute
@@ -19,6 +19,7 @@ const EFFECTS: Readonly<Record<BackgroundTask, string>> = {
   ttl_records: 'the longest TTLs are not recorded',
   leader_check: 'the leader of etcd is not moved to the region of the slots',
   usage_exchange: 'quotas are checked against outdated counts of other workers',
+  takeover: 'slots are not claimed or loaded, so their locks are unavailable',
 };
 
 export interface BackgroundTasksHost {

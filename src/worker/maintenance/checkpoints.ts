@@ -4,7 +4,7 @@
  * these changes are part of normal commits.
  *
  *   effect on a slot ──► the slot is dirty, and queued with the seq of the entry
- *   journal since the first dirty slot > budget ──► a checkpoint of that slot:
+ *   the first dirty slot is due (journal-budget.ts) ──► a checkpoint of that slot:
  *     its state at this entry is encoded in chunks. The commit with the last chunk
  *     also changes the slot record: it names the checkpoint, and no longer the
  *     journal before it
@@ -39,7 +39,8 @@ import {
 } from '../../storage/slots/records.ts';
 import { prefixEnd } from '../../storage/store.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
-import type { StorageSpace } from './storage-space.ts';
+import { ChunkBuffers } from './chunk-buffers.ts';
+import { JournalBudget, type Space } from './journal-budget.ts';
 
 /**
  * A slot needs up to four changes (chunk, record, its deletion, deletion of old chunks); a commit
@@ -48,6 +49,11 @@ import type { StorageSpace } from './storage-space.ts';
 const CHANGES_MAX = 96;
 /** This many slots from other shards always fit into the next commit. */
 const ARRIVED_MAX = CHANGES_MAX / 4;
+/** Upper bounds of what a chunk, and a record with its deletions, add to a commit besides their values. */
+const CHUNK_OVERHEAD_BYTES = 100;
+const RECORD_OVERHEAD_BYTES = 250;
+/** No checkpoint begins in the rest of a commit, so that small ones seldom have to wait for the next. */
+const SHARE_MAX = 7 / 8;
 
 /** A slot that is handed over to the term `next`. */
 export interface Leaving {
@@ -73,7 +79,9 @@ interface Writing extends Partial<Leaving> {
   /** The slot comes from another shard and has no record here yet. */
   readonly arrives: boolean;
   readonly position: Position;
-  readonly chunks: readonly Uint8Array[];
+  /** The first journal entry that the slot needs until its record names this checkpoint. */
+  readonly neededFrom: number;
+  readonly chunks: Uint8Array[];
   readonly counter: number;
   readonly begunAt: number;
   chunksPut: number;
@@ -87,7 +95,9 @@ interface Arriving {
 
 export class Checkpoints {
   private readonly term: string;
-  private readonly space: Pick<StorageSpace, 'state' | 'shareBytes'>;
+  private readonly space: Space;
+  private readonly budget: JournalBudget;
+  private readonly buffers = new ChunkBuffers();
   private readonly nextLeaving: () => Leaving | undefined;
   /** Dirty slots, those with the oldest effects first. */
   private queue: OwnedSlot[] = [];
@@ -110,26 +120,18 @@ export class Checkpoints {
   private deletedTo = 1;
   private unneededTo = 1;
   private searchedAtBytes = 0;
-  /** Total size of the last checkpoints of all slots. */
-  private stateBytes = 0;
-  /** The part of each slot's last checkpoint that is ended tokens, and the total. */
-  private readonly endedBytesOf = new Map<number, number>();
-  private endedBytes = 0;
 
   /** @param nextLeaving freezes the next slot that is to be handed over: after that, nothing changes it */
-  constructor(
-    term: string,
-    space: Pick<StorageSpace, 'state' | 'shareBytes'>,
-    nextLeaving: () => Leaving | undefined,
-  ) {
+  constructor(term: string, space: Space, nextLeaving: () => Leaving | undefined) {
     this.term = term;
     this.space = space;
+    this.budget = new JournalBudget(space);
     this.nextLeaving = nextLeaving;
   }
 
   /** The worker serves this slot from now on. */
   add(owned: OwnedSlot, now: number): void {
-    this.stateBytes += owned.checkpointBytes;
+    this.budget.setSize(owned.slot.number, owned.checkpointBytes, 0);
     if (owned.record.segments.every((segment) => segment.term === this.term)) return;
     owned.inherited = true;
     this.inherited.push(owned);
@@ -187,24 +189,31 @@ export class Checkpoints {
    * `entryBytes` long and whose effects are in the slots already. Adds the slots
    * whose owner changes with this commit to `changing`. Call once per entry.
    *
-   * @param spareBytes how many more bytes the commit can carry
+   * @param spareBytes how many more bytes the commit can carry. The slots that have arrived, or else one
+   *   chunk, are added in any case; the limits leave space for them
    */
   plan(seq: number, entryBytes: number, spareBytes: number, now: number, changing: Changing): Change[] {
     this.written += entryBytes;
+    this.budget.beginCommit(now);
+    this.buffers.beginCommit(seq);
     const changes: Change[] = [];
-    const { arrived } = this;
+    const { arrived, writing: continued } = this;
+    const chunkBytes = Math.min(LIMITS.checkpointChunkBytes, Math.max(LIMITS.commitPartBytesMin, spareBytes));
     let bytesLeft = spareBytes - this.putArrived(seq, now, changes, changing);
-    let share = Math.min(bytesLeft, Math.max(LIMITS.checkpointShareBytes, entryBytes));
+    let share = Math.min(SHARE_MAX * bytesLeft, Math.max(LIMITS.checkpointShareBytes, entryBytes));
     while (changes.length < CHANGES_MAX) {
-      if (share > 0) this.writing ??= this.beginNext(seq, now);
-      if (this.writing === undefined) break;
+      // The slot of a continued checkpoint may be due again, but a commit can write its record only once.
+      if (share > 0 && continued === undefined) this.writing ??= this.beginNext(seq, now, chunkBytes);
+      const { writing } = this;
       // If nobody serves the slot meanwhile, its chunks may fill the whole commit.
-      if ((isUnserved(this.writing) ? bytesLeft : share) <= 0) break;
-      const bytes = this.putNext(this.writing, changes, changing);
-      if (isWritten(this.writing)) this.writing = undefined;
+      if (writing === undefined || (share <= 0 && !isUnserved(writing))) break;
+      if (changes.length > 0 && (writing.chunks.at(writing.chunksPut)?.length ?? 0) > bytesLeft) break;
+      const bytes = this.putNext(writing, changes, changing);
+      if (isWritten(writing)) this.writing = undefined;
       share -= bytes;
       bytesLeft -= bytes;
     }
+    if (this.writing !== undefined && continued === undefined) this.buffers.detach(this.writing.chunks);
     // The arrived slots could not leave again before this point, because a commit may change a record only
     // once.
     for (const { owned } of arrived) owned.lacksRecord = false;
@@ -230,20 +239,22 @@ export class Checkpoints {
       owned,
       arrives: true,
       position: { term: this.term, seq },
-      chunks,
+      neededFrom: seq,
+      chunks: [...chunks],
       counter: owned.checkpointCounter,
       begunAt: now,
       chunksPut: 0,
     };
   }
 
-  private beginNext(seq: number, now: number): Writing | undefined {
+  private beginNext(seq: number, now: number, chunkBytes: number): Writing | undefined {
     const arriving = this.arriving.shift();
     if (arriving !== undefined) return this.beginArriving(arriving, seq, now);
     const leaving = this.nextLeaving();
     const owned = leaving?.owned ?? this.nextInherited(now) ?? this.nextDirty();
     if (owned === undefined) return undefined;
     const { counter, claims } = owned.slot;
+    const neededFrom = owned.dirtySince || seq;
     owned.dirtySince = 0;
     owned.slot.setClean(true);
     owned.slot.forgetEnded(now);
@@ -252,9 +263,20 @@ export class Checkpoints {
     const isCurrent = counter === owned.checkpointCounter && (leaving === undefined || claims.count === 0);
     const kept = isCurrent && (leaving?.toShard === undefined || counter === 0);
     const handOverAt = leaving === undefined ? undefined : now;
-    const chunks = kept ? [] : encodeCheckpoint(owned.slot, LIMITS.checkpointChunkBytes, handOverAt);
+    const chunks = kept ? [] : encodeCheckpoint(owned.slot, chunkBytes, handOverAt, this.buffers.copy);
+    if (leaving?.toShard !== undefined) this.buffers.detach(chunks);
     const position = { term: this.term, seq };
-    return { ...leaving, owned, arrives: false, position, chunks, counter, begunAt: now, chunksPut: 0 };
+    return {
+      ...leaving,
+      owned,
+      arrives: false,
+      position,
+      neededFrom,
+      chunks,
+      counter,
+      begunAt: now,
+      chunksPut: 0,
+    };
   }
 
   private nextInherited(now: number): OwnedSlot | undefined {
@@ -266,28 +288,16 @@ export class Checkpoints {
   }
 
   private nextDirty(): OwnedSlot | undefined {
-    const budget = this.journalBudget();
     while (this.queue.length > 0) {
       const head = this.queue[0];
-      if (head.dirtySince !== 0 && this.written - head.dirtyAtBytes < budget) return undefined;
       // The commit creates its record, and can't write it a second time. The slots behind it in the queue
       // are no older.
       if (head.lacksRecord) return undefined;
+      if (head.dirtySince !== 0 && !this.budget.admit(this.written - head.dirtyAtBytes)) return undefined;
       this.queue.shift();
       if (head.dirtySince !== 0) return head;
     }
     return undefined;
-  }
-
-  /** How many bytes of journal may follow a slot's last checkpoint before it gets another one. */
-  private journalBudget(): number {
-    if (this.space.state === 'low') return 0;
-    // Ended tokens count twice. At high rates they are nearly the whole state, and rewriting
-    // them once per budget would double the bytes that the store has to write and compact.
-    const wanted = Math.max(LIMITS.journalBytesMax / 2, this.stateBytes + this.endedBytes);
-    // The journal grows to twice the budget, and history that is not compacted yet needs space as well.
-    const fits = (this.space.shareBytes - this.stateBytes) / 4;
-    return Math.min(wanted, Math.max(LIMITS.workerSpaceBytesMin / 4, fits));
   }
 
   /**
@@ -300,7 +310,7 @@ export class Checkpoints {
     if (writing.chunksPut < chunks.length) {
       const value = chunks[writing.chunksPut];
       changes.push({ put: checkpointKey(owned.slot.number, position, writing.chunksPut), value });
-      bytes += value.length + 100;
+      bytes += value.length + CHUNK_OVERHEAD_BYTES;
       writing.chunksPut++;
     }
     if (writing.chunksPut < chunks.length) return bytes;
@@ -323,12 +333,9 @@ export class Checkpoints {
       changes.push({ delete: prefix, upTo: prefixEnd(prefix) });
     }
     this.account(writing);
-    if (writing.next !== undefined) {
-      this.stateBytes -= owned.checkpointBytes;
-      left.push(owned);
-    }
+    if (writing.next !== undefined) left.push(owned);
     if (writing.arrives && !owned.lacksRecord) arrived.push(owned);
-    return bytes + value.length + 100;
+    return bytes + value.length + RECORD_OVERHEAD_BYTES;
   }
 
   private recordAfter(writing: Writing): SlotRecord {
@@ -346,13 +353,9 @@ export class Checkpoints {
     const { owned, chunks } = writing;
     owned.inherited = false;
     owned.checkpointCounter = writing.counter;
-    const endedBytes = writing.next === undefined ? owned.slot.endedBytes : 0;
-    this.endedBytes += endedBytes - (this.endedBytesOf.get(owned.slot.number) ?? 0);
-    this.endedBytesOf.set(owned.slot.number, endedBytes);
-    if (chunks.length === 0) return;
-    const bytes = bytesOf(chunks);
-    this.stateBytes += bytes - owned.checkpointBytes;
-    owned.checkpointBytes = bytes;
+    if (chunks.length > 0) owned.checkpointBytes = bytesOf(chunks);
+    if (writing.next !== undefined) this.budget.remove(owned.slot.number);
+    else this.budget.setSize(owned.slot.number, owned.checkpointBytes, owned.slot.endedBytes);
   }
 
   /** Deletes journal entries that no slot needs, a few with each commit. */
@@ -373,8 +376,7 @@ export class Checkpoints {
    */
   private findUnneeded(seq: number): void {
     this.searchedAtBytes = this.written;
-    if (this.writing !== undefined) return;
-    let bound = seq;
+    let bound = this.writing?.neededFrom ?? seq;
     for (const owned of this.queue) {
       if (owned.dirtySince !== 0) bound = Math.min(bound, owned.dirtySince);
     }

@@ -243,7 +243,7 @@ export class TermLoop {
         if (term !== undefined && this.claimer.isDue)
           await this.ttls.beforeClaims(this.view.records.values());
         if (term !== undefined && this.claimer.isDue && this.shard.currentTerm === term && !this.stopped)
-          await this.claimer.claim(term, this.living, this.planner.successors, this.areWorkersMissing());
+          await this.claim(term);
       } catch (error) {
         this.claimer.request();
         this.readAt = this.clock.now();
@@ -253,6 +253,23 @@ export class TermLoop {
         else this.shard.report.log('debug', 'the shard could not be read', error);
       }
       if (!this.stopped) await this.pause();
+    }
+  }
+
+  private async claim(term: Term): Promise<void> {
+    const { tasks } = this.shard.report;
+    try {
+      const error = await this.claimer.claim(
+        term,
+        this.living,
+        this.planner.successors,
+        this.areWorkersMissing(),
+      );
+      if (error === undefined) tasks.succeeded('takeover');
+      else tasks.failed('takeover', error);
+    } catch (error) {
+      tasks.failed('takeover', error);
+      throw error;
     }
   }
 
@@ -396,6 +413,7 @@ export class TermLoop {
     if (key === PLAN_KEY) return this.shard.publisher?.publishPlan(value);
     if (this.stopped) return;
     this.defence.keyWritten(key, value);
+    this.evictor.keyWritten(key, value);
     if (key.startsWith(EVICTED_PREFIX)) this.wake();
     else void this.queries.handle(key, value);
   }

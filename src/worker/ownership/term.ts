@@ -18,13 +18,15 @@
  * A commit may also be sent early, before its predecessor has returned (worker/pipeline/). It can't know
  * that revision, so it compares the value of the term key, which contains the predecessor's seq. Rewriting
  * the key does not stop such an attempt: until the entry is found, it may always have arrived.
+ *
+ * If more attempts are useless (failure-streak.ts), the term resigns.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { backoffMs } from '../../platform/backoff.ts';
 import type { Change, Commit, LeaseKeeper, ShardStore } from '../../storage/store.ts';
-import { CommitTooLarge, ShardError } from '../../storage/store.ts';
+import { ShardError } from '../../storage/store.ts';
 import { READABLE_FORMATS } from '../../storage/slots/formats.ts';
 import {
   begunKey,
@@ -40,6 +42,7 @@ import {
 } from '../../storage/slots/records.ts';
 import { putTtlMarker } from '../../cluster/longest-ttl/records.ts';
 import type { ProcessIdentity } from '../channel/messages.ts';
+import { FailureStreak } from './failure-streak.ts';
 
 export type CommitEnd = 'committed' | 'lost' | 'lostUnknown';
 
@@ -53,7 +56,7 @@ export interface EarlyReply {
   readonly fault?: ShardError;
 }
 
-type Resolution = 'committed' | 'gone' | 'resend';
+type Resolution = 'committed' | 'gone' | 'resend' | 'unknown';
 
 /** The journal entry of a commit: `buffer[at, end)`, with COMMIT_HEADROOM bytes free before `at`. */
 export interface EntryBytes {
@@ -72,6 +75,8 @@ export interface TermObserver {
   resolved(): void;
   /** The store was replaced by an older copy, so the term is over. */
   older(how: string): void;
+  /** The term ends itself, because a round trip can never succeed. */
+  resigned(cause: ShardError): void;
 }
 
 /** Thrown by a term's calls after `abandon`. */
@@ -92,13 +97,14 @@ export class Term {
   private readonly clock: Clock;
   private readonly value: Uint8Array;
   private readonly observer: TermObserver;
+  private readonly failures = new FailureStreak();
   private revision: number;
   /** The seq that the term key had at `revision`, if that is above `seq`: early commits have got so far. */
   private foundSeq = 0;
   /** Seq of the last entry that was sent early. */
   private earlySeq = 0;
   private abandoned = false;
-  /** True when the term key is known to be gone. */
+  /** True when the term key is known to be gone, or the term has resigned. */
   private over = false;
 
   private constructor(
@@ -133,7 +139,12 @@ export class Term {
     identity: { process: ProcessIdentity; worker: number; id: string },
   ): Promise<Term> {
     const { process, worker, id } = identity;
+    const startedAt = clock.now();
     const { revision: born } = await store.range(termKey(''), termKey('0'), { limit: 1, keysOnly: true });
+    const readAt = clock.now();
+    const lease = await store.grantLease(LIMITS.leaseTtlMs);
+    // The faster call shows the distance. The other may have waited for a connection or for the CPU.
+    const roundTripMs = Math.round(Math.min(readAt - startedAt, clock.now() - readAt));
     const record: TermRecord = {
       process: process.id,
       address: process.address,
@@ -143,11 +154,11 @@ export class Term {
       formats: READABLE_FORMATS,
       ...(process.tls && { tls: true }),
       ...(process.region !== undefined && { region: process.region }),
+      ...(roundTripMs > 0 && { roundTripMs }),
       state: 'serving',
       seq: 0,
     };
     const value = encodeTermRecord(record);
-    const lease = await store.grantLease(LIMITS.leaseTtlMs);
     const key = termKey(id);
     // An eviction deletes the term key but leaves the lease, so a late copy of this transaction could
     // create the key again. The second key prevents that for as long as the lease lives.
@@ -228,6 +239,10 @@ export class Term {
     for (let attempt = this.countFault(early); ; attempt++) {
       this.throwIfAbandoned();
       if (this.over) return early === undefined ? 'lost' : 'lostUnknown';
+      if (this.failures.permanent !== undefined) {
+        await this.resign(this.failures.permanent);
+        return mayHaveArrived ? 'lostUnknown' : 'lost';
+      }
       patchTermSeq(this.value, this.seq + 1);
       const sentAt = this.clock.now();
       try {
@@ -239,23 +254,21 @@ export class Term {
       } catch (error) {
         const fault = asShardError(error);
         this.doubt(fault);
-        if (fault instanceof CommitTooLarge) {
-          if (!mayHaveArrived) firstSentAt = sentAt;
-          mayHaveArrived ||= fault.outcome === 'unknown';
-          await this.resign();
-        } else if (fault.outcome === 'rejected') {
+        if (fault.outcome === 'rejected') {
           await this.pause(attempt);
-          continue;
+          // After several rejections, rewriting the term key shows whether the store rejects only this commit.
+          if (attempt < LIMITS.commitFailuresMin || fault.noSpace || this.failures.permanent) continue;
         } else if (!mayHaveArrived) {
           mayHaveArrived = true;
           firstSentAt = sentAt;
           continue;
-        }
+        } else if (attempt >= LIMITS.commitFailuresMin) await this.pause(attempt);
       }
       const end = await this.resolveOutcome(mayHaveArrived ? firstSentAt : sentAt);
       if (end === 'gone') return mayHaveArrived ? 'lostUnknown' : 'lost';
       if (end === 'committed') return end;
-      mayHaveArrived = early !== undefined;
+      if (end === 'unknown') mayHaveArrived = true;
+      else mayHaveArrived = early !== undefined;
     }
   }
 
@@ -270,11 +283,13 @@ export class Term {
     }
     for (let attempt = this.countFault(early); ; attempt++) {
       this.throwIfAbandoned();
+      if (this.failures.permanent !== undefined) await this.resign(this.failures.permanent);
       if (this.over) return false;
       const sentAt = this.clock.now();
       try {
         const revision = await this.store.confirm(this.key);
         this.sentAt = sentAt;
+        this.failures.reset();
         if (attempt > 0) this.resolved();
         if (revision !== 0) this.reportIfOlder(revision, this.seq);
         const isOvertaken = this.earlySeq > this.seq && revision > this.revision;
@@ -314,30 +329,35 @@ export class Term {
   }
 
   /**
-   * Ends the term by deleting its key: the next entry can never be written, but its effects are already
-   * applied in memory. If the deletion fails, the commit is sent and rejected again, which leads back
-   * here.
+   * Ends the term: the next entry can never be written, but its effects are already applied in memory.
+   * Deleting the key lets a successor begin at once. If that fails, the key ends with its lease or, in a store
+   * without leases, is deleted by abandoned-terms.ts.
    */
-  private async resign(): Promise<void> {
+  private async resign(cause: ShardError): Promise<void> {
+    this.over = true;
+    this.observer.resigned(cause);
     const compares = [{ key: this.key, modRevision: this.revision }];
-    await this.store.txn({ compares, changes: [{ delete: this.key }] }).catch(() => this.pause(0));
+    await this.store.txn({ compares, changes: [{ delete: this.key }] }).catch(() => undefined);
   }
 
   private advance(revision: number, sentAt: number, wasInDoubt: boolean): void {
     this.revision = revision;
     this.seq++;
+    this.failures.reset();
     this.sentAt = sentAt;
     if (wasInDoubt) this.resolved();
   }
 
   /**
    * Determines the outcome of the commit of seq + 1. Besides `committed`, it can be:
-   *   resend  it is not in the journal and never will be
-   *   gone    the term is over, and the entry was not found
+   *   resend   it is not in the journal and never will be
+   *   gone     the term is over, and the entry was not found
+   *   unknown  more attempts to find out are useless
    */
   private async resolveOutcome(sentAt: number): Promise<Resolution> {
     for (let attempt = 0; ; attempt++) {
       this.throwIfAbandoned();
+      if (this.failures.permanent !== undefined) return 'unknown';
       try {
         return await this.resolveOnce(sentAt);
       } catch (error) {
@@ -360,6 +380,7 @@ export class Term {
     });
     if (result.succeeded) {
       this.revision = result.revision;
+      this.failures.otherWriteSucceeded();
       this.resolved();
       return 'resend';
     }
@@ -398,6 +419,7 @@ export class Term {
   private doubt(fault: ShardError): void {
     this.throwIfAbandoned();
     this.observer.doubt(fault);
+    this.failures.add(fault, this.clock.now());
   }
 
   private resolved(): void {

@@ -110,16 +110,23 @@ export class Round {
   /** More times to fill in, of locks with several holders. */
   readonly holderTimes: HolderTime[] = [];
   readonly ttlStarts: TtlStart[] = [];
+  private entryBytesMax: number;
 
   /** @param trail also receives the effects; undefined: there is no audit trail */
   constructor(trail?: TrailWriter) {
-    this.effects = new EffectWriter(COMMIT_HEADROOM + LIMITS.entryBytesMax, COMMIT_HEADROOM, trail);
+    this.entryBytesMax = Math.min(LIMITS.entryBytesMax, trail ? LIMITS.auditedEntryBytesMax : Infinity);
+    this.effects = new EffectWriter(COMMIT_HEADROOM + this.entryBytesMax, COMMIT_HEADROOM, trail);
+  }
+
+  /** From now on the round accepts no op that could make its entry larger than this. */
+  limitEntry(bytes: number): void {
+    this.entryBytesMax = Math.min(this.entryBytesMax, bytes);
   }
 
   /** True when the round can take whatever one more op may add. */
   hasCapacity(): boolean {
     return (
-      this.effects.bytesLeft() >= EFFECT_BYTES_MAX &&
+      this.effects.at + EFFECT_BYTES_MAX <= COMMIT_HEADROOM + this.entryBytesMax &&
       this.count < LIMITS.roundResponsesMax &&
       this.responses.length < LIMITS.roundResponseBytesMax &&
       (this.effects.trail === undefined || this.effects.trail.hasCapacity)
@@ -134,7 +141,7 @@ export class Round {
     const { effects } = this;
     return (
       effects.bytesLeft() >= EFFECT_BYTES_MAX &&
-      effects.at - effects.headroom < share * LIMITS.entryBytesMax &&
+      effects.at - effects.headroom < share * Math.min(this.entryBytesMax, LIMITS.backgroundEntryBytes) &&
       this.count < share * LIMITS.roundResponsesMax &&
       this.responses.length < share * LIMITS.roundResponseBytesMax
     );

@@ -12,6 +12,9 @@
  * key of the suspect. One vote is enough if the suspect has lost its address. If it is only silent, a
  * majority of the other processes must vote.
  *
+ * The time for a rebuttal grows with the suspect's own distance from the store, which its term records give.
+ * A process that has outlived an eviction for a lost address gets as long as a silent one in all.
+ *
  * The evicting transaction requires the evictor's own vote, and deletes the suspect's vote against the
  * evictor. So if two processes suspect each other, at most one of them is evicted.
  */
@@ -52,11 +55,20 @@ interface SeenTerm extends TermRecord {
 
 /** A commit that the suspect sent just before it died can arrive after the first vote. */
 const VOTES_MAX = 2;
+/** A rebuttal takes two: the vote arrives, a commit in flight returns, and the next one reaches the store. */
+const REBUTTAL_ROUND_TRIPS = 3;
 const POLL_MS = 50;
 const RETRY_MS = 200;
 /** The transaction has a few more operations than one for each term. */
 const TERMS_MAX = LIMITS.txnOpsMax - 8;
 const NO_VALUE = new Uint8Array(0);
+
+export interface Suspicion {
+  readonly suspect: string;
+  readonly cause: EvictionCause;
+  /** The suspect was already evicted because it seemed to have left its address. */
+  readonly wasPresumedDead: boolean;
+}
 
 /** One attempt to evict one process. */
 export class Eviction {
@@ -66,6 +78,7 @@ export class Eviction {
   private readonly term: Term;
   private readonly suspect: string;
   private readonly cause: EvictionCause;
+  private readonly wasPresumedDead: boolean;
   private readonly voteKey: string;
   private endsAt: number;
   /** Ids of the terms that the suspect had at first. */
@@ -76,12 +89,18 @@ export class Eviction {
   /** The lease for the record of the eviction. It is granted while the suspect has time for a rebuttal. */
   private recordLease: string | undefined;
 
-  constructor(shard: EvictionShard, host: EvictionHost, term: Term, suspect: string, cause: EvictionCause) {
+  constructor(
+    shard: EvictionShard,
+    host: EvictionHost,
+    term: Term,
+    { suspect, cause, wasPresumedDead }: Suspicion,
+  ) {
     this.shard = shard;
     this.host = host;
     this.term = term;
     this.suspect = suspect;
     this.cause = cause;
+    this.wasPresumedDead = wasPresumedDead;
     this.voteKey = voteKey(suspect, host.process.id);
     this.endsAt = host.clock.now() + LIMITS.evictionMsMax;
   }
@@ -122,7 +141,9 @@ export class Eviction {
     if (!this.isOpen) return true;
     const voteMs = await this.vote();
     // A slow store, or a busy machine, also delays the suspect's watch and its commit.
-    const grace = sleep(clock, this.graceMs(isStopping) + 2 * voteMs);
+    const roundTripMs = Math.min(LIMITS.commitTimeoutMs, ...before.map((term) => term.roundTripMs ?? 0));
+    const delayMs = Math.max(2 * voteMs, REBUTTAL_ROUND_TRIPS * roundTripMs);
+    const grace = sleep(clock, this.graceMs(isStopping) + delayMs);
     this.recordLease ??= await this.shard.store.grantLease(LIMITS.evictionRecordMs);
     await grace;
     for (; this.isOpen; await sleep(clock, POLL_MS)) {
@@ -140,7 +161,9 @@ export class Eviction {
 
   private graceMs(isStopping: boolean): number {
     if (this.cause === 'silent') return LIMITS.silentGraceMs;
-    return isStopping ? LIMITS.suspectSilenceMs + LIMITS.silentGraceMs : LIMITS.goneGraceMs;
+    return isStopping || this.wasPresumedDead
+      ? LIMITS.suspectSilenceMs + LIMITS.silentGraceMs
+      : LIMITS.goneGraceMs;
   }
 
   /** Returns how long the write took, in ms. */

@@ -3,7 +3,9 @@
  * (api/health/suspects.ts), and cancels it when the suspicion ends. An attempt is never repeated: after
  * it, only the lease ends the terms of that process, until the front has heard from it again.
  */
+import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
+import { decodeEvicted, EVICTED_PREFIX } from '../../storage/slots/records.ts';
 import { Eviction, type EvictionHost, type EvictionShard } from './eviction.ts';
 
 export interface EvictorHost extends EvictionHost {
@@ -24,6 +26,8 @@ export class Evictor {
     string,
     { readonly cause: EvictionCause; readonly eviction: Eviction }
   >();
+  /** The latest processes that anyone has evicted because they seemed to have left their addresses. */
+  private readonly presumedDead = new Set<string>();
   private stopped = false;
 
   constructor(shard: EvictorShard, host: EvictorHost) {
@@ -44,10 +48,18 @@ export class Evictor {
     for (const [process, cause] of host.suspects) {
       // Links between regions often pause for a second, and a takeover there takes longer than that.
       if (attempts.has(process) || (cause === 'silent' && shard.regions.length > 1)) continue;
-      const eviction = new Eviction(shard, host, term, process, cause);
+      const wasPresumedDead = this.presumedDead.has(process);
+      const eviction = new Eviction(shard, host, term, { suspect: process, cause, wasPresumedDead });
       attempts.set(process, { cause, eviction });
       void eviction.run();
     }
+  }
+
+  /** Ignores every key but the records of evictions. */
+  keyWritten(key: string, value: Uint8Array): void {
+    if (!key.startsWith(EVICTED_PREFIX) || decodeEvicted(value).cause === 'silent') return;
+    const [oldest] = this.presumedDead.add(key.slice(EVICTED_PREFIX.length));
+    if (this.presumedDead.size > LIMITS.absentSuspectsMax) this.presumedDead.delete(oldest);
   }
 
   stop(): void {

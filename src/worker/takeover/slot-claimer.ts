@@ -80,7 +80,7 @@ export class SlotClaimer {
   }
 
   /**
-   * Claims and serves all slots that this worker should have.
+   * Claims and serves all slots that this worker should have. Returns the error if a claim has failed.
    * @param onlyHandedOver claim only slots that were handed to this term, because other workers of the
    * process are about to begin their terms
    */
@@ -89,7 +89,7 @@ export class SlotClaimer {
     living: ReadonlyMap<string, TermRecord>,
     successors: Placement,
     onlyHandedOver: boolean,
-  ): Promise<void> {
+  ): Promise<unknown> {
     const { shard, host, view } = this;
     const claimant: Claimant = {
       term: term.id,
@@ -105,7 +105,7 @@ export class SlotClaimer {
     this.due = onlyHandedOver;
     for (let hasMore = true; hasMore;) {
       const startedAt = host.clock.now();
-      const { claimed, complete, more } = await claimSlots(shard.store, claimant, view);
+      const { claimed, complete, more, error } = await claimSlots(shard.store, claimant, view);
       if (!complete) {
         this.due = true;
         view.distrust();
@@ -113,10 +113,12 @@ export class SlotClaimer {
       // Slots that were handed over need no journal.
       for (const isDirect of [true, false]) {
         const group = claimed.filter(({ direct }) => direct === isDirect);
-        if (group.length > 0 && !(await this.recoverAndServe(term, group, startedAt))) return;
+        if (group.length > 0 && !(await this.recoverAndServe(term, group, startedAt))) return undefined;
       }
+      if (error !== undefined) return error;
       hasMore = more && complete;
     }
+    return undefined;
   }
 
   /** Returns false when the term is over. */

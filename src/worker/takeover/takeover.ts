@@ -85,13 +85,14 @@ export interface Claimant {
 /**
  * Claims every slot that this worker may and should own. Returns all slots whose record now names its
  * term and that it does not serve yet. `complete` is false if a claim failed or another worker changed a
- * record in the meantime. `more` is true if slots are left for the next call.
+ * record in the meantime. `more` is true if slots are left for the next call. `error` is the cause of a
+ * claim that failed.
  */
 export async function claimSlots(
   store: ShardStore,
   me: Claimant,
   view: SlotView,
-): Promise<{ claimed: Claim[]; complete: boolean; more: boolean }> {
+): Promise<{ claimed: Claim[]; complete: boolean; more: boolean; error: unknown }> {
   const claimed: Claim[] = [];
   const claimable: Claimable[] = [];
   for (const [slot, { record, modRevision }] of view.records) {
@@ -112,11 +113,13 @@ export async function claimSlots(
   const groups = [...groupForTxns(direct), ...groupForTxns([...wanted, ...others])];
   const claims = groups.slice(0, me.claimsAtOnce).map((slots) => claimGroup(store, me, view, slots));
   let complete = true;
+  let error: unknown;
   for (const claim of await Promise.allSettled(claims)) {
     if (claim.status === 'fulfilled' && claim.value !== undefined) claimed.push(...claim.value);
     else complete = false;
+    if (claim.status === 'rejected') error = claim.reason;
   }
-  return { claimed, complete, more: claims.length < groups.length };
+  return { claimed, complete, more: claims.length < groups.length, error };
 }
 
 function groupForTxns(slots: readonly Claimable[]): Claimable[][] {

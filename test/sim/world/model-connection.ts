@@ -17,6 +17,7 @@ import { engineOf } from '../../../src/storage/engines.ts';
 import {
   COMMIT_HEADROOM,
   ShardError,
+  type Change,
   type Commit,
   type CommitResult,
   type KeyValue,
@@ -182,9 +183,7 @@ export class ModelConnection implements ShardStore {
   txn(txn: Txn): Promise<TxnResult> {
     const sent: Txn = {
       compares: [...txn.compares],
-      changes: txn.changes.map((change) =>
-        'put' in change ? { ...change, value: new Uint8Array(change.value) } : change,
-      ),
+      changes: txn.changes.map(copyOf),
       orElseGet: [...(txn.orElseGet ?? [])],
     };
     const apply = () => this.store.txn(sent, this.client);
@@ -202,7 +201,7 @@ export class ModelConnection implements ShardStore {
       changes: [
         { put: termKey, value: new Uint8Array(commit.termValue), keepLease: true },
         { put: journalKey, value: entry },
-        ...commit.changes,
+        ...commit.changes.map(copyOf),
       ] as Txn['changes'],
     };
     const expectedValue = commit.expectedValue && new Uint8Array(commit.expectedValue);
@@ -390,4 +389,8 @@ export class ModelConnection implements ShardStore {
       if (random.chance(faults.duplicate)) arrive(' copy', late + random.between(0, lateMsMax));
     });
   }
+}
+
+function copyOf(change: Change): Change {
+  return 'put' in change ? { ...change, value: new Uint8Array(change.value) } : change;
 }

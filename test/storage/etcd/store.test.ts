@@ -1,15 +1,16 @@
 /** Tests the store with members that behave like other versions of etcd, or like proxies. */
-import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Channel } from '../../../src/storage/etcd/grpc/channel.ts';
 import { readAccess } from '../../../src/storage/etcd/grpc/credentials.ts';
 import { encodeKeepAlive } from '../../../src/storage/etcd/grpc/messages.ts';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
-import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
+import { EtcdStore, openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { COMMIT_HEADROOM, CommitTooLarge } from '../../../src/storage/store.ts';
 import { failureOf } from '../conformance/scene.ts';
+import { setLimits } from '../../worker/rig.ts';
 import { method } from './codec.ts';
-import { respondWith, type MemberState, rejectWith, startMember } from './fake-member.ts';
+import { respondWith, RESPONSE, type MemberState, rejectWith, startMember } from './fake-member.ts';
 
 const PATIENT = { timeout: 20_000 };
 
@@ -98,6 +99,61 @@ describe('a commit that is too large', () => {
   });
 });
 
+it.each([
+  [3, 'etcdserver: duplicate key given in txn request', 'invalid'],
+  [2, 'etcdserver: too many operations in txn request', 'invalid'],
+  [3, 'etcdserver: revision of auth store is old', 'wrong_password'],
+  [14, 'no healthy upstream', 'unavailable'],
+])('a commit that gets the gRPC status %i, "%s", fails as %s', async (status, text, reason) => {
+  const port = await startMember((stream) => rejectWith(stream, status, text));
+  expect(await failureOf(open(port).commit(commitOf(10)))).toMatchObject({ reason });
+});
+
+it.each([429, 502, 503, 504])("a proxy's HTTP status %i means that etcd is unavailable", async (status) => {
+  const store = open(
+    await startMember((stream) => stream.resume().respond({ ':status': status }, { endStream: true })),
+  );
+  expect(await failureOf(store.commit(commitOf(10)))).toMatchObject({
+    outcome: 'unknown',
+    reason: 'unavailable',
+  });
+  store.watch('a', 'b', 0, vi.fn(), vi.fn());
+  await expect.poll(() => store.watchFailure?.reason, PATIENT).toBe('unavailable');
+});
+
+it('concurrent commits send their own changes, although buffers are reused', async () => {
+  const bodies: Buffer[] = [];
+  const port = await startMember(async (stream) => {
+    const parts: Buffer[] = [];
+    await new Promise((resolve) => stream.on('data', (part: Buffer) => parts.push(part)).on('end', resolve));
+    bodies.push(Buffer.concat(parts));
+    respondWith(stream, RESPONSE);
+  });
+  const store = open(port);
+  const values = Array.from({ length: 16 }, (_, i) => Buffer.alloc(900_000 - i, i));
+  const send = (value: Buffer) => store.commit({ ...commitOf(10), changes: [{ put: 'k', value }] });
+  for (const some of [values.slice(0, 8), values.slice(8)]) await Promise.all(some.map(send));
+  const arrived = values.filter((value) => bodies.some((body) => body.subarray(-value.length).equals(value)));
+  expect(arrived.length).toBe(values.length);
+});
+
+describe('after a graceful GOAWAY', () => {
+  it.each([
+    ['stay on a member that accepts a new connection', false, 0],
+    ['leave a member that turns every connection away', true, 2],
+  ])('calls %s', async (_, isDraining, callsElsewhere) => {
+    const first = await startMember((stream) => {
+      stream.session!.goaway(constants.NGHTTP2_NO_ERROR, isDraining ? 1 : stream.id);
+      if (!isDraining) respondWith(stream, RESPONSE);
+    });
+    const other = vi.fn((stream: ServerHttp2Stream) => respondWith(stream, RESPONSE));
+    const store = open(first, await startMember(other));
+    await store.commit(commitOf(10)).catch(() => undefined);
+    for (let i = 0; i < 2; i++) await store.commit(commitOf(10));
+    expect(other).toHaveBeenCalledTimes(callsElsewhere);
+  });
+});
+
 describe('a commit that etcd reports as failed for lack of space', () => {
   const commit = commitOf(10);
   const termAt = (revision: number, value: Buffer) => [
@@ -166,6 +222,24 @@ describe('a watch', () => {
     await expect.poll(() => store.watchFailure?.reason, PATIENT).toBe('no_quorum');
     hasLeader = true;
     await expect.poll(() => store.watchFailure, PATIENT).toBeUndefined();
+  });
+
+  it('pings half as often after each too_many_pings, and does not count it as a failure', async () => {
+    setLimits({ etcdPingMsMin: 20 });
+    const seen: unknown[] = [];
+    const port = await startMember((stream) => {
+      seen.push([access.pings.intervalMs, store.watchFailure]);
+      respond(stream, ...CREATED);
+      const session = stream.session!;
+      const why = Buffer.from('too_many_pings');
+      const dismiss = () => session.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM, stream.id, why);
+      if (seen.length < 3) session.once('ping', () => setImmediate(dismiss));
+    });
+    const access = readAccess(shardAt([port]));
+    const store = new EtcdStore(access);
+    onTestFinished(() => store.close());
+    store.watch('a', 'b', 0, vi.fn(), vi.fn());
+    await expect.poll(() => seen, PATIENT).toEqual([20, 40, 80].map((ms) => [ms, undefined]));
   });
 
   it('that etcd cancels counts as failing until another one is created', async () => {

@@ -54,16 +54,22 @@ class Commits {
     return arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
   });
   seq = 0;
+  now = 0;
+  records = 0;
   firstEntry = 1;
-  readonly most = { deleted: 0, journal: 0 };
+  readonly most = { deleted: 0, journal: 0, records: 0 };
 
   /** Makes `count` commits with effects on the slots `changed`. */
-  run(count: number, changed: readonly OwnedSlot[]): void {
+  run(count: number, changed: readonly OwnedSlot[], everyMs = 0): void {
     const { checkpoints, most } = this;
     for (let i = 0; i < count; i++) {
       this.seq++;
+      this.now += everyMs;
       for (const owned of changed) checkpoints.markDirty(owned, this.seq);
-      const changes = checkpoints.plan(this.seq, ENTRY_BYTES, 1_000_000, 0, { left: [], arrived: [] });
+      const changes = checkpoints.plan(this.seq, ENTRY_BYTES, 1_000_000, this.now, { left: [], arrived: [] });
+      const records = changes.filter((change) => 'put' in change).length;
+      this.records += records;
+      most.records = Math.max(most.records, records);
       for (const change of changes)
         if ('upTo' in change && change.delete.startsWith(JOURNAL_PREFIX))
           this.deleted(change.delete, change.upTo!);
@@ -97,4 +103,17 @@ it('deletes all unneeded entries at once when space is low, even without a new e
   expect(commits.checkpoints.isUrgent(0)).toBe(true);
   commits.run(1, []);
   expect([commits.firstEntry, commits.checkpoints.isUrgent(0)]).toEqual([commits.seq, false]);
+});
+
+it.each([
+  ['a small state keeps about one cycle of journal', 100, 1],
+  ['a state that is larger than the journal gets no checkpoints', 64 * 1024, 0],
+])('%s', (_, checkpointBytes, checkpointsPerCycle) => {
+  const commits = new Commits();
+  for (const owned of commits.slots) commits.checkpoints.add(Object.assign(owned, { checkpointBytes }), 0);
+  const cycle = LIMITS.checkpointCycleMs / 5;
+  commits.run(4 * cycle, commits.slots, 5);
+  expect(commits.records / SLOTS / 4).toBeCloseTo(checkpointsPerCycle, 1);
+  expect(commits.most.records).toBeLessThanOrEqual(LIMITS.pacedCheckpointsMax);
+  expect(commits.most.journal < 1.6 * cycle).toBe(checkpointsPerCycle > 0);
 });

@@ -23,7 +23,12 @@ async function withLostReply() {
     await scheduler.run(scheduler.now + ms);
     return end;
   };
-  const observer = { doubt: () => undefined, resolved: () => undefined, older: () => undefined };
+  const observer = {
+    doubt: () => undefined,
+    resolved: () => undefined,
+    older: () => undefined,
+    resigned: vi.fn(),
+  };
   const keeper = { keep: () => undefined, drop: () => undefined };
   const process = { id: 'p', address: 'p:1', version: 'sim' };
   const txn = vi.spyOn(connection, 'txn');

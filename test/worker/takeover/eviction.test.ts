@@ -210,6 +210,39 @@ describe('a wrong suspicion', () => {
     },
   );
 
+  it.each([
+    ['from its start', 0, 0],
+    ['since its term began', REBALANCED_MS, 1],
+  ])(
+    'over a flapping link spares a process that is far from the store %s',
+    async (_, farAfterMs, evictions) => {
+      const rig = await WorkerRig.begin();
+      const [near, far] = [rig.start('near'), rig.start('far')];
+      await rig.run(farAfterMs);
+      far.connection.faults = { ...far.connection.faults, delayMs: 80 };
+      for (let flap = 0; flap < 5; flap++) {
+        await rig.run(REBALANCED_MS);
+        suspect(near, far, 'connection_refused');
+        await rig.run(3_000);
+        trustAll(near);
+      }
+      expect(logged(near, 'evicted a process')).toHaveLength(evictions);
+    },
+  );
+
+  it('evicts a process whose rebuttals are slow for any other reason only once', async () => {
+    const { rig, a, b, c } = await three();
+    for (const voter of [b, c, b]) {
+      rig.scheduler.pause(a.domain);
+      suspect(voter, a, 'connection_refused');
+      await rig.run(SOON_MS);
+      rig.scheduler.resume(a.domain);
+      await rig.run(REBALANCED_MS);
+      trustAll(voter);
+    }
+    expect(logged(a, 'this process was evicted')).toHaveLength(1);
+  });
+
   it('between two processes that rebut nothing evicts only one of them', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const rig = await WorkerRig.begin(seed);

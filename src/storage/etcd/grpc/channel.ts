@@ -7,6 +7,9 @@
  * member is usable, all waiting calls fail (`rejected`), and the next attempt
  * starts after a pause of 50–250 ms, which doubles each time.
  *
+ * Proxies and servers limit the age of connections with GOAWAY. The channel then reconnects to the same
+ * member, and leaves it only if that fails.
+ *
  * If some members are near, the connection returns to them: while it uses another
  * one, it tries them every nearCheckMs.
  *
@@ -24,7 +27,6 @@ import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
 import {
   addressesOf,
-  EtcdError,
   isDropped,
   isLeaderChange,
   isMemberFault,
@@ -34,7 +36,7 @@ import {
   decodeResponse,
 } from './failure.ts';
 import { Login } from './login.ts';
-import { type MemberState, readMemberState } from '../member-check.ts';
+import { readMemberState } from '../member-check.ts';
 import { grpcPieces } from './messages.ts';
 import { Session } from '../session.ts';
 import type { OpenTransport } from './transport.ts';
@@ -154,6 +156,8 @@ export class Channel {
       if (isStaleToken(failure.message) && this.access.addresses.areSeveral) {
         second.session.retire(failure.message);
       }
+      // A member that also turns away the second connection is being drained.
+      if (second.session.isDismissed && !this.session?.usable) this.leave(second.session.address);
       throw failure;
     }
   }
@@ -163,10 +167,7 @@ export class Channel {
    * true if the call may be retried.
    */
   private handleFailure({ session, token }: CallTarget, failure: ShardError, kind: Kind): boolean {
-    if (failure instanceof EtcdError && failure.staleToken) {
-      this.login.renew(token);
-      return this.access.username !== undefined;
-    }
+    if (this.login.discardIfStale(token, failure.message)) return this.access.username !== undefined;
     if (isLeaderChange(failure)) return kind === 'idempotent';
     if (isDropped(failure)) {
       void this.leaveIfLeaderless(session);
@@ -262,7 +263,7 @@ export class Channel {
 
   private async check(session: Session): Promise<void> {
     const address = session.address.label;
-    const member = await this.stateOf(session);
+    const member = await this.login.withToken((token) => readMemberState(session, token, this.connectMs));
     if (member.isLearner) {
       throw neverSent('a learner, which serves no clients until it is promoted', {
         address,
@@ -277,17 +278,6 @@ export class Channel {
     session.hasLeader = member.hasLeader;
   }
 
-  private async stateOf(session: Session, isRetry = false): Promise<MemberState> {
-    const token = await this.login.token();
-    try {
-      return await readMemberState(session, token, this.connectMs);
-    } catch (error) {
-      if (isRetry || !(error instanceof EtcdError) || !error.staleToken) throw error;
-      this.login.renew(token);
-      return this.stateOf(session, true);
-    }
-  }
-
   private use(session: Session): Session {
     this.backoffMs = 0;
     if (this.closed) {
@@ -296,7 +286,7 @@ export class Channel {
     }
     const before = this.session;
     this.session = session;
-    this.next = this.access.endpoints.findIndex(({ url }) => url === session.address.url);
+    this.next = this.indexOf(session.address);
     before?.retire('another member is used');
     if (this.member >= this.access.near && this.access.near > 0) this.returnLater();
     return session;
@@ -327,8 +317,16 @@ export class Channel {
   private ended(session: Session): void {
     if (this.session !== session) return;
     this.session = undefined;
-    this.next++;
-    this.lost(session.address);
+    if (!session.isDismissed) this.leave(session.address);
+  }
+
+  private leave(address: Address): void {
+    this.next = this.indexOf(address) + 1;
+    this.lost(address);
+  }
+
+  private indexOf(address: Address): number {
+    return this.access.endpoints.findIndex(({ url }) => url === address.url);
   }
 
   private lost(address: Address): void {

@@ -11,6 +11,7 @@ import type { ShardSettings } from '../../../platform/config/shards.ts';
 import { type TimeLimits, timeLimits } from '../../../platform/limits.ts';
 import { readPem, readText } from '../../../platform/config/text-file.ts';
 import { Addresses } from './addresses.ts';
+import { PingBackoff } from './ping-backoff.ts';
 
 /** In PEM. */
 export interface Certificates {
@@ -24,6 +25,7 @@ export interface Access {
   readonly shard: string;
   readonly endpoints: readonly Endpoint[];
   readonly addresses: Addresses;
+  readonly pings: PingBackoff;
   /** Whether the endpoints use TLS. Either all of them do, or none. */
   readonly tls: boolean;
   readonly username: string | undefined;
@@ -51,6 +53,7 @@ export function readAccess(settings: ShardSettings): Access {
     shard,
     endpoints,
     addresses: new Addresses(endpoints),
+    pings: new PingBackoff(),
     tls: secure > 0,
     username: auth?.username,
     password: () =>

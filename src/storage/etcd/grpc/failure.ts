@@ -88,23 +88,17 @@ export class EtcdError extends ShardError {
   constructor(receivedStatus: number, detail: string, options: FailureOptions = {}) {
     const status = realStatus(receivedStatus, detail);
     const noSpace = detail.includes('database space exceeded');
+    const isInvalid = status === GrpcStatus.invalidArgument && reasonOf(detail) === 'other';
     super(isRejection(status, detail) ? 'rejected' : 'unknown', withAddress(detail, options), {
-      ...describeFailure(detail, options),
+      ...describeFailure(detail, isInvalid ? { ...options, reason: 'invalid' } : options),
       noSpace,
     });
     this.name = 'EtcdError';
     this.status = status;
   }
-
-  /**
-   * A new login may help: the token has expired, is older than a change of users
-   * and roles, or was missing.
-   */
-  get staleToken(): boolean {
-    return isStaleToken(this.message);
-  }
 }
 
+/** A new login may help: the token has expired, is older than a change of users and roles, or was missing. */
 export function isStaleToken(text: string): boolean {
   return /invalid auth token|revision of auth store is old|user name is empty/.test(text);
 }

@@ -1,7 +1,7 @@
 /**
  * The login token of a thread for one shard, shared by all calls.
  *
- *   none ─ token() ─► logging in ─ success ──► known ─ renew(): etcd rejected it ─► none
+ *   none ─ token() ─► logging in ─ success ──► known ─ etcd rejects it ─► none
  *                          └─ failed ─► calls fail for 1 s ─► none
  *
  * etcd checks passwords slowly on purpose, and one at a time. So a login has its
@@ -19,6 +19,7 @@ import {
   addressesOf,
   EtcdError,
   isMemberFault,
+  isStaleToken,
   loginFailed,
   noneReached,
   decodeResponse,
@@ -60,14 +61,25 @@ export class Login {
     return this.pending;
   }
 
+  /** Runs `send` with the token, and once more with a new one if etcd rejects it. */
+  async withToken<T>(send: (token: string) => Promise<T>): Promise<T> {
+    const token = await this.token();
+    try {
+      return await send(token);
+    } catch (error) {
+      if (!this.discardIfStale(token, (error as Error).message)) throw error;
+      return send(await this.token());
+    }
+  }
+
   /**
-   * Discards `token`, which etcd rejected. The next call logs in again, unless
+   * Returns true if `failure` says that etcd rejected `token`. The next call then logs in again, unless
    * another call has done so already.
    */
-  renew(token: string): void {
-    if (this.currentToken !== token) return;
-    this.currentToken = undefined;
-    this.pending = undefined;
+  discardIfStale(token: string, failure: string): boolean {
+    if (!isStaleToken(failure)) return false;
+    if (this.currentToken === token) this.currentToken = this.pending = undefined;
+    return true;
   }
 
   close(): void {

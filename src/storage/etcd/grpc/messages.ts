@@ -49,13 +49,16 @@ function framed(messageBytes: number): WireWriter {
   return new WireWriter(bytes, GRPC_PREFIX_BYTES);
 }
 
+/** Returns exactly this many bytes, with any content. */
+type Allocate = (bytes: number) => Uint8Array;
+
 /**
  * Encodes a commit as pieces that are sent one after the other. The put of the
  * journal entry is last in the first piece, and everything before it is written
  * into the headroom, so the entry is not copied. The other changes follow in
- * their own piece.
+ * their own piece, in memory from `allocate`.
  */
-export function encodeCommit(commit: Commit): Uint8Array[] {
+export function encodeCommit(commit: Commit, allocate?: Allocate): Uint8Array[] {
   const termKeyBytes = Buffer.byteLength(commit.termKey);
   const journalKeyBytes = Buffer.byteLength(commit.journalKey);
   const entryLength = commit.entryEnd - commit.entryAt;
@@ -67,7 +70,7 @@ export function encodeCommit(commit: Commit): Uint8Array[] {
   const firstBytes =
     fieldBytes(compare) + fieldBytes(fieldBytes(termPut)) + fieldBytes(fieldBytes(journalPut));
   const headBytes = GRPC_PREFIX_BYTES + firstBytes - entryLength;
-  const tail = encodeChanges(commit.changes);
+  const tail = encodeChanges(commit.changes, allocate);
 
   const inPlace = headBytes <= commit.entryAt;
   const head = inPlace ? commit.buffer : new Uint8Array(headBytes);
@@ -99,12 +102,15 @@ export function encodeCommit(commit: Commit): Uint8Array[] {
 const NOTHING = new Uint8Array(0);
 
 /** Encodes the changes as further `success` operations of a TxnRequest. */
-export function encodeChanges(changes: readonly Change[]): Uint8Array {
+export function encodeChanges(
+  changes: readonly Change[],
+  allocate: Allocate = (bytes) => new Uint8Array(bytes),
+): Uint8Array {
   if (changes.length === 0) return NOTHING;
   const operations = changes.map(prepareChange);
   let bytes = 0;
   for (const operation of operations) bytes += fieldBytes(fieldBytes(operation.bytes));
-  const out = new WireWriter(new Uint8Array(bytes));
+  const out = new WireWriter(allocate(bytes));
   for (const operation of operations) {
     out.head(0x12, fieldBytes(operation.bytes));
     out.head(operation.tag, operation.bytes);

@@ -7,6 +7,7 @@ const REASONS: readonly (readonly [RegExp, ShardReason])[] = [
   [/invalid user ID or password|invalid auth token|auth store is old/, 'wrong_password'],
   [/user name is empty/, 'login_required'],
   [/request is too large|message larger than max|HTTP status 413/, 'too_large'],
+  [/HTTP status (429|502|503|504)/, 'unavailable'],
   [/permission denied/, 'not_allowed'],
   [/not supported for learner/, 'learner'],
   [/cluster ID mismatch/, 'wrong_cluster'],
@@ -22,6 +23,7 @@ const REASONS: readonly (readonly [RegExp, ShardReason])[] = [
     'not_understood',
   ],
   [/ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|within \d+ ms|does not respond|deadline exceeded/i, 'no_answer'],
+  [/gRPC status 14\b/, 'unavailable'],
 ];
 
 export function reasonOf(message: string): ShardReason {

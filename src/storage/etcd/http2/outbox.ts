@@ -3,6 +3,7 @@
  * copied, so callers need not keep them.
  */
 import type { Socket } from 'node:net';
+import { LIMITS } from '../../../platform/limits.ts';
 import { FRAME_HEAD_BYTES, writeUint32 } from './frames.ts';
 
 /** A commit at 66,667 ops/s has 8 KiB. Larger requests leave in several pieces of this size. */
@@ -10,7 +11,10 @@ const BUFFER_BYTES = 64 * 1024;
 
 export class Outbox {
   private readonly socket: Socket;
-  private bytes = new Uint8Array(BUFFER_BYTES);
+  /** Buffers that the socket may still read, and buffers that it has finished with. */
+  private readonly lent: Uint8Array[] = [];
+  private readonly spare: Uint8Array[] = [];
+  private bytes: Uint8Array = new Uint8Array(BUFFER_BYTES);
   private at = 0;
 
   constructor(socket: Socket) {
@@ -49,9 +53,13 @@ export class Outbox {
 
   flush(): void {
     if (this.at === 0) return;
-    this.socket.write(this.bytes.subarray(0, this.at));
+    const { socket, lent, spare } = this;
+    if (lent.length > 0 && socket.writableLength === 0) spare.push(...lent.splice(0));
+    socket.write(this.bytes.subarray(0, this.at));
     this.at = 0;
+    if (socket.writableLength === 0) return;
     // The socket still needs this buffer for the bytes that the kernel has not accepted yet.
-    if (this.socket.writableLength > 0) this.bytes = new Uint8Array(BUFFER_BYTES);
+    if (lent.length < LIMITS.spareBuffersMax) lent.push(this.bytes);
+    this.bytes = spare.pop() ?? new Uint8Array(BUFFER_BYTES);
   }
 }

@@ -26,6 +26,7 @@ export const FIXES = {
   wrong_password: 'correct auth.username or the password file',
   login_required: 'add auth to the shard',
   not_allowed: GRANT,
+  unavailable: 'check that etcd runs, and that any proxy at this address reaches it and does not throttle it',
   no_quorum: 'start the other members, and check the network between them',
   wrong_cluster: 'remove the foreign address from endpoints',
   not_understood: "use etcd's client port, with https:// if and only if it has TLS",

@@ -2,7 +2,7 @@
 import { LIMITS } from '../../../platform/limits.ts';
 import type { Address } from '../grpc/addresses.ts';
 import type { Access } from '../grpc/credentials.ts';
-import { decodeResponse, EtcdError } from '../grpc/failure.ts';
+import { decodeResponse } from '../grpc/failure.ts';
 import { Login } from '../grpc/login.ts';
 import { decodeMember, decodeStatus, encodeEmpty, type Member } from '../grpc/messages.ts';
 import { Method } from '../grpc/methods.ts';
@@ -29,14 +29,7 @@ export class EtcdMember {
     if (!this.session?.usable)
       this.session = await Session.open(this.access, this.address, LIMITS.adminCallMs / 2);
     const { session } = this;
-    const token = await this.login.token();
-    try {
-      return await session.call(path, token, pieces, LIMITS.adminCallMs);
-    } catch (error) {
-      if (!(error instanceof EtcdError && error.staleToken)) throw error;
-      this.login.renew(token);
-      return session.call(path, await this.login.token(), pieces, LIMITS.adminCallMs);
-    }
+    return this.login.withToken((token) => session.call(path, token, pieces, LIMITS.adminCallMs));
   }
 
   /** @throws ShardError */
