@@ -2,6 +2,7 @@
  * The failover targets of `npm run bench:faults`. Each measurement ends when a lock in every affected slot
  * has been renewed, so it includes detection, eviction, recovery and routing.
  */
+import { isSafe } from '../../loadtest/results/result.ts';
 import { Child } from '../../src/cli/dev/servers/children.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -12,6 +13,7 @@ import type { Cluster } from '../../test/servers/cluster.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { Owners } from '../../test/servers/owners.ts';
 import type { ManagedProcess, Processes } from '../../test/servers/processes.ts';
+import { runLoadDriver } from '../children.ts';
 import { scrapeSum } from '../scrape.ts';
 
 export interface Figure {
@@ -43,25 +45,41 @@ const FAULTS = {
   },
 } as const;
 
-/** Strikes each process in turn, and asks the next one for the locks of the victim. */
+/** Acquires and releases that run for `seconds` before each fault, and go on during it. */
+export interface Load {
+  readonly rate: number;
+  readonly seconds: number;
+}
+
+const LOAD_AFTER_SECONDS = 6;
+/** Under load, the targets are this many times as long. */
+const LOADED_FACTOR = 2;
+
+/** Strikes each process in turn, and asks the next one for the locks of the victim. That one also gets the load. */
 export async function failover(
   fault: keyof typeof FAULTS,
   cluster: Cluster,
   processes: Processes,
   held: HeldLocks,
   runs: number,
+  load?: Load,
 ): Promise<Figure[]> {
-  const { title, medianMs, worstMs, begin, end } = FAULTS[fault];
+  const { medianMs, worstMs, begin, end } = FAULTS[fault];
+  const title = FAULTS[fault].title + (load ? ` after ${load.seconds} s at ${load.rate} ops/s` : '');
   const { places } = processes;
   const times: number[] = [];
   for (let run = 0; run < runs; run++) {
     const victim = places[run % places.length];
     const owners = await Owners.read(cluster.endpoints);
     const names = held.onePerSlot(owners).filter((name) => owners.addressOf(name) === victim.address);
-    const from = performance.now();
-    begin(victim);
-    await held.renew(places[(run + 1) % places.length].wsUrl, names);
-    times.push(performance.now() - from);
+    const { wsUrl } = places[(run + 1) % places.length];
+    const strike = async (): Promise<number> => {
+      const from = performance.now();
+      begin(victim);
+      await held.renew(wsUrl, names);
+      return performance.now() - from;
+    };
+    times.push(await (load ? underLoad(load, wsUrl, strike) : strike()));
     say(`${title} of ${victim.name}: ${names.length} slots served after ${times[run].toFixed(0)} ms`);
     await end(victim);
     await processes.settled();
@@ -70,9 +88,30 @@ export async function failover(
     what: `${title}: all slots served, ${which} of ${runs}`,
     value: quantile(times, part),
     unit: 'ms',
-    target: held.count > FEW_LOCKS ? MANY_LOCKS_MS : targetMs,
+    target: held.count > FEW_LOCKS ? MANY_LOCKS_MS : targetMs * (load ? LOADED_FACTOR : 1),
   });
   return [figure('median', 0.5, medianMs), figure('worst', 1, worstMs)];
+}
+
+async function underLoad(
+  { rate, seconds }: Load,
+  url: string,
+  strike: () => Promise<number>,
+): Promise<number> {
+  const run = {
+    url,
+    workload: 'acquire-release',
+    rate,
+    seconds: seconds + LOAD_AFTER_SECONDS,
+    warmupSeconds: 0,
+  };
+  const [{ result }, ms] = await Promise.all([
+    runLoadDriver(run, new Map()),
+    pause(seconds * 1_000).then(strike),
+  ]);
+  if (!isSafe(result)) throw new Error(`violations: ${result.safety.examples.join('; ')}`);
+  say(`the load achieved ${result.achieved.toFixed(0)} ops/s`);
+  return ms;
 }
 
 /** Restarts a single process at once, in turns after SIGTERM and after kill -9. Times count from its exit. */

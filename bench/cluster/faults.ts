@@ -3,6 +3,7 @@
  * two three-member etcd clusters. It has these parts:
  *
  *   kill, freeze   the time until the slots of a killed or frozen process are served again
+ *   loaded         like kill, but after and during a steady load, so that the successor has a journal to replay
  *   events         under load, processes and etcd members are killed, frozen and restarted one after
  *                  another: the longest pauses, rejected requests, unknown outcomes and safety violations
  *   busy           evictions while busy loops compete for the CPU; not run by default
@@ -12,6 +13,7 @@
  * `events`.
  */
 import { writeFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
 import { printToStderr } from '../../src/cli/dev/programs/provide.ts';
@@ -22,12 +24,15 @@ import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
 import type { Processes } from '../../test/servers/processes.ts';
 import { failover, type Figure, figureLine, overload, restart } from './failover.ts';
 
-const PARTS = ['kill', 'freeze', 'events', 'busy', 'restart'];
+const PARTS = ['kill', 'freeze', 'loaded', 'events', 'busy', 'restart'];
 
 interface Options {
   readonly only: readonly string[];
   readonly held: number;
   readonly runs: number;
+  readonly loadRate: number;
+  readonly loadSeconds: number;
+  readonly program: string | undefined;
   readonly busyLoops: number;
   readonly busySeconds: number;
   readonly members: 1 | 3;
@@ -72,11 +77,17 @@ function readOptions(): Options {
     .option('--only <parts>', `some of ${PARTS.join(', ')}`, parseParts, [
       'kill',
       'freeze',
+      'loaded',
       'events',
       'restart',
     ])
     .option('--held <n>', 'locks that are held all the time', Number, 100_000)
-    .option('--runs <n>', 'repetitions of kill, freeze and restart', Number, 5)
+    .option('--runs <n>', 'repetitions of kill, freeze, loaded and restart', Number, 5)
+    .option('--load-rate <ops/s>', 'load in the part loaded', Number, 66_667)
+    .option('--load-seconds <s>', 'how long it runs before each kill', Number, 70)
+    .option('--program <folder>', 'measure another built checkout, such as a release', (path) =>
+      resolve(path),
+    )
     .option('--busy-loops <n>', 'competing processes in the part busy', Number, 4)
     .option('--busy-seconds <s>', 'duration of the part busy', Number, 600)
     .option('--processes <n>', 'Holdfast processes', Number, 3)
@@ -127,14 +138,17 @@ function eventLines(options: Options, { reports, claims }: Faults, { places }: P
 }
 
 async function run(options: Options, cluster: Cluster): Promise<boolean> {
-  const { only, runs, members } = options;
+  const { only, runs, members, program } = options;
   await cluster.startShards(options.shards, { members });
-  const processes = await cluster.startProcesses(options.processes);
+  const processes = await cluster.startProcesses(options.processes, program ? { program } : {});
   const [first, ...others] = processes.places;
   const held = await HeldLocks.acquire(first.wsUrl, 'held', options.held);
   const figures: Figure[] = [];
   for (const fault of ['kill', 'freeze'] as const)
     if (only.includes(fault)) figures.push(...(await failover(fault, cluster, processes, held, runs)));
+  const load = { rate: options.loadRate, seconds: options.loadSeconds };
+  if (only.includes('loaded'))
+    figures.push(...(await failover('kill', cluster, processes, held, runs, load)));
   const faults = only.includes('events') ? await events(options, cluster, processes) : undefined;
   if (only.includes('busy')) figures.push(...(await overload(cluster, processes, options)));
   if (only.includes('restart')) {
