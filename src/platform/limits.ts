@@ -767,6 +767,12 @@ export const LIMITS = {
   backupPollMs: 250,
   /** How long a backup and the serving process wait for a sign of life from each other. */
   backupSilenceMs: 15_000,
+  /** A backup tries this many connections even with one endpoint, which may be a load balancer. */
+  snapshotAttemptsMin: 3,
+  /** How long a restore waits for the leases in a snapshot to expire. An election extends them. */
+  restoredLeasesMs: 15_000,
+  /** The highest floor of fencing tokens after a restore: the year 2223 in µs, which leaves 10^15 below 2^53. */
+  tokenFloorMax: 8e15,
 
   // ---- settings files
   /** People write these files by hand, so a larger one is a mistake. */

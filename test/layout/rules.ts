@@ -26,7 +26,15 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   // The interface, the key schema that is built on it, and the engines behind it.
   'storage/store': [],
   'storage/slots': ['cluster/longest-ttl/records', 'platform', 'storage/store'],
-  storage: ['platform', 'storage/slots/positions', 'storage/store', 'worker/channel/messages'],
+  // Compares the records in the shards with the files in the data folder.
+  'storage/expected-cluster': ['platform', 'storage'],
+  storage: [
+    'platform',
+    'storage/slots/positions',
+    'storage/slots/restore-mark',
+    'storage/store',
+    'worker/channel/messages',
+  ],
 
   // A worker uses storage only through its interface. The thread's entry point opens the engines.
   'worker/thread': ['platform', 'storage', 'worker'],
@@ -110,6 +118,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'platform',
     'storage',
   ],
+  // Accepts shards with the server's code, while no server runs.
+  'cli/maintenance/restore': ['cli', 'cluster/admin', 'platform', 'storage'],
   cli: ['audit', 'cli', 'client', 'lock/journal/codec', 'lock/journal/dump', 'main', 'platform', 'storage'],
 
   main: [

@@ -328,10 +328,10 @@ function ifVersion(): Option {
   ).argParser(integer(0, Number.MAX_SAFE_INTEGER));
 }
 
-function longestTtl(): Option {
+export function longestTtl(remark = 'default: the longest that the other shards have recorded'): Option {
   return new Option(
     '--longest-ttl <duration>',
-    'longest TTL that any client uses, which is how long to wait (default: the longest that the other shards have recorded)',
+    `longest TTL that any client uses, which is how long to wait (${remark})`,
   ).argParser(duration(TTL_MS_MIN, TTL_MS_MAX));
 }
 

@@ -89,6 +89,7 @@ interface Accepted {
   readonly slots: number;
   readonly waitMs: number;
   readonly waitFrom?: 'stated' | 'noted' | 'unnoted';
+  readonly paused?: boolean;
 }
 
 const FILE_DEFAULT = 'shards.yaml';
@@ -200,6 +201,10 @@ export async function restored(name: string, flags: RestoredFlags): Promise<void
   process.stdout.write(
     `Shard ${name} is accepted with ${done.slots} slots. It will be served again ${when}.${reasonOf(done)}\n`,
   );
+  if (done.paused)
+    process.stdout.write(
+      'Moves of slots are paused. When all restored shards are accepted, run: holdfast shards resume\n',
+    );
 }
 
 /** Recreates the slots of a shard that has lost all its data. */

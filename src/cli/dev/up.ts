@@ -55,7 +55,9 @@ export async function runUp(options: UpOptions): Promise<void> {
   const { port } = readSettings(own);
   const local = await observed(options, await startServers(options), [port], tls);
   const certificate = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key };
-  const ownFlags = ['--shards', local.shardsFile, '--port', String(port + 1)];
+  // Its data folder records the cluster, and so must be deleted together with the shards.
+  const data = resolve(options.data, 'second');
+  const ownFlags = ['--shards', local.shardsFile, '--port', String(port + 1), '--data', data];
   const second = [process.execPath, MAIN, 'serve', ...ownFlags, ...tlsFlags(tls), ...flagsOf(local)];
   say(`to start a second process, run in another terminal:\n  ${shellLine(second)}`);
   printTrustHint(tls);

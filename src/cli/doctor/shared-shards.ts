@@ -5,7 +5,7 @@ import { all, Check, type Finding } from '../../platform/finding.ts';
 import { maintenanceOf } from '../../storage/maintenance/engines.ts';
 import { openStore } from '../../storage/open.ts';
 import { decodeHalted, HALTED_KEY, probeKey } from '../../storage/slots/records.ts';
-import { memberNames, type Membership, newestPlan, readMembership } from '../maintenance/targets.ts';
+import { memberNames, type Membership, newestPlan, readMembership } from '../../storage/slots/membership.ts';
 
 interface Stored extends Membership {
   readonly shard: ShardSettings;

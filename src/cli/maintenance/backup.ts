@@ -7,10 +7,8 @@
  *   SHA256SUMS       for `sha256sum -c`; written last, so a folder without it is incomplete
  *   UNFINISHED       exists only while the command runs
  */
-import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { mkdir, open, readdir, rm, rmdir, stat, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { mkdir, readdir, rm, rmdir, stat, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { VERSION } from '../../platform/version.ts';
 import { isSharedShard } from '../../storage/engines.ts';
@@ -18,24 +16,16 @@ import { maintenanceOf } from '../../storage/maintenance/engines.ts';
 import type { Copier } from '../../storage/maintenance/maintenance.ts';
 import { openStore } from '../../storage/open.ts';
 import { causeOf, formatMib } from '../../storage/outage.ts';
-import { haltShard } from '../../storage/slots/halt.ts';
-import { HALTED_KEY } from '../../storage/slots/records.ts';
+import { flush } from '../../storage/owned-files.ts';
+import { haltRestored } from '../../storage/slots/halt.ts';
+import { memberNames, type Membership, readMembership } from '../../storage/slots/membership.ts';
+import { decodeHalted, HALTED_KEY } from '../../storage/slots/records.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { writeJson } from '../client/output.ts';
 import { CommandError, Exit } from '../exit.ts';
-import {
-  chosen,
-  type MaintenanceFlags,
-  memberNames,
-  type Membership,
-  readMembership,
-  readTargets,
-  unlisted,
-} from './targets.ts';
+import { checksumOf, type Manifest, MANIFEST, type SavedShard, SUMS, UNFINISHED } from './manifest.ts';
+import { chosen, type MaintenanceFlags, readTargets, type Targets, unlisted } from './targets.ts';
 
-const MANIFEST = 'manifest.json';
-const SUMS = 'SHA256SUMS';
-const UNFINISHED = 'UNFINISHED';
 /** A backup contains lock tokens and the cluster's secret. */
 const PRIVATE_FILE = { flag: 'wx', mode: 0o600 } as const;
 
@@ -47,23 +37,10 @@ interface Copy extends Membership {
   readonly revision?: number;
 }
 
-interface Manifest {
-  readonly version: string;
-  readonly cluster: string;
-  readonly time: string;
-  readonly shards: readonly {
-    readonly name: string;
-    readonly engine: ShardSettings['engine'];
-    readonly file: string;
-    readonly revision: number;
-    readonly bytes: number;
-    readonly sha256: string;
-  }[];
-}
-
 /** @throws ConfigError, CommandError */
 export async function backup(dir: string, flags: MaintenanceFlags): Promise<void> {
-  const { shards, data } = readTargets(flags);
+  const targets = readTargets(flags);
+  const { shards, data } = targets;
   const first = chosen(shards, flags.shard);
   if (dir === '') throw new CommandError(Exit.usage, 'the folder is ""; allowed: a new or empty folder');
   const folder = resolve(dir);
@@ -74,7 +51,7 @@ export async function backup(dir: string, flags: MaintenanceFlags): Promise<void
   try {
     const copies = await writer.copyAll(first);
     if (flags.shard === undefined) copies.push(...(await writer.copyAll(unlisted(copies, shards))));
-    checkComplete(copies, data, flags.shard === undefined);
+    checkComplete(copies, targets, flags.shard === undefined);
     manifest = await writer.finish(copies, time);
   } catch (error) {
     await writer.discard(isNew);
@@ -82,12 +59,13 @@ export async function backup(dir: string, flags: MaintenanceFlags): Promise<void
   } finally {
     writer.close();
   }
-  if (flags.json) return writeJson({ folder, ...manifest });
+  const { warnings } = writer;
+  if (flags.json) return writeJson({ folder, ...manifest, warnings });
   for (const { name, file, revision, bytes } of manifest.shards)
     process.stdout.write(`${name}: ${file}, ${formatMib(bytes)}, revision ${revision}\n`);
-  process.stdout.write(
-    `The backup in ${folder} is complete. To restore it, see docs/operating/backups.md.\n`,
-  );
+  for (const warning of warnings) process.stderr.write(`warning: ${warning}\n`);
+  const state = warnings.length === 0 ? 'is complete' : 'was written with warnings';
+  process.stdout.write(`The backup in ${folder} ${state}. To restore it, see docs/operating/backups.md.\n`);
 }
 
 /** Returns false if the folder existed. */
@@ -101,7 +79,7 @@ async function createFolder(folder: string): Promise<boolean> {
 }
 
 /** Rejects copies from which the cluster could not be restored. */
-function checkComplete(copies: readonly Copy[], data: string, needsAll: boolean): void {
+function checkComplete(copies: readonly Copy[], { data, clusterId }: Targets, needsAll: boolean): void {
   const found = copies.filter(({ cluster }) => cluster !== undefined);
   if (found.length === 0) {
     const isLocal = !copies.some(({ shard }) => isSharedShard(shard));
@@ -116,6 +94,9 @@ function checkComplete(copies: readonly Copy[], data: string, needsAll: boolean)
   };
   for (const { shard, cluster } of found) {
     if (cluster!.shard !== shard.name) reject(`shard ${shard.name} has the data of shard ${cluster!.shard}`);
+    if (!cluster!.born) reject(`shard ${shard.name} does not have all its slots yet`);
+    if (cluster!.id !== (clusterId ?? cluster!.id))
+      reject(`shard ${shard.name} belongs to cluster ${cluster!.id}, but the settings expect ${clusterId}`);
     if (cluster!.id !== found[0].cluster!.id)
       reject(`shards ${found[0].shard.name} and ${shard.name} belong to different clusters`);
   }
@@ -129,6 +110,7 @@ function checkComplete(copies: readonly Copy[], data: string, needsAll: boolean)
 }
 
 class BackupWriter {
+  readonly warnings: string[] = [];
   private readonly folder: string;
   private readonly data: string;
   /** The names that this backup may have created in its folder. */
@@ -159,17 +141,21 @@ class BackupWriter {
     const file = copier.fileOf(shard);
     this.created.push(file.split('/')[0]);
     const empty = { shard, cluster: undefined, plan: undefined };
-    if (copier.withCopy !== undefined)
-      return (await copier.copy(shard))
-        ? { shard, file, ...(await copier.withCopy(shard, haltCopy)) }
-        : empty;
+    const warn = (warning: string): void => void this.warnings.push(`shard ${shard.name}: ${warning}`);
+    if (copier.withCopy !== undefined) {
+      if (!(await copier.copy(shard, 0, warn))) return empty;
+      return copier.withCopy(shard, async (copy) => {
+        const content = await inspect(copy, warn);
+        await haltRestored(copy);
+        return { shard, file, ...content };
+      });
+    }
     // The copy can't be read here, so the shard itself is read first. The copy is then at least as new.
     const store = openStore(shard, this.data);
     try {
-      const membership = await readMembership(store);
-      if (membership.cluster === undefined) return { shard, ...membership };
-      const { revision } = await store.status();
-      return (await copier.copy(shard)) ? { shard, ...membership, file, revision } : empty;
+      const content = await inspect(store, warn);
+      if (content.cluster === undefined) return { shard, ...content };
+      return (await copier.copy(shard, content.revision, warn)) ? { shard, file, ...content } : empty;
     } finally {
       await store.close();
     }
@@ -178,7 +164,7 @@ class BackupWriter {
   /** Makes the copies durable, and writes the manifest and the checksums. */
   async finish(copies: readonly Copy[], time: string): Promise<Manifest> {
     const found = copies.filter(({ cluster }) => cluster !== undefined);
-    const shards: Manifest['shards'][number][] = [];
+    const shards: SavedShard[] = [];
     for (const { shard, file, revision } of found) {
       const path = join(this.folder, file!);
       await flush(path);
@@ -192,7 +178,9 @@ class BackupWriter {
         sha256,
       });
     }
-    const manifest = { version: VERSION, cluster: found[0].cluster!.id, time, shards };
+    const local = found.every(({ shard }) => isSharedShard(shard)) ? undefined : await stat(this.data);
+    const owner = local && { uid: local.uid, gid: local.gid };
+    const manifest = { version: VERSION, cluster: found[0].cluster!.id, time, owner, shards };
     await this.write(MANIFEST, `${JSON.stringify(manifest, null, 2)}\n`);
     const files = [...shards, { file: MANIFEST, sha256: await checksumOf(join(this.folder, MANIFEST)) }];
     await this.write(SUMS, files.map(({ sha256, file }) => `${sha256}  ${file}\n`).join(''));
@@ -219,27 +207,13 @@ class BackupWriter {
   }
 }
 
-/** Halts a copy, and returns what it contains. */
-async function haltCopy(store: ShardStore): Promise<Membership & { readonly revision: number }> {
-  const { revision } = await store.status();
-  // An earlier halt may have been accepted already, and would end by itself.
-  await store.txn({ compares: [], changes: [{ delete: HALTED_KEY }] });
-  await haltShard(store, 'its data comes from holdfast shards backup');
+/** The revision comes from a linearizable read, because a member's status may be outdated. */
+async function inspect(
+  store: ShardStore,
+  warn: (warning: string) => void,
+): Promise<Membership & { readonly revision: number }> {
+  const { entries, revision } = await store.range(HALTED_KEY, `${HALTED_KEY}\0`, { limit: 1 });
+  for (const { reason, waitMs, emptyWaitMs } of entries.map(({ value }) => decodeHalted(value)))
+    if ((waitMs ?? emptyWaitMs) === undefined) warn(`it is halted, so it may lack granted locks: ${reason}`);
   return { ...(await readMembership(store)), revision };
-}
-
-/** Flushes a file, and its folder where the file system can do that. */
-async function flush(path: string): Promise<void> {
-  const sync = async (name: string): Promise<void> => {
-    const handle = await open(name, 'r');
-    await handle.sync().finally(() => handle.close());
-  };
-  await sync(path);
-  await sync(dirname(path)).catch(() => undefined);
-}
-
-async function checksumOf(path: string): Promise<string> {
-  const hash = createHash('sha256');
-  for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
-  return hash.digest('hex');
 }

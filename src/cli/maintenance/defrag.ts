@@ -9,14 +9,8 @@ import { causeOf } from '../../storage/outage.ts';
 import { writeJson } from '../client/output.ts';
 import { printable } from '../client/text.ts';
 import { Exit } from '../exit.ts';
-import {
-  chosen,
-  type MaintenanceFlags,
-  type Membership,
-  readMembership,
-  readTargets,
-  unlisted,
-} from './targets.ts';
+import { type Membership, readMembership } from '../../storage/slots/membership.ts';
+import { chosen, type MaintenanceFlags, readTargets, unlisted } from './targets.ts';
 
 interface ShardResult extends DefragResult {
   readonly name: string;

@@ -1,9 +1,10 @@
 /**
- * The flags of `holdfast shards backup` and `defrag`. Unlike the other `shards` commands, they work on the
- * stores directly, so they also help while the service is down.
+ * The flags of `holdfast shards backup`, `restore` and `defrag`. Unlike the other `shards` commands, they
+ * work on the stores directly, so they also help while the service is down.
  */
 import { type Command, Option } from 'commander';
-import { respond } from '../client/program.ts';
+import { longestTtl, respond } from '../client/program.ts';
+import type { RestoreFlags } from './restore/restore.ts';
 import type { MaintenanceFlags } from './targets.ts';
 
 export function addMaintenance(shards: Command): void {
@@ -12,6 +13,18 @@ export function addMaintenance(shards: Command): void {
     ['backup backups/monday --shards shards.yaml', 'backup backups/monday --data /var/lib/holdfast'],
   ).action((dir: string, flags: MaintenanceFlags) =>
     respond(flags, async () => (await import('./backup.ts')).backup(dir, flags)),
+  );
+  withStorage(
+    shards
+      .command('restore <dir>')
+      .description('restore a backup and raise the fencing tokens, while the service is stopped')
+      .addOption(longestTtl('required').makeOptionMandatory()),
+    [
+      'restore backups/monday --shards shards.yaml --longest-ttl 10m',
+      'restore backups/monday --data /var/lib/holdfast --longest-ttl 10m',
+    ],
+  ).action((dir: string, flags: RestoreFlags) =>
+    respond(flags, async () => (await import('./restore/restore.ts')).restore(dir, flags)),
   );
   withStorage(
     shards.command('defrag').description('defragment etcd one member at a time, and clear a NOSPACE alarm'),

@@ -3,7 +3,13 @@
  * input or from the TTL records of the other shards (cluster/longest-ttl/records.ts).
  */
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
-import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../../storage/slots/records.ts';
+import {
+  decodeHalted,
+  decodeTermRecord,
+  HALTED_KEY,
+  TERM_PREFIX,
+  type TermRecord,
+} from '../../storage/slots/records.ts';
 import {
   changeTtlRecord,
   hasOlderOwner,
@@ -53,9 +59,12 @@ export async function waitForLocks(
 
 /**
  * False if a version that doesn't record TTLs serves the shard, or owned slots there that have not been
- * taken over yet.
+ * taken over yet. Also false if the shard is itself an older copy that has not been accepted.
  */
 async function isComplete(store: ShardStore): Promise<boolean> {
+  const halted = await store.get(HALTED_KEY);
+  const halt = halted && decodeHalted(halted.value);
+  if (halt !== undefined && (halt.waitMs ?? halt.emptyWaitMs) === undefined) return false;
   const living = new Map<string, TermRecord>();
   await eachEntry(store, TERM_PREFIX, {}, ({ key, value }) => {
     living.set(key.slice(TERM_PREFIX.length), decodeTermRecord(value));

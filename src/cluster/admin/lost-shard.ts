@@ -33,7 +33,8 @@ import { encodePlan } from '../../storage/slots/shards-plan.ts';
 import { untilFreeMs } from '../longest-ttl/records.ts';
 import { type Wait, waitForLocks } from './lost-locks.ts';
 import { readPlan } from './plan-copies.ts';
-import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './restored-shard.ts';
+import { acceptRestored, hasData, type RestoreOptions } from './restored-shard.ts';
+import { ShardChanged } from './packed-writer.ts';
 
 /**
  * A shard that was alone in its place held the only count of its restores. The lost count is assumed to be

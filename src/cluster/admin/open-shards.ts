@@ -10,8 +10,10 @@ import { nearFirst, type ShardSettings, type ShardsFile } from '../../platform/c
 import type { Log } from '../../platform/log.ts';
 import type { Outages } from '../../api/health/outages.ts';
 import { addPlaces } from './add-places.ts';
+import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
 import { readPlan } from './plan-copies.ts';
+import { checkClusterId, checkExpectedCluster, recordCluster } from '../../storage/expected-cluster.ts';
 import type { DataFolderLock } from '../../storage/local-shards.ts';
 import { openStore } from '../../storage/open.ts';
 import { outageOf } from '../../storage/outage.ts';
@@ -23,6 +25,8 @@ import { TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from '../../storage/slo
 import { firstShards, type ShardsPlan, weightsOf } from '../../storage/slots/shards-plan.ts';
 
 const RETRY_MS = 1_000;
+const NOT_RECORDED =
+  "the data folder can't record the cluster, so a later start could mistake empty shards for new ones: set --cluster-id";
 
 export interface OpenedShards {
   readonly cluster: ClusterRecord;
@@ -47,13 +51,19 @@ export async function openShards(
     for (;;) {
       try {
         for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
+        await checkExpectedCluster(stores, shardsFile.shards, settings);
         const cluster = await open(stores, shardsFile, settings.region);
+        await checkClusterId(cluster.id, shardsFile.shards, settings);
+        await checkNoneMissedRestore(own);
         await checkVersions(own, log);
         const applied = await readPlan(own);
         const plan = planFor(shardsFile, cluster, applied, settings.region, log);
         await checkNoneMissing(stores, cluster, applied, plan.shards, log);
         for (const shard of plan.shards)
           if (!stores.some(({ name }) => name === shard.name)) await openUnlisted(shard, settings.data, lock);
+        await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
+          if (settings.clusterId === undefined) log.warn({ err, cluster: cluster.id }, NOT_RECORDED);
+        });
         return { cluster, plan };
       } catch (error) {
         if (!(error instanceof ClusterUnreachable)) throw error;

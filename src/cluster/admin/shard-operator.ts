@@ -18,18 +18,26 @@ import type { UnownedGroup } from '../routing/unowned-slots.ts';
 import { isSharedShard } from '../../storage/engines.ts';
 import { openStore } from '../../storage/open.ts';
 import { PositionFiles } from '../../storage/position-files.ts';
-import { prefixEnd, ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
+import { eachEntry, prefixEnd, ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
 import {
   ClusterMismatch,
   ClusterUnreachable,
   openCluster,
   raiseFormat,
+  readAll,
 } from '../../storage/slots/bootstrap.ts';
 import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
 import { haltShard } from '../../storage/slots/halt.ts';
 import { type SlotLoad, surveyLoads } from '../../storage/slots/load-survey.ts';
-import { decodeHalted, decodeTermRecord, HALTED_KEY, TERM_PREFIX } from '../../storage/slots/records.ts';
-import { shardId } from '../../storage/slots/positions.ts';
+import {
+  decodeHalted,
+  decodeTermRecord,
+  HALTED_KEY,
+  SLOT_PREFIX,
+  TERM_PREFIX,
+} from '../../storage/slots/records.ts';
+import { readMembership } from '../../storage/slots/membership.ts';
+import { checkClock, ClockTooFarAhead } from '../../storage/slots/restore-mark.ts';
 import {
   areSameWeights,
   homeShards,
@@ -41,9 +49,11 @@ import {
 import { balancedWeights } from './balance.ts';
 import { waitForLocks } from './lost-locks.ts';
 import { declareLost, NotLost } from './lost-shard.ts';
+import { passOnRestoreMark } from './missed-restore.ts';
 import { decidePlan, readPlan } from './plan-copies.ts';
 import { slotsThatNeed } from './removed-shards.ts';
-import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './restored-shard.ts';
+import { acceptRestored, hasData, type RestoreOptions } from './restored-shard.ts';
+import { ShardChanged } from './packed-writer.ts';
 import { restartWarnings, type ShardList } from './shard-list.ts';
 import {
   countOf,
@@ -291,7 +301,6 @@ export class ShardOperator {
 
   /** Lets a halted shard be served again with the data that it has. */
   async restored({ shard, longestTtlMs, acceptTwoHolders, unnoticed }: Restored): Promise<object> {
-    const { randomHex, dataFolder } = this.dependencies;
     const own = this.shardNamed(shard);
     return this.repair(own, this.siblingsOf(own), async (store, others) => {
       if (!(await hasData(store)))
@@ -302,21 +311,42 @@ export class ShardOperator {
       else if ((await store.get(HALTED_KEY)) === undefined)
         throw rejected(`shard ${shard} is not halted: nothing shows that it went back in time`);
       await checkUnserved(store);
-      const position = await new PositionFiles(dataFolder).read(await shardId(store, randomHex(8)));
+      const paused = await this.pauseMovesFrom(others, store);
       const wait = await waitForLocks(store, others, longestTtlMs);
       const waitMs = acceptTwoHolders ? 0 : wait.waitMs;
-      const options = { ...this.restoreOptions(position?.restores), waitMs };
+      const options = { ...(await this.restoreOptions()), waitMs };
       const slots = await acceptRestored(store, others, options);
       await checkUnserved(store);
-      return { shard, slots, ...(acceptTwoHolders ? { waitMs } : wait) };
+      return { shard, slots, ...(acceptTwoHolders ? { waitMs } : wait), ...(paused && { paused }) };
     });
+  }
+
+  /**
+   * The other shards may be older copies too, which nobody has noticed yet. A slot that left one of them
+   * before it is accepted would keep its low counter. Returns true if this call has paused the moves.
+   */
+  private async pauseMovesFrom(others: readonly ShardStore[], accepted: ShardStore): Promise<boolean> {
+    const { list } = this.dependencies;
+    const stored = await readPlan([accepted, ...others]);
+    if (stored !== undefined) list.follow(stored);
+    const { version, paused, shards, places } = list.plan;
+    if (version === 0 || paused) return false;
+    const homes = new Map<number, string>();
+    for (const store of others)
+      if ((await store.get(HALTED_KEY)) === undefined)
+        await eachEntry(store, SLOT_PREFIX, { keysOnly: true }, ({ key }) => {
+          homes.set(Number(key.slice(SLOT_PREFIX.length)), store.name);
+        });
+    if (plannedMoves(homes, homeShards(shards, places)).length === 0) return false;
+    await this.setPaused(true, 'holdfast shards restored');
+    return true;
   }
 
   /** Recreates the slots of a shard that has lost all its data. */
   async lost(name: string, longestTtlMs?: number): Promise<object> {
     const shard = this.shardNamed(name);
     if (!isSharedShard(shard)) throw rejected(`shard ${name} is a folder: restore a copy of it`);
-    const options = { ...this.restoreOptions(), longestTtlMs };
+    const options = { ...(await this.restoreOptions()), longestTtlMs };
     const siblings = this.siblingsOf(shard);
     const all = this.dependencies.list.current;
     const others = siblings.length > 0 ? siblings : all.filter((one) => one !== shard);
@@ -339,18 +369,24 @@ export class ShardOperator {
   ): Promise<object> {
     return this.withStores([shard, ...others], async ([store, ...rest]) => {
       try {
+        checkClock(this.dependencies.clock.wallMs());
+        const { cluster } = await readMembership(store);
+        if (cluster !== undefined && cluster.id !== this.dependencies.cluster)
+          throw rejected(
+            `shard ${shard.name} has the data of another cluster (${cluster.id}): bring its own data back`,
+          );
         return await work(store, rest);
       } catch (error) {
-        if (error instanceof NotLost) throw rejected(error.message);
+        if (error instanceof NotLost || error instanceof ClockTooFarAhead) throw rejected(error.message);
         if (error instanceof ShardChanged) throw new OperatorRejection('shards_changed', error.message);
         throw error;
       }
     });
   }
 
-  private restoreOptions(restoresKnown = 0): Omit<RestoreOptions, 'waitMs'> & { readonly clock: Clock } {
-    const { clock, randomHex } = this.dependencies;
-    return { restoresKnown, id: randomHex(8), clock, now: () => clock.now() };
+  private async restoreOptions(): Promise<Omit<RestoreOptions, 'waitMs'> & { readonly clock: Clock }> {
+    const { clock, randomHex, dataFolder } = this.dependencies;
+    return { known: await new PositionFiles(dataFolder).marks(), id: randomHex(8), clock };
   }
 
   private shardNamed(name: string): ShardSettings {
@@ -472,7 +508,13 @@ export class ShardOperator {
   /** Makes sure that all shards belong to this cluster; an empty new one joins it. */
   private async join(stores: readonly ShardStore[], file: ShardsFile): Promise<void> {
     try {
+      const { found, failures } = await readAll(stores);
+      if (found.every(({ record }) => record?.id !== this.dependencies.cluster))
+        throw failures.size > 0
+          ? new ClusterUnreachable(failures)
+          : rejected('none of these shards has the data of this cluster');
       await this.open(stores, file);
+      await passOnRestoreMark(stores);
       await raiseFormat(stores);
     } catch (error) {
       if (error instanceof ClusterMismatch) throw rejected(error.message);

@@ -48,6 +48,8 @@ export interface Settings extends FoundTraces {
   readonly front: 'auto' | 'uws' | 'node';
   /** Absolute path of the shards file. Without one, embedded shards under `data` are used. */
   readonly shards: string | undefined;
+  /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */
+  readonly clusterId: string | undefined;
   /** Where this process runs, if the shards file has places. */
   readonly region: string | undefined;
   /** Absolute path. */
@@ -154,6 +156,7 @@ function parsed<Value>(allowed: string, parse: (value: string) => Value | undefi
 }
 
 const REGION_NAME = 'a name of 1–32 characters a–z, 0–9 and -';
+const CLUSTER_ID = 'the 16 hex digits that holdfast shards status --json shows as cluster, quoted in YAML';
 const ADVERTISE = 'HOST:PORT with a port 1–65535, an IPv6 address in brackets';
 const ADVERTISE_NEEDED =
   'HOST:PORT at which other processes reach this one, required when host is a wildcard address';
@@ -269,6 +272,13 @@ const TABLE: readonly Setting[] = [
     text(ADVERTISE).refine((value) => parseAddress(value) !== undefined, ADVERTISE),
     'address at which other processes reach this one',
     'the listening address',
+  ),
+  setting(
+    'cluster-id',
+    '<id>',
+    text(CLUSTER_ID).regex(/^[0-9a-f]{16}$/, CLUSTER_ID),
+    'id of the cluster that the shards must have; empty shards then stop the start',
+    'the cluster that the data folder has recorded',
   ),
   setting(
     'cluster-key',
@@ -460,6 +470,7 @@ export function readSettings(
     host: withoutBrackets(value('host', HOST)),
     front: value<Settings['front']>('front', 'auto'),
     shards: value<string | undefined>('shards', undefined),
+    clusterId: value<string | undefined>('cluster-id', undefined),
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),
     keys: value<string | undefined>('keys', undefined),

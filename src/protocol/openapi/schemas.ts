@@ -299,6 +299,7 @@ export const shardRestored = z.object({
   slots: count,
   waitMs: durationMs,
   waitFrom: z.enum(['stated', 'noted', 'unnoted']).optional(),
+  paused: z.boolean().optional().describe('The request has paused the moves of slots'),
 });
 
 const restartWarnings = z.array(z.string()).describe('Settings that take effect only after a restart');

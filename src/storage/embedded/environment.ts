@@ -31,6 +31,7 @@ import { isMainThread } from 'node:worker_threads';
 import type { RootDatabase, RootDatabaseOptionsWithPath } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { inheritOwner } from '../owned-files.ts';
 import { ShardError, type ShardOutcome } from '../store.ts';
 import { checkDataFile, dataFileOf } from './data-file.ts';
 import { DiskGuard } from './disk-guard.ts';
@@ -117,6 +118,7 @@ export class Environment {
       eventTurnBatching: false,
     };
     this.db = lmdb().open<Uint8Array, Buffer>(options);
+    for (const path of [folder, dataFileOf(folder), join(folder, 'lock.mdb')]) inheritOwner(path);
     if (isNew) flushFolders(folder);
     this.checkFormat();
   }

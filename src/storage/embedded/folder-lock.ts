@@ -33,6 +33,7 @@ import {
 } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { inheritOwner } from '../owned-files.ts';
 
 export interface FolderLock {
   /** Releases the folder. Close all stores in it first. */
@@ -84,6 +85,7 @@ export function lockFolder(folder: string): FolderLock {
       );
     }
     writeHolder(descriptor);
+    inheritOwner(path);
   } catch (error) {
     closeSync(descriptor);
     throw error;

@@ -22,8 +22,11 @@ export interface Maintenance {
 export interface Copier {
   /** The file of a shard's copy, relative to the backup's folder and with `/` as separator. */
   fileOf(shard: ShardSettings): string;
-  /** The copy has all commits that were made before the call. Returns false if there is nothing to copy. */
-  copy(shard: ShardSettings): Promise<boolean>;
+  /**
+   * The copy has all commits that were made before the call. Returns false if there is nothing to copy.
+   * @param revision a revision that the shard is known to have reached, or 0
+   */
+  copy(shard: ShardSettings, revision: number, warn: (warning: string) => void): Promise<boolean>;
   /** Opens a finished copy as a store while `work` runs. Undefined if only a server can open the copies. */
   withCopy?<Result>(shard: ShardSettings, work: (store: ShardStore) => Promise<Result>): Promise<Result>;
   close?(): void;

@@ -4,14 +4,13 @@
  */
 import { Buffer } from 'node:buffer';
 import type { ShardStore } from '../store.ts';
+import { compareMarks, type RestoreMark } from './restore-mark.ts';
 
 const ID_KEY = 'holdfast/shard-id';
 
-export interface ShardPosition {
+export interface ShardPosition extends RestoreMark {
   /** Identifies the shard's data. A new shard that reuses the name gets a different id. */
   readonly id: string;
-  /** How often the cluster had accepted a shard that had gone back in time. */
-  readonly restores: number;
   /** Revision of the last commit. */
   readonly revision: number;
 }
@@ -40,6 +39,5 @@ export async function shardId(store: ShardStore, next: string): Promise<string> 
 
 /** True if a shard at `now` is an older copy of what it was at `before`. */
 export function isOlder(now: ShardPosition, before: ShardPosition): boolean {
-  if (now.restores !== before.restores) return now.restores < before.restores;
-  return now.revision < before.revision;
+  return (compareMarks(now, before) || now.revision - before.revision) < 0;
 }

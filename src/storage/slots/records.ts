@@ -281,6 +281,8 @@ export interface HaltedRecord {
    * a worker first sees the field. Versions that don't support the field keep the shard halted.
    */
   readonly emptyWaitMs?: number;
+  /** The checksum of the backup file that `holdfast shards restore` has found in the shard. */
+  readonly backup?: string | undefined;
 }
 
 export interface EvictedRecord {

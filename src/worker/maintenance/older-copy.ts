@@ -16,17 +16,18 @@
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { eachChangedAfter, type KeyValue, ShardError, type ShardStore } from '../../storage/store.ts';
-import { EMPTY, haltShard } from '../../storage/slots/halt.ts';
+import { EMPTY, haltShard, WAITING_KEY } from '../../storage/slots/halt.ts';
 import { isOlder, shardId, type ShardPosition } from '../../storage/slots/positions.ts';
 import {
   CLUSTER_KEY,
+  decodeClusterRecord,
   decodeHalted,
-  decodeRestores,
   HALTED_KEY,
   RESTORES_KEY,
   SLOT_PREFIX,
   type TermRecord,
 } from '../../storage/slots/records.ts';
+import { readMark } from '../../storage/slots/restore-mark.ts';
 import type { Term } from '../ownership/term.ts';
 import type { ShardPositions } from './shard-positions.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
@@ -67,6 +68,10 @@ export class OlderCopyDetector {
    */
   private position: ShardPosition | undefined;
   private rememberedAt = -Infinity;
+  /** The id of the cluster that this worker first found in the shard. */
+  private cluster: string | undefined;
+  /** The mod revision of WAITING_KEY, and when this worker first saw it. */
+  private waiting = { modRevision: 0, since: -Infinity };
 
   constructor(store: ShardStore, view: SlotView, clock: Clock, positions: ShardPositions | undefined) {
     this.store = store;
@@ -114,10 +119,15 @@ export class OlderCopyDetector {
     const page = await this.store.range(HALTED_KEY, `${HALTED_KEY}\0`, { limit: 1 });
     if (page.entries.length > 0) await this.stayHalted(page.entries[0]);
     this.compareRevision(page.revision);
-    if ((await this.store.get(CLUSTER_KEY)) === undefined) {
+    const cluster = await this.store.get(CLUSTER_KEY);
+    if (cluster === undefined) {
       // The shard may be new. There is nothing to serve until it has been given slots.
       if (this.revision === 0) throw new ShardError('rejected', EMPTY);
       this.found = EMPTY;
+    } else {
+      const { id } = decodeClusterRecord(cluster.value);
+      this.cluster ??= id;
+      if (id !== this.cluster) this.found = `cluster ${id} has replaced cluster ${this.cluster} in its store`;
     }
     if (this.position === undefined && this.positions !== undefined)
       await this.comparePosition(this.positions);
@@ -135,6 +145,7 @@ export class OlderCopyDetector {
    */
   private async stayHalted({ value, modRevision }: KeyValue): Promise<void> {
     const { reason, waitMs, emptyWaitMs } = decodeHalted(value);
+    if (this.positions !== undefined && this.store.engine.isShared) await this.showWaiting();
     const now = this.clock.now();
     this.haltedSince ??= now;
     this.emptySince = emptyWaitMs === undefined ? undefined : (this.emptySince ?? now);
@@ -145,6 +156,17 @@ export class OlderCopyDetector {
     const compares = [{ key: HALTED_KEY, modRevision }];
     await this.store.txn({ compares, changes: [{ delete: HALTED_KEY }] });
     this.forget();
+  }
+
+  /** Lets `holdfast shards restore` see that a process runs. All workers share one key, to keep writes rare. */
+  private async showWaiting(): Promise<void> {
+    const { store, clock } = this;
+    const modRevision = (await store.get(WAITING_KEY))?.modRevision ?? 0;
+    if (modRevision !== this.waiting.modRevision) this.waiting = { modRevision, since: clock.now() };
+    if (modRevision !== 0 && clock.now() - this.waiting.since < LIMITS.leaseTtlMs / 4) return;
+    const lease = await store.grantLease(LIMITS.leaseTtlMs);
+    const changes = [{ put: WAITING_KEY, value: new Uint8Array(0), lease }];
+    await store.txn({ compares: [{ key: WAITING_KEY, modRevision }], changes });
   }
 
   /**
@@ -166,9 +188,8 @@ export class OlderCopyDetector {
   private async comparePosition(positions: ShardPositions): Promise<void> {
     const id = await shardId(this.store, positions.newId());
     const remembered = await positions.read(this.store.name, id);
-    const { entries, revision } = await this.store.range(RESTORES_KEY, `${RESTORES_KEY}\0`, { limit: 1 });
-    const restores = entries.length === 0 ? 0 : decodeRestores(entries[0].value);
-    const now = { id, restores, revision };
+    const { revision } = await this.store.range(RESTORES_KEY, `${RESTORES_KEY}\0`, { limit: 1 });
+    const now = { id, ...(await readMark(this.store)).mark, revision };
     const newer = remembered.find((before) => isOlder(now, before));
     if (newer !== undefined)
       this.report(`the store is at revision ${revision}, but was at ${newer.revision} before`);

@@ -1,4 +1,4 @@
-/** `holdfast shards backup` with embedded shards, and the restore of docs/operating/backups.md. */
+/** `holdfast shards backup` with embedded shards, and a restore by hand with `shards restored`. */
 import { cpSync, existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';

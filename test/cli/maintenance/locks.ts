@@ -61,11 +61,12 @@ export function verifiedFiles(backup: string): string[] {
 }
 
 /** Checks that the locks "kept" are held, and that the locks "lost" get higher tokens than in `lost`. */
-export async function expectRestored(server: HoldfastServer, lost: readonly Result[]): Promise<void> {
+export async function expectRestored(server: HoldfastServer, lost: readonly Result[]): Promise<Result[]> {
   await expect.poll(async () => statusesOf(await acquireAll(server, 'kept'))).toEqual([409]);
   await server.serving();
   const again = await acquireAll(server, 'lost');
   expect(again).toHaveLength(lost.length);
   for (const [i, { fencingToken }] of again.entries())
     expect(fencingToken).toBeGreaterThan(lost[i].fencingToken!);
+  return again;
 }

@@ -1,19 +1,24 @@
 /**
- * `holdfast doctor`, `shards backup` and `shards defrag` against real etcd. The tests of a group share their
- * servers, and build on each other.
+ * `holdfast doctor`, `shards backup`, `restore` and `defrag` against real etcd. The tests of a group share
+ * their servers, and build on each other.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Etcd3 } from 'etcd3';
+import { AlarmAction, AlarmType } from 'etcd3/lib/rpc.js';
+import fc from 'fast-check';
 import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
+import { saveSnapshot } from '../../../src/storage/etcd/maintenance/snapshot.ts';
+import { readSnapshot } from '../../../src/storage/etcd/maintenance/snapshot-file.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { type EtcdCluster, leaderOf, PROVISION_MS, startTestEtcd } from '../../servers/etcd.ts';
+import { type EtcdCluster, leaderOf, PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
 import {
   type HoldfastServer,
+  ROOT,
   spawnHoldfast,
   startHoldfast,
   temporaryFolder,
@@ -183,7 +188,17 @@ describe.skipIf(etcdMissing)('a shard of three members and a small one', () => {
       await server.serving();
       const lost = await acquireAll(server, 'lost');
       expect(statusesOf(lost)).toEqual([201]);
-      await server.kill();
+      const restore = (): Promise<Ran> => shards('restore saved --shards both.yaml --longest-ttl 1s');
+      const running = { code: 69, stderr: expect.stringContaining('is still running') };
+      expect((await underLoad(server, 'busy', restore))[0]).toMatchObject(running);
+      await server.stop();
+      const { code, stderr } = await restore();
+      expect([code, stderr]).toEqual([65, expect.stringContaining('s1 has older or newer data')]);
+      const unit = readFileSync(join(ROOT, 'deploy/systemd/holdfast-etcd.service'), 'utf8');
+      const docs = readFileSync(join(ROOT, 'docs/operating/backups.md'), 'utf8');
+      const unitFlags = unit.match(/--(name|data-dir|initial-[\w-]+)=\S+/g)!;
+      for (const text of [stderr, docs])
+        for (const flag of unitFlags) expect(text.replaceAll('"', '')).toContain(flag.replace('=', ' '));
       const members = [...three.members, ...small.members];
       await Promise.all(members.map((member) => member.kill()));
       // Nothing is left that could reveal the restore.
@@ -209,15 +224,61 @@ describe.skipIf(etcdMissing)('a shard of three members and a small one', () => {
         }
       }
       await Promise.all(members.map((member) => member.start()));
+      expect(await shards('restore saved --shards both.yaml --longest-ttl 1h')).toMatchObject({ code: 0 });
+      // A process that waits for the old locks to expire has no term.
       server = await spawnHoldfast(options());
-      await server.listening();
-      for (const name of ['s0', 's1']) {
-        const ran = await shards(`restored ${name} --unnoticed --longest-ttl 1s --url ${server.url}`);
-        expect(ran).toMatchObject({ code: 0 });
-      }
+      await expect.poll(() => server.output).toContain('will be served in');
+      expect(await restore()).toMatchObject(running);
+      await server.kill();
+      expect(await restore()).toMatchObject({ code: 0, stderr: '' });
+      server = await startHoldfast(options());
       await expectRestored(server, lost);
     },
   );
+});
+
+describe.skipIf(etcdMissing)('a snapshot', () => {
+  let etcd: EtcdCluster;
+  let client: Etcd3;
+  const warnings: string[] = [];
+  const save = (revision: number): Promise<void> =>
+    saveSnapshot(shardOn(etcd), at('one.db'), revision, (warning) => warnings.push(warning));
+  beforeAll(async () => {
+    etcd = await startTestEtcd();
+    client = new Etcd3({ hosts: [...etcd.endpoints] });
+  }, PROVISION_MS);
+  afterAll(async () => {
+    client?.close();
+    await etcd?.stop();
+  });
+
+  it('has the keys and the revision that etcd reports, and is rejected if it is behind', async () => {
+    const change = fc.tuple(fc.nat(40), fc.constantFrom(undefined, 0, 100, 20_000));
+    for (const numRuns of [1, 5, 200, 20]) {
+      for (const [key, bytes] of fc.sample(change, { seed: numRuns, numRuns }))
+        await (bytes === undefined
+          ? client.delete().key(`k${key}`)
+          : client.put(`k${key}`).value(Buffer.alloc(bytes)));
+      const { header, kvs } = await client.getAll().exec();
+      const revision = Number(header.revision);
+      if (numRuns === 20) await client.kv.compact({ revision, physical: true });
+      await save(revision);
+      const keys = new Map(kvs.map((one) => [one.key.toString(), Number(one.mod_revision)]));
+      expect(readSnapshot(at('one.db'))).toEqual({ revision, keys });
+      await expect(save(revision + 1)).rejects.toThrow(`ends at revision ${revision},`);
+    }
+    writeFileSync(at('cut.db'), readFileSync(at('one.db')).subarray(0, 40_000));
+    expect(() => readSnapshot(at('cut.db'))).toThrow('is truncated');
+  });
+
+  it('comes with a warning from a full member, and is rejected from a corrupt one', async () => {
+    const memberID = (await client.maintenance.status()).header.member_id;
+    await client.maintenance.alarm({ action: AlarmAction.Activate, memberID, alarm: AlarmType.Nospace });
+    await save(1);
+    expect(warnings).toEqual([expect.stringContaining('NOSPACE')]);
+    await client.maintenance.alarm({ action: AlarmAction.Activate, memberID, alarm: AlarmType.Corrupt });
+    await expect(save(1)).rejects.toThrow(/corrupt/i);
+  });
 });
 
 describe.skipIf(etcdMissing)('a shard with TLS and users', () => {

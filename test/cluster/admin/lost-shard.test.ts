@@ -128,10 +128,8 @@ it('recreates no slot until every living worker has given up the shard', async (
   const clock = new SimClock(cluster.scheduler, new Random(2), 1).for(new Domain('operator'));
   const options = {
     longestTtlMs: 1_000,
-    restoresKnown: 0,
     id: 'a'.repeat(16),
     clock,
-    now: () => clock.now(),
   };
   const ended = declareLost(empty, undefined, [other], options).catch(String);
   await run(cluster, LIMITS.givenUpMs + 2_000);
@@ -165,8 +163,7 @@ describe('a shard that was alone in its place', () => {
   const recordOf = async (store: ShardStore): Promise<ClusterRecord> =>
     decodeClusterRecord((await store.get(CLUSTER_KEY))!.value);
   const declare = (store: ShardStore, other: ShardStore): ReturnType<typeof declareLost> => {
-    const now = (): number => systemClock.now();
-    const options = { longestTtlMs: 1_000, restoresKnown: 0, id: randomHex(8), clock: systemClock, now };
+    const options = { longestTtlMs: 1_000, id: randomHex(8), clock: systemClock };
     return declareLost(store, store.name, [other], options);
   };
 

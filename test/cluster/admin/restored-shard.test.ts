@@ -45,9 +45,9 @@ async function accept(rig: WorkerRig, others: readonly ShardStore[] = [], waitMs
   const id = `0operator${rig.now}`;
   const accepted = acceptRestored(connection, others, {
     waitMs,
-    restoresKnown: 0,
     id,
-    now: () => rig.now,
+    // The wall clock is stuck at 1970, so only the count of restores raises the tokens.
+    clock: { now: () => rig.now, wallMs: () => 0 },
   });
   let done = false;
   accepted.then(
@@ -94,7 +94,7 @@ it('grants nothing before the longest TTL has passed, and then only higher fenci
   for (const [i, slot] of slots.entries()) {
     const other = acquire(slot, 'somebody-else-0123456789', { name: `kept ${slot}` });
     expect((await ownerOf(workers, slot).ask(other)).status).toBe(409);
-    expect(await take(workers, slot, `lost ${slot}`)).toBeGreaterThan(lost[i] + RAISE - 2);
+    expect(await take(workers, slot, `lost ${slot}`)).toBeGreaterThan(Math.max(lost[i], RAISE));
   }
   end(rig);
 });

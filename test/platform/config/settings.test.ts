@@ -130,6 +130,7 @@ describe('readSettings', () => {
       'kafka-key',
       'kafka-compression',
       'traces-share',
+      'cluster-id',
       'cluster-key',
       'tls-cert',
       'tls-key',

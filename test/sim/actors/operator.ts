@@ -30,9 +30,9 @@ export function declareStoreLost(cluster: Cluster, store: ModelStore, random: Ra
   const declare = async (): Promise<void> => {
     while (!isDone()) {
       // The operator does not know the clients' TTLs, but the other stores have recorded them.
-      const options = { longestTtlMs: undefined, restoresKnown: 0, id: random.hex(8), clock };
+      const options = { longestTtlMs: undefined, id: random.hex(8), clock };
       try {
-        await declareLost(lost, undefined, others, { ...options, now: () => clock.now() });
+        await declareLost(lost, undefined, others, options);
       } catch (error) {
         scheduler.note(`${domain.name}: ${String(error)}`);
         await sleep(clock, AGAIN_MS);

@@ -12,7 +12,7 @@ import { type CallOptions, type ChannelCredentials, credentials, Metadata, statu
 import type { ServiceError } from '@grpc/grpc-js';
 import { Host } from 'etcd3/lib/connection-pool.js';
 import { AlarmAction, AlarmType, ClusterClient, KVClient, MaintenanceClient } from 'etcd3/lib/rpc.js';
-import type { IAlarmMember, ICallable, IMember, ISnapshotResponse } from 'etcd3/lib/rpc.js';
+import type { IAlarmMember, ICallable, IMember, ISnapshotResponse, IStatusResponse } from 'etcd3/lib/rpc.js';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { EtcdMember } from './member.ts';
 
@@ -47,6 +47,8 @@ export class EtcdAdmin implements ICallable<Host> {
       credentialsOf(member),
       {
         'grpc.enable_http_proxy': 0,
+        // Each instance gets a new connection, which a load balancer may give to another member.
+        'grpc.use_local_subchannel_pool': 1,
         'grpc.default_authority': url.replace(/^https?:\/\//, ''),
         'grpc.ssl_target_name_override': isIP(host) === 0 ? host : 'etcd',
       },
@@ -55,6 +57,11 @@ export class EtcdAdmin implements ICallable<Host> {
 
   async members(): Promise<IMember[]> {
     return (await new ClusterClient(this).memberList({}, within(LIMITS.adminCallMs))).members;
+  }
+
+  /** Uses the same connection as `alarms` and `snapshot`. */
+  status(): Promise<IStatusResponse> {
+    return this.maintenance.status(within(LIMITS.adminCallMs));
   }
 
   async alarms(): Promise<IAlarmMember[]> {

@@ -10,8 +10,9 @@ const fileOf = ({ name }: ShardSettings): string => `${name}.db`;
 export const ETCD_MAINTENANCE: Maintenance = {
   openCopier: (_, backupFolder) => ({
     fileOf,
-    copy: async (shard) => {
-      await (await import('./snapshot.ts')).saveSnapshot(shard, join(backupFolder, fileOf(shard)));
+    copy: async (shard, revision, warn) => {
+      const { saveSnapshot } = await import('./snapshot.ts');
+      await saveSnapshot(shard, join(backupFolder, fileOf(shard)), revision, warn);
       return true;
     },
   }),

@@ -1,0 +1,84 @@
+/** Checks the etcd shards before a restore. Only `etcdutl`, on each member's machine, can load a snapshot. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { LIMITS } from '../../../platform/limits.ts';
+import { readSnapshot } from '../../../storage/etcd/maintenance/snapshot-file.ts';
+import { WAITING_KEY } from '../../../storage/slots/halt.ts';
+import {
+  decodeHalted,
+  decodeTermRecord,
+  HALTED_KEY,
+  JOURNAL_PREFIX,
+  SLOT_PREFIX,
+  TERM_PREFIX,
+} from '../../../storage/slots/records.ts';
+import { eachEntry, type KeyValue, type ShardStore } from '../../../storage/store.ts';
+import { shellLine } from '../../dev/processes.ts';
+import { CommandError, Exit } from '../../exit.ts';
+
+/** The data folder in deploy/systemd/holdfast-etcd.service. */
+const ETCD_FOLDER = '/var/lib/holdfast-etcd';
+
+/**
+ * Fails if a process serves the shard, or waits for its halt to end. A snapshot brings back the keys of
+ * processes that are long gone, so this waits for their leases to expire.
+ * @throws CommandError, ShardError
+ */
+export async function checkUnused(store: ShardStore): Promise<void> {
+  const until = performance.now() + LIMITS.restoredLeasesMs;
+  for (let first: number | undefined; ; await pause(LIMITS.termPollMs)) {
+    const signs: KeyValue[] = [];
+    for (const prefix of [TERM_PREFIX, WAITING_KEY])
+      await eachEntry(store, prefix, {}, (entry) => void signs.push(entry));
+    if (signs.length === 0) return;
+    const [{ key, value, modRevision }] = signs.sort((a, b) => b.modRevision - a.modRevision);
+    first ??= modRevision;
+    if (modRevision <= first && performance.now() < until) continue;
+    const who = key.startsWith(TERM_PREFIX) ? `process ${decodeTermRecord(value).address}` : 'a process';
+    throw new CommandError(
+      Exit.unavailable,
+      `${who} is still running on shard ${store.name}: stop all Holdfast processes first`,
+    );
+  }
+}
+
+/**
+ * Whether the shard has exactly the slots and journals of the snapshot, or had them when an earlier run of
+ * the command halted it. Its revision can't tell, because expiring leases and `--bump-revision` raise it.
+ * @throws CommandError, ShardError
+ */
+export async function hasSnapshot(store: ShardStore, path: string, sha256: string): Promise<boolean> {
+  const halted = await store.get(HALTED_KEY);
+  if (halted !== undefined && decodeHalted(halted.value).backup === sha256) return true;
+  const prefixes = [SLOT_PREFIX, JOURNAL_PREFIX];
+  const saved = keysOf(path).filter(([key]) => prefixes.some((prefix) => key.startsWith(prefix)));
+  const found = new Map<string, number>();
+  for (const prefix of prefixes)
+    await eachEntry(
+      store,
+      prefix,
+      { keysOnly: true },
+      ({ key, modRevision }) => void found.set(key, modRevision),
+    );
+  return found.size === saved.length && saved.every(([key, modRevision]) => found.get(key) === modRevision);
+}
+
+function keysOf(path: string): [string, number][] {
+  try {
+    return [...readSnapshot(path).keys];
+  } catch (error) {
+    throw new CommandError(Exit.dataError, (error as Error).message, { cause: error });
+  }
+}
+
+/** The commands that load a snapshot into the members of deploy/systemd/holdfast-etcd.service. */
+export function loadingSteps(shard: string, path: string, stamp: string): string {
+  const peers = [1, 2, 3].map((i) => `m${i}=http://\${M${i}}:2380`).join(',');
+  return `As root, on all etcd members of shard ${shard}:
+  systemctl stop holdfast-etcd
+Then copy the snapshot to each of them, and run:
+  . /etc/holdfast/etcd.env
+  [ ! -e ${ETCD_FOLDER}/member ] || mv ${ETCD_FOLDER}/member ${ETCD_FOLDER}.replaced.${stamp}
+  etcdutl snapshot restore ${shellLine([path])} --data-dir ${ETCD_FOLDER} --name "\${NAME}" --initial-cluster "${peers}" --initial-cluster-token holdfast --initial-advertise-peer-urls "http://\${ADDRESS}:2380"
+  chown -R holdfast: ${ETCD_FOLDER}
+  systemctl start --no-block holdfast-etcd`;
+}

@@ -1,0 +1,28 @@
+/** Reads which cluster a shard belongs to, and which shards that cluster has. */
+import type { ShardStore } from '../store.ts';
+import { CLUSTER_KEY, type ClusterRecord, decodeClusterRecord, PLAN_KEY } from './records.ts';
+import { decodePlan, firstShards, type ShardsPlan } from './shards-plan.ts';
+
+/** What a shard says about its cluster. */
+export interface Membership {
+  /** Undefined if the shard is empty. */
+  readonly cluster: ClusterRecord | undefined;
+  readonly plan: ShardsPlan | undefined;
+}
+
+/** Only reads. @throws ShardError */
+export async function readMembership(store: Pick<ShardStore, 'get'>): Promise<Membership> {
+  const [cluster, plan] = await Promise.all([store.get(CLUSTER_KEY), store.get(PLAN_KEY)]);
+  return { cluster: cluster && decodeClusterRecord(cluster.value), plan: plan && decodePlan(plan.value) };
+}
+
+export function newestPlan(found: readonly Membership[]): ShardsPlan | undefined {
+  return found.flatMap(({ plan }) => plan ?? []).sort((a, b) => b.version - a.version)[0];
+}
+
+/** Returns the names of the shards that may have slots. */
+export function memberNames(found: readonly Membership[]): string[] {
+  const first = found.flatMap(({ cluster }) => (cluster?.born ? firstShards(cluster) : []));
+  const members = newestPlan(found)?.shards ?? first.filter(({ weight }) => weight > 0);
+  return [...new Set(members.map(({ name }) => name))];
+}
