@@ -437,7 +437,11 @@ export const LIMITS = {
   trailGroupBytes: 256 * KiB,
   /** The audit log flushes its buffered events at this age or size. A query flushes them immediately. */
   auditGroupMs: 4_000,
-  auditGroupBytes: 32 * MiB,
+  auditGroupBytes: 64 * MiB,
+  /** Size of an event's JSON. A record has at most about 2 KiB of strings, and escaping makes a byte six. */
+  auditEventBytesMax: 16 * KiB,
+  /** Addresses, principals and session hashes that the audit thread keeps decoded, of each kind. */
+  auditDecodedMax: 8_192,
   /**
    * Positions that a reader remembers in order to delete what all readers have passed: one per second for a
    * quarter of an hour, then fewer.
