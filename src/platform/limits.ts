@@ -135,6 +135,8 @@ export const LIMITS = {
   /** Open waits and watches per process, and per socket. Each keeps its request, about 500 B. */
   standingMax: 131_072,
   socketStandingMax: 16_384,
+  /** Each of the two logs of waits without a first response holds about 16,000: 50 ms at the peak rate. */
+  firstAttemptsBytes: 2 * MiB,
   /**
    * Load shedding thresholds for the expected time that an op queues for its worker. New acquires are
    * rejected first, then reads and other ops, then renewals. After queueing, a response takes up to two more
