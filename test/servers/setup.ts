@@ -8,7 +8,12 @@ import type { TestProject } from 'vitest/node';
 import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { providePorcupine } from '../proofs/porcupine.ts';
-import { provideGo, provideStaticcheck, provideVirtualEnvironment } from './programs/languages.ts';
+import {
+  provideGo,
+  provideStaticcheck,
+  provideVirtualEnvironment,
+  PYTHON_HOSTS,
+} from './programs/languages.ts';
 import { provideTool } from './programs/table.ts';
 import { ROOT } from './holdfast.ts';
 import { provideRelease, RELEASES } from './release.ts';
@@ -22,6 +27,7 @@ const PROGRAMS = {
   PROMETHEUS: () => provideProgram('prometheus'),
   ALERTMANAGER: () => provideTool('alertmanager'),
   PYTHON_TOOLS: () => provideVirtualEnvironment(),
+  PYTHON_HOSTS: () => provideVirtualEnvironment(PYTHON_HOSTS),
   GO: provideGo,
   STATICCHECK: provideStaticcheck,
   PORCUPINE: providePorcupine,
@@ -36,7 +42,7 @@ const NEEDS: Readonly<Record<string, readonly Program[]>> = {
   audit: ['ETCD', 'KAFKA_SERVER', 'POSTGRES_SERVER'],
   tools: ['ETCD', 'HAPROXY', 'KAFKA_SERVER', 'POSTGRES_SERVER', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER'],
   bench: ['ETCD', 'REDIS_SERVER'],
-  clients: ['ETCD', 'PYTHON_TOOLS', 'GO', 'STATICCHECK'],
+  clients: ['ETCD', 'PYTHON_TOOLS', 'PYTHON_HOSTS', 'GO', 'STATICCHECK'],
 };
 
 export default async function setup({ name: group }: TestProject): Promise<void> {

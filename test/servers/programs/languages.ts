@@ -7,6 +7,19 @@ import { cachedInPlace, goBuild, installed } from '../../../src/cli/dev/programs
 /** The Python client's only dependency. */
 export const WEBSOCKETS = 'websockets==17.4';
 const PYTHON_TOOLS = [WEBSOCKETS, 'hatchling==1.33.0', 'mypy==2.5.0', 'pytest==9.2.0', 'ruff==0.17.8'];
+/** The programs in which the Python client is tested. pip compiles uWSGI. */
+export const PYTHON_HOSTS = [
+  WEBSOCKETS,
+  'celery==5.7.0',
+  'django==5.2.20',
+  'fastapi==0.168.5',
+  'gevent==26.9.0',
+  'gunicorn==27.0.1',
+  // gunicorn's gevent worker imports it.
+  'packaging==26.4',
+  'uvicorn==0.58.0',
+  'uwsgi==2.0.31',
+];
 
 /** Returns the interpreter of a virtual environment that has these packages. */
 export async function provideVirtualEnvironment(packages: readonly string[] = PYTHON_TOOLS): Promise<Binary> {
