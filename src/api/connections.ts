@@ -14,6 +14,7 @@ import type { Op } from '../platform/op.ts';
 import { ResponseBytes } from '../protocol/binary/response.ts';
 import type { Rejecter } from '../cluster/routing/rejecter.ts';
 import { GROUP_HEAD_BYTES } from '../worker/channel/messages.ts';
+import type { OpenRequest, Responder } from './multi-step/coordination.ts';
 
 export interface Connection {
   /** Receives complete responses, stored back to back in source[at, end). */
@@ -21,6 +22,13 @@ export interface Connection {
   /** Rejects an op that never reached a worker. The response is buffered until `flush`. */
   reject(id: number, code: ErrorCode): void;
   flush(): void;
+  /**
+   * Only for connections that call `Waits.begin`: the wait `op` no longer counts as their open request.
+   * Its responses go to the returned Responder.
+   */
+  trackWait?(op: Op, handle: OpenRequest): Responder;
+  /** Called before `responses`, if these are the final responses to waits that were never tracked. */
+  waitsDecided?(source: ResponseBytes, at: number, end: number): void;
   /** Only for links from other processes: see Rejecter.notOwner. */
   notOwner?(op: Op): void;
   /** Only for the connection of waits and watches: see Rejecter.isCancelled. */
@@ -72,6 +80,10 @@ export class Connections implements Rejecter {
     } while (this.byNumber.has(this.next));
     this.byNumber.set(this.next, connection);
     return this.next;
+  }
+
+  get(number: number): Connection | undefined {
+    return this.byNumber.get(number);
   }
 
   remove(number: number): void {

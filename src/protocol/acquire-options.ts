@@ -77,9 +77,23 @@ export const OPTIONS_BY_NAME: ReadonlyMap<string, AcquireOption> = new Map(
   ACQUIRE_OPTIONS.map((option) => [option.name, option]),
 );
 
+/**
+ * Whether all options are in range. Looking them up by name takes longer than parsing the rest of a
+ * request, so this repeats the declarations. A test compares the two.
+ */
+function isInRange(op: Op): boolean {
+  return (
+    op.mode <= DECLARATIONS.mode.max &&
+    op.limit <= DECLARATIONS.limit.max &&
+    op.waitMs <= DECLARATIONS.waitMs.max &&
+    op.lockDelayMs <= DECLARATIONS.lockDelayMs.max &&
+    op.permits <= DECLARATIONS.permits.max
+  );
+}
+
 /** Returns '', or an error message for the first option whose value is out of range. */
 export function checkOptionRanges(op: Op): string {
-  if (!op.hasOptions) return '';
+  if (isInRange(op)) return '';
   for (const { name, min, max, names } of ACQUIRE_OPTIONS) {
     const value = op[name];
     if (value === 0 || (value >= min && value <= max)) continue;
@@ -98,10 +112,9 @@ export function findOptionConflict(op: Op): { name: OptionName; detail: string }
     if (op.permits <= op.limit) return undefined;
     return { name: 'permits', detail: `permits must be at most the limit of ${op.limit}, not ${op.permits}` };
   }
-  for (const { name, isSemaphoreOnly } of ACQUIRE_OPTIONS) {
-    if (isSemaphoreOnly && op[name] !== 0) return { name, detail: `only a semaphore can have ${name}` };
-  }
-  return undefined;
+  if ((op.limit | op.permits) === 0) return undefined;
+  const { name } = ACQUIRE_OPTIONS.find((option) => option.isSemaphoreOnly && op[option.name] !== 0)!;
+  return { name, detail: `only a semaphore can have ${name}` };
 }
 
 /** Call after validation. `permits: 1` is the default, and must work beside versions without the option. */

@@ -1,4 +1,5 @@
 /** Byte buffers, integer accessors and the error for malformed input, shared by all codecs. */
+import { copyWords } from '../platform/byte-ranges.ts';
 
 /** The same bytes as an array and as a DataView; valid up to `length`. */
 export interface ByteSource {
@@ -13,6 +14,8 @@ export class ProtocolError extends Error {
 }
 
 const FIRST_CAPACITY = 4_096;
+/** Up to this size, a loop copies faster than `set` with a `subarray`. */
+const SHORT_BYTES_MAX = 128;
 
 /** A buffer that grows while it is written. `ensure` may replace `bytes` and `view`. */
 export class GrowingBytes implements ByteSource {
@@ -37,6 +40,15 @@ export class GrowingBytes implements ByteSource {
     larger.set(this.bytes.subarray(0, this.length));
     this.bytes = larger;
     this.view = new DataView(buffer);
+  }
+
+  /** Appends source[at, end). */
+  append(source: ByteSource, at: number, end: number): void {
+    const size = end - at;
+    this.ensure(size);
+    if (size <= SHORT_BYTES_MAX) copyWords(source.view, at, size, this.view, this.length);
+    else this.bytes.set(source.bytes.subarray(at, end), this.length);
+    this.length += size;
   }
 
   reset(): void {

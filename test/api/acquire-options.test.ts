@@ -12,7 +12,13 @@ import { CHUNK_BYTES_MIN, encodeCheckpoint } from '../../src/lock/journal/checkp
 import { describeCheckpoint, describeEntry } from '../../src/lock/journal/dump.ts';
 import { apply, Outcome } from '../../src/lock/machine.ts';
 import { Kind, Mode, Op, type OptionName } from '../../src/platform/op.ts';
-import { ACQUIRE_OPTIONS, type AcquireOption, OPTIONS_BY_NAME } from '../../src/protocol/acquire-options.ts';
+import {
+  ACQUIRE_OPTIONS,
+  type AcquireOption,
+  checkOptionRanges,
+  findOptionConflict,
+  OPTIONS_BY_NAME,
+} from '../../src/protocol/acquire-options.ts';
 import { writeRequest } from '../../src/protocol/binary/request.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { acquireBody, batchItem } from '../../src/protocol/openapi/schemas.ts';
@@ -136,6 +142,14 @@ describe.each(ACQUIRE_OPTIONS)('the option $name', (option) => {
     const tooLarge = { ...json, [option.name]: option.max + 1 };
     const { body } = await call(owner, 'POST', '/v1/locks/too-large', tooLarge);
     expect(body).toMatchObject({ code: 'bad_request', errors: [{ pointer: `/${option.name}` }] });
+    expect(checkOptionRanges(Object.assign(new Op(), { [option.name]: option.max + 1 }))).toContain(
+      option.name,
+    );
+  });
+
+  test('needs a semaphore only if it is declared so', () => {
+    const conflict = findOptionConflict(Object.assign(new Op(), { [option.name]: 1 }));
+    expect(conflict !== undefined).toBe(option.isSemaphoreOnly ?? false);
   });
 
   test(`is ${option.isStored ? '' : 'not '}stored in the journal and in checkpoints`, () => {

@@ -189,8 +189,12 @@ export class BinarySocket {
     socket.on('message', (data: Buffer) => this.received(data));
   }
 
-  static async open(url: string, headers: Record<string, string> = {}): Promise<BinarySocket> {
-    return new BinarySocket(await open(url, ['holdfast.v1.bin'], headers));
+  static async open(
+    url: string,
+    headers: Record<string, string> = {},
+    protocol = 'holdfast.v1.bin',
+  ): Promise<BinarySocket> {
+    return new BinarySocket(await open(url, [protocol], headers));
   }
 
   async ask(request: BinaryRequest): Promise<BinaryResponse> {

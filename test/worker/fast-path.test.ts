@@ -72,6 +72,19 @@ function anOp(epoch: number): fc.Arbitrary<SlotOp> {
     });
 }
 
+/** Few random renewals have the holder's token and principal. */
+function withRenewal(op: SlotOp): SlotOp[] {
+  const noOptions = {
+    mode: 'exclusive',
+    limit: 0,
+    permits: 0,
+    waitMs: 0,
+    lockDelayMs: 0,
+    attempt: 0,
+  } as const;
+  return [op, { ...op, ...noOptions, kind: 'renew', ttlMs: 1_500, metadata: '' }];
+}
+
 interface Step {
   readonly ops: readonly SlotOp[];
   /** How long ago the front received the ops. */
@@ -83,7 +96,12 @@ interface Step {
 const aHistory = fc.tuple(
   ...Array.from({ length: 24 }, (_, i) =>
     fc.record<Step>({
-      ops: fc.array(anOp(i >> 2), { maxLength: 16, size: 'max' }),
+      ops: fc
+        .array(fc.oneof({ weight: 9, arbitrary: fc.tuple(anOp(i >> 2)) }, anOp(i >> 2).map(withRenewal)), {
+          maxLength: 16,
+          size: 'max',
+        })
+        .map((ops) => ops.flat()),
       ageMs: rarely(0, 30, 9_000),
       thenMs: fc.constantFrom(0, 0, 0.3, 1, 5, 40, 1_005, 1_100),
     }),

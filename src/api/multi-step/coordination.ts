@@ -5,7 +5,7 @@
  * responses back.
  */
 import type { ErrorCode } from '../../platform/errors.ts';
-import type { Op } from '../../platform/op.ts';
+import { Kind, type Op } from '../../platform/op.ts';
 import type { ResponseBytes } from '../../protocol/binary/response.ts';
 import { isSessionKind } from '../../protocol/field-checks.ts';
 import type { Orphans } from '../orphans.ts';
@@ -44,6 +44,21 @@ export interface Coordinator {
   submit(op: Op, responder: Responder): OpenRequest | undefined;
 }
 
+/**
+ * Most waits find their lock free, so a wait starts without a Responder, as an open request of its
+ * connection. If its first response is final, the connection receives that like any other response.
+ * Otherwise the wait becomes tracked: see Connection.trackWait.
+ */
+export interface Waits extends Coordinator {
+  /**
+   * Sends a wait that has its client's connection and id, and overwrites both in `op`. Returns the id of
+   * its attempt, or 0 if there are too many waits.
+   */
+  begin(op: Op): number;
+  /** Tracks the wait now, so that it can be cancelled. Does nothing if it is tracked already or has ended. */
+  track(attempt: number): void;
+}
+
 /** Receives the response to an atomic batch: exactly one of these calls. */
 export interface BatchResponder {
   /**
@@ -74,17 +89,17 @@ export interface AtomicBatches {
 
 /** The coordinators of a process. */
 export interface Coordinators {
-  readonly waits: Coordinator;
+  readonly waits: Waits;
   readonly sessions: Coordinator;
   readonly atomic: AtomicBatches;
   readonly orphans: Orphans;
 }
 
 /**
- * Returns the coordinator for `op`, or undefined for a single op with one response, which goes directly to
- * routing.
+ * Returns the coordinator for `op`, or undefined for a single op, which goes directly to routing, or to
+ * `Waits.begin` if it has a `waitMs`.
  */
 export function coordinatorOf(op: Op, { waits, sessions }: Coordinators): Coordinator | undefined {
   if (op.sessionLength !== 0 || isSessionKind(op.kind)) return sessions;
-  return op.isWaitOrWatch ? waits : undefined;
+  return op.kind === Kind.watch ? waits : undefined;
 }

@@ -17,12 +17,14 @@ interface Owner {
 }
 
 /** Temporary errors: the slot will have a new owner soon, or its owner can be reached again. */
-const TEMPORARY: ReadonlySet<ErrorCode> = new Set([
+export const TEMPORARY: ReadonlySet<ErrorCode> = new Set([
   'moving',
   'shard_unavailable',
   'outcome_unknown',
   'draining',
 ]);
+
+const NO_RECORD = new BatchBytes(new ArrayBuffer(0));
 
 export class WaitOrWatch implements OpenRequest {
   /**
@@ -63,12 +65,11 @@ export class WaitOrWatch implements OpenRequest {
 
   private readonly owner: Owner;
   private readonly madeToken: boolean;
-  private record = new BatchBytes(new ArrayBuffer(0));
+  private record = NO_RECORD;
   private revision = -1;
 
-  constructor(owner: Owner, op: Op, responder: Responder, requestTimeoutMs: number) {
+  constructor(owner: Owner, op: Op, requestTimeoutMs: number) {
     this.owner = owner;
-    this.responder = responder;
     this.kind = op.kind;
     this.receivedAt = op.receivedAt;
     this.until = op.receivedAt + (op.kind === Kind.watch ? requestTimeoutMs : op.waitMs);

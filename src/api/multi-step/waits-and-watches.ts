@@ -8,6 +8,9 @@
  *    │                 ▼ moving, shard_unavailable, outcome_unknown, overloaded
  *    └──────────── retrying                 sent again after a delay, marked `resumed`
  *
+ * A wait gets this state only when it is queued, must be sent again or must end early. Until then it is
+ * one of the first attempts (first-attempts.ts).
+ *
  * Each attempt has its own id, so late responses to an earlier attempt are dropped. An
  * attempt with an unknown outcome may have acquired the lock. The next attempt finds
  * out, because it has the same token.
@@ -17,6 +20,7 @@
  * may have been granted just before. The cancellation is retried until it gets a response or the request
  * times out.
  */
+import { type Deliver, ResponseGroups } from '../../cluster/peers/response-groups.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
@@ -33,8 +37,9 @@ import {
 } from '../../protocol/binary/response.ts';
 import { RESPONSE_CODE_AT, isClaim, stateRevision } from '../../protocol/binary/response-peek.ts';
 import type { Connection, Connections } from '../connections.ts';
-import type { OpenRequest, Coordinator, Responder } from './coordination.ts';
-import { type Ending, WaitOrWatch } from './wait-or-watch.ts';
+import type { OpenRequest, Responder, Waits } from './coordination.ts';
+import { FIRST_ATTEMPT_MIN, FirstAttempts } from './first-attempts.ts';
+import { type Ending, TEMPORARY, WaitOrWatch } from './wait-or-watch.ts';
 
 export interface WaitsContext {
   readonly connections: Connections;
@@ -46,9 +51,12 @@ export interface WaitsContext {
 /** Never the id of an attempt. */
 const NONE = 0;
 
-export class WaitsAndWatches implements Connection, Coordinator {
+export class WaitsAndWatches implements Connection, Waits {
   private readonly context: WaitsContext;
   private readonly number: number;
+  private readonly firstAttempts = new FirstAttempts((attempt) => this.track(attempt));
+  /** The final responses to first attempts, by their clients' connections. */
+  private readonly groups = new ResponseGroups();
   private readonly all = new Set<WaitOrWatch>();
   /** Requests by the id of their open attempt, and by the id of their open cancellation. */
   private readonly attempts = new Map<number, WaitOrWatch>();
@@ -59,7 +67,13 @@ export class WaitsAndWatches implements Connection, Coordinator {
   private nextId = NONE;
   private rejections: { readonly id: number; readonly code: ErrorCode }[] = [];
   private readonly op = new Op();
+  private readonly trackedOp = new Op();
   private isDraining = false;
+  private readonly deliver: Deliver = (connection, source, at, end) => {
+    const { connections } = this.context;
+    connections.get(connection)?.waitsDecided?.(source, at, end);
+    connections.deliver(connection, source, at, end);
+  };
 
   constructor(context: WaitsContext) {
     this.context = context;
@@ -68,20 +82,44 @@ export class WaitsAndWatches implements Connection, Coordinator {
 
   /** Number of waits and watches, including those that are being cancelled. */
   get size(): number {
-    return this.all.size;
+    return this.all.size + this.firstAttempts.size;
   }
 
   submit(op: Op, responder: Responder): OpenRequest | undefined {
-    const { connections, routing, requestTimeoutMs } = this.context;
-    if (this.all.size >= LIMITS.standingMax || connections.full(1)) return undefined;
-    const request = new WaitOrWatch(this, op, responder, requestTimeoutMs);
-    this.all.add(request);
-    connections.open++;
+    if (this.size >= LIMITS.standingMax || this.context.connections.full(1)) return undefined;
+    const request = this.add(op);
+    request.responder = responder;
     this.beginAttempt(request, op, op.receivedAt);
-    if (this.isDraining) this.reject(op.id, 'draining');
-    else routing.submit(op);
+    this.sendFirst(op);
     // Stored after routing has set the slot.
     request.keep(op);
+    return request;
+  }
+
+  begin(op: Op): number {
+    if (this.size >= LIMITS.standingMax) return NONE;
+    const attempt = this.firstAttempts.add(op);
+    this.address(op, attempt);
+    this.sendFirst(op);
+    this.firstAttempts.setSlot(op.slot);
+    return attempt;
+  }
+
+  track(attempt: number): void {
+    const { firstAttempts, trackedOp: op } = this;
+    if (!firstAttempts.remove(attempt)) return;
+    firstAttempts.readRemoved(op);
+    const request = this.add(op);
+    // A connection has its waits tracked before it closes.
+    request.responder = this.context.connections.get(op.connection)!.trackWait!(op, request);
+    this.beginAttempt(request, op, op.receivedAt, attempt);
+    request.keep(op);
+  }
+
+  private add(op: Op): WaitOrWatch {
+    const request = new WaitOrWatch(this, op, this.context.requestTimeoutMs);
+    this.all.add(request);
+    this.context.connections.open++;
     return request;
   }
 
@@ -89,11 +127,27 @@ export class WaitsAndWatches implements Connection, Coordinator {
 
   responses(source: ResponseBytes, from: number, end: number): void {
     const { view } = source;
-    for (let at = from; at < end;) {
-      const next = at + view.getUint32(at, true);
-      this.responded(source, at, next);
-      at = next;
+    try {
+      for (let at = from; at < end;) {
+        const next = at + view.getUint32(at, true);
+        if (!this.completesFirstAttempt(view, at, next)) this.responded(source, at, next);
+        at = next;
+      }
+    } finally {
+      this.groups.deliver(source, this.deliver);
     }
+  }
+
+  /** If the response ends a wait that is not tracked, addresses it to the wait's client. */
+  private completesFirstAttempt(view: DataView, at: number, end: number): boolean {
+    const { firstAttempts } = this;
+    const wire = view.getUint8(at + RESPONSE_CODE_AT);
+    if (view.getUint16(at + RESPONSE_STATUS_AT, true) < FINAL_STATUS_MIN) return false;
+    if (wire !== 0 && TEMPORARY.has(codeOfWire(wire) ?? 'internal')) return false;
+    if (!firstAttempts.remove(view.getInt32(at + RESPONSE_ID_AT, true))) return false;
+    view.setUint32(at + RESPONSE_ID_AT, firstAttempts.removedId, true);
+    this.groups.add(firstAttempts.removedConnection, at, end);
+    return true;
   }
 
   /** Collected until `flush`, because the responder must not be called before `submit` has returned. */
@@ -110,6 +164,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
     const { rejections } = this;
     this.rejections = [];
     for (const { id, code } of rejections) {
+      this.track(id);
       const request = this.attempts.get(id);
       if (request !== undefined && code === 'draining') this.conclude(request, code);
       else if (request !== undefined) this.failed(request, code);
@@ -119,6 +174,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
 
   /** Sends requests again that got no response in time, and ends those whose time is up. */
   sweep(_now: number, overdue: number): void {
+    this.firstAttempts.evictOlder(overdue);
     for (const request of this.all) {
       if (request.until < overdue) this.expire(request);
       else if (request.isEnding && request.endingAt < overdue) this.expireEnding(request);
@@ -134,11 +190,13 @@ export class WaitsAndWatches implements Connection, Coordinator {
   /** Ends all waits and watches because the process is draining. */
   drain(): void {
     this.isDraining = true;
+    this.firstAttempts.evictOlder(Infinity);
     for (const request of this.all) this.end(request, 'draining');
   }
 
   shutDown(): void {
     this.timer?.cancel();
+    this.firstAttempts.evictOlder(Infinity);
     for (const request of this.all) this.expire(request);
   }
 
@@ -148,6 +206,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
     const status = view.getUint16(at + RESPONSE_STATUS_AT, true);
     const wire = view.getUint8(at + RESPONSE_CODE_AT);
     const code = wire === 0 ? undefined : (codeOfWire(wire) ?? 'internal');
+    this.track(id);
     const request = this.attempts.get(id);
     if (request === undefined) this.cancelCompleted(id, code);
     else if (status < FINAL_STATUS_MIN) this.registered(request, source, at, end, status);
@@ -198,12 +257,21 @@ export class WaitsAndWatches implements Connection, Coordinator {
 
   // ---- sending
 
-  /** Gives `op` the id of a new attempt; the caller submits it next. */
-  private beginAttempt(request: WaitOrWatch, op: Op, now: number): void {
-    const id = this.freeId();
+  private sendFirst(op: Op): void {
+    if (this.isDraining) this.reject(op.id, 'draining');
+    else this.context.routing.submit(op);
+  }
+
+  /** Makes the responses to `op` come here. */
+  private address(op: Op, attempt: number): void {
     op.connection = this.number;
-    op.id = id;
-    op.attempt = id;
+    op.id = attempt;
+    op.attempt = attempt;
+  }
+
+  /** Makes `op` the request's open attempt. */
+  private beginAttempt(request: WaitOrWatch, op: Op, now: number, id = this.freeId()): void {
+    this.address(op, id);
     request.attempt = id;
     request.lastAttempt = id;
     request.sentAt = now;
@@ -366,9 +434,8 @@ export class WaitsAndWatches implements Connection, Coordinator {
     this.due.delete(request);
   }
 
-  /** 2^32 − 1 is never used as an id. */
   private freeId(): number {
-    do this.nextId = (this.nextId + 1) % 0xffff_ffff;
+    do this.nextId = (this.nextId + 1) % FIRST_ATTEMPT_MIN;
     while (this.nextId === NONE || this.attempts.has(this.nextId) || this.cancels.has(this.nextId));
     return this.nextId;
   }

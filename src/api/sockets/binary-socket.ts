@@ -24,14 +24,22 @@ import {
 import type { KeyedTokens } from '../../protocol/keyed-token.ts';
 import { countRequests, parseRequest, readRequestId } from '../../protocol/binary/request.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
+import type { Subprotocol } from '../../protocol/subprotocols.ts';
 import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
 import type { Identity } from '../auth/identity.ts';
 import { BinaryRequest, type BinaryRequestHost } from './binary-request.ts';
 import type { Connection, Connections } from '../connections.ts';
 import { FAILURE_STATUS_MIN, type Failures } from '../failures.ts';
-import { type Coordinators, type Coordinator, coordinatorOf } from '../multi-step/coordination.ts';
+import {
+  type Coordinators,
+  type Coordinator,
+  coordinatorOf,
+  type OpenRequest,
+  type Responder,
+} from '../multi-step/coordination.ts';
 import { OpenSpans } from './open-spans.ts';
 import type { SocketWriter } from './socket-writer.ts';
+import { UntrackedWaits } from './untracked-waits.ts';
 import type { Traces } from '../../platform/traces/traces.ts';
 import { Freshness, type Stalls } from '../admission/stalls.ts';
 import { viewOf } from '../../platform/byte-ranges.ts';
@@ -69,10 +77,13 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly address: Uint8Array;
   /** The handshake's request id. A request's own id is this, a dot, and the id that the client chose. */
   private readonly requestId: string;
+  private readonly hasSentOnce: boolean;
   private readonly number: number;
   readonly freshness: Freshness;
   /** Number of open single-op requests. */
   private open = 0;
+  /** The waits among the single-op requests. */
+  private readonly untracked: UntrackedWaits;
   /** Open multi-op requests by client id. `open` does not include them. */
   private readonly coordinated = new Map<number, BinaryRequest>();
   /** Counters for detecting overdue requests: see `sweep`. */
@@ -93,12 +104,15 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     identity: Identity,
     address: Uint8Array,
     requestId: string,
+    { hasSentOnce }: Subprotocol,
   ) {
     this.context = context;
     this.writer = writer;
     this.identity = identity;
     this.address = address;
     this.requestId = requestId;
+    this.hasSentOnce = hasSentOnce;
+    this.untracked = new UntrackedWaits(context.coordinators.waits);
     this.spans = context.traces && new OpenSpans(context.traces, requestId);
     this.number = context.connections.add(this);
     this.freshness = new Freshness(context.stalls);
@@ -134,6 +148,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   changeIdentity(identity: Identity): void {
     this.identity = identity;
+    this.untracked.trackAll();
     for (const request of [...this.coordinated.values()]) request.endUnlessPermitted(identity);
   }
 
@@ -196,6 +211,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
    * Detects overdue requests without keeping a list of their ids. It sets a mark at the number of requests
    * received so far. That many responses must be sent within the time limit, and then it sets a new mark. If
    * a worker does not respond in time, the socket is closed, which clients treat as outcome_unknown.
+   * Overdue waits no longer count, because their coordinator is swept first and tracks them.
    */
   sweep(now: number, overdue: number): void {
     if (this.responded >= this.mark) {
@@ -221,6 +237,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
    */
   closed(): void {
     this.writer.gone();
+    this.untracked.trackAll();
     this.spans?.endAll();
     this.context.connections.remove(this.number);
     this.context.connections.open -= this.open;
@@ -231,9 +248,27 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   // ---- requests of more than one op
 
+  waitsDecided(source: ResponseBytes, at: number, end: number): void {
+    this.untracked.decided(source, at, end);
+  }
+
+  trackWait(wait: Op, handle: OpenRequest): Responder {
+    this.untracked.forget(wait.id);
+    this.countResponded(1);
+    wait.namespaceLength = this.identity.caller.prefix.length;
+    const request = new BinaryRequest(this, wait);
+    request.handle = handle;
+    this.coordinated.set(wait.id, request);
+    return request;
+  }
+
+  private cancel(id: number): void {
+    this.untracked.track(id);
+    this.coordinated.get(id)?.handle?.cancel();
+  }
+
   /** Sends a response to a multi-op request. The response already has the client's id. */
   pass(source: ResponseBytes, at: number, end: number): void {
-    const { own } = this;
     if (end - at >= LARGE_BYTES) {
       const { flushing } = this;
       this.flush();
@@ -241,9 +276,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       this.writer.send(source.bytes.subarray(at, end), true);
       return;
     }
-    own.ensure(end - at);
-    own.bytes.set(source.bytes.subarray(at, end), own.length);
-    own.length += end - at;
+    this.own.append(source, at, end);
     this.flushLater();
   }
 
@@ -278,7 +311,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
         done++;
         continue;
       }
-      const wrong = parseRequest(bytes, view, at, op, this.identity.caller, keyedTokens);
+      const wrong = parseRequest(bytes, view, at, op, this.identity.caller, keyedTokens, this.hasSentOnce);
       if (wrong !== '') {
         writeRejection(this.own, op.id, 'bad_request', NO_TOKEN, wrong);
         done++;
@@ -289,7 +322,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
         writeRejection(this.own, op.id, 'forbidden', NO_TOKEN, this.identity.reject(op));
         done++;
       } else if (op.kind === Kind.cancel) {
-        this.coordinated.get(op.id)?.handle?.cancel();
+        this.cancel(op.id);
         done++;
       } else if (restriction !== undefined && !restriction.allows(op.kind)) {
         writeRejection(this.own, op.id, restriction.code, NO_TOKEN, restriction.detail);
@@ -301,11 +334,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
         if (op.flags & OpFlag.events) op.origin = this.number;
         if (spans !== undefined) spans.begin(op.id, op);
         const coordinator = coordinatorOf(op, coordinators);
-        if (coordinator === undefined) routing.submit(op);
-        else {
-          this.coordinate(coordinator);
-          done++;
-        }
+        if (coordinator === undefined && op.waitMs === 0) routing.submit(op);
+        else if (!this.coordinate(coordinator)) done++;
       }
     }
     this.countResponded(done);
@@ -334,26 +364,35 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     return true;
   }
 
-  /** Passes `op` to its coordinator. From here on it is not counted in `open`. */
-  private coordinate(coordinator: Coordinator): void {
+  /** Passes `op` to its coordinator, or else begins its wait. Returns whether it still counts in `open`. */
+  private coordinate(coordinator: Coordinator | undefined): boolean {
     const { id } = op;
+    const { coordinated, untracked } = this;
     // An error with this id would look like the response to the first request, so it gets NO_ID.
-    if (this.coordinated.has(id)) {
+    if (untracked.has(id) || (coordinated.size > 0 && coordinated.has(id))) {
       writeRejection(this.own, NO_ID, 'bad_request', NO_TOKEN, `request ${id} is still open; use another id`);
-      return;
+      return false;
     }
-    if (this.coordinated.size >= LIMITS.socketStandingMax) return writeRejection(this.own, id, 'overloaded');
+    const isAccepted =
+      coordinated.size + untracked.size < LIMITS.socketStandingMax &&
+      (coordinator === undefined ? untracked.begin(op) : this.submitTo(coordinator));
+    if (!isAccepted) writeRejection(this.own, id, 'overloaded');
+    return isAccepted && coordinator === undefined;
+  }
+
+  private submitTo(coordinator: Coordinator): boolean {
+    const { id } = op;
     const request = new BinaryRequest(this, op);
     request.handle = coordinator.submit(op, request);
-    if (request.handle === undefined) writeRejection(this.own, id, 'overloaded');
-    else this.coordinated.set(id, request);
+    if (request.handle !== undefined) this.coordinated.set(id, request);
+    return request.handle !== undefined;
   }
 
   /** Rejects all requests of a frame. Only cancellations are carried out, because they have no response. */
   private rejectAll(end: number, view: DataView): void {
     for (let at = 0; at < end; at += view.getUint16(at, true)) {
       const id = readRequestId(view, at);
-      if (view.getUint8(at + 2) === Kind.cancel) this.coordinated.get(id)?.handle?.cancel();
+      if (view.getUint8(at + 2) === Kind.cancel) this.cancel(id);
       else writeRejection(this.own, id, 'overloaded');
     }
   }

@@ -23,12 +23,18 @@ import { type Fields, Place, SOCKET_OPS } from '../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../protocol/json/request.ts';
 import { scan } from '../../protocol/json/scan.ts';
 import { FREQUENT_BYTES_MAX, keepFrame, KeptRequest } from '../../protocol/json/kept-request.ts';
+import type { Subprotocol } from '../../protocol/subprotocols.ts';
 import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
 import type { Identity } from '../auth/identity.ts';
 import type { SocketContext } from './binary-socket.ts';
 import type { Connection } from '../connections.ts';
 import { describeRequest, FAILURE_STATUS_MIN } from '../failures.ts';
-import { type Coordinator, coordinatorOf } from '../multi-step/coordination.ts';
+import {
+  type Coordinator,
+  coordinatorOf,
+  type OpenRequest,
+  type Responder,
+} from '../multi-step/coordination.ts';
 import { JsonOutbox } from './json-outbox.ts';
 import {
   type ClientId,
@@ -42,6 +48,7 @@ import { OpenSpans } from './open-spans.ts';
 import { mayHoldLock } from '../orphans.ts';
 import { RequestTable } from './request-table.ts';
 import type { SocketWriter } from './socket-writer.ts';
+import { UntrackedWaits } from './untracked-waits.ts';
 import { Freshness } from '../admission/stalls.ts';
 
 const CLIENT_ID_MAX = 64;
@@ -60,10 +67,13 @@ export class JsonSocket implements Connection, RequestHost {
   private readonly address: Uint8Array;
   /** The handshake's request id. A request's own id is this, a dot, and the id that the client chose. */
   private readonly requestId: string;
+  private readonly hasSentOnce: boolean;
   private readonly number: number;
   readonly freshness: Freshness;
   /** Open single-op requests. */
   private readonly requests = new RequestTable();
+  /** The waits among the single-op requests. */
+  private readonly untracked: UntrackedWaits;
   /** Open multi-op requests by client id, and registered watches by their JSON-quoted lock name. */
   private readonly coordinated = new Map<ClientId, CoordinatedRequest>();
   private readonly watches = new Map<string, WatchRequest>();
@@ -83,6 +93,7 @@ export class JsonSocket implements Connection, RequestHost {
     identity: Identity,
     address: Uint8Array,
     requestId: string,
+    { hasSentOnce }: Subprotocol,
   ) {
     this.context = context;
     this.writer = writer;
@@ -90,6 +101,8 @@ export class JsonSocket implements Connection, RequestHost {
     this.identity = identity;
     this.address = address;
     this.requestId = requestId;
+    this.hasSentOnce = hasSentOnce;
+    this.untracked = new UntrackedWaits(context.coordinators.waits);
     this.spans = context.traces && new OpenSpans(context.traces, requestId);
     this.number = context.connections.add(this);
     this.freshness = new Freshness(context.stalls);
@@ -108,6 +121,7 @@ export class JsonSocket implements Connection, RequestHost {
 
   changeIdentity(identity: Identity): void {
     this.identity = identity;
+    this.untracked.trackAll();
     for (const request of [...this.coordinated.values(), ...this.watches.values()])
       request.endUnlessPermitted(identity);
   }
@@ -158,7 +172,7 @@ export class JsonSocket implements Connection, RequestHost {
 
   sweep(_now: number, overdue: number): void {
     for (const { id, receivedAt } of this.requests.all())
-      if (receivedAt < overdue) this.reject(id, 'outcome_unknown');
+      if (receivedAt < overdue && !this.untracked.has(id)) this.reject(id, 'outcome_unknown');
   }
 
   closeWhenIdle(isTimeUp: boolean): void {
@@ -166,6 +180,7 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   shutDown(): void {
+    this.untracked.trackAll();
     for (const { id } of this.requests.all()) this.reject(id, 'outcome_unknown');
     this.flush();
     this.writer.end(1012, 'this process is shutting down');
@@ -174,6 +189,7 @@ export class JsonSocket implements Connection, RequestHost {
   /** The socket is closed: its waits and watches end. Its other requests continue. */
   closed(): void {
     this.writer.gone();
+    this.untracked.trackAll();
     this.spans?.endAll();
     // Claims with generated tokens must be released now, so keep waiting for these responses.
     for (const { id, madeToken } of this.requests.all()) if (!madeToken) this.finish(id);
@@ -198,7 +214,7 @@ export class JsonSocket implements Connection, RequestHost {
       return this.rejectFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`);
     }
     const frame = new Uint8Array(message);
-    if (scan.read(frame)) return this.takeScanned(keepFrame(frame, scan.count));
+    if (scan.read(frame, this.hasSentOnce)) return this.takeScanned(keepFrame(frame, scan.count));
     let value: unknown;
     try {
       value = JSON.parse(Buffer.from(message).toString('utf8'));
@@ -237,7 +253,7 @@ export class JsonSocket implements Connection, RequestHost {
     if (clientId === undefined) {
       return this.rejected(null, CLIENT_ID_ALLOWED, [{ pointer: '/id', detail: CLIENT_ID_ALLOWED }], inArray);
     }
-    if (fields.op === 'cancel') return this.coordinated.get(clientId)?.handle?.cancel();
+    if (fields.op === 'cancel') return this.cancel(clientId);
     const kind = typeof fields.op === 'string' ? SOCKET_OPS.get(fields.op) : undefined;
     if (!this.isAdmitted(clientId, kind, inArray)) return;
     if (fields.op === 'ping') return this.ping(clientId, fields, inArray);
@@ -247,7 +263,7 @@ export class JsonSocket implements Connection, RequestHost {
     }
     builder.clear();
     builder.begin(kind, '', this.identity.caller);
-    builder.fields(fields, Place.socket, SKIPPED);
+    builder.fields(fields, this.hasSentOnce ? Place.socketWithSentOnce : Place.socket, SKIPPED);
     builder.end(this.context.keyedTokens);
     if (builder.problems.length > 0)
       return this.rejected(clientId, 'the request is malformed', builder.problems, inArray);
@@ -301,7 +317,8 @@ export class JsonSocket implements Connection, RequestHost {
     op.id = request.id;
     op.connection = this.number;
     connections.open++;
-    routing.submit(op);
+    if (op.waitMs === 0) routing.submit(op);
+    else if (this.isFullOfWaits || !this.untracked.begin(op)) this.reject(request.id, 'overloaded');
   }
 
   private coordinate(
@@ -314,8 +331,7 @@ export class JsonSocket implements Connection, RequestHost {
     const isWatch = op.kind === Kind.watch;
     const Request = isWatch ? WatchRequest : CoordinatedRequest;
     const one = new Request(this, clientId, request, inArray);
-    const isFull = this.coordinated.size + this.watches.size >= LIMITS.socketStandingMax;
-    if (!isFull) one.handle = coordinator.submit(op, one);
+    if (!this.isFullOfWaits) one.handle = coordinator.submit(op, one);
     if (one.handle === undefined) return this.fault(clientId, 'overloaded', inArray, request);
     this.coordinated.set(clientId, one);
     if (!isWatch) return;
@@ -345,6 +361,29 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   // ---- requests of more than one op
+
+  waitsDecided(source: ResponseBytes, at: number, end: number): void {
+    this.untracked.decided(source, at, end);
+  }
+
+  trackWait(wait: Op, handle: OpenRequest): Responder {
+    this.untracked.forget(wait.id);
+    const kept = this.finish(wait.id)!;
+    const request = new CoordinatedRequest(this, kept.clientId, kept.copy(), kept.inArray);
+    request.handle = handle;
+    this.coordinated.set(kept.clientId, request);
+    return request;
+  }
+
+  private cancel(clientId: ClientId): void {
+    const open = this.requests.get(clientId);
+    if (open !== undefined) this.untracked.track(open.id);
+    this.coordinated.get(clientId)?.handle?.cancel();
+  }
+
+  private get isFullOfWaits(): boolean {
+    return this.untracked.size + this.coordinated.size + this.watches.size >= LIMITS.socketStandingMax;
+  }
 
   finished({ clientId }: CoordinatedRequest): void {
     this.coordinated.delete(clientId);

@@ -19,7 +19,7 @@ export class RequestTable {
   /** Hash buckets, each a list linked through `next`. */
   private byClientId = emptyCells(SIZE_MIN);
   /** Client ids that are not small integers. */
-  private others: Set<ClientId> | undefined;
+  private others: Map<ClientId, KeptRequest> | undefined;
   private lastId = 0;
 
   /**
@@ -37,10 +37,14 @@ export class RequestTable {
   }
 
   has(clientId: ClientId): boolean {
-    if (!isSmall(clientId)) return this.others?.has(clientId) ?? false;
+    return this.get(clientId) !== undefined;
+  }
+
+  get(clientId: ClientId): KeptRequest | undefined {
+    if (!isSmall(clientId)) return this.others?.get(clientId);
     let request = this.byClientId[this.bucketOf(clientId)];
     while (request !== undefined && request.clientId !== clientId) request = request.next;
-    return request !== undefined;
+    return request;
   }
 
   /** Returns the request that had this id. */
@@ -63,7 +67,7 @@ export class RequestTable {
   private insert(request: KeptRequest): void {
     const { clientId } = request;
     this.byId[request.id & (this.byId.length - 1)] = request;
-    if (!isSmall(clientId)) return void (this.others ??= new Set()).add(clientId);
+    if (!isSmall(clientId)) return void (this.others ??= new Map()).set(clientId, request);
     const bucket = this.bucketOf(clientId);
     request.next = this.byClientId[bucket];
     this.byClientId[bucket] = request;

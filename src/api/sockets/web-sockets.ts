@@ -1,5 +1,6 @@
 /** The WebSocket endpoints of the process: /v1/ws for clients, /v1/peer for other processes. */
 import { LIMITS } from '../../platform/limits.ts';
+import { DEFAULT_SUBPROTOCOL, SUBPROTOCOLS } from '../../protocol/subprotocols.ts';
 import { authorizationOf } from '../auth/auth.ts';
 import { authenticate } from '../http/authenticate.ts';
 import { FULL_ACCESS, Identity } from '../auth/identity.ts';
@@ -69,10 +70,6 @@ interface SocketData {
 interface PeerData extends SocketData {
   readonly certificate: Uint8Array | undefined;
 }
-
-export const JSON_PROTOCOL = 'holdfast.v1.json';
-export const BINARY_PROTOCOL = 'holdfast.v1.bin';
-const PROTOCOLS = [JSON_PROTOCOL, BINARY_PROTOCOL];
 
 /** The smallest value that uWS accepts. */
 const PEER_IDLE_SECONDS = 8;
@@ -203,7 +200,7 @@ export class WebSockets {
     const offered = request.getHeader('sec-websocket-protocol');
     const protocols = offered.split(',').map((protocol) => protocol.trim());
     const authorization = authorizationOf(request.getHeader('authorization'), protocols);
-    const protocol = offered === '' ? JSON_PROTOCOL : protocols.find((one) => PROTOCOLS.includes(one));
+    const protocol = offered === '' ? DEFAULT_SUBPROTOCOL : protocols.find((one) => SUBPROTOCOLS.has(one));
     if (exchange.origin !== '' && !http.originAllowed(exchange.origin)) {
       http.auth.rejections.count('origin');
       return exchange.fault('forbidden', UNKNOWN_ORIGIN);
@@ -220,7 +217,7 @@ export class WebSockets {
       }
       this.settings.quotas.count(exchange.identity, 1);
       this.clients++;
-      const from = protocol ?? JSON_PROTOCOL;
+      const from = protocol ?? DEFAULT_SUBPROTOCOL;
       const { identity, requestId } = exchange;
       const token = identity.credential.issuer && authorization;
       const data = { from, identity, authorization: token, requestId, socket: undefined, writer: undefined };
@@ -235,7 +232,7 @@ export class WebSockets {
       return (exchange) =>
         exchange.malformed([{ pointer: 'query', detail: 'this path has no query parameters' }]);
     if (protocol === undefined) {
-      const detail = `must be ${JSON_PROTOCOL}, ${BINARY_PROTOCOL}, or left out`;
+      const detail = `must be ${[...SUBPROTOCOLS.keys()].join(', ')}, or left out`;
       return (exchange) => exchange.malformed([{ pointer: 'header/Sec-WebSocket-Protocol', detail }]);
     }
     if (http.isDraining()) return (exchange) => exchange.fault('draining');
@@ -258,10 +255,18 @@ export class WebSockets {
   private opened(ws: WebSocket<SocketData>): void {
     const data = ws.getUserData();
     data.writer = new SocketWriter(ws, this.backlog);
-    const Socket = data.from === BINARY_PROTOCOL ? BinarySocket : JsonSocket;
+    const protocol = SUBPROTOCOLS.get(data.from)!;
+    const Socket = protocol.isBinary ? BinarySocket : JsonSocket;
     // Copy the address, because uWS reuses its memory.
     const address = this.settings.http.hasTrail ? new Uint8Array(ws.getRemoteAddress()).slice() : NO_ADDRESS;
-    data.socket = new Socket(this.settings.context, data.writer, data.identity, address, data.requestId);
+    data.socket = new Socket(
+      this.settings.context,
+      data.writer,
+      data.identity,
+      address,
+      data.requestId,
+      protocol,
+    );
     this.open.add(data);
   }
 

@@ -26,10 +26,7 @@ export class ResponseGroups {
       const { joined } = this;
       joined.reset();
       for (let run = first; run !== NO_RUN; run = runs.next[run]) {
-        const size = runs.end[run] - runs.start[run];
-        joined.ensure(size);
-        joined.bytes.set(source.bytes.subarray(runs.start[run], runs.end[run]), joined.length);
-        joined.length += size;
+        joined.append(source, runs.start[run], runs.end[run]);
       }
       deliver(connection, joined, 0, joined.length);
     }

@@ -10,9 +10,10 @@
  * FIELDS says which fields a kind has. For most kinds they are the same as in the public
  * format (request.ts).
  */
+import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, KIND_MAX, type Op, PING } from '../../platform/op.ts';
-import { copyBytes, type GrowingBytes, readU64, writeU64 } from '../bytes.ts';
+import { type GrowingBytes, readU64, writeU64 } from '../bytes.ts';
 import { checkTtl, UUID_BYTES } from '../field-checks.ts';
 
 export const REQUEST_HEAD_BYTES = 8;
@@ -59,7 +60,7 @@ export function writeCheckedRequest(out: GrowingBytes, op: Op): number {
     (fields & Field.owner ? op.ownerLength : 0) +
     (fields & Field.metadata ? op.metadataLength : 0);
   const at = writeRequestHead(out, op, size);
-  const { view, bytes } = out;
+  const { view } = out;
   let field = at + REQUEST_HEAD_BYTES;
   if (fields & Field.ttl) {
     view.setUint32(field, op.ttlMs, true);
@@ -77,10 +78,11 @@ export function writeCheckedRequest(out: GrowingBytes, op: Op): number {
     field += 2;
   }
   if (fields & Field.metadata) view.setUint16(field, op.metadataLength, true);
-  let to = copyBytes(op.bytes, op.keyAt, op.keyLength, bytes, at + fixed);
-  if (fields & Field.token) to = copyBytes(op.bytes, op.tokenAt, op.tokenLength, bytes, to);
-  if (fields & Field.owner) to = copyBytes(op.bytes, op.ownerAt, op.ownerLength, bytes, to);
-  if (fields & Field.metadata) copyBytes(op.bytes, op.metadataAt, op.metadataLength, bytes, to);
+  const source = viewOf(op.bytes);
+  let to = copyWords(source, op.keyAt, op.keyLength, view, at + fixed);
+  if (fields & Field.token) to = copyWords(source, op.tokenAt, op.tokenLength, view, to);
+  if (fields & Field.owner) to = copyWords(source, op.ownerAt, op.ownerLength, view, to);
+  if (fields & Field.metadata) copyWords(source, op.metadataAt, op.metadataLength, view, to);
   return at;
 }
 
@@ -117,7 +119,7 @@ export function readCheckedRequest(
   const strings = at + FIXED_BYTES[kind];
   if (strings > next) return -1;
   const fields = FIELDS[kind];
-  op.bytes = bytes;
+  op.setBytes(bytes);
   op.kind = kind;
   op.id = view.getUint32(at + 4, true);
   let field = at + REQUEST_HEAD_BYTES;

@@ -48,13 +48,12 @@ const generated = new Uint8Array(UUID_BYTES);
  * Copies the op's strings out of the frame, which has no spare capacity, into a buffer where the
  * namespace, the principal and a token can be added.
  */
-export function copyStrings(op: Op, caller: CallerBytes): void {
-  const { bytes } = scratch;
+export function copyStrings(frame: DataView, op: Op, caller: CallerBytes): void {
   scratch.length = 0;
   scratch.append(caller.prefix);
   const shift = scratch.length - op.keyAt;
   const end = op.sessionLength === 0 ? op.metadataAt + op.metadataLength : op.sessionAt + op.sessionLength;
-  scratch.length = copyBytes(op.bytes, op.keyAt, end - op.keyAt, bytes, scratch.length);
+  scratch.appendPart(frame, op.keyAt, end);
   op.tokenAt += shift;
   op.ownerAt += shift;
   op.metadataAt += shift;

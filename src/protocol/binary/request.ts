@@ -48,7 +48,7 @@ import {
 } from '../field-checks.ts';
 
 /** Flags of a request in the binary format; OpFlag has other values. */
-const Flag = { labels: 1, optional: 2, events: 4, cached: 8 } as const;
+const Flag = { labels: 1, optional: 2, events: 4, cached: 8, sentOnce: 16 } as const;
 const ACQUIRE_BYTES = 19;
 /** The lengths of the session id and the Idempotency-Key, which follow the options. */
 const OPTIONAL_LENGTHS_BYTES = 2;
@@ -108,6 +108,7 @@ export function readRequestId(view: DataView, at: number): number {
  * A cancel has only an id and a kind; the other fields come from the request that it cancels.
  *
  * @param keyedTokens derives tokens from Idempotency-Keys, which are rejected if it is missing
+ * @param hasSentOnce as in the socket's Subprotocol
  */
 export function parseRequest(
   bytes: Uint8Array,
@@ -116,6 +117,7 @@ export function parseRequest(
   op: Op,
   caller: CallerBytes,
   keyedTokens?: KeyedTokens,
+  hasSentOnce = false,
 ): string {
   const size = view.getUint16(at, true);
   const kind = view.getUint8(at + 2);
@@ -129,21 +131,23 @@ export function parseRequest(
   if (fixed === 0) return 'unknown op';
   if (size < fixed) return SHORT;
   if (flags !== 0) {
-    if ((flags & ~flagsOf(kind)) !== 0) return 'this op does not support these flags';
+    if ((flags & ~flagsOf(kind, hasSentOnce)) !== 0) return 'this op does not support these flags';
     if (flags & Flag.events) op.flags |= OpFlag.events;
     if (flags & Flag.cached) op.flags |= OpFlag.cached;
+    if (flags & Flag.sentOnce) op.flags |= OpFlag.sentOnce;
   }
   op.keyAt = at + fixed;
   const error = parseBody(view, at, size, flags, op, caller, keyedTokens);
   if (error === '' && !caller.isAnonymous && op.bytes === bytes && op.keyLength !== 0)
-    copyStrings(op, caller);
+    copyStrings(view, op, caller);
   return error;
 }
 
 const SHORT = 'the request is shorter than the fixed fields of its op';
 
-function flagsOf(kind: number): number {
+function flagsOf(kind: number, hasSentOnce: boolean): number {
   if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events;
+  if (kind === Kind.release) return hasSentOnce ? Flag.sentOnce : 0;
   if (kind === Kind.get) return Flag.cached;
   if (kind === Kind.downgrade) return Flag.labels;
   return kind === Kind.renew ? Flag.labels | Flag.events : 0;
@@ -163,7 +167,7 @@ function parseBody(
       readAcquire(view, at, op);
       return flags & Flag.optional
         ? parseOptional(view, at, size, op, caller, keyedTokens)
-        : checkStrings(view, op, at + size) || checkAcquire(op, caller);
+        : checkStrings(view, op, at + size) || checkAcquire(view, op, caller);
     case Kind.renew:
       return parseRenew(view, at, size, op);
     case Kind.release:
@@ -195,13 +199,13 @@ function readAcquire(view: DataView, at: number, op: Op): void {
   op.metadataLength = view.getUint16(at + 17, true);
 }
 
-function checkAcquire(op: Op, caller: CallerBytes): string {
+function checkAcquire(view: DataView, op: Op, caller: CallerBytes): string {
   if (op.ttlMs !== 0) {
     const ttlError = checkTtl(op.ttlMs);
     if (ttlError !== '') return ttlError;
   }
   if (op.tokenLength !== 0) return checkLockToken(op);
-  copyStrings(op, caller);
+  copyStrings(view, op, caller);
   addGeneratedToken(op);
   return '';
 }
@@ -235,11 +239,12 @@ function parseOptional(
     const sessionError = checkSessionId(op.bytes, op.sessionAt, op.sessionLength);
     if (sessionError !== '') return sessionError;
   }
-  if (keyLength === 0) return checkAcquire(op, caller);
+  if (keyLength === 0) return checkAcquire(view, op, caller);
   if (op.tokenLength !== 0) return 'give either a lock token or an Idempotency-Key, not both';
   if (keyedTokens === undefined) return 'this process does not support Idempotency-Keys';
   return (
-    checkIdempotencyKey(op.bytes, keyAt, keyLength) || checkKeyed(op, caller, keyedTokens, keyAt, keyLength)
+    checkIdempotencyKey(op.bytes, keyAt, keyLength) ||
+    checkKeyed(view, op, caller, keyedTokens, keyAt, keyLength)
   );
 }
 
@@ -248,6 +253,7 @@ function parseOptional(
  * token.
  */
 function checkKeyed(
+  view: DataView,
   op: Op,
   caller: CallerBytes,
   keyedTokens: KeyedTokens,
@@ -259,7 +265,7 @@ function checkKeyed(
     if (ttlError !== '') return ttlError;
   }
   const idempotencyKey = op.bytes.subarray(keyAt, keyAt + keyLength);
-  copyStrings(op, caller);
+  copyStrings(view, op, caller);
   const lockKey = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
   addToken(op, keyedTokens.token(caller.principal, lockKey, idempotencyKey));
   op.flags |= OpFlag.keyed;
@@ -346,6 +352,7 @@ export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): 
     let flags = op.flags & OpFlag.full ? Flag.labels : 0;
     if (op.flags & OpFlag.events) flags |= Flag.events;
     if (op.isCachedRead) flags |= Flag.cached;
+    if (kind === Kind.release && op.flags & OpFlag.sentOnce) flags |= Flag.sentOnce;
     out.view.setUint8(at + 3, hasOptional ? flags | Flag.optional : flags);
   }
 }

@@ -12,6 +12,8 @@ export const Place = {
   item: 1,
   /** A request on a WebSocket. */
   socket: 2,
+  /** A request on a WebSocket whose subprotocol has `sentOnce`. */
+  socketWithSentOnce: 3,
 } as const;
 export type Place = (typeof Place)[keyof typeof Place];
 
@@ -70,6 +72,7 @@ const SOCKET: Readonly<Record<string, number>> = {
 
 /** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */
 export function fieldRejection(kind: number, source: Place, field: string): string {
+  if (source === Place.socketWithSentOnce && kind === Kind.release && field === 'sentOnce') return '';
   const fields = source === Place.body ? BODY : SOCKET;
   if (!Object.hasOwn(fields, field) || (fields[field] & (1 << kind)) === 0) return 'unknown field';
   return source === Place.item && OPTIONS_BY_NAME.get(field)?.isNotInBatches

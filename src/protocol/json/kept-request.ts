@@ -72,6 +72,12 @@ export class KeptRequest implements JsonRequest {
     return Buffer.from(this.view.buffer, this.tokenAt, this.tokenLength).toString();
   }
 
+  /** For a request that may last long, and must not keep the buffer of its frame alive. */
+  copy(): JsonRequest {
+    const { kind, quotedName, lockToken, madeToken, sessionId } = this;
+    return { kind, quotedName, lockToken, madeToken, sessionId };
+  }
+
   /** Keeps a request that the general parser read. */
   keep({ kind, madeToken, sessionId, quotedName, lockToken }: JsonRequest): void {
     kept.ensureCapacity(UTF8_BYTES_MAX * quotedName.length + lockToken.length);

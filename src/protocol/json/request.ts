@@ -246,7 +246,7 @@ export class OpBuilder {
       op.tokenLength = scan.tokenLength(i);
       scratch.appendPart(scan.view, tokenAt, tokenAt + op.tokenLength);
     }
-    op.ttlMs = scan.ttlMs(i);
+    scan.copyNumbers(i, op);
     op.ownerAt = scratch.length;
     op.ownerLength = scan.to(i, owner) - scan.from(i, owner);
     if (op.ownerLength !== 0) scratch.appendPart(scan.view, scan.from(i, owner), scan.to(i, owner));
@@ -321,7 +321,8 @@ export class OpBuilder {
         else if (value !== 'strong') this.problem(pointer, 'must be strong or cached');
         return;
       case 'waiters':
-        if (value === true) this.op.flags |= OpFlag.waiters;
+      case 'sentOnce':
+        if (value === true) this.op.flags |= OpFlag[field];
         else if (value !== false) this.problem(pointer, 'must be true or false');
         return;
       default:

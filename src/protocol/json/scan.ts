@@ -1,24 +1,17 @@
 /**
  * A fast path that reads ordinary WebSocket requests without allocating objects. A request is ordinary
  * if it is a valid acquire, renewal, release or read in printable ASCII, with no fields besides id, op,
- * name, lock token, TTL and owner. Nearly all frames contain only such requests. For any other frame,
- * including one with an acquire option, `read` returns false, and the general parser (request.ts)
- * handles the whole frame and reports its errors.
+ * name, lock token, TTL, owner, waitMs, mode, limit and sentOnce. Nearly all frames contain only such
+ * requests. For any other frame `read` returns false, and the general parser (request.ts) handles the
+ * whole frame and reports its errors.
  *
  * The frame is copied into one buffer and followed by a zero byte, which ends every loop. Each reading
  * function takes an offset, and returns the offset after what it has read, or FAILED.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind } from '../../platform/op.ts';
+import { Kind, Mode, MODE_NAMES, type Op, OpFlag } from '../../platform/op.ts';
 import { hasByte, hasUnprintableByte } from '../../platform/byte-ranges.ts';
-import {
-  checkPrintableName,
-  checkTtl,
-  checkToken,
-  packUuid,
-  UUID_BYTES,
-  UUID_TEXT_BYTES,
-} from '../field-checks.ts';
+import { checkPrintableName, checkToken, packUuid, UUID_BYTES, UUID_TEXT_BYTES } from '../field-checks.ts';
 import { JSON_OPS } from './fields.ts';
 
 const QUOTE = 0x22;
@@ -36,7 +29,7 @@ const ID_CHARACTERS_MAX = 64;
 const DIGITS_MAX = 15;
 
 /**
- * The layout of a scanned request in `words`: its kind, its TTL, and the start and end offsets of each
+ * The layout of a scanned request in `words`: its kind, its numbers, and the start and end offsets of each
  * string (the start is 0 if the field is absent). A numeric id has no end offset, and is stored in
  * `ids` because it may exceed 32 bits.
  */
@@ -48,7 +41,12 @@ const OWNER = 7;
 const TTL = 9;
 /** The length of the token's stored form, which overwrites the token in the buffer. */
 const TOKEN_LENGTH = 10;
-const WORDS = 11;
+/** These two are stored plus 1, because 0 is a valid value. */
+const WAIT = 11;
+const MODE = 12;
+const LIMIT = 13;
+const SENT_ONCE = 14;
+const WORDS = 15;
 /** Marks a request whose id has not been read yet. */
 const NO_ID = -1;
 
@@ -99,15 +97,22 @@ const FIELDS = Object.entries({
   lockToken: TOKEN,
   ttlMs: TTL,
   owner: OWNER,
+  waitMs: WAIT,
+  sentOnce: SENT_ONCE,
+  mode: MODE,
+  limit: LIMIT,
 }).map(([name, word]) => ({ name: new Literal(`"${name}":`), word }));
 const OPS = [...JSON_OPS]
   .filter(([, kind]) => kind !== Kind.verify && kind !== Kind.downgrade)
-  .map(([name, kind]) => ({ name: new Literal(`"${name}"`), kind }));
+  .map(([name, kind]) => ({ name: new Literal(`"${name}"`), value: kind }));
+const MODES = MODE_NAMES.map((name, mode) => ({ name: new Literal(`"${name}"`), value: mode + 1 }));
+const TRUE = [{ name: new Literal('true'), value: OpFlag.sentOnce }];
 
 class JsonScan {
   readonly view = view;
   isArray = false;
   count = 0;
+  private hasSentOnce = false;
   private words = new Int32Array(64 * WORDS);
   /** Numeric ids, by request. */
   private ids = new Float64Array(64);
@@ -120,7 +125,7 @@ class JsonScan {
     const { words } = this;
     words.fill(0, 0, WORDS);
     if (body.length === 0) return true;
-    this.begin(body);
+    this.begin(body, false);
     // Marks the disallowed fields as already read, so that they fail as duplicates.
     words[KIND] = kind;
     words[NAME] = 1;
@@ -132,8 +137,8 @@ class JsonScan {
   }
 
   /** Reads a frame. Returns false if any request is not ordinary; the scan's results are then invalid. */
-  read(frame: Uint8Array): boolean {
-    this.begin(frame);
+  read(frame: Uint8Array, hasSentOnce = false): boolean {
+    this.begin(frame, hasSentOnce);
     let at = skipSpaces(0);
     this.isArray = bytes[at] === OPEN_ARRAY;
     if (!this.isArray) return (at = this.readRequest(at)) !== FAILED && at === frame.length;
@@ -157,8 +162,15 @@ class JsonScan {
     return id === (id | 0) ? id | 0 : id;
   }
 
-  ttlMs(i: number): number {
-    return this.words[i * WORDS + TTL];
+  /** Sets the op's TTL, options and flags. */
+  copyNumbers(i: number, op: Op): void {
+    const { words } = this;
+    const start = i * WORDS;
+    op.ttlMs = words[start + TTL];
+    op.waitMs = Math.max(0, words[start + WAIT] - 1);
+    op.mode = Math.max(0, words[start + MODE] - 1);
+    op.limit = words[start + LIMIT];
+    op.flags |= words[start + SENT_ONCE];
   }
 
   /** The length of the token's stored form in `view`. */
@@ -175,7 +187,8 @@ class JsonScan {
     return this.words[i * WORDS + field + 1];
   }
 
-  private begin(frame: Uint8Array): void {
+  private begin(frame: Uint8Array, hasSentOnce: boolean): void {
+    this.hasSentOnce = hasSentOnce;
     bytes.set(frame);
     bytes[frame.length] = 0;
     this.count = 0;
@@ -224,9 +237,17 @@ class JsonScan {
       case ID:
         return this.readId(at, start + ID);
       case KIND:
-        return this.readOp(at, start + KIND);
+        return this.readOneOf(OPS, at, start + KIND);
+      case MODE:
+        return this.readOneOf(MODES, at, start + MODE);
+      case SENT_ONCE:
+        return this.hasSentOnce ? this.readOneOf(TRUE, at, start + SENT_ONCE) : FAILED;
+      case WAIT:
+        return this.readInteger(at, start + WAIT, 0, LIMITS.waitMsMax, 1);
+      case LIMIT:
+        return this.readInteger(at, start + LIMIT, 1, LIMITS.holdersMax);
       case TTL:
-        return this.readTtl(at, start + TTL);
+        return this.readInteger(at, start + TTL, LIMITS.ttlMsMin, LIMITS.ttlMsMax);
       case TOKEN:
         return this.readToken(at, start);
       default:
@@ -260,10 +281,10 @@ class JsonScan {
       : FAILED;
   }
 
-  private readTtl(at: number, word: number): number {
+  private readInteger(at: number, word: number, min: number, max: number, plus = 0): number {
     const end = readNumber(at);
-    this.words[word] = lastNumber[0];
-    return checkTtl(lastNumber[0]) === '' ? end : FAILED;
+    this.words[word] = lastNumber[0] + plus;
+    return lastNumber[0] >= min && lastNumber[0] <= max ? end : FAILED;
   }
 
   private readId(at: number, word: number): number {
@@ -278,11 +299,11 @@ class JsonScan {
     return end;
   }
 
-  private readOp(at: number, word: number): number {
-    for (let i = 0; i < OPS.length; i++) {
-      const next = OPS[i].name.skip(at);
+  private readOneOf(choices: typeof OPS, at: number, word: number): number {
+    for (let i = 0; i < choices.length; i++) {
+      const next = choices[i].name.skip(at);
       if (next === FAILED) continue;
-      this.words[word] = OPS[i].kind;
+      this.words[word] = choices[i].value;
       return next;
     }
     return FAILED;
@@ -303,7 +324,10 @@ class JsonScan {
     const { words } = this;
     const kind = 1 << words[start + KIND];
     if (words[start + TTL] !== 0 && (kind & TIMED) === 0) return false;
-    if (words[start + OWNER] !== 0 && (kind & ACQUIRE) === 0) return false;
+    if ((words[start + OWNER] | words[start + WAIT] | words[start + MODE]) !== 0 && kind !== ACQUIRE)
+      return false;
+    if ((words[start + MODE] === Mode.semaphore + 1) !== (words[start + LIMIT] !== 0)) return false;
+    if (words[start + SENT_ONCE] !== 0 && words[start + KIND] !== Kind.release) return false;
     if (words[start + OWNER + 1] - words[start + OWNER] > LIMITS.ownerBytesMax) return false;
     return words[start + TOKEN] === 0 || (kind & (ACQUIRE | HELD)) !== 0;
   }

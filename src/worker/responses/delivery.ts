@@ -216,8 +216,8 @@ export class Delivery {
     }
     for (const [connection, first] of runs.firstOf) {
       for (let run = first; run !== NO_RUN; run = runs.next[run]) {
-        const from = runs.source[run] === REPLACED ? this.replaced.bytes : round.responses.bytes;
-        this.messages.add(connection, from.subarray(runs.start[run], runs.end[run]));
+        const from = runs.source[run] === REPLACED ? this.replaced : round.responses;
+        this.messages.add(connection, from, runs.start[run], runs.end[run]);
       }
     }
     runs.clear();

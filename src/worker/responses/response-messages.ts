@@ -21,9 +21,9 @@ export class ResponseMessages {
     this.host = host;
   }
 
-  /** Copies whole responses. Consecutive responses for one connection share a group. */
-  add(connection: number, responses: Uint8Array): void {
-    const bytes = GROUP_HEAD_BYTES + responses.length;
+  /** Copies the responses in source[at, end). Consecutive responses for one connection share a group. */
+  add(connection: number, source: ResponseBytes, at: number, end: number): void {
+    const bytes = GROUP_HEAD_BYTES + end - at;
     if (this.open !== undefined && this.open.length + bytes > this.open.bytes.length) this.flush();
     const open = (this.open ??= new ResponseBytes(this.host.buffers.take(bytes)));
     if (open.length === 0 || open.view.getUint32(this.groupAt, true) !== connection) {
@@ -31,8 +31,7 @@ export class ResponseMessages {
       open.view.setUint32(this.groupAt, connection, true);
       open.length += GROUP_HEAD_BYTES;
     }
-    open.bytes.set(responses, open.length);
-    open.length += responses.length;
+    open.append(source, at, end);
     open.view.setUint32(this.groupAt + 4, open.length - this.groupAt - GROUP_HEAD_BYTES, true);
   }
 

@@ -348,3 +348,59 @@ test('waiters over all three protocols share a queue, and survive a slot move', 
   await release(path, responses[1].lockToken);
   expect((await http).status).toBe(201);
 });
+
+describe.each([
+  {
+    protocol: 'holdfast.v1.bin',
+    wait: (name: string) => frameOf({ id: 7, name, waitMs: 60_000 }),
+    cancel: frameOf({ kind: Kind.cancel, id: 7 }),
+    responses: binaryResponses,
+  },
+  {
+    protocol: 'holdfast.v1.json',
+    wait: (name: string) => JSON.stringify({ id: 'w', op: 'acquire', name, waitMs: 60_000 }),
+    cancel: '{"id":"w","op":"cancel"}',
+    responses: jsonResponses,
+  },
+])('a wait without a first response, over $protocol,', ({ protocol, wait, cancel, responses }) => {
+  const tracked = () => rig.front['coordinators'].waits['all'].size;
+
+  async function begin(name: string): Promise<Client> {
+    await until(() => tracked() === 0);
+    const client = await open(protocol);
+    rig.worker.silent = true;
+    client.ws.send(wait(name));
+    await until(() => rig.front.connections.open === 1);
+    expect(tracked()).toBe(0);
+    return client;
+  }
+
+  test('frees its id with the grant', async () => {
+    const client = await begin(`free-${names++}`);
+    rig.worker.speak();
+    expect(await responses(client, 1)).toMatchObject([{ status: 201 }]);
+    client.ws.send(wait(`free-${names++}`));
+    expect(await responses(client, 1)).toMatchObject([{ status: 201 }]);
+  });
+
+  test('can be cancelled', async () => {
+    const { name } = await heldLock();
+    const client = await begin(name);
+    client.ws.send(cancel);
+    await until(() => tracked() === 1);
+    rig.worker.speak();
+    expect(await responses(client, 1)).toMatchObject([{ status: 409 }]);
+    expect(waitersOf(name)).toBe(0);
+  });
+
+  test('has its lock released if the socket closes and nobody knows the token', async () => {
+    const name = `free-${names++}`;
+    (await begin(name)).ws.terminate();
+    await until(() => tracked() === 1);
+    const kinds: number[] = [];
+    rig.worker.onOp = ({ kind }) => void kinds.push(kind);
+    rig.worker.speak();
+    await until(() => kinds.includes(Kind.release));
+    expect(rig.worker.claims.has(Buffer.from(name).toString('hex'))).toBe(false);
+  });
+});

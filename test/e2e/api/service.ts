@@ -14,6 +14,7 @@ import { modes } from './modes.ts';
 import { permitsAndDowngrades } from './permits-and-downgrades.ts';
 import { process } from './process.ts';
 import { restarts } from './restarts.ts';
+import { sentOnce } from './sent-once.ts';
 import { sessions } from './sessions.ts';
 import { waiting } from './waiting.ts';
 import { webSockets } from './websocket.ts';
@@ -42,6 +43,7 @@ const sharedServer: Suite = (stage) => {
   describe('sessions', () => sessions(stage));
   describe('atomic batches', () => atomicBatches(stage));
   describe('WebSockets', () => webSockets(stage));
+  describe('sentOnce', () => sentOnce(stage));
   describe('errors', () => errors(stage));
   describe('the process', () => process(stage));
   describe('restarts', () => restarts(stage));

@@ -17,9 +17,17 @@ const nearlyUuid = fc
 const token = fc.oneof(fc.uuid(), nearlyUuid, fc.stringMatching(/^[A-Za-z0-9._~-]{22,64}$/));
 const id = fc.oneof(fc.nat(), fc.stringMatching(/^[a-z0-9]{1,20}$/));
 const ttlMs = fc.integer({ min: 1_000, max: 86_400_000 });
+const waitMs = fc.nat(LIMITS.waitMsMax);
+const mode = fc.constantFrom('exclusive', 'shared');
+const limit = fc.integer({ min: 1, max: LIMITS.holdersMax });
 const optional = { requiredKeys: ['op', 'id', 'name'] as ('op' | 'id' | 'name')[] };
 const ordinary = fc.oneof(
-  fc.record({ op: fc.constant('acquire'), id, name, lockToken: token, ttlMs, owner: name }, optional),
+  fc.record(
+    { op: fc.constant('acquire'), id, name, lockToken: token, ttlMs, owner: name, waitMs, mode },
+    optional,
+  ),
+  fc.record({ op: fc.constant('acquire'), id, name, mode: fc.constant('semaphore'), limit }),
+  fc.record({ op: fc.constant('release'), id, name, lockToken: token, sentOnce: fc.constant(true) }),
   fc.record({ op: fc.constant('release'), id, name, lockToken: token }),
   fc.record({ op: fc.constant('renew'), id, name, lockToken: token, ttlMs }),
   fc.record({ op: fc.constant('get'), id, name }),
@@ -28,8 +36,11 @@ const ordinary = fc.oneof(
 const odd = fc.constantFrom<unknown>(
   ...['', '.', '..', 'ü', 'a\\b', 'a"b', 'a\u007f', 'x'.repeat(600), 'x'.repeat(16), TOKEN.toUpperCase()],
   ...[0, -1, 1.5, 1e21, 999, 2 ** 53, null, true, [], {}, 'watch', 'ping', 'verify', 'acquire'],
+  ...[false, 'exclusive', 'semaphore', LIMITS.waitMsMax + 1, LIMITS.holdersMax + 1],
 );
-const field = fc.constantFrom('op', 'id', 'name', 'lockToken', 'ttlMs', 'owner', 'waitMs', 'metadata', 'x');
+const field = fc.constantFrom(
+  ...'op id name lockToken ttlMs owner waitMs mode limit sentOnce metadata x'.split(' '),
+);
 const any = fc.oneof(
   { weight: 3, arbitrary: ordinary },
   fc.tuple(ordinary, field, odd).map(([request, key, value]) => ({ ...request, [key]: value })),
@@ -64,6 +75,7 @@ const fieldsOf = ({ bytes, ...op }: Op) => {
   return [
     ...[kind, flags & ~OpFlag.madeToken, ttlMs, namespaceLength, isPlain, op.metadataLength, op.fencingToken],
     ...[text(op.keyAt, op.keyLength), text(op.ownerAt, op.ownerLength)],
+    ...[op.waitMs, op.mode, op.limit],
     text(op.principalAt, op.principalLength),
     (flags & OpFlag.madeToken) === 0 ? text(op.tokenAt, op.tokenLength) : op.tokenLength,
   ];
@@ -74,14 +86,14 @@ function general(request: Fields): OpBuilder {
   const builder = new OpBuilder();
   const kind = SOCKET_OPS.get(request.op as string)!;
   builder.begin(kind, '', SOMEBODY);
-  builder.fields(request, Place.socket, ['id', 'op', 'traceparent']);
+  builder.fields(request, Place.socketWithSentOnce, ['id', 'op', 'traceparent']);
   builder.end();
   if (kind === Kind.acquire && !('lockToken' in request)) builder.op.flags |= OpFlag.madeToken;
   return builder;
 }
 
 function compare(frame: string): boolean {
-  if (!scan.read(Buffer.from(frame))) return false;
+  if (!scan.read(Buffer.from(frame), true)) return false;
   const frameAt = keepFrame(Buffer.from(frame), scan.count);
   const value = JSON.parse(frame) as Fields | Fields[];
   const requests = Array.isArray(value) ? value : [value];
@@ -129,8 +141,9 @@ test('a truncated frame is never scanned or read past its end', () => {
   const property = fc.property(ordinary, (request) => {
     const frame = Buffer.from(JSON.stringify(request));
     // The rest of the frame is in the buffer of the scan from now on.
-    expect(scan.read(frame)).toBe(true);
-    for (let end = frame.length - 1; end >= 0; end--) expect(scan.read(frame.subarray(0, end))).toBe(false);
+    expect(scan.read(frame, true)).toBe(true);
+    for (let end = frame.length - 1; end >= 0; end--)
+      expect(scan.read(frame.subarray(0, end), true)).toBe(false);
   });
   fc.assert(property, { seed: 5, numRuns: 100 });
 });
@@ -169,7 +182,10 @@ function compareBody(kind: number, body: string): boolean {
 }
 
 test('ordinary bodies are scanned, with the same result as the general parser', () => {
-  const fields = fc.record({ lockToken: token, ttlMs, owner: name }, { requiredKeys: ['ttlMs'] });
+  const fields = fc.record(
+    { lockToken: token, ttlMs, owner: name, waitMs, mode },
+    { requiredKeys: ['ttlMs'] },
+  );
   fc.assert(
     fc.property(fields, (body) => {
       expect(compareBody(Kind.acquire, JSON.stringify(body))).toBe(true);

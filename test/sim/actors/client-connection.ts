@@ -81,6 +81,8 @@ export class ClientConnection implements Connection {
   /** Waits and session requests: by frame and index in it, and by their handle. */
   private readonly handles = new Map<Frame, Map<number, OpenRequest>>();
   private readonly waits = new Map<OpenRequest, Pending>();
+  /** The waits among the pending ops, by id. */
+  private readonly untracked = new Map<number, { frame: Frame; index: number; attempt: number }>();
   private rejected: { id: number; code: ErrorCode }[] = [];
   private lastId = 0;
   private closed = false;
@@ -110,14 +112,20 @@ export class ClientConnection implements Connection {
       op.receivedAt = receivedAt;
       const text = `${request.op} ${request.name || request.session} ${request.token}`;
       const taker = coordinatorOf(op, host.coordinators);
-      if (taker === undefined) this.submit({ receivedAt, longerMs: 0, text, reply });
-      else
-        this.coordinate(frame, index, { receivedAt, longerMs: this.longerMs(request), text, reply }, taker);
+      const longer = { receivedAt, longerMs: this.longerMs(request), text, reply };
+      if (taker !== undefined) this.coordinate(frame, index, longer, taker);
+      else if (op.waitMs > 0) this.beginWait(frame, index, longer);
+      else {
+        this.open({ ...longer, longerMs: 0 });
+        host.submit(op);
+      }
     }
   }
 
   /** The client cancels a wait. */
   cancel(frame: Frame, index: number): void {
+    for (const wait of this.untracked.values())
+      if (wait.frame === frame && wait.index === index) this.host.coordinators.waits.track(wait.attempt);
     this.handles.get(frame)?.get(index)?.cancel();
   }
 
@@ -125,6 +133,7 @@ export class ClientConnection implements Connection {
   close(): void {
     if (this.closed) return;
     const { connections } = this.host;
+    for (const { attempt } of this.untracked.values()) this.host.coordinators.waits.track(attempt);
     this.closed = true;
     connections.remove(this.number);
     connections.open -= this.pending.size;
@@ -179,12 +188,23 @@ export class ClientConnection implements Connection {
 
   shutDown(): void {}
 
-  private submit(pending: Pending): void {
+  private open(pending: Pending): void {
     op.id = ++this.lastId;
     op.connection = this.number;
     this.pending.set(op.id, pending);
     this.host.connections.open++;
-    this.host.submit(op);
+  }
+
+  private beginWait(frame: Frame, index: number, pending: Pending): void {
+    this.open(pending);
+    const attempt = this.host.coordinators.waits.begin(op);
+    if (attempt === 0) this.reject(this.lastId, 'overloaded');
+    else this.untracked.set(this.lastId, { frame, index, attempt });
+  }
+
+  trackWait({ id }: Op, handle: OpenRequest): Responder {
+    const { frame, index } = this.untracked.get(id)!;
+    return this.coordinate(frame, index, this.end(id, 'tracked')!, { submit: () => handle });
   }
 
   /** After a wait, the remaining steps of a session request have their own timeout. */
@@ -193,7 +213,7 @@ export class ClientConnection implements Connection {
     return waitMs + steps + WAIT_SLACK_MS;
   }
 
-  private coordinate(frame: Frame, index: number, pending: Pending, taker: Coordinator): void {
+  private coordinate(frame: Frame, index: number, pending: Pending, taker: Coordinator): Responder {
     const host = this.host;
     const wait: { handle: OpenRequest | undefined; isOver: boolean } = { handle: undefined, isOver: false };
     const complain = (what: string) =>
@@ -225,11 +245,15 @@ export class ClientConnection implements Connection {
       rejected: (code) => end(code, rejection(code)),
     };
     const handle = taker.submit(op, target);
-    if (handle === undefined) return pending.reply(rejection('overloaded'));
+    if (handle === undefined) {
+      pending.reply(rejection('overloaded'));
+      return target;
+    }
     wait.handle = handle;
     this.waits.set(handle, pending);
     const handles = this.handles.get(frame) ?? new Map<number, OpenRequest>();
     this.handles.set(frame, handles.set(index, handle));
+    return target;
   }
 
   private lateBy({ receivedAt, longerMs }: Pending): number {
@@ -247,6 +271,7 @@ export class ClientConnection implements Connection {
     const late = this.lateBy(pending);
     if (late > 0) this.host.complain(`responded ${late.toFixed(0)} ms too late: ${pending.text}`);
     this.pending.delete(id);
+    this.untracked.delete(id);
     this.host.connections.open--;
     return pending;
   }

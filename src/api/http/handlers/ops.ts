@@ -159,13 +159,16 @@ function sendFault(exchange: Exchange, code: ErrorCode, request: JsonRequest): v
   else exchange.fault(code);
 }
 
-/** One op with one response. */
+/** One op with one response, or a wait until it is tracked. */
 class Single implements Connection {
   private readonly context: HttpContext;
   private readonly exchange: Exchange;
   private readonly request: JsonRequest;
   private readonly number: number;
   private readonly receivedAt: number;
+  /** A wait is timed and shut down by its coordinator. */
+  private isWait = false;
+  private tracked: Coordinated | undefined;
 
   constructor(context: HttpContext, exchange: Exchange, request: JsonRequest) {
     this.context = context;
@@ -182,7 +185,27 @@ class Single implements Connection {
     op.id = 0;
     op.connection = this.number;
     op.receivedAt = this.receivedAt;
-    this.context.routing.submit(op);
+    if (op.waitMs === 0) this.context.routing.submit(op);
+    else this.beginWait(op);
+  }
+
+  private beginWait(op: Op): void {
+    const { exchange } = this;
+    const { waits } = this.context.coordinators;
+    const attempt = waits.begin(op);
+    if (attempt === 0) return this.reject(0, 'overloaded');
+    this.isWait = true;
+    exchange.onAbort = () => {
+      waits.track(attempt);
+      this.tracked?.abort();
+    };
+  }
+
+  trackWait(_op: Op, handle: OpenRequest): Responder {
+    this.leave();
+    this.tracked = new Coordinated(this.exchange, this.request, this.context.coordinators.orphans);
+    this.tracked.accepted(handle);
+    return this.tracked;
   }
 
   responses(source: ResponseBytes, from: number): void {
@@ -201,11 +224,11 @@ class Single implements Connection {
   flush(): void {}
 
   sweep(_now: number, overdue: number): void {
-    if (this.receivedAt < overdue) this.reject(0, 'outcome_unknown');
+    if (this.receivedAt < overdue) this.shutDown();
   }
 
   shutDown(): void {
-    this.reject(0, 'outcome_unknown');
+    if (!this.isWait) this.reject(0, 'outcome_unknown');
   }
 
   /** Called once, when the request has completed or was aborted. Later responses to it are dropped. */
@@ -224,6 +247,7 @@ class Coordinated implements Responder {
   private readonly exchange: Exchange;
   private readonly request: JsonRequest;
   private readonly orphans: Orphans;
+  private handle: OpenRequest | undefined;
 
   constructor(exchange: Exchange, request: JsonRequest, orphans: Orphans) {
     this.exchange = exchange;
@@ -234,8 +258,18 @@ class Coordinated implements Responder {
   submit(op: Op, coordinator: Coordinator): void {
     const handle: OpenRequest | undefined = coordinator.submit(op, this);
     if (handle === undefined) return this.exchange.fault('overloaded');
-    // After `cancel` the final response still arrives: the request may have got its lock just before.
-    this.exchange.onAbort = () => (this.request.madeToken ? handle.cancel() : handle.leave());
+    this.accepted(handle);
+  }
+
+  accepted(handle: OpenRequest): void {
+    this.handle = handle;
+    this.exchange.onAbort = () => this.abort();
+  }
+
+  /** After `cancel` the final response still arrives: the request may have got its lock just before. */
+  abort(): void {
+    if (this.request.madeToken) this.handle?.cancel();
+    else this.handle?.leave();
   }
 
   interim(): void {}

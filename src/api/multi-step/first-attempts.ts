@@ -1,0 +1,128 @@
+/**
+ * The waits whose first attempt has had no response yet. Most find their lock free, so they get no
+ * object: their op is appended to a log, in case they turn out to need one (waits-and-watches.ts).
+ *
+ * There are two logs. When one is full, the few waits that are left in the other are evicted, and it is
+ * reused. Attempts are numbered consecutively, so an attempt's id gives its position in a log.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { Op } from '../../platform/op.ts';
+import {
+  BatchBytes,
+  readRecord,
+  receivedAtAt,
+  RecordField,
+  recordBytes,
+  writeRecord,
+} from '../../worker/channel/op-record.ts';
+
+/**
+ * The ids of first attempts begin here, and all other ids stay below. They wrap around after 18
+ * minutes at a million waits per second, long after the longest wait has ended.
+ */
+export const FIRST_ATTEMPT_MIN = 2 ** 30;
+const COUNTER_MASK = FIRST_ATTEMPT_MIN - 1;
+const REMOVED = -1;
+const { ID, CONNECTION, SLOT, KEY } = RecordField;
+
+class Log {
+  readonly records = new BatchBytes(new ArrayBuffer(LIMITS.firstAttemptsBytes));
+  /** The offset of each record, or REMOVED. */
+  readonly offsets = new Int32Array(Math.ceil(LIMITS.firstAttemptsBytes / KEY));
+  /** The id of the first record's attempt. */
+  first = FIRST_ATTEMPT_MIN;
+  count = 0;
+  open = 0;
+
+  attemptAt(index: number): number {
+    return FIRST_ATTEMPT_MIN | (((this.first & COUNTER_MASK) + index) & COUNTER_MASK);
+  }
+
+  indexOf(attempt: number): number {
+    return (attempt - this.first) & COUNTER_MASK;
+  }
+
+  restart(first: number): void {
+    this.first = first;
+    this.count = 0;
+    this.records.length = 0;
+  }
+}
+
+export class FirstAttempts {
+  private readonly evict: (attempt: number) => void;
+  private current = new Log();
+  private previous = new Log();
+  /** Where the record that was removed last is. It stays readable until the next `add`. */
+  private removedFrom = this.current.records;
+  private removedAt = 0;
+
+  /** @param evict must remove the attempt */
+  constructor(evict: (attempt: number) => void) {
+    this.evict = evict;
+  }
+
+  get size(): number {
+    return this.current.open + this.previous.open;
+  }
+
+  /** Stores an op with its client's connection and id. Returns the id of its attempt. */
+  add(op: Op): number {
+    const attempt = this.current.attemptAt(this.current.count);
+    if (this.current.records.length + recordBytes(op) > LIMITS.firstAttemptsBytes) this.switchLogs();
+    const log = this.current;
+    if (log.open++ === 0) log.restart(attempt);
+    log.offsets[log.count++] = log.records.length;
+    writeRecord(log.records, op);
+    return attempt;
+  }
+
+  /** Stores the slot of the op that was added last, once routing has found it. */
+  setSlot(slot: number): void {
+    const { records, offsets, count } = this.current;
+    if (offsets[count - 1] !== REMOVED) records.view.setUint16(offsets[count - 1] + SLOT, slot, true);
+  }
+
+  /** Returns false if the attempt is not here. */
+  remove(attempt: number): boolean {
+    if (attempt >>> 30 !== 1) return false;
+    const log = this.current.indexOf(attempt) < this.current.count ? this.current : this.previous;
+    const index = log.indexOf(attempt);
+    if (index >= log.count || log.offsets[index] === REMOVED) return false;
+    this.removedFrom = log.records;
+    this.removedAt = log.offsets[index];
+    log.offsets[index] = REMOVED;
+    log.open--;
+    return true;
+  }
+
+  get removedConnection(): number {
+    return this.removedFrom.view.getUint32(this.removedAt + CONNECTION, true);
+  }
+
+  get removedId(): number {
+    return this.removedFrom.view.getUint32(this.removedAt + ID, true);
+  }
+
+  readRemoved(op: Op): void {
+    readRecord(this.removedFrom, this.removedAt, op);
+  }
+
+  /** Evicts the waits that were received before `before`, oldest first. */
+  evictOlder(before: number): void {
+    this.evictFrom(this.previous, before);
+    this.evictFrom(this.current, before);
+  }
+
+  private evictFrom(log: Log, before: number): void {
+    for (let index = 0; index < log.count && log.open > 0; index++) {
+      const at = log.offsets[index];
+      if (at !== REMOVED && receivedAtAt(log.records, at) < before) this.evict(log.attemptAt(index));
+    }
+  }
+
+  private switchLogs(): void {
+    this.evictFrom(this.previous, Infinity);
+    [this.current, this.previous] = [this.previous, this.current];
+  }
+}
