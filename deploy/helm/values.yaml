@@ -1,13 +1,37 @@
 # docs/operating/kubernetes.md has examples. Whatever has no value here comes from deploy/kubernetes.
 
+# For the `condition` of a parent chart. This chart ignores it.
+enabled: true
+# Of a parent chart's globals, this chart reads commonLabels, imagePullSecrets, priorityClassName and openshift.
+global: {}
+
+# Replaces "holdfast" in resource names. Set the names only at the first install: etcd's volumes depend on them.
+nameOverride: ''
 # The prefix of all resource names. Default: the release's name, with "-holdfast" unless it contains that.
 fullnameOverride: ''
+namespaceOverride: ''
+# For all resources and pods.
+commonLabels: {}
+commonAnnotations: {}
+
+# The cluster's id, in quotes. Set it after the first install, so that no pod takes empty shards for new ones.
+clusterId: ''
+# The family of the pods' primary addresses: IPv4 or IPv6. Default: the first of service.ipFamilies, or IPv4.
+ipFamily: ''
+# true leaves the user and group ids to OpenShift. auto does so if the cluster has OpenShift's API.
+openshift: auto
+# For the pods with Holdfast's image. They never call the Kubernetes API.
+serviceAccount:
+  create: false
+  name: ''
+  annotations: {}
 
 image:
   # There is no public image: build the Dockerfile and push it to your registry.
   repository: registry.example/holdfast
   # Default: the chart's appVersion.
   tag: ''
+  digest: ''
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -31,6 +55,10 @@ etcd:
   image:
     repository: gcr.io/etcd-development/etcd
     tag: v3.6.16
+    digest: ''
+  # With `existing`, a member with an empty volume joins the others. A new shard needs `new`.
+  initialClusterState: new
+  extraArgs: []
   quotaBytes: 8589934592
   storage:
     # At least twice the quota, because defragmentation makes a copy.
@@ -88,6 +116,27 @@ audit:
       requests: { cpu: 250m, memory: 256Mi }
       limits: { memory: 1Gi }
 
+# A CronJob that runs `holdfast shards backup`.
+backup:
+  enabled: false
+  schedule: '17 3 * * *'
+  timeZone: Etc/UTC
+  # Older backups are deleted.
+  keep: 7
+  deadlineSeconds: 3600
+  # Default: a claim that the chart creates, and that `helm uninstall` keeps.
+  existingClaim: ''
+  storage:
+    size: 20Gi
+    className: ''
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 2Gi }
+
+# Stops the bundled etcd until it is sent a backup. Follow "Restore" in docs/operating/kubernetes.md.
+restore:
+  enabled: false
+
 # Used only without autoscaling.
 replicas: 3
 autoscaling:
@@ -105,7 +154,13 @@ podDisruptionBudget:
 service:
   type: ClusterIP
   annotations: {}
+  labels: {}
   loadBalancerClass: ''
+  loadBalancerSourceRanges: []
+  externalTrafficPolicy: ''
+  # These two also apply to the Services of etcd.
+  ipFamilies: []
+  ipFamilyPolicy: ''
 # How long a terminating pod keeps serving, until nodes and load balancers have stopped routing to it.
 preStopSeconds: 5
 
@@ -139,16 +194,38 @@ monitoring:
     holdfastUid: holdfast-service
 
 workers: 1
+# debug, info, warn or error. Default: info.
+logLevel: ''
 # Origins that may use the API from a browser, such as the console's public address.
 allowOrigins: []
+
+# The remaining values are for the server's pods. etcd, audit.sink and backup accept each of them too, and
+# serviceAccountName. All inherit the security contexts; the sink and backups also nodeSelector and tolerations.
+
 # Further environment variables, such as HOLDFAST_RATE_LIMIT. They replace the chart's own of the same name.
 extraEnv: []
 # Don't set a CPU limit: a throttled process can't renew its leases.
 resources:
   requests: { cpu: '1', memory: 512Mi }
   limits: { memory: 2Gi }
+extraVolumes: []
+extraVolumeMounts: []
+podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ''
+# They replace the default spread over nodes and zones. labelSelector defaults to the pods' own labels.
+topologySpreadConstraints: []
+# Set a field to null to remove it.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  seccompProfile: { type: RuntimeDefault }
+containerSecurityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }

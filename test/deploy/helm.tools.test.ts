@@ -16,6 +16,7 @@ import { VERSION } from '../../src/platform/version.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { provideTool } from '../servers/programs/table.ts';
+import { rehearseRecovery } from './recovery.ts';
 import { type ApiServer, startApiServer } from './api-server.ts';
 import { environmentOf, find, matches, podsAdmittedBy, podsOf } from './manifests.ts';
 
@@ -124,7 +125,7 @@ function render(values: readonly string[], release = 'holdfast', chart = 'deploy
 }
 
 /** Writes the server pod's volumes to disk, and reads its settings as Holdfast does. */
-function settingsOf(manifests: readonly any[]): Settings {
+function settingsOf(manifests: readonly any[], podIp = '10.1.2.3'): Settings {
   const { containers, volumes } = find(manifests, 'Deployment', 'holdfast').spec.template.spec;
   const root = `pod-${files++}`;
   const inRoot = (text: string): string =>
@@ -140,10 +141,19 @@ function settingsOf(manifests: readonly any[]): Settings {
     for (const [entry, text] of Object.entries(entriesOf(volumes.find((one: any) => one.name === name))))
       write(inRoot(text), join(root, mountPath, entry));
   }
-  const environment = Object.entries(environmentOf(containers[0], { 'status.podIP': '10.1.2.3' }, SECRETS));
+  const environment = Object.entries(environmentOf(containers[0], { 'status.podIP': podIp }, SECRETS));
   const variables = Object.fromEntries(environment.map(([name, text]) => [name, inRoot(text)]));
   return readSettings({}, { HOLDFAST_HOST: '0.0.0.0', ...variables });
 }
+
+/** Returns the backup job in the shape of a Deployment. */
+function jobOf(manifests: readonly any[]): any {
+  const { metadata, spec } = manifests.find(({ kind }) => kind === 'CronJob');
+  return { kind: 'Deployment', metadata, spec: spec.jobTemplate.spec };
+}
+
+const templatesOf = (manifests: readonly any[]): any[] =>
+  podsOf([...manifests, jobOf(manifests)]).map(({ spec }) => spec.template);
 
 describe.skipIf(programs === undefined)('the chart', () => {
   it('passes the linter with every example, and has the version of the package', async () => {
@@ -183,6 +193,7 @@ describe.skipIf(programs === undefined)('the chart', () => {
       redis: { username: 'me', password: 'secret' },
       kafka: { brokers: ['kafka-0.example:9093', 'kafka-1.example:9093'], login: { username: 'a' } },
       audit: '/audit/log',
+      clusterId: '5f0c2a9e41d7b386',
     });
     expect(readdirSync(dirname(settings.tls!.cert))).toEqual(
       [settings.tls!.cert, settings.tls!.key].map((path) => basename(path)),
@@ -262,7 +273,113 @@ describe.skipIf(programs === undefined)('the chart', () => {
     }
   });
 
+  it('has current copies of the shared files, and renders from the npm package', async () => {
+    write(JSON.stringify({ ...JSON.parse(read('package.json')), scripts: {} }), 'packed/package.json');
+    await shell(`node '${ROOT}/tools/sync-chart.js' --check
+      cd packed; cp -R '${ROOT}/deploy' .; tar xzf "$(npm pack --silent --offline)"`);
+    expect(await render(EXAMPLES, 'holdfast', 'packed/package/deploy/helm')).toEqual(await render(EXAMPLES));
+  });
+
+  it('renders without its optional values, as after --reuse-values from an older chart', async () => {
+    const { required } = JSON.parse(read('deploy/helm/values.schema.json'));
+    const old = Object.entries(parse(read('deploy/helm/values.yaml'))).filter(([name]) =>
+      [...required, 'resources'].includes(name),
+    );
+    await shell('cp -R deploy/helm reused');
+    write(JSON.stringify(Object.fromEntries(old)), 'reused/values.yaml');
+    expect(await render([], 'holdfast', 'reused')).toEqual(await render([]));
+  });
+
+  it('can be a dependency of another chart, also twice', async () => {
+    const dependencies = ['a', 'b', 'c'].map((alias) => ({
+      name: 'holdfast',
+      version: '*',
+      alias,
+      condition: `${alias}.enabled`,
+    }));
+    write(
+      JSON.stringify({ apiVersion: 'v2', name: 'shop', version: '1.0.0', dependencies }),
+      'shop/Chart.yaml',
+    );
+    await shell('mkdir shop/charts; cp -R deploy/helm shop/charts/holdfast');
+    const values = {
+      global: {
+        imagePullSecrets: ['mirror'],
+        commonLabels: { team: 'x' },
+        openshift: { enabled: true },
+        other: 1,
+      },
+      b: { nameOverride: 'b', commonLabels: { 'app.kubernetes.io/name': 'shop' }, backup: { enabled: true } },
+      c: { enabled: false },
+    };
+    const manifests = await render([JSON.stringify(values)], 'shop', './shop');
+    const templates = templatesOf(manifests);
+    expect(templates).toHaveLength(7);
+    for (const { metadata } of [...manifests, ...templates]) expect(metadata.labels.team).toBe('x');
+    for (const { spec } of templates) expect(spec.imagePullSecrets).toEqual([{ name: 'mirror' }]);
+    expect(JSON.stringify(templates)).not.toContain('10001');
+    expect(
+      podsAdmittedBy(
+        find(manifests, 'NetworkPolicy', 'shop-b-etcd-s0'),
+        [...manifests, jobOf(manifests)],
+        'client',
+      ),
+    ).toEqual(['shop-b', 'shop-b-etcd-s0', 'shop-b-backup']);
+  });
+
   it.each([
+    '--api-versions security.openshift.io/v1',
+    '--set openshift=true',
+    '--set=podSecurityContext.{runAsUser,runAsGroup,fsGroup}=null',
+  ])('leaves the ids to the cluster with %s', async (flags) => {
+    const manifests = await manifestsFrom(
+      `helm template deploy/helm --kube-version 1.30.0 ${valueFlags(OTHER_EXAMPLES)} ${flags}`,
+    );
+    expect(templatesOf(manifests).map(({ spec }) => Object.keys(spec.securityContext).join())).toEqual(
+      Array(5).fill('runAsNonRoot,seccompProfile'),
+    );
+  });
+
+  it.each([
+    ['ipFamily: IPv6', 'fd00::1', '[fd00::1]:7420'],
+    ['service: { ipFamilies: [IPv6] }', 'fd00::1', '[fd00::1]:7420'],
+    ['service: { ipFamilyPolicy: PreferDualStack }', '10.1.2.3', '10.1.2.3:7420'],
+  ])('listens on IPv6 with %j', async (values, podIp, advertise) => {
+    const manifests = await render([...OTHER_EXAMPLES, values]);
+    expect(settingsOf(manifests, podIp)).toMatchObject({ host: '::', advertise });
+    expect(JSON.stringify(manifests)).not.toContain('0.0.0.0');
+  });
+
+  it('schedules and labels every kind of pod', async () => {
+    const scheduling = {
+      nodeSelector: { a: 'b' },
+      priorityClassName: 'high',
+      topologySpreadConstraints: [{ topologyKey: 'row' }],
+    };
+    const own = {
+      ...scheduling,
+      podLabels: { c: 'd' },
+      podAnnotations: { e: 'f' },
+      containerSecurityContext: { runAsUser: 7 },
+    };
+    const values = JSON.stringify({ ...own, etcd: own, backup: own, audit: { sink: own } });
+    for (const { metadata, spec } of templatesOf(await render([...OTHER_EXAMPLES, values]))) {
+      expect(metadata).toMatchObject({ labels: { c: 'd', team: 'platform' }, annotations: { e: 'f' } });
+      expect(spec).toMatchObject({
+        ...scheduling,
+        containers: [{ securityContext: { runAsUser: 7, readOnlyRootFilesystem: true } }],
+      });
+      expect(metadata.labels).toMatchObject(spec.topologySpreadConstraints[0].labelSelector.matchLabels);
+    }
+  });
+
+  it.skipIf(etcdMissing)('has commands that replace a member, make a backup and restore it', () =>
+    rehearseRecovery(render, dirname(write('', 'recovery/log'))),
+  );
+
+  it.each([
+    ['clusterId: 1234567890123456', 'clusterId'],
+    ['backup: { keep: 0 }', 'keep'],
     ['replicaCount: 2', 'replicaCount'],
     ['etcd: { shards: 0 }', 'shards'],
     ['redis: { url: "cache:6379" }', 'url'],
@@ -344,8 +461,13 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
     });
     await shell(`kubectl label namespace holdfast pod-security.kubernetes.io/enforce=restricted
       kubectl --namespace holdfast create --dry-run=server -f '${writeList(pods)}'`);
-    await upgrade([EXTERNAL_ETCD]);
+    await upgrade(EXAMPLES);
     expect(namesOf(await stored('deployments,statefulsets'))).toEqual(['holdfast', 'holdfast-sink']);
+  });
+
+  it('accepts the pods of a restore', async () => {
+    await shell('helm install third deploy/helm --namespace holdfast --set restore.enabled=true');
+    expect(namesOf(await stored('pods'))).toEqual(['third-holdfast-restore']);
   });
 
   it('accepts a second release with the remaining values', async () => {

@@ -1,1 +1,21 @@
-../../kubernetes/pod-monitor.yaml
+# Generated from deploy/kubernetes/pod-monitor.yaml by tools/sync-chart.js. Do not edit.
+# Lets prometheus-operator scrape the processes. It needs an API key with the `read` right:
+#   kubectl --namespace holdfast create secret generic holdfast-metrics --from-literal key=hf_…
+# The network policy admits Prometheus only from a namespace with this label:
+#   kubectl label namespace monitoring holdfast-clients=true
+# With the component tls, add `scheme: https` and a `tlsConfig` to the endpoint.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: holdfast
+  namespace: holdfast
+spec:
+  # The alerts select job="holdfast". Without this the job would be holdfast/holdfast.
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels: { app.kubernetes.io/name: holdfast }
+  podMetricsEndpoints:
+    - port: http
+      interval: 10s
+      authorization:
+        credentials: { name: holdfast-metrics, key: key }

@@ -1,19 +1,41 @@
 {{/*
-The templates don't repeat the manifests in deploy/kubernetes. They load them through the links in shared/,
+The templates don't repeat the manifests in deploy/kubernetes. They load their copies in shared/,
 change what the values say, and print the result.
+
+A value that values.schema.json does not require may be missing, because `helm upgrade --reuse-values` keeps
+the defaults of the older chart.
 */}}
 
 {{/* At most 40 characters, so that the names of the etcd pods stay valid labels. */}}
 {{- define "holdfast.fullname" -}}
-{{- $name := ternary .Release.Name (printf "%s-holdfast" .Release.Name) (contains "holdfast" .Release.Name) -}}
+{{- $own := .Values.nameOverride | default "holdfast" -}}
+{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name $own) (contains $own .Release.Name) -}}
 {{- .Values.fullnameOverride | default $name | replace "." "-" | trunc 40 | trimAll "-" -}}
+{{- end -}}
+
+{{/* The label that selects this installation's pods. A parent chart may have several, with different names. */}}
+{{- define "holdfast.instance" -}}
+{{- ternary .Release.Name (include "holdfast.fullname" .) (empty .Values.nameOverride) -}}
+{{- end -}}
+
+{{- define "holdfast.namespace" -}}
+{{- .Values.namespaceOverride | default .Release.Namespace -}}
+{{- end -}}
+
+{{/* The family of the pods' primary addresses. */}}
+{{- define "holdfast.ipFamily" -}}
+{{- .Values.ipFamily | default (first (.Values.service.ipFamilies | default (list "IPv4"))) -}}
+{{- end -}}
+
+{{/* The address to listen on. [::] accepts both families, but fails on a node without IPv6. */}}
+{{- define "holdfast.anyAddress" -}}
+{{- $families := toJson (list .Values.ipFamily .Values.service.ipFamilies .Values.service.ipFamilyPolicy) -}}
+{{- ternary "[::]" "0.0.0.0" (regexMatch "IPv6|DualStack" $families) -}}
 {{- end -}}
 
 {{/* The text of a file in shared/. Arguments: root context, path. */}}
 {{- define "holdfast.file" -}}
-{{- $path := printf "shared/%s" (last .) -}}
-{{- $message := printf "%s is missing. Use the chart from a Git clone or from helm package: a copy of deploy/helm alone lacks the linked files" $path -}}
-{{- (first .).Files.Get $path | required $message -}}
+{{- (first .).Files.Get (printf "shared/%s" (last .)) -}}
 {{- end -}}
 
 {{/*
@@ -24,7 +46,7 @@ Arguments: root context, path, the name for all resources.
 {{- define "holdfast.load" -}}
 {{- $root := index . 0 -}}
 {{- $name := index . 2 -}}
-{{- $instance := printf "app.kubernetes.io/instance: %q" $root.Release.Name -}}
+{{- $instance := printf "app.kubernetes.io/instance: %q" (include "holdfast.instance" $root) -}}
 {{- $text := include "holdfast.file" (list $root (index . 1))
   | replace "{ app.kubernetes.io/name: holdfast }" (printf "{ app.kubernetes.io/name: holdfast, %s }" $instance)
   | replace "{ app.kubernetes.io/name: etcd }" (printf "{ app.kubernetes.io/name: etcd, %s, holdfast-shard: %q }" $instance $name) -}}
@@ -41,11 +63,29 @@ Arguments: root context, path, the name for all resources.
 {{- define "holdfast.metadata" -}}
 {{- $root := index . 0 -}}
 {{- $labels := dict
-  "app.kubernetes.io/instance" $root.Release.Name
+  "app.kubernetes.io/instance" (include "holdfast.instance" $root)
   "app.kubernetes.io/managed-by" $root.Release.Service
   "app.kubernetes.io/part-of" "holdfast"
   "helm.sh/chart" (printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_") -}}
-{{- toYaml (dict "name" (index . 1) "namespace" $root.Release.Namespace "labels" (merge $labels (index . 2 | default dict))) -}}
+{{- $metadata := dict "name" (index . 1) "namespace" (include "holdfast.namespace" $root) "labels" $labels -}}
+{{- include "holdfast.label" (list $root $metadata (index . 2) dict) -}}
+{{- toYaml $metadata -}}
+{{- end -}}
+
+{{/*
+Adds labels and annotations, and the common ones. Existing keys win, because selectors depend on them.
+Arguments: root context, metadata, labels, annotations.
+*/}}
+{{- define "holdfast.label" -}}
+{{- $values := (index . 0).Values -}}
+{{- $metadata := index . 1 -}}
+{{- range $field, $sources := dict
+  "labels" (list $metadata.labels (index . 2) $values.commonLabels ($values.global).commonLabels)
+  "annotations" (list $metadata.annotations (index . 3) $values.commonAnnotations) -}}
+  {{- $all := dict -}}
+  {{- range compact $sources }}{{ $all = merge $all . }}{{ end -}}
+  {{- with $all }}{{ $_ := set $metadata $field . }}{{ end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Copies the fields that are not empty. Arguments: target, source, field names. */}}
@@ -54,51 +94,6 @@ Arguments: root context, path, the name for all resources.
 {{- $source := index . 1 -}}
 {{- range $field := slice . 2 -}}
   {{- with get $source $field }}{{ $_ := set $target $field . }}{{ end -}}
-{{- end -}}
-{{- end -}}
-
-{{/* Mounts a volume in the pod's first container. Arguments: pod spec, name, path, volume source. */}}
-{{- define "holdfast.mount" -}}
-{{- $pod := index . 0 -}}
-{{- $source := index . 3 -}}
-{{- $container := first $pod.containers -}}
-{{- $mount := dict "name" (index . 1) "mountPath" (index . 2) "readOnly" (hasKey $source "secret") -}}
-{{- $_ := set $container "volumeMounts" (append ($container.volumeMounts | default list) $mount) -}}
-{{- $_ = set $pod "volumes" (append ($pod.volumes | default list) (merge (dict "name" (index . 1)) $source)) -}}
-{{- end -}}
-
-{{/* Sets an environment variable. Arguments: container, name, and a value or a dict with value or valueFrom. */}}
-{{- define "holdfast.env" -}}
-{{- $container := index . 0 -}}
-{{- $name := index . 1 -}}
-{{- $value := index . 2 -}}
-{{- $variable := merge (dict "name" $name) (ternary $value (dict "value" (toString $value)) (kindIs "map" $value)) -}}
-{{- $all := list -}}
-{{- range $container.env }}{{ $all = append $all (ternary $variable . (eq .name $name)) }}{{ end -}}
-{{- $_ := set $container "env" (append $all $variable | uniq) -}}
-{{- end -}}
-
-{{/* What the pods of the server and of the sink have in common. Arguments: root context, pod spec. */}}
-{{- define "holdfast.pod" -}}
-{{- $root := first . -}}
-{{- $pod := last . -}}
-{{- $container := first $pod.containers -}}
-{{- with $root.Values.image -}}
-  {{- $_ := set $container "image" (printf "%s:%s" .repository (.tag | default $root.Chart.AppVersion)) -}}
-  {{- $_ = set $container "imagePullPolicy" .pullPolicy -}}
-{{- end -}}
-{{- include "holdfast.copy" (list $pod $root.Values "imagePullSecrets" "nodeSelector" "tolerations") -}}
-{{- $kafka := $root.Values.audit.kafka -}}
-{{- if $kafka.brokers -}}
-  {{- include "holdfast.env" (list $container "HOLDFAST_KAFKA" (join "," $kafka.brokers)) -}}
-  {{- range $file := list "ca" "login" "cert" "key" -}}
-    {{- with get $kafka $file -}}
-      {{- include "holdfast.env" (list $container (printf "HOLDFAST_KAFKA_%s" (upper $file)) (printf "/etc/holdfast/kafka/%s" .)) -}}
-    {{- end -}}
-  {{- end -}}
-  {{- with $kafka.existingSecret -}}
-    {{- include "holdfast.mount" (list $pod "kafka" "/etc/holdfast/kafka" (dict "secret" (dict "secretName" .))) -}}
-  {{- end -}}
 {{- end -}}
 {{- end -}}
 

@@ -7,17 +7,20 @@
 {{- $container := first $pod.containers -}}
 
 {{- $_ := set $spec "serviceName" $name -}}
-{{- include "holdfast.copy" (list $pod $values "nodeSelector" "tolerations" "affinity" "priorityClassName") -}}
-{{- include "holdfast.copy" (list $pod $.Values "imagePullSecrets") -}}
-{{- $_ = set $container "image" (printf "%s:%s" $values.image.repository $values.image.tag) -}}
-{{- $_ = set $container "resources" ($values.resources | default dict) -}}
+{{- $_ = set $container "image" (include "holdfast.image" (list $ $values.image)) -}}
+{{- $_ = set (first $container.envFrom).configMapRef "name" (printf "%s-etcd-state" (include "holdfast.fullname" $)) -}}
+{{- include "holdfast.copy" (list $base.Service.spec $.Values.service "ipFamilies" "ipFamilyPolicy") -}}
 
 {{- $claim := (first $spec.volumeClaimTemplates).spec -}}
 {{- $_ = set $claim.resources.requests "storage" $values.storage.size -}}
 {{- with $values.storage.className }}{{ $_ = set $claim "storageClassName" . }}{{ end -}}
 
 {{- $servers := (first (first $base.NetworkPolicy.spec.ingress).from).podSelector -}}
-{{- $_ = set $servers "matchLabels" (dict "app.kubernetes.io/instance" $.Release.Name) -}}
+{{- $_ = set $servers "matchLabels" (dict "app.kubernetes.io/instance" (include "holdfast.instance" $)) -}}
+{{- if or ($.Values.backup).enabled ($.Values.restore).enabled -}}
+  {{- $names := first $servers.matchExpressions -}}
+  {{- $_ = set $names "values" (append $names.values "holdfast-backup") -}}
+{{- end -}}
 
 {{- $command := list -}}
 {{- range $container.command -}}
@@ -31,7 +34,10 @@
   {{- $rule := dict "from" $clients.from "ports" (list (dict "port" "metrics")) -}}
   {{- $_ = set $base.NetworkPolicy.spec "ingress" (append $base.NetworkPolicy.spec.ingress $rule) -}}
 {{- end -}}
-{{- $_ = set $container "command" $command -}}
+{{- $command = toJson $command | replace "0.0.0.0" (include "holdfast.anyAddress" $) | fromJsonArray -}}
+{{- $_ = set $container "command" (concat $command ($values.extraArgs | default list)) -}}
+{{- if ($.Values.restore).enabled }}{{ include "holdfast.loadSnapshot" (list $ $pod) }}{{ end -}}
+{{- include "holdfast.finishPod" (list $ $spec.template $values) -}}
 
 {{- if not $.Values.networkPolicy.enabled }}{{ $_ = unset $base "NetworkPolicy" }}{{ end -}}
 {{- if not $.Values.podDisruptionBudget.enabled }}{{ $_ = unset $base "PodDisruptionBudget" }}{{ end -}}

@@ -6,18 +6,19 @@
 {{- $container := first $pod.containers -}}
 
 {{- include "holdfast.pod" (list . $pod) -}}
-{{- include "holdfast.copy" (list $pod $values "affinity" "priorityClassName") -}}
-{{- $_ := set $container "resources" ($values.resources | default dict) -}}
-{{- if not $values.autoscaling.enabled }}{{ $_ = set $base.Deployment.spec "replicas" $values.replicas }}{{ end -}}
+{{- include "holdfast.kafka" (list . $pod) -}}
+{{- if not $values.autoscaling.enabled -}}
+  {{- $_ := set $base.Deployment.spec "replicas" (ternary $values.replicas 0 (empty ($values.restore).enabled)) -}}
+{{- end -}}
 
 {{- /* A longer pause must not shorten the time for the handover. */ -}}
 {{- $sleep := $container.lifecycle.preStop.sleep -}}
-{{- $_ = set $pod "terminationGracePeriodSeconds" (add (sub $pod.terminationGracePeriodSeconds $sleep.seconds) $values.preStopSeconds) -}}
+{{- $_ := set $pod "terminationGracePeriodSeconds" (add (sub $pod.terminationGracePeriodSeconds $sleep.seconds) $values.preStopSeconds) -}}
 {{- $_ = set $sleep "seconds" $values.preStopSeconds -}}
 
-{{- /* The processes read their shards and keys at startup, so a change must replace the pods. */ -}}
+{{- /* The processes read their shards at startup, and keep the links that an old cluster key has opened. */ -}}
 {{- $checksum := list (include "holdfast.shards" .) $values.keys | toJson | sha256sum -}}
-{{- $_ = set $template.metadata "annotations" (merge (dict "checksum/config" $checksum) $values.podAnnotations) -}}
+{{- $_ = set $template.metadata "annotations" (dict "checksum/config" $checksum) -}}
 {{- range $pod.volumes -}}
   {{- if eq .name "shards" }}{{ $_ = set .configMap "name" (printf "%s-shards" $name) }}{{ end -}}
   {{- if eq .name "secrets" -}}
@@ -26,6 +27,9 @@
 {{- end -}}
 
 {{- include "holdfast.env" (list $container "HOLDFAST_WORKERS" (int $values.workers)) -}}
+{{- with $values.clusterId }}{{ include "holdfast.env" (list $container "HOLDFAST_CLUSTER_ID" .) }}{{ end -}}
+{{- if eq (include "holdfast.anyAddress" .) "[::]" }}{{ include "holdfast.env" (list $container "HOLDFAST_HOST" "::") }}{{ end -}}
+{{- if eq (include "holdfast.ipFamily" .) "IPv6" }}{{ include "holdfast.env" (list $container "HOLDFAST_ADVERTISE" "[$(POD_IP)]:7420") }}{{ end -}}
 {{- with $values.allowOrigins }}{{ include "holdfast.env" (list $container "HOLDFAST_ALLOW_ORIGIN" (join "," .)) }}{{ end -}}
 
 {{- if $values.tls.enabled -}}
@@ -59,11 +63,11 @@
   {{- if or .log.enabled .kafka.brokers }}{{ include "holdfast.env" (list $container "HOLDFAST_AUDIT_RENEWALS" .renewals) }}{{ end -}}
 {{- end -}}
 
-{{- range $values.extraEnv }}{{ include "holdfast.env" (list $container .name .) }}{{ end -}}
+{{- include "holdfast.finishPod" (list . $template $values) -}}
 {{ toYaml $base.Deployment }}
 ---
-{{- include "holdfast.copy" (list $base.Service.spec $values.service "type" "loadBalancerClass") }}
-{{- include "holdfast.copy" (list $base.Service.metadata $values.service "annotations") }}
+{{- include "holdfast.copy" (list $base.Service.spec $values.service "type" "loadBalancerClass" "loadBalancerSourceRanges" "externalTrafficPolicy" "ipFamilies" "ipFamilyPolicy") }}
+{{- include "holdfast.label" (list . $base.Service.metadata $values.service.labels $values.service.annotations) }}
 {{ toYaml $base.Service }}
 
 {{- if $values.podDisruptionBudget.enabled }}

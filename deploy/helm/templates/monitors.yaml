@@ -19,7 +19,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: {{ $job }}
-      app.kubernetes.io/instance: {{ quote $.Release.Name }}
+      app.kubernetes.io/instance: {{ include "holdfast.instance" $ | quote }}
   podMetricsEndpoints:
     - port: metrics
       interval: {{ $endpoint.interval }}

@@ -45,7 +45,8 @@ spec:
           env:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
-            # The address at which peers reach this process. With IPv6, use '[$(POD_IP)]:7420'.
+            # The address at which peers reach this process. With IPv6, use '[$(POD_IP)]:7420', and set
+            # HOLDFAST_HOST to '::'.
             - { name: HOLDFAST_ADVERTISE, value: '$(POD_IP):7420' }
             - { name: HOLDFAST_SHARDS, value: /etc/holdfast/shards/shards.yaml }
             - { name: HOLDFAST_KEYS, value: /etc/holdfast/secrets/keys.yaml }

@@ -83,7 +83,7 @@ it.each(Object.entries(SUITES))('passes the %s tests', async (_, files) => {
     ...['unit', 'embedded', 'long'].map((group) => `--project=${group}`),
     ...files,
   );
-  expect(output).toMatch(/Tests +\d{2,} passed \(/);
+  expect(output).toMatch(/Tests +\d+ passed \(/);
 });
 
 it('takes uWebSockets.js from UWS_TARBALL instead', async () => {

@@ -1,0 +1,184 @@
+/**
+ * Follows "Replace an etcd member" and "Restore" of docs/operating/kubernetes.md without a kubelet: the chart's
+ * containers run as local processes, with folders for volumes and loopback ports for the pods' names.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { isAbsolute, join } from 'node:path';
+import { expect, onTestFinished, vi } from 'vitest';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
+import { HttpClient } from '../e2e/http.ts';
+import { ROOT, startHoldfast } from '../servers/holdfast.ts';
+import { provideTool } from '../servers/programs/table.ts';
+import { environmentOf, find } from './manifests.ts';
+
+const SHARD = 'holdfast-etcd-s0';
+const MEMBERS = [0, 1, 2].map((i) => `${SHARD}-${i}`);
+
+const etcdPodOf = (manifests: readonly any[]): any =>
+  find(manifests, 'StatefulSet', SHARD).spec.template.spec;
+
+class LocalPods {
+  manifests: readonly any[] = [];
+  readonly folder: string;
+  private readonly ports: readonly number[];
+  private readonly kills = new Map<string, () => Promise<unknown>>();
+
+  constructor(folder: string, ports: readonly number[]) {
+    this.folder = folder;
+    this.ports = ports;
+  }
+
+  urlOf(pod: string, port = 2379): string {
+    return `http://127.0.0.1:${this.ports[2 * MEMBERS.indexOf(pod) + port - 2379]}`;
+  }
+
+  /** Resolves with the exit code and the output. */
+  run(pod: string, container: any): Promise<string> {
+    const fields = { 'metadata.name': pod, "metadata.labels['holdfast-shard']": SHARD };
+    const variables = {
+      HOLDFAST_DATA: '/data',
+      ...environmentOf({ env: [], ...container }, fields),
+    } as Record<string, string>;
+    for (const { configMapRef } of container.envFrom ?? [])
+      Object.assign(variables, find(this.manifests, 'ConfigMap', configMapRef.name)?.data);
+    const local = (text: string): string =>
+      text
+        .replaceAll(/\$\((\w+)\)/g, (_, name: string) => variables[name])
+        .replaceAll('0.0.0.0', `${pod}.${SHARD}`)
+        .replaceAll(/http:\/\/([\w-]+)\.[\w-]+:(\d+)/g, (_, name: string, port: string) =>
+          this.urlOf(name, Number(port)),
+        )
+        .replaceAll(/(?<![\w/])\/(data|snapshot|backups|etc)\b/g, (path) => join(this.folder, pod, path));
+    for (const { name, mountPath } of container.volumeMounts) {
+      mkdirSync(local(mountPath), { recursive: true });
+      if (name === 'shards')
+        writeFileSync(
+          local(`${mountPath}/shards.yaml`),
+          local(find(this.manifests, 'ConfigMap', 'holdfast-shards').data['shards.yaml']),
+        );
+    }
+    const env = Object.fromEntries(Object.entries(variables).map(([name, text]) => [name, local(text)]));
+    const [program, ...args] = container.command.map(local);
+    const child = spawn(program, args, {
+      cwd: local(container.workingDir ?? '/data'),
+      env: { ...env, PATH: `${this.folder}:${process.env['PATH']}` },
+    });
+    let output = '';
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
+    const ended = once(child, 'close').then(([code]) => `${code} ${output}`);
+    this.kills.set(pod, () => {
+      child.kill('SIGKILL');
+      return ended;
+    });
+    return ended;
+  }
+
+  async kill(pods: readonly string[] = [...this.kills.keys()]): Promise<void> {
+    await Promise.all(pods.map((pod) => this.kills.get(pod)!()));
+  }
+
+  async startMember(pod: string): Promise<void> {
+    const { initContainers = [], containers } = etcdPodOf(this.manifests);
+    for (const container of initContainers) expect(await this.run(pod, container)).toMatch(/^0 /);
+    const isReady = async (): Promise<void> =>
+      expect((await fetch(`${this.urlOf(pod)}/readyz`)).ok).toBe(true);
+    expect(await Promise.race([this.run(pod, containers[0]), vi.waitFor(isReady)])).toBeUndefined();
+  }
+}
+
+export async function rehearseRecovery(
+  render: (values: string[]) => Promise<any[]>,
+  folder: string,
+): Promise<void> {
+  const programs = {
+    etcd: (await provideProgram('etcd')).path,
+    etcdutl: (await provideTool('etcdutl')).path,
+    holdfast: join(ROOT, 'dist/cli/main.js'),
+  };
+  for (const [name, path] of Object.entries(programs))
+    if (isAbsolute(path)) symlinkSync(path, join(folder, name));
+  const pods = new LocalPods(folder, await freePorts(6));
+  onTestFinished(() => pods.kill());
+  const upgrade = async (values: string): Promise<any[]> =>
+    (pods.manifests = await render(['{ etcd: { shards: 1 }, backup: { enabled: true, keep: 2 } }', values]));
+  const serve = async (name: string) => {
+    mkdirSync(join(folder, name));
+    const server = await startHoldfast({
+      folder: join(folder, name),
+      etcd: [MEMBERS.map((pod) => pods.urlOf(pod))],
+    });
+    onTestFinished(() => server.kill());
+    return { server, http: new HttpClient(server.url) };
+  };
+
+  const installed = await upgrade('{}');
+  await Promise.all(MEMBERS.map((pod) => pods.startMember(pod)));
+  const before = await serve('before');
+  await before.http.acquire('saved', { ttlMs: 600_000 });
+  const backup = await makeBackup(pods);
+  const lost = (await before.http.acquire('lost', { ttlMs: 1_000 })).body;
+  await before.server.stop();
+
+  // A changed pod would restart the healthy members.
+  expect(etcdPodOf(await upgrade('etcd: { initialClusterState: existing }'))).toEqual(etcdPodOf(installed));
+  await replaceMember(pods);
+
+  await upgrade('restore: { enabled: true }');
+  await restore(pods, backup);
+  const { http } = await serve('after');
+  expect((await http.get('saved')).body.held).toBe(true);
+  expect((await http.acquire('lost')).body.fencingToken).toBeGreaterThan(lost.fencingToken);
+}
+
+async function makeBackup(pods: LocalPods): Promise<string> {
+  const volume = join(pods.folder, 'backup/backups');
+  const [oldest, kept, unfinished] = [1, 2, 3].map((day) => `2020010${day}T000000Z`);
+  for (const name of [oldest, kept, unfinished, 'other']) {
+    mkdirSync(join(volume, name), { recursive: true });
+    if (name !== unfinished) writeFileSync(join(volume, name, 'SHA256SUMS'), '');
+  }
+  const [container] = find(pods.manifests, 'CronJob', 'holdfast-backup').spec.jobTemplate.spec.template.spec
+    .containers;
+  expect(await pods.run('backup', container)).toMatch(/^0 /);
+  const names = readdirSync(volume);
+  expect(names).toEqual([kept, unfinished, expect.stringMatching(/Z$/), 'other']);
+  return names[2];
+}
+
+async function replaceMember(pods: LocalPods): Promise<void> {
+  const [healthy, , lost] = MEMBERS;
+  const member = (verb: string, body: object): Promise<any> =>
+    vi.waitFor(async () => {
+      const response = await fetch(`${pods.urlOf(healthy)}/v3/cluster/member/${verb}`, {
+        method: 'POST',
+        body: JSON.stringify(body),
+      });
+      expect(response.status).toBe(200);
+      return response.json();
+    });
+  const { ID } = (await member('list', {})).members.find(({ name }: any) => name === lost);
+  await pods.kill([lost]);
+  await member('remove', { ID });
+  rmSync(join(pods.folder, lost), { recursive: true });
+  // The new pod may start before it has been added.
+  expect(await pods.run(lost, etcdPodOf(pods.manifests).containers[0])).toMatch(/^1 /);
+  await member('add', { peerURLs: [pods.urlOf(lost, 2380)] });
+  await pods.startMember(lost);
+}
+
+async function restore(pods: LocalPods, backup: string): Promise<void> {
+  await pods.kill(MEMBERS);
+  const starts = MEMBERS.map((pod) => pods.startMember(pod));
+  for (const pod of MEMBERS) {
+    cpSync(join(pods.folder, 'backup/backups', backup, 's0.db'), join(pods.folder, pod, 'snapshot/db'));
+    writeFileSync(join(pods.folder, pod, 'snapshot/complete'), '');
+  }
+  await Promise.all(starts);
+  expect(existsSync(join(pods.folder, MEMBERS[0], 'data/replaced/member'))).toBe(true);
+  const [container] = find(pods.manifests, 'Pod', 'holdfast-restore').spec.containers;
+  const command = ['holdfast', 'shards', 'restore', backup, '--longest-ttl', '1s'];
+  expect(await pods.run('backup', { ...container, command })).toMatch(/^0 /);
+}
