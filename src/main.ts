@@ -18,10 +18,8 @@ import { WorkerPool, type WorkerSetup } from './worker/pool/pool.ts';
 import { Routing } from './cluster/routing/routing.ts';
 import { AuditThread } from './audit/audit.ts';
 import { sleep, systemClock } from './platform/clock.ts';
-import { readCertificate } from './platform/config/certificate.ts';
 import type { Settings } from './platform/config/settings.ts';
 import { CODES } from './platform/errors.ts';
-import { readKeysFile } from './platform/config/access/keys.ts';
 import { checkRegion } from './platform/config/places.ts';
 import { ownOrigins } from './platform/config/access/own-origins.ts';
 import { defaultShards, readShardsFile, type ShardSettings } from './platform/config/shards.ts';
@@ -31,7 +29,7 @@ import { Front, type FrontDependencies, type FrontNetwork } from './api/front.ts
 import { HostCheck } from './api/auth/host-check.ts';
 import { Outages } from './api/health/outages.ts';
 import { Overload } from './api/admission/overload.ts';
-import { reloadCertificate, reloadKeys } from './api/reload.ts';
+import { ServerSecrets } from './api/reload.ts';
 import { chooseListener } from './api/server/choose-listener.ts';
 import type { Listener } from './api/server/listener.ts';
 import { respondWhileStarting } from './api/health/starting.ts';
@@ -65,7 +63,7 @@ import type { Log } from './platform/log.ts';
 
 export interface Server {
   readonly url: string;
-  /** Reloads the API keys and the certificate. After a failure, it logs the error and keeps the old ones. */
+  /** Reloads all secrets at once. After a failure, it logs the error and keeps the old ones. */
   reload(): void;
   /**
    * Rejects new requests, hands over the slots, finishes open requests and ends the terms. Locks stay
@@ -84,13 +82,8 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
   const shardsFile =
     settings.shards === undefined ? defaultShards() : readShardsFile(settings.shards, settings.region);
   checkRegion(settings.region, shardsFile.places);
-  const auth = new Authenticator(
-    settings.keys === undefined ? undefined : readKeysFile(settings.keys),
-    Date.now,
-    log,
-    settings.rates,
-  );
-  const certificate = settings.tls && readCertificate(settings.tls, Date.now());
+  const secrets = new ServerSecrets(settings, log);
+  const auth = new Authenticator(secrets.callers, Date.now, log, settings.rates);
   const peersWarning = openPeersWarning(settings, shardsFile.shards.some(isSharedShard));
   if (peersWarning !== undefined) log.warn({}, peersWarning);
   if (settings.tracesProblem !== undefined) log.warn({}, `no traces are sent: ${settings.tracesProblem}`);
@@ -99,7 +92,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
   const names = shardsFile.shards.map(({ name }) => name);
   const hosts = new HostCheck(settings, () => auth.rejections.count('host'));
   const starting = respondWhileStarting(names, outages, hosts);
-  const { listener, notice } = chooseListener(settings.front, starting, certificate);
+  const { listener, notice } = chooseListener(settings.front, starting, secrets.certificate);
   const lock = new DataFolderLock(settings.data, log);
   lock.acquireFor(shardsFile.shards);
   // The threads load their code while the shards are opened.
@@ -112,7 +105,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
     const port = await listener.listen(settings.host, settings.port);
     const { cluster, plan } = await openShards(settings, shardsFile, outages, log, lock);
     if (notice !== undefined) log.info({}, notice);
-    const early = { listener, hosts, port, outages, pool };
+    const early = { listener, hosts, port, outages, pool, secrets };
     return await startParts(
       settings,
       new ShardList(plan, settings.region),
@@ -133,6 +126,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
 
 /** The parts that exist before the shards are open. */
 interface EarlyParts {
+  readonly secrets: ServerSecrets;
   readonly listener: Listener;
   readonly hosts: HostCheck;
   readonly port: number;
@@ -141,6 +135,7 @@ interface EarlyParts {
 }
 
 interface Parts {
+  readonly secrets: ServerSecrets;
   readonly identity: ProcessIdentity;
   /** The size of the range of slot numbers. With places, not all numbers are in use. */
   readonly slots: number;
@@ -169,6 +164,7 @@ async function startParts(
   failed: (error: Error) => void,
 ): Promise<Server> {
   const { settings: shards, names } = list;
+  const { secrets, listener } = early;
   const { workers, requestTimeoutMs, data: dataFolder } = settings;
   const progress = new SharedArrayBuffer((workers + 1) * Int32Array.BYTES_PER_ELEMENT);
   const counters = Array.from(
@@ -188,11 +184,12 @@ async function startParts(
   const writers = [measureEventLoop(), ...counters.map((buffer) => new WorkerCounters(buffer, names))];
   const reports = {
     writers,
-    ...createReports(settings, list, cluster, writers, auth, lock, () => parts),
+    ...createReports(settings, list, cluster, writers, auth, lock, secrets, () => parts),
     traces,
   };
   const parts: Parts = {
     ...createFront(settings, list, cluster, early, auth, reports, audit, log),
+    secrets,
     keeper,
     audit,
     traces,
@@ -214,13 +211,11 @@ async function startParts(
     await startWorkers(parts, counters, setup, log);
     front.applyQuotas();
     list.start(shardListHost(parts, lock, log));
+    await secrets.watch({ front, listener, shards: () => list.current });
     await front.ready();
     return {
       url: listeningUrl(settings, early.port),
-      reload: () => {
-        reloadKeys(settings.keys, front, log);
-        void reloadCertificate(settings.tls, early.listener, log);
-      },
+      reload: () => void secrets.watcher.poll(true),
       stop: createStop(settings, parts, lock),
     };
   } catch (error) {
@@ -242,6 +237,7 @@ function createReports(
   writers: readonly WorkerCounters[],
   auth: Authenticator,
   lock: DataFolderLock,
+  secrets: ServerSecrets,
   parts: () => Parts,
 ): Pick<FrontDependencies, 'metrics' | 'activity'> {
   const sources: MetricsSources = {
@@ -254,6 +250,7 @@ function createReports(
     rejections: () => auth.rejections.entries(),
     leaseRenewalErrors: (shard) => parts().keeper.renewalErrors(shard),
     backupPollErrors: () => lock.failedBackupPolls,
+    secrets: secrets.watcher,
     cache: settings.redis && (() => parts().cache!),
     audit: (settings.audit ?? settings.kafka) === undefined ? undefined : () => parts().audit!.stages(),
     spansDropped: settings.traces && (() => parts().traces!.dropped),
@@ -291,7 +288,7 @@ function createFront(
   settings: Settings,
   list: ShardList,
   cluster: ClusterRecord,
-  { listener, hosts, port, outages, pool }: EarlyParts,
+  { listener, hosts, port, outages, pool, secrets }: EarlyParts,
   auth: Authenticator,
   { writers, ...reports }: Reports,
   audit: AuditThread | undefined,
@@ -312,7 +309,13 @@ function createFront(
   routing.recordTtlsWith((ttlMs) => pool.recordTtl(ttlMs));
   const network = createNetwork(
     settings,
-    { cluster: cluster.id, process: identity.id, key: settings.clusterKey },
+    {
+      cluster: cluster.id,
+      process: identity.id,
+      get key() {
+        return secrets.clusterKey;
+      },
+    },
     routing,
     networkHandlers(list, pool, demand),
     log,
@@ -485,6 +488,7 @@ function createStop(settings: Settings, parts: Parts, lock: DataFolderLock): () 
  */
 async function stopParts(parts: Parts, balancersUpdated?: Promise<void>): Promise<void> {
   const { pool, peers, front, keeper, audit, traces } = parts;
+  parts.secrets.watcher.stop();
   await pool.stop();
   peers.close();
   await Promise.all([audit?.stop(), front.peersLeft(LIMITS.peersLeaveMs), balancersUpdated]);

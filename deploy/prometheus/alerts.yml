@@ -185,6 +185,22 @@ groups:
           summary: '{{ $value }} days of the audit trail should have left PostgreSQL'
           description: Nothing is lost, but the database grows. The log of the sink says why.
           runbook: docs/operating/alerts.md#holdfastarchiveoverdue
+      - alert: HoldfastCertificateExpiring
+        expr: min by (job, certificate) (holdfast_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate {{ $labels.certificate }} expires in {{ $value | humanizeDuration }}
+          description: New connections fail once it has expired.
+          runbook: docs/operating/alerts.md#holdfastcertificateexpiring
+      - alert: HoldfastSecretNotReloaded
+        expr: rate(holdfast_secret_reload_errors_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot load the changed secret {{ $labels.secret }}'
+          description: Its log says why. The process may not start again with these files.
+          runbook: docs/operating/alerts.md#holdfastsecretnotreloaded
       - alert: EtcdDatabaseLarge
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.4
         for: 5m

@@ -760,6 +760,10 @@ export const LIMITS = {
   /** How long a stopping process waits for the collector. */
   spansCloseMs: 1_000,
 
+  // ---- secrets
+  /** How often their files are checked. A change is loaded once it has lasted this long, so that a writer can finish. */
+  secretPollMs: 1_000,
+
   // ---- holdfast doctor, backups and defragmentation
   /** Time limit of one check. Longer than a login to etcd may take. */
   doctorCheckMs: 30_000,

@@ -34,13 +34,15 @@ const RULES = new Map(
 describe('the rule files', () => {
   /** problems.ts reports both from the routing table, as slots without an owner. */
   const FROM_ROUTING = ['HoldfastShardWithoutOwner', 'HoldfastSlotsWithoutOwner'];
-  /** Their metrics come from other programs. docs/guides/console.md lists them. */
+  /** The console does not receive their metrics. docs/guides/console.md lists them. */
   const NOT_VISIBLE = [
     'EtcdMemberDown',
     'HoldfastSinkBehind',
     'HoldfastSinkFailing',
     'HoldfastSinkLostMessages',
     'HoldfastArchiveOverdue',
+    'HoldfastCertificateExpiring',
+    'HoldfastSecretNotReloaded',
     'DiskFull',
     'MemoryFull',
   ];

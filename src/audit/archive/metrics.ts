@@ -5,6 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import type { HostAndPort } from '../../platform/config/urls/address.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { addSecretMetrics } from '../../platform/metrics/secrets.ts';
+import type { SecretWatcher } from '../../platform/secrets/watcher.ts';
 import type { Intake } from './intake.ts';
 import { SINK_STAGES, type SinkHealth } from './retries.ts';
 
@@ -17,8 +19,10 @@ export async function serveMetrics(
   { host, port }: HostAndPort,
   intake: Intake,
   health: SinkHealth,
+  secrets: SecretWatcher,
 ): Promise<{ close(): void }> {
   const registry = registryOf(intake, health);
+  addSecretMetrics(registry, secrets);
   const server = createServer((request, response) => {
     if (request.url !== '/metrics') return void response.writeHead(404).end();
     void registry

@@ -5,6 +5,8 @@ import type { HostAndPort } from '../../platform/config/urls/address.ts';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { extraAuthorities, kafkaSecrets, postgresSecrets } from '../../platform/secrets/outgoing.ts';
+import { SecretWatcher } from '../../platform/secrets/watcher.ts';
 import type { Report } from '../stage.ts';
 import { Database } from './postgres/database.ts';
 import { DAY_MS, dayOf } from './postgres/days.ts';
@@ -41,8 +43,19 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
   const intake = new Intake(settings.kafka, database, run);
   let metrics: Awaited<ReturnType<typeof serveMetrics>> | undefined;
   const parts: Promise<unknown>[] = [];
+  const secrets = [
+    ...kafkaSecrets(settings.kafka),
+    ...postgresSecrets(settings.postgres),
+    ...extraAuthorities(),
+  ];
+  const watcher = new SecretWatcher(() => secrets, {
+    info: (fields, message) => report('info', message, { ...fields }),
+    error: (fields, message) => report('error', message, { ...fields }),
+  });
   try {
-    if (settings.metrics !== undefined) metrics = await serveMetrics(settings.metrics, intake, run.health);
+    await watcher.start();
+    if (settings.metrics !== undefined)
+      metrics = await serveMetrics(settings.metrics, intake, run.health, watcher);
     // The AWS SDK is slow to load.
     const objects = settings.s3 && new (await import('./s3/objects.ts')).Objects(settings.s3, run);
     parts.push(intake.start(), createComingDays(database, run), archiveOldDays(database, objects, run));
@@ -54,6 +67,7 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
     if (!stop.aborted) throw error;
   } finally {
     failed.abort();
+    watcher.stop();
     metrics?.close();
     const closed = Promise.allSettled(parts).then(() => database.close());
     await Promise.race([closed, pause(LIMITS.sinkStopMs, undefined, { ref: false })]);

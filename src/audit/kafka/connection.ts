@@ -3,6 +3,7 @@
  * connection, even if that broker is hung. So each new client gets a broker that has just responded.
  */
 import { isIP } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import {
   apiVersionsV3,
   type BaseOptions,
@@ -14,13 +15,32 @@ import { parseAddress } from '../../platform/config/urls/address.ts';
 import type { KafkaLogin, KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { withDeadline } from '../../platform/deadline.ts';
+import { readKafkaAgain } from '../../platform/secrets/outgoing.ts';
 import { causesOf, errorsIn } from './errors.ts';
 import { forgetToken, tokenOf } from './token.ts';
 
 const CLIENT_ID = 'holdfast';
 
+const renewals = new WeakMap<KafkaSettings, KafkaSettings>();
+
+/** Returns the settings with the last usable content of their files. */
+function renewed(initial: KafkaSettings): KafkaSettings {
+  const last = renewals.get(initial) ?? initial;
+  try {
+    const current = readKafkaAgain(initial);
+    // Tokens are cached by the identity of their source.
+    if (isDeepStrictEqual(current, last)) return last;
+    renewals.set(initial, current);
+    return current;
+  } catch {
+    // platform/secrets/watcher.ts logs and counts the cause.
+    return last;
+  }
+}
+
 /** Returns the options of a new client. @throws Error: no broker responds; it has the cause for each */
-export async function findBroker(settings: KafkaSettings): Promise<BaseOptions> {
+export async function findBroker(initial: KafkaSettings): Promise<BaseOptions> {
+  const settings = renewed(initial);
   const connections: Connection[] = [];
   const probe = async (address: string): Promise<BaseOptions> => {
     const broker = parseAddress(address)!;

@@ -6,7 +6,7 @@ import { restoreDay } from '../../audit/archive/s3/restore.ts';
 import { reasonOf } from '../../audit/archive/retries.ts';
 import type { HostAndPort } from '../../platform/config/urls/address.ts';
 import { ConfigError } from '../../platform/config/error.ts';
-import { readKafka } from '../../platform/config/kafka.ts';
+import { readRenewableKafka } from '../../platform/config/kafka.ts';
 import type { Report } from '../../audit/stage.ts';
 import { runSink } from '../../audit/archive/sink.ts';
 import type { S3Location } from '../../platform/config/urls/s3-url.ts';
@@ -37,7 +37,7 @@ export async function sink(flags: SinkFlags): Promise<void> {
       stop.abort();
     });
   }
-  const kafka = readKafka(flags.kafka, flags.kafkaCa, flags.kafkaLogin, {
+  const kafka = readRenewableKafka(flags.kafka, flags.kafkaCa, flags.kafkaLogin, {
     certPath: flags.kafkaCert,
     keyPath: flags.kafkaKey,
   });

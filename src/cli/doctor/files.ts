@@ -1,5 +1,4 @@
 /** Checks the shards file, the keys and the certificates, without connecting to anything. */
-import { X509Certificate } from 'node:crypto';
 import { openPeersWarning } from '../../cluster/peers/own-identity.ts';
 import { type Callers, readKeysFile } from '../../platform/config/access/keys.ts';
 import { readCertificate } from '../../platform/config/certificate.ts';
@@ -8,6 +7,7 @@ import { hasByteOrderMark } from '../../platform/config/secret.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { defaultShards, readShardsFile, type ShardSettings } from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
+import { validityOf } from '../../platform/secrets/validity.ts';
 import { isSharedShard } from '../../storage/engines.ts';
 import { maintenanceOf } from '../../storage/maintenance/engines.ts';
 import { checkLimits } from './limits.ts';
@@ -17,7 +17,6 @@ const DAY_MS = 86_400_000;
 /** Automatic renewal usually happens 30 days before the expiry, so less means that it has failed. */
 const EXPIRY_WARNING_MS = 21 * DAY_MS;
 const IDS_SHOWN_MAX = 5;
-const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 export interface CheckedFiles {
   readonly findings: Finding[];
@@ -108,17 +107,13 @@ function checkCertificates(
   ];
 }
 
-/** A chain needs all its certificates. A bundle of CAs needs only one, and may keep old ones. */
 function checkExpiry(check: Check, pem: string, kind: 'chain' | 'bundle', now: number): Finding {
-  let certificates: X509Certificate[];
+  let from: number, until: number;
   try {
-    certificates = (pem.match(PEM_CERTIFICATE) ?? [pem]).map((block) => new X509Certificate(block));
+    ({ from, until } = validityOf(pem, kind));
   } catch {
     return check.fail('the file has a damaged certificate', 'replace the file');
   }
-  const pick = kind === 'chain' ? [Math.max, Math.min] : [Math.min, Math.max];
-  const from = pick[0](...certificates.map(({ validFrom }) => Date.parse(validFrom)));
-  const until = pick[1](...certificates.map(({ validTo }) => Date.parse(validTo)));
   const day = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   if (until <= now) return check.fail(`expired on ${day(until)}`, 'renew the certificate');
   if (from > now) return check.fail(`not valid before ${day(from)}`, 'check the clock of this machine');

@@ -1,7 +1,7 @@
 /**
  * `holdfast keys create|list|revoke` manages the API keys in a keys file. A new
  * key is shown once; the file stores its hash. Running services read the file
- * again on SIGHUP.
+ * again when it changes.
  */
 import type { ZodError } from 'zod';
 import { ConfigError, shown } from '../../platform/config/error.ts';
@@ -41,7 +41,7 @@ export interface Output {
 
 const DAY_MS = 86_400_000;
 const DAYS_MAX = 36_500;
-const RELOAD = 'running services read the file again on SIGHUP';
+const RELOAD = 'running services read the file again within seconds, or at once on SIGHUP';
 
 /** Names of the flags that differ from the field names of an entry. */
 const FLAGS: Readonly<Record<string, string>> = { prefixes: 'prefix', rights: 'right' };

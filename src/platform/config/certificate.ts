@@ -26,7 +26,8 @@ export interface Certificate {
   readonly expiresAt: number;
 }
 
-const CERTIFICATES = /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END [A-Z0-9 ]+-----/g;
+export const PEM_CERTIFICATES =
+  /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END [A-Z0-9 ]+-----/g;
 /** Keys of these kinds work in all builds of the TLS library. */
 const KEYS_ALLOWED = 'RSA with at least 2048 bits, ECDSA with P-256, P-384 or P-521, or Ed25519';
 const CURVES: readonly unknown[] = ['prime256v1', 'secp384r1', 'secp521r1'];
@@ -58,7 +59,7 @@ export function readCertificate({ cert, key }: TlsFiles, now: number): Certifica
 
 function certificatesIn(path: string): X509Certificate[] {
   const text = readPem(path, 'the certificate');
-  const blocks = text.match(CERTIFICATES) ?? [];
+  const blocks = text.match(PEM_CERTIFICATES) ?? [];
   if (blocks.length === 0) {
     const isKey = text.includes('PRIVATE KEY-----');
     throw new ConfigError(

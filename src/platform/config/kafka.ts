@@ -1,4 +1,5 @@
 /** Kafka connection settings: brokers, certificates, login and compression. */
+import { statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import zlib from 'node:zlib';
@@ -19,6 +20,8 @@ export interface KafkaSettings {
   readonly client?: { readonly cert: string; readonly key: string } | undefined;
   /** Defaults to `DEFAULT_COMPRESSION`. */
   readonly compression?: KafkaCompression | undefined;
+  /** The files that the secrets came from, if they can be read again. */
+  readonly files?: Readonly<Record<'ca' | 'login' | 'cert' | 'key', string | undefined>>;
 }
 
 export type KafkaLogin = PasswordLogin | TokenLogin;
@@ -112,6 +115,17 @@ export function readKafka(
     compression,
   };
 }
+
+/** Like `readKafka`, but new connections read the files again. */
+export const readRenewableKafka: typeof readKafka = (brokers, ca, login, options) => {
+  const settings = readKafka(brokers, ca, login, options);
+  const files = { ca, login, cert: options?.certPath, key: options?.keyPath };
+  const paths = Object.values(files).filter((path) => path !== undefined);
+  // A pipe can be read only once.
+  return paths.length > 0 && paths.every((path) => statSync(path).isFile())
+    ? { ...settings, files }
+    : settings;
+};
 
 /** @throws ConfigError, which never quotes the file's content */
 export function readTokenFile(path: string): string {

@@ -33,7 +33,7 @@ import {
   type KafkaCompression,
   type KafkaSettings,
   parseBrokers,
-  readKafka,
+  readRenewableKafka,
 } from './kafka.ts';
 import { integer, share } from './schema.ts';
 import { readSecret } from './secret.ts';
@@ -68,6 +68,7 @@ export interface Settings extends FoundTraces {
   readonly advertise: string | undefined;
   /** The secret shared by the processes of a cluster. Without one, they trust loopback addresses. */
   readonly clusterKey: Uint8Array | undefined;
+  readonly clusterKeyFile?: string | undefined;
   /** TLS is off if this is undefined. */
   readonly tls: TlsFiles | undefined;
   /** The Redis for cached reads. Without one, they are served as strong reads. */
@@ -190,7 +191,7 @@ const PORT = 7_420;
 const HOST = '127.0.0.1';
 const DATA = './data';
 /** A shorter key could be found by brute force after seeing one handshake. */
-const CLUSTER_KEY_BYTES = { min: 16, max: 1024 } as const;
+export const CLUSTER_KEY_BYTES = { min: 16, max: 1024 } as const;
 
 const TABLE: readonly Setting[] = [
   setting('port', '<port>', integer(0, 65_535), 'port to listen on; 0 picks a free port', String(PORT)),
@@ -237,7 +238,7 @@ const TABLE: readonly Setting[] = [
     'keys',
     '<file>',
     text('the path of a keys file'),
-    'keys file (YAML) with the rights of each API key; reloaded on SIGHUP',
+    'keys file (YAML) with the rights of each API key; reloaded when it changes',
     'none: every client has all rights',
     { isPath: true },
   ),
@@ -292,7 +293,7 @@ const TABLE: readonly Setting[] = [
     'tls-cert',
     '<file>',
     text('the path of a certificate in PEM'),
-    'certificate for TLS (PEM), with its chain; reloaded on SIGHUP',
+    'certificate for TLS (PEM), with its chain; reloaded when it changes',
     'none: no TLS',
     { isPath: true },
   ),
@@ -300,7 +301,7 @@ const TABLE: readonly Setting[] = [
     'tls-key',
     '<file>',
     text('the path of a private key in PEM'),
-    'private key of the certificate (PEM, without a passphrase); reloaded on SIGHUP',
+    'private key of the certificate (PEM, without a passphrase); reloaded when it changes',
     'none',
     { isPath: true },
   ),
@@ -482,6 +483,7 @@ export function readSettings(
     advertise: value<string | undefined>('advertise', undefined),
     clusterKey:
       keyFile === undefined ? undefined : readSecret(keyFile, sources.get('cluster-key')!, CLUSTER_KEY_BYTES),
+    clusterKeyFile: keyFile,
     tls: values.has('tls-cert')
       ? { cert: values.get('tls-cert') as string, key: values.get('tls-key') as string }
       : undefined,
@@ -530,7 +532,7 @@ function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefi
   const brokers = values.get('kafka') as readonly string[] | undefined;
   if (brokers === undefined) return undefined;
   const file = (name: string): string | undefined => values.get(name) as string | undefined;
-  return readKafka(brokers, file('kafka-ca'), file('kafka-login'), {
+  return readRenewableKafka(brokers, file('kafka-ca'), file('kafka-login'), {
     certPath: file('kafka-cert'),
     keyPath: file('kafka-key'),
     compression: values.get('kafka-compression') as KafkaCompression | undefined,

@@ -6,6 +6,7 @@
 import { Counter, Gauge, Registry, collectDefaultMetrics, type Metric } from 'prom-client';
 import { CODES, codeOfWire } from '../errors.ts';
 import { KIND_NAMES } from '../op.ts';
+import type { SecretWatcher } from '../secrets/watcher.ts';
 import { addAuditMetrics, type AuditStage } from './audit.ts';
 import {
   BACKGROUND_TASKS,
@@ -16,6 +17,7 @@ import {
   histogramSize,
   type WorkerCounters,
 } from './counters.ts';
+import { addSecretMetrics } from './secrets.ts';
 import { Reason } from './general-path.ts';
 
 /**
@@ -70,6 +72,7 @@ export interface MetricsSources {
   readonly leaseRenewalErrors?: (shard: string) => number;
   /** Failed polls for the requests of `holdfast shards backup`. */
   readonly backupPollErrors?: () => number;
+  readonly secrets?: SecretWatcher;
   /** Undefined if the process has no cache. */
   readonly cache?: (() => CacheCounts) | undefined;
   /** Undefined if the process has no audit trail. */
@@ -111,6 +114,7 @@ export class Metrics {
     this.addLoopDelays();
     this.addRejections();
     this.addStorageErrors();
+    if (sources.secrets !== undefined) addSecretMetrics(this.registry, sources.secrets);
     if (sources.cache !== undefined) this.addCache(sources.cache);
     if (sources.audit !== undefined) addAuditMetrics(this.registry, sources.audit);
     if (sources.spansDropped !== undefined)

@@ -1,7 +1,10 @@
 /** Tests TLS as operators use it: flags, and files that are replaced. */
-import { writeFileSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { Agent, fetch } from 'undici';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { holdfast } from '../../cli/command.ts';
 import { spawnHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
 import { authority, call, fileOf, flags, folder, saveCertificate, servers } from '../certificates.ts';
@@ -49,4 +52,38 @@ describe('a process with a certificate', () => {
     expect(code).toBe(78);
     expect(stderr).toMatch(/^holdfast: .*key\.pem: there is no private key in PEM here.*\n$/);
   });
+});
+
+test('loads the certificate and the keys that the kubelet swaps in, but no half-written chain', async () => {
+  const mount = async (days: number, appendix = '') => {
+    const { cert, key } = await authority.issue(Date.now() - 60_000, Date.now() + days * 86_400_000);
+    const { id, hash, key: apiKey } = makeKey();
+    const keys = JSON.stringify({ keys: [{ id, hash, principal: 'a', rights: ['read'] }] });
+    mkdirSync(fileOf(`..${days}`));
+    for (const [name, text] of Object.entries({ 'tls-cert': cert + appendix, 'tls-key': key, keys }))
+      writeFileSync(fileOf(`..${days}/${name}`), text);
+    symlinkSync(`..${days}`, fileOf('..next'));
+    renameSync(fileOf('..next'), fileOf('..data'));
+    return { certificate: new X509Certificate(cert), apiKey };
+  };
+  const first = await mount(1);
+  const args = ['tls-cert', 'tls-key', 'keys'].map((name) => `--${name}=${fileOf(`..data/${name}`)}`);
+  const server = await spawnHoldfast({ folder: fileOf('..1'), args });
+  servers.push(server);
+  await server.listening();
+  const dispatcher = new Agent({ connect: { ca: authority.cert } });
+  const expectInUse = ({ certificate, apiKey }: typeof first): Promise<void> =>
+    vi.waitFor(async () => {
+      const headers = { authorization: `Bearer ${apiKey}` };
+      const response = await fetch(`https://127.0.0.1:${server.port}/metrics`, { dispatcher, headers });
+      expect(await response.text()).toContain(
+        `{certificate="server"} ${Date.parse(certificate.validTo) / 1_000}\n`,
+      );
+      expect((await call(server.port, 'GET', '/healthz')).shown).toBe(certificate.fingerprint256);
+    });
+  const { apiKey } = await mount(2, `\n${authority.cert.slice(0, 100)}`);
+  await vi.waitFor(() => expect(server.output).toMatch(/certificate not reloaded.*incomplete/));
+  await expectInUse({ ...first, apiKey });
+  await expectInUse(await mount(3));
+  await dispatcher.close();
 });

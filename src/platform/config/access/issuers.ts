@@ -48,6 +48,8 @@ export interface Issuer {
   readonly audience: readonly string[];
   /** The URL of the issuer's public keys, or the keys themselves. */
   readonly jwks: URL | PublicKeys;
+  /** The file that the keys were read from, if any. */
+  readonly jwksFile?: string;
   readonly algorithms: readonly string[];
   /** Tolerated clock skew between the issuer and the service. */
   readonly leewayMs: number;
@@ -118,12 +120,15 @@ export function openIssuers(
     }
     known.add(one.issuer);
     const rules = one.rules.map((rule) => ({ ...rule, prefixes: rule.prefixes }));
-    return { ...one, rules, jwks: keysOf(one.jwks, path, `${at}.jwks`) };
+    return { ...one, rules, ...keysOf(one.jwks, path, `${at}.jwks`) };
   });
 }
 
-function keysOf(jwks: string, path: string, setting: string): URL | PublicKeys {
-  if (!/^\w+:\/\//.test(jwks)) return readPublicKeys(absolutePath(jwks, dirname(path), setting));
+function keysOf(jwks: string, path: string, setting: string): Pick<Issuer, 'jwks' | 'jwksFile'> {
+  if (!/^\w+:\/\//.test(jwks)) {
+    const jwksFile = absolutePath(jwks, dirname(path), setting);
+    return { jwks: readPublicKeys(jwksFile), jwksFile };
+  }
   const url = URL.canParse(jwks) ? new URL(jwks) : undefined;
   const isPrivate = url?.protocol === 'https:' || (url?.protocol === 'http:' && isLoopback(url.hostname));
   if (url === undefined || !isPrivate || url.username !== '' || url.password !== '') {
@@ -132,7 +137,7 @@ function keysOf(jwks: string, path: string, setting: string): URL | PublicKeys {
       `${setting} is ${shown(jwks)}; allowed: ${JWKS}; http:// only for loopback addresses`,
     );
   }
-  return url;
+  return { jwks: url };
 }
 
 /**

@@ -10,6 +10,7 @@ import type { Endpoint } from '../../../platform/config/urls/address.ts';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
 import { type TimeLimits, timeLimits } from '../../../platform/limits.ts';
 import { readPem, readText } from '../../../platform/config/text-file.ts';
+import { checkComplete } from '../../../platform/secrets/validity.ts';
 import { Addresses } from './addresses.ts';
 import { PingBackoff } from './ping-backoff.ts';
 
@@ -31,7 +32,7 @@ export interface Access {
   readonly username: string | undefined;
   /** Reads the password file. @throws ConfigError */
   readonly password: () => string;
-  /** Reads the certificate files. @throws ConfigError */
+  /** Reads the certificate files. If they have become unusable, returns their last usable content. */
   readonly certificates: () => Certificates;
   readonly limits: TimeLimits;
   /** How many of the first endpoints are preferred to the others, because they are near. */
@@ -47,7 +48,18 @@ export function readAccess(settings: ShardSettings): Access {
     throw new ConfigError(`shard ${shard}: endpoints must be one or more addresses, all http or all https`);
   }
   const { tls, auth } = settings;
-  const certificates = () => readCertificates(shard, tls);
+  let usable: Certificates | undefined;
+  const certificates = (): Certificates => {
+    try {
+      const current = readCertificates(shard, tls);
+      if (usable !== undefined) checkComplete(current.ca, current.cert);
+      usable = current;
+    } catch (error) {
+      // A renewal may be half-written. platform/secrets/watcher.ts logs and counts the cause.
+      if (usable === undefined) throw error;
+    }
+    return usable;
+  };
   if (secure > 0) certificates();
   return {
     shard,

@@ -303,3 +303,19 @@ tests:
         eval_time: 400m
         exp_samples:
           - { labels: '{alertname="HoldfastArchiveOverdue"}', value: 1 }
+
+  - name: a certificate with three days left, whose renewal is unusable for 20 minutes
+    interval: 1m
+    input_series:
+      - {
+          series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="server"}',
+          values: '259200x20 7776000x20',
+        }
+      - { series: 'holdfast_secret_reload_errors_total{secret="server"}', values: '0+60x20 1200x20' }
+    promql_expr_test:
+      - expr: &secrets group by (alertname) (ALERTS{alertstate="firing", alertname=~"Holdfast(Certificate|Secret).*"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="HoldfastCertificateExpiring"}', value: 1 }
+          - { labels: '{alertname="HoldfastSecretNotReloaded"}', value: 1 }
+      - { expr: *secrets, eval_time: 30m, exp_samples: [] }
