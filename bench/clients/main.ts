@@ -1,30 +1,34 @@
 /**
- * `npm run bench:clients`: locks per second of the Python and Go clients, beside redis-py's Lock and redsync.
- * In one process, each caller acquires and releases a lock of its own as fast as it can. Both services sync to
- * disk before they respond. The runs are interleaved, and each Redis library counts with its best pool size.
+ * `npm run bench:clients`: locks per second of the Python, Go and Java clients, beside redis-py's Lock, redsync
+ * and Redisson. In one process, each caller acquires and releases a lock of its own as fast as it can. Both
+ * services sync to disk before they respond. The runs are interleaved, and each Redis library counts with its
+ * best pool size.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { mustRun } from '../../src/cli/dev/programs/provide.ts';
 import { startTestEtcd } from '../../test/servers/etcd.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../../test/servers/holdfast.ts';
+import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../test/servers/programs/java.ts';
 import { provideGo, provideVirtualEnvironment, WEBSOCKETS } from '../../test/servers/programs/languages.ts';
 import { startRedis } from '../services/redis.ts';
 
 interface Options {
+  readonly only?: string;
   readonly callers: number;
   readonly pools: string;
-  readonly warmupSeconds: number;
+  readonly warmupSeconds?: number;
   readonly seconds: number;
   readonly runs: number;
 }
 
 const options: Options = new Command('bench:clients')
+  .addOption(new Option('--only <language>', 'measure one language').choices(['Python', 'Go', 'Java']))
   .option('--callers <n>', 'concurrent callers, each holding one lock at a time', Number, 1_000)
   .option('--pools <n,n>', 'sizes of the Redis connection pool to try', '100,1000')
-  .option('--warmup-seconds <s>', 'unmeasured time of each run', Number, 2)
+  .option('--warmup-seconds <s>', 'unmeasured time of each run (default: 2, and 10 for Java)', Number)
   .option('--seconds <s>', 'measured time of each run', Number, 5)
   .option('--runs <n>', 'runs of each client', Number, 3)
   .parse()
@@ -33,18 +37,31 @@ const options: Options = new Command('bench:clients')
 const HERE = join(ROOT, 'bench/clients');
 const GO_LOAD = join(ROOT, 'build/clients/go-load');
 
-const python = await provideVirtualEnvironment([WEBSOCKETS, 'redis[hiredis]==8.2.1']);
-await mustRun((await provideGo()).path, ['build', '-o', GO_LOAD, '.'], join(HERE, 'go'));
+async function buildPython(): Promise<string[]> {
+  const python = await provideVirtualEnvironment([WEBSOCKETS, 'redis[hiredis]==8.2.1']);
+  return [python.path, '-B', join(HERE, 'load.py')];
+}
 
-const PYTHON_LOAD = [python.path, '-B', join(HERE, 'load.py')];
+async function buildGo(): Promise<string[]> {
+  await mustRun((await provideGo()).path, ['build', '-o', GO_LOAD, '.'], join(HERE, 'go'));
+  return [GO_LOAD];
+}
+
+async function buildJava(): Promise<string[]> {
+  await provideJdk();
+  return ['java', '-cp', await buildJavaProgram(JAVA_LOAD), 'dev.holdfast.bench.Load'];
+}
+
 const COMPARISONS = [
-  { title: 'Python, asyncio', load: PYTHON_LOAD, ours: 'holdfast-asyncio', theirs: 'redis-asyncio' },
-  { title: 'Python, threads', load: PYTHON_LOAD, ours: 'holdfast-threads', theirs: 'redis-threads' },
-  { title: 'Go', load: [GO_LOAD], ours: 'holdfast', theirs: 'redsync' },
-];
+  { title: 'Python, asyncio', build: buildPython, ours: 'holdfast-asyncio', theirs: 'redis-asyncio' },
+  { title: 'Python, threads', build: buildPython, ours: 'holdfast-threads', theirs: 'redis-threads' },
+  { title: 'Go', build: buildGo, ours: 'holdfast', theirs: 'redsync' },
+  { title: 'Java', build: buildJava, ours: 'holdfast', theirs: 'redisson' },
+].filter(({ title }) => title.startsWith(options.only ?? ''));
 
 async function measure(load: readonly string[], client: string, url: string, pool: string): Promise<number> {
-  const { callers, warmupSeconds, seconds } = options;
+  // A JVM reaches its speed only after it has compiled the hot code.
+  const { callers, warmupSeconds = load[0] === 'java' ? 10 : 2, seconds } = options;
   const [program, ...args] = [...load, client, url, callers, pool, warmupSeconds, seconds].map(String);
   const env = { ...process.env, PYTHONPATH: join(ROOT, 'clients/python/src') };
   return Number((await promisify(execFile)(program, args, { env })).stdout);
@@ -57,7 +74,8 @@ const show = (rates: readonly number[]): string =>
 
 async function compare(holdfastUrl: string, redisUrl: string): Promise<void> {
   console.log('median locks/s (range)');
-  for (const { title, load, ours, theirs } of COMPARISONS) {
+  for (const { title, build, ours, theirs } of COMPARISONS) {
+    const load = await build();
     const own: number[] = [];
     const pools = options.pools.split(',').map((size) => ({ size, rates: [] as number[] }));
     for (let run = 0; run < options.runs; run++) {

@@ -10,13 +10,24 @@ import { createInterface } from 'node:readline';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import type { LockHandle } from '../../src/client/index.ts';
 import { ROOT } from '../servers/holdfast.ts';
-import { DRIVERS, ENV, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
+import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../servers/programs/java.ts';
+import {
+  DRIVERS,
+  ENV,
+  goMissing,
+  javaMissing,
+  PYTHON,
+  PYTHON_CLIENT,
+  pythonMissing,
+  run,
+} from './toolchains.ts';
 
 export const LANGUAGES = [
   { language: 'TypeScript', isMissing: false },
   { language: 'Python', isMissing: pythonMissing },
   { language: 'Python with asyncio', isMissing: pythonMissing },
   { language: 'Go', isMissing: goMissing },
+  { language: 'Java', isMissing: javaMissing },
 ] as const;
 
 export type Language = (typeof LANGUAGES)[number]['language'];
@@ -55,8 +66,11 @@ const GO_DRIVER = join(ROOT, 'build/clients/go-driver');
 const TIMEOUT_MS = 120_000;
 const TTL_MS = 600_000;
 
+let javaClassPath = '';
+
 export async function buildDrivers(): Promise<void> {
   if (!goMissing) await run(join(DRIVERS, 'go'), ['go', 'build', '-o', GO_DRIVER, '.']);
+  if (!javaMissing) javaClassPath = await buildJavaProgram(JAVA_DRIVER);
 }
 
 const COMMANDS: Record<Language, readonly string[]> = {
@@ -64,6 +78,7 @@ const COMMANDS: Record<Language, readonly string[]> = {
   Python: [PYTHON, join(DRIVERS, 'driver.py'), 'threads'],
   'Python with asyncio': [PYTHON, join(DRIVERS, 'driver.py'), 'asyncio'],
   Go: [GO_DRIVER],
+  Java: [...QUICK_JAVA, 'dev.holdfast.driver.Driver'],
 };
 
 export class Driver {
@@ -76,7 +91,12 @@ export class Driver {
 
   constructor(language: Language, caFile: string) {
     const [program, ...args] = COMMANDS[language];
-    const env = { ...ENV, PYTHONPATH: join(PYTHON_CLIENT, 'src'), NODE_EXTRA_CA_CERTS: caFile };
+    const env = {
+      ...ENV,
+      PYTHONPATH: join(PYTHON_CLIENT, 'src'),
+      CLASSPATH: javaClassPath,
+      NODE_EXTRA_CA_CERTS: caFile,
+    };
     this.language = language;
     this.child = spawn(program, args, { env });
     killAtExit(this.child);

@@ -1,4 +1,4 @@
-/** Runs Python and Go for the tests of the clients. test/servers/setup.ts has provided them. */
+/** Runs Python, Go and Java for the tests of the clients. test/servers/setup.ts has provided them. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { ROOT } from '../servers/holdfast.ts';
@@ -7,6 +7,7 @@ const isMissing = (name: string): boolean => (process.env[`HOLDFAST_${name}_MISS
 
 export const pythonMissing = isMissing('PYTHON_TOOLS');
 export const goMissing = isMissing('GO');
+export const javaMissing = isMissing('JDK');
 export const staticcheckMissing = isMissing('STATICCHECK');
 
 export const PYTHON = process.env['HOLDFAST_PYTHON_TOOLS'] ?? '';

@@ -9,7 +9,7 @@ import { parseSync } from 'oxc-parser';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Ignored files (.gitignore), and text that the project did not write (LICENSE). */
 const LEFT_OUT =
-  /^(\.git|node_modules|dist|dist\..*|build|data|coverage|reports|__pycache__|\..*_cache|\.venv|LICENSE|.*\.(log|tsbuildinfo|cpuprofile))$/;
+  /^(\.git|node_modules|dist|dist\..*|build|target|data|coverage|reports|__pycache__|\..*_cache|\.venv|LICENSE|.*\.(log|tsbuildinfo|cpuprofile))$/;
 const BINARY = /\.(png|ico|gz|bin)$/;
 
 /** Paths of all files of the tree, from its root, with `/`. */

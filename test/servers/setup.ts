@@ -8,6 +8,7 @@ import type { TestProject } from 'vitest/node';
 import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { providePorcupine } from '../proofs/porcupine.ts';
+import { provideJdk } from './programs/java.ts';
 import {
   provideGo,
   provideStaticcheck,
@@ -29,6 +30,7 @@ const PROGRAMS = {
   PYTHON_TOOLS: () => provideVirtualEnvironment(),
   PYTHON_HOSTS: () => provideVirtualEnvironment(PYTHON_HOSTS),
   GO: provideGo,
+  JDK: provideJdk,
   STATICCHECK: provideStaticcheck,
   PORCUPINE: providePorcupine,
   RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
@@ -42,7 +44,7 @@ const NEEDS: Readonly<Record<string, readonly Program[]>> = {
   audit: ['ETCD', 'KAFKA_SERVER', 'POSTGRES_SERVER'],
   tools: ['ETCD', 'HAPROXY', 'KAFKA_SERVER', 'POSTGRES_SERVER', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER'],
   bench: ['ETCD', 'REDIS_SERVER'],
-  clients: ['ETCD', 'PYTHON_TOOLS', 'PYTHON_HOSTS', 'GO', 'STATICCHECK'],
+  clients: ['ETCD', 'PYTHON_TOOLS', 'PYTHON_HOSTS', 'GO', 'STATICCHECK', 'JDK'],
 };
 
 export default async function setup({ name: group }: TestProject): Promise<void> {

@@ -1,0 +1,83 @@
+package dev.holdfast;
+
+import dev.holdfast.internal.EventLoop;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/** One request with its retries. Once it is submitted, it belongs to the event loop. */
+final class Call {
+  static final long NEVER = Long.MAX_VALUE;
+
+  /** Gets the final response, which is empty if none came, and the error unless it succeeded. */
+  interface Handler {
+    void done(Message response, HoldfastException error);
+  }
+
+  final String op;
+
+  /** Empty for a session. */
+  final String name;
+
+  final long giveUpAt;
+
+  /** The lock token or session id, or empty. */
+  String token;
+
+  Map<String, Object> fields = Map.of();
+  Handler handler;
+
+  /** 0 if the call does not wait. */
+  long waitUntil;
+
+  /** Whether a closed client still sends the call. */
+  boolean outlivesClose;
+
+  /**
+   * For a release: no copy of the acquire can still arrive, so the service can forget the token.
+   */
+  boolean wasAcquireSentOnce;
+
+  long id;
+  Moment sentAt;
+
+  /** If it is above 1, an earlier copy may have taken effect, or may do so at any later time. */
+  int sends;
+
+  int retries;
+  long resendAt = NEVER;
+
+  /** The last response that caused a retry. */
+  volatile HoldfastException rejection;
+
+  Call(String op, String name, String token, long timeoutMs) {
+    this.op = op;
+    this.name = name;
+    this.token = token;
+    this.giveUpAt = EventLoop.now() + timeoutMs;
+  }
+
+  /** Returns whether a copy may still take effect after this final response. */
+  boolean isUnaccountedFor(Message response) {
+    return sends > 1 || (sends == 1 && (response.status() == 0 || response.status() >= 500));
+  }
+
+  Map<String, Object> toRequest(long waitMs, boolean knowsSentOnce) {
+    Map<String, Object> request = new LinkedHashMap<>();
+    request.put("id", id);
+    request.put("op", op);
+    if (!name.isEmpty()) {
+      request.put("name", name);
+    }
+    if (!token.isEmpty()) {
+      request.put(name.isEmpty() ? "sessionId" : "lockToken", token);
+    }
+    request.putAll(fields);
+    if (waitMs > 0) {
+      request.put("waitMs", waitMs);
+    }
+    if (wasAcquireSentOnce && knowsSentOnce) {
+      request.put("sentOnce", true);
+    }
+    return request;
+  }
+}

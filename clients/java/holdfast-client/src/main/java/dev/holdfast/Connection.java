@@ -1,0 +1,393 @@
+package dev.holdfast;
+
+import static dev.holdfast.internal.EventLoop.now;
+
+import dev.holdfast.internal.EventLoop;
+import dev.holdfast.internal.Limits;
+import dev.holdfast.internal.Log;
+import java.lang.System.Logger.Level;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Function;
+
+/**
+ * The open calls of a client, and its link to a server. A new link sends all open calls again, in
+ * order and with the same tokens, so nothing takes effect twice.
+ *
+ * <pre>
+ * idle ─► dialing ─► linked ─► dialing              the link broke
+ *            │          └────► linked and dialing   the server is silent, drains or is cut off
+ *            └─► idle, and every open call fails    every server rejects the client
+ * </pre>
+ *
+ * Its methods run on the event loop, unless they say otherwise.
+ */
+final class Connection implements Dialer.Listener {
+  /** The part of the client that keeps locks and watches. */
+  interface Listener {
+    void linked();
+
+    /** Gets the messages that belong to no call. */
+    void event(Message event);
+
+    /** Returns the time until the first held lock ends, or {@link Limits#FOREVER_MS}. */
+    long tick();
+  }
+
+  private static final Message NO_RESPONSE = new Message(Map.of());
+
+  final EventLoop loop = new EventLoop();
+  final Settings settings;
+  private final Listener listener;
+  private final Dialer dialer;
+  private final Map<Long, Call> open = new LinkedHashMap<>();
+  private final Set<Link> replaced = new HashSet<>();
+  private long lastId = Link.UNUSED_ID;
+
+  private Link link;
+  private long linkedAt;
+  private long avoidAgainAt;
+  private boolean isLeaving;
+
+  /** Time without a message. A pause of this process does not count. */
+  private long quietMs;
+
+  /** Why no server can be reached, or null. */
+  private volatile HoldfastException trouble;
+
+  private long warnAt = Call.NEVER;
+  private EventLoop.Timer nextTick;
+  private long idleAt;
+  private long lockMsLeft = Limits.FOREVER_MS;
+  private boolean isClosed;
+
+  Connection(Settings settings, Listener listener) {
+    this.settings = settings;
+    this.listener = listener;
+    this.dialer = new Dialer(loop, settings, this);
+  }
+
+  /**
+   * Runs on the caller's thread. An interrupt fails the call, whose handler settles the outcome.
+   */
+  <T> T await(Call call, Outcome<T> outcome, Runnable start) {
+    return outcome.run(loop, start, () -> fail(call, HoldfastException.interrupted()));
+  }
+
+  /** Runs on the caller's thread, but calls {@code read} on the loop if the call succeeds. */
+  <T> T query(Call call, Function<Message, T> read) {
+    var outcome = new Outcome<T>();
+    call.handler =
+        (response, error) -> outcome.settle(error == null ? read.apply(response) : null, error);
+    return await(call, outcome, () -> submit(call));
+  }
+
+  void submit(Call call) {
+    submit(call, 0);
+  }
+
+  void submit(Call call, long pauseMs) {
+    if (isClosed && !call.outlivesClose) {
+      call.handler.done(NO_RESPONSE, HoldfastException.closed());
+      return;
+    } else if (pauseMs > 0) {
+      register(call);
+      call.resendAt = now() + pauseMs;
+    } else {
+      send(call);
+    }
+    if (nextTick == null) {
+      idleAt = now() + Limits.LINGER_MS;
+      scheduleTick(Limits.TICK_MS);
+    }
+  }
+
+  /** Returns whether the call was open. */
+  boolean forget(Call call) {
+    return open.remove(call.id) != null;
+  }
+
+  /** Sends a request that concerns only the current socket, and ignores the response. */
+  void sendOnCurrentLink(Call call) {
+    if (link != null) {
+      send(call);
+      forget(call);
+    }
+  }
+
+  /** Returns the current link, or null. */
+  Link link() {
+    return link;
+  }
+
+  /** Explains why the call has no result. Any thread may call it. */
+  HoldfastException timeoutOf(Call call) {
+    HoldfastException cause = trouble;
+    HoldfastException rejection = call.rejection;
+    String message = cause == null ? "No response came in time" : cause.getMessage();
+    return rejection == null
+        ? new UnavailableException(message, cause)
+        : new UnavailableException(
+            message + "; the last response was " + rejection.getMessage(), rejection);
+  }
+
+  /** Each copy gets a new id, so a response is never taken for that of a later copy. */
+  private void register(Call call) {
+    forget(call);
+    call.id = ++lastId;
+    call.resendAt = Call.NEVER;
+    open.put(call.id, call);
+  }
+
+  private void send(Call call) {
+    register(call);
+    if (link == null) {
+      dialer.start(null);
+      return;
+    }
+    call.sentAt = Moment.now();
+    call.sends++;
+    long waitMs = Math.min(call.waitUntil - call.sentAt.monotonicMs(), Limits.WAIT_MAX_MS);
+    if (waitMs > settings.continueAfterMs()) {
+      call.resendAt = now() + settings.continueAfterMs();
+    }
+    link.send(call.toRequest(waitMs, link.knowsSentOnce));
+  }
+
+  private void fail(Call call, HoldfastException error) {
+    if (forget(call)) {
+      call.handler.done(NO_RESPONSE, error);
+    }
+  }
+
+  /** Returns a copy, because handlers submit and forget calls. */
+  private List<Call> calls() {
+    return List.copyOf(open.values());
+  }
+
+  private void dispatch(Message message) {
+    Call call = open.get(message.number("id"));
+    if (call == null) {
+      if (!message.has("id")) {
+        listener.event(message);
+      }
+      return;
+    }
+    boolean isSuccess = message.code().isEmpty();
+    if (isSuccess && !dialer.isDialing()) {
+      dialer.rounds = 0;
+    }
+    // A wait is in the queue, or a watch is in place. A later watch may have replaced it.
+    if (message.has("event")
+        || (call.op.equals("watch") && (isSuccess || message.code().equals("cancelled")))) {
+      call.retries = 0;
+      call.rejection = null;
+    } else if (isSuccess || !retry(call, message)) {
+      forget(call);
+      call.handler.done(message, isSuccess ? null : message.toException());
+    }
+  }
+
+  /** Schedules another copy if the error concerns the server and not the call. */
+  private boolean retry(Call call, Message response) {
+    String code = response.code();
+    // A wait is "cancelled" when a late copy from an earlier link replaces it.
+    if (response.status() <= 502 && !code.equals("rate_limited") && !code.equals("cancelled")) {
+      return false;
+    }
+    long leftMs = call.giveUpAt - now();
+    long pauseMs = Math.min(leftMs / 3, Dialer.backoffMs(call.retries++));
+    if (call.waitUntil > 0) {
+      pauseMs = Math.min(pauseMs, Limits.BACKOFF_WAITING_MAX_MS);
+    }
+    pauseMs += response.number("retryAfterMs") / 2;
+    if (pauseMs + Limits.TICK_MS >= leftMs) {
+      return false;
+    }
+    call.rejection = response.toException();
+    call.resendAt = now() + pauseMs;
+    Log.write(Level.DEBUG, "Retrying " + call.op + " after " + call.rejection.getMessage());
+    leaveAfter(code);
+    return true;
+  }
+
+  /** Looks for another server if the code says that the current one can't serve. */
+  void leaveAfter(String code) {
+    boolean hasOthers = settings.endpoints().size() > 1;
+    boolean isCutOff =
+        hasOthers && (code.equals("shard_unavailable") || code.equals("outcome_unknown"));
+    if (link != null && (code.equals("draining") || (isCutOff && now() >= avoidAgainAt))) {
+      avoidAgainAt = now() + Limits.AVOID_INTERVAL_MS;
+      isLeaving = true;
+      dialer.start(hasOthers ? link.endpoint : null);
+    }
+  }
+
+  @Override
+  public long pauseMaxMs() {
+    long longestMs = Math.max(Limits.RETRY_MIN_MS, lockMsLeft / 3);
+    boolean hasWaits = open.values().stream().anyMatch(call -> call.waitUntil > 0);
+    return hasWaits ? Math.min(longestMs, Limits.BACKOFF_WAITING_MAX_MS) : longestMs;
+  }
+
+  @Override
+  public void linked(Link found) {
+    replaceLink(found);
+    linkedAt = now();
+    quietMs = 0;
+    trouble = null;
+    found.start(messages -> received(found, messages), error -> disconnected(found, error));
+    calls().forEach(this::send);
+    listener.linked();
+  }
+
+  @Override
+  public void attemptFailed(HoldfastException error) {
+    if (trouble == null) {
+      warnAt = now() + Math.min(settings.timeoutMs(), Limits.OUTAGE_WARNING_MS);
+    }
+    trouble = error;
+    Log.write(Level.DEBUG, "Reconnecting: " + error.getMessage());
+  }
+
+  @Override
+  public void rejected(HoldfastException error) {
+    replaceLink(null);
+    calls().forEach(call -> fail(call, error));
+  }
+
+  private void replaceLink(Link next) {
+    Link old = link;
+    link = next;
+    isLeaving = false;
+    if (old != null) {
+      replaced.add(old);
+      loop.after(
+          Limits.OVERLAP_MS,
+          () -> {
+            replaced.remove(old);
+            old.close();
+          });
+    }
+  }
+
+  private void received(Link from, List<Message> messages) {
+    if (from == link) {
+      if (quietMs >= Limits.SILENCE_MS && !isLeaving) {
+        dialer.stop();
+      }
+      quietMs = 0;
+      trouble = null;
+      messages.forEach(this::dispatch);
+    }
+  }
+
+  private void disconnected(Link broken, HoldfastException error) {
+    broken.close();
+    if (broken != link) {
+      return;
+    }
+    link = null;
+    // A link that only carried waits may have worked for hours without a final response.
+    if (!dialer.isDialing() && (dialer.rounds == 0 || now() - linkedAt > Limits.BACKOFF_MAX_MS)) {
+      dialer.rounds = 1;
+    }
+    if (nextTick != null) {
+      attemptFailed(error);
+      dialer.start(null);
+    }
+  }
+
+  /** Keeps a silent link until there is a new one, because its server may only be slow. */
+  private void checkLink(long elapsedMs) {
+    if (quietMs < Limits.PING_AFTER_MS && quietMs + elapsedMs >= Limits.PING_AFTER_MS) {
+      link.send(Link.PING);
+    }
+    quietMs += elapsedMs;
+    if (quietMs > Limits.SILENCE_MS + settings.patienceMs()) {
+      disconnected(link, UnavailableException.silent(link.endpoint));
+    } else if (quietMs >= Limits.SILENCE_MS && !dialer.isDialing()) {
+      attemptFailed(UnavailableException.silent(link.endpoint));
+      dialer.start(null);
+    }
+  }
+
+  private void scheduleTick(long delayMs) {
+    loop.cancel(nextTick);
+    nextTick = loop.after(delayMs, () -> tick(delayMs));
+  }
+
+  private void tick(long elapsedMs) {
+    // This comes first, so that the ticks survive an error such as OutOfMemoryError.
+    scheduleTick(Limits.TICK_MS);
+    long now = now();
+    lockMsLeft = listener.tick();
+    if (lockMsLeft < Limits.TICK_MS) {
+      scheduleTick(Math.max(0, now + lockMsLeft - now()));
+    }
+    for (Call call : calls()) {
+      if (now >= call.giveUpAt) {
+        fail(call, timeoutOf(call));
+      } else if (now >= call.resendAt && open.containsKey(call.id)) {
+        send(call);
+      }
+    }
+    if (trouble != null && now >= warnAt && hasCalls()) {
+      warnAt = Call.NEVER;
+      Log.write(
+          Level.WARNING,
+          "Holdfast at "
+              + settings.endpoints()
+              + " can't be reached, still trying: "
+              + trouble.getMessage());
+    }
+    if (hasCalls() || lockMsLeft < Limits.FOREVER_MS) {
+      idleAt = now + Limits.LINGER_MS;
+      if (link != null) {
+        checkLink(elapsedMs);
+      }
+    } else if (isClosed || now > idleAt) {
+      rest();
+    }
+  }
+
+  private void rest() {
+    dialer.stop();
+    dialer.rounds = 0;
+    isLeaving = false;
+    loop.cancel(nextTick);
+    nextTick = null;
+    if (isClosed) {
+      replaced.forEach(Link::close);
+      if (link != null) {
+        link.close();
+        link = null;
+      }
+    }
+  }
+
+  boolean hasCalls() {
+    return !open.isEmpty();
+  }
+
+  boolean isClosed() {
+    return isClosed;
+  }
+
+  void beginClosing() {
+    isClosed = true;
+    calls().stream()
+        .filter(call -> !call.outlivesClose)
+        .forEach(call -> fail(call, HoldfastException.closed()));
+  }
+
+  /** Lets all threads end. A later release connects again, for as long as it takes. */
+  void close() {
+    calls().forEach(call -> fail(call, HoldfastException.closed()));
+    rest();
+    loop.cancelAll();
+  }
+}

@@ -1,0 +1,92 @@
+package dev.holdfast;
+
+import dev.holdfast.internal.Json;
+import dev.holdfast.internal.Limits;
+import dev.holdfast.internal.Log;
+import java.lang.System.Logger.Level;
+import java.util.function.BiConsumer;
+
+/** Identifies a claim or, with an empty name, a session, and ends it. It runs on the event loop. */
+final class Grant {
+  final Connection connection;
+  final String name;
+  final String token;
+
+  /** Null unless the lock is bound to a session. */
+  final Claim session;
+
+  private final boolean wasSentOnce;
+
+  Grant(Connection connection, Call call, Claim session, boolean wasSentOnce) {
+    this.connection = connection;
+    this.name = call.name;
+    this.token = call.token;
+    this.session = session;
+    this.wasSentOnce = wasSentOnce;
+  }
+
+  Call renewal(long timeoutMs) {
+    return callOf(name.isEmpty() ? "session.keepalive" : "renew", timeoutMs);
+  }
+
+  /**
+   * Tells {@code done} whether the claim had certainly ended before, or the error. After a
+   * temporary failure the release goes on in the background.
+   */
+  void release(BiConsumer<Boolean, HoldfastException> done) {
+    Call call = releaseCall(connection.settings.timeoutMs());
+    call.handler =
+        (response, error) -> {
+          if (error != null
+              && !response.isGone()
+              && !connection.isClosed()
+              && (error.isRetryable() || isKeptBySession())) {
+            abandon(Limits.RELEASE_RETRY_MS);
+          }
+          // After a retry, an earlier copy may have been what ended the claim.
+          done.accept(response.isGone() && call.sends == 1, response.isGone() ? null : error);
+        };
+    connection.submit(call);
+  }
+
+  /** Ends any claim or wait of the token in the background. */
+  void abandon(long retryMs) {
+    Call call =
+        releaseCall(Math.max(connection.settings.timeoutMs(), connection.isClosed() ? 0 : retryMs));
+    call.handler =
+        (response, error) -> {
+          if (error == null || response.isGone()) {
+            return;
+          }
+          if (isKeptBySession()) {
+            Log.write(
+                Level.WARNING,
+                "Retrying the release of " + Json.write(name) + ": " + error.getMessage());
+            connection.loop.after(Limits.BACKOFF_MAX_MS, () -> abandon(retryMs));
+          } else {
+            String subject = name.isEmpty() ? "A session" : "The lock " + Json.write(name);
+            Log.write(
+                Level.WARNING,
+                subject + " may stay held until its TTL ends: " + error.getMessage());
+          }
+        };
+    connection.submit(call);
+  }
+
+  /** Such a claim never expires, so its release must not be given up. */
+  private boolean isKeptBySession() {
+    return session != null && session.msLeft() > 0;
+  }
+
+  private Call releaseCall(long timeoutMs) {
+    Call call = callOf(name.isEmpty() ? "session.end" : "release", timeoutMs);
+    call.wasAcquireSentOnce = wasSentOnce;
+    return call;
+  }
+
+  private Call callOf(String op, long timeoutMs) {
+    var call = new Call(op, name, token, timeoutMs);
+    call.outlivesClose = true;
+    return call;
+  }
+}

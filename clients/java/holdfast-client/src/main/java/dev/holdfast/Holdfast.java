@@ -1,0 +1,253 @@
+package dev.holdfast;
+
+import static java.util.Objects.requireNonNull;
+
+import dev.holdfast.internal.Endpoint;
+import dev.holdfast.internal.Limits;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.Callable;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import javax.net.ssl.SSLContext;
+
+/**
+ * A client of one Holdfast service. It is thread-safe, and all its calls share one WebSocket.
+ *
+ * <pre>{@code
+ * try (var client = Holdfast.connect("http://127.0.0.1:7420");
+ *     var lock = client.lock("order-1").waitUpTo(Duration.ofSeconds(5)).acquire()) {
+ *   save(order, lock.fencingToken());
+ * }
+ * }</pre>
+ *
+ * The client can't stop work that ignores {@link Held#lost}. Pass the fencing token to the
+ * resource, which must reject lower tokens than it has seen.
+ */
+public final class Holdfast implements AutoCloseable {
+  private final Settings settings;
+  private final Keeper keeper;
+  private final Connection connection;
+
+  private Holdfast(Settings settings) {
+    this.settings = settings;
+    keeper = new Keeper(settings);
+    connection = keeper.connection;
+  }
+
+  /** Returns a client that connects at its first call, to the server that responds first. */
+  public static Holdfast connect(String... urls) {
+    return builder(urls).connect();
+  }
+
+  /** Like {@link #connect}, with options. */
+  public static Builder builder(String... urls) {
+    return new Builder(urls);
+  }
+
+  /** Describes a lock. Nothing is held until {@link LockRequest#acquire}. */
+  public LockRequest<HeldLock> lock(String name) {
+    return LockRequest.ofOne(keeper, null, name);
+  }
+
+  /** Describes locks that are acquired all or none, in an order that prevents deadlocks. */
+  public LockRequest<LockGroup> lockAll(Collection<String> names) {
+    return LockRequest.ofAll(keeper, null, names);
+  }
+
+  /** Acquires a lock for a fixed time of at most 24 hours, or returns nothing if it is held. */
+  public Optional<Lease> tryLease(String name, Duration duration) {
+    return Lease.tryAcquire(connection, name, duration);
+  }
+
+  /** Opens a session with the client's owner. */
+  public Session session(Duration ttl) {
+    return new Session(
+        keeper, keeper.acquire("", settings.fieldsWithTtl(Checks.ttl(ttl)), 0, null));
+  }
+
+  /**
+   * Takes over a lock that a client has detached.
+   *
+   * @throws LockLostException if the lock has ended; after other exceptions the handle stays valid
+   */
+  public HeldLock adopt(Handle handle) {
+    return new HeldLock(new Adopting(keeper, handle).await());
+  }
+
+  /** Reads the current state of a lock. */
+  public LockState get(String name) {
+    return LockState.of(query("get", name, Map.of()));
+  }
+
+  /** Returns whether the fencing token holds the lock at this moment. */
+  public boolean verify(String name, long fencingToken) {
+    return query("verify", name, Map.of("fencingToken", fencingToken)).flag("current");
+  }
+
+  /** Follows the state of a lock until the watch is closed. */
+  public Watch watch(String name) {
+    var watch = new Watch(keeper, Checks.name(name));
+    connection.loop.post(() -> keeper.watches.add(watch));
+    return watch;
+  }
+
+  /** Lists held locks in no order, and reads each page when the stream needs it. */
+  public Stream<LockState> list(String prefix) {
+    return list(prefix, "", Limits.PAGE_LOCKS_MAX);
+  }
+
+  /** Like {@link #list(String)}. An empty owner matches all, and a page has 1 to 1,000 locks. */
+  public Stream<LockState> list(String prefix, String owner, int pageSize) {
+    Checks.string("prefix", prefix, Limits.NAME_BYTES_MAX);
+    Checks.owner(owner);
+    Checks.range("pageSize", pageSize, 1, Limits.PAGE_LOCKS_MAX);
+    Function<String, Message> pageAt =
+        cursor -> {
+          Map<String, Object> query =
+              Map.of("prefix", prefix, "owner", owner, "limit", pageSize, "cursor", cursor);
+          return new HttpCall(connection, "GET", "/v1/locks", query).await();
+        };
+    return Stream.iterate(
+            pageAt.apply(""),
+            Objects::nonNull,
+            page -> page.has("nextCursor") ? pageAt.apply(page.string("nextCursor")) : null)
+        .flatMap(page -> page.list("locks").stream())
+        .map(LockState::of);
+  }
+
+  /** Ends all claims on a lock, and returns their number. It needs the right "admin". */
+  public int forceRelease(String name, String reason) {
+    return force(name, reason, "");
+  }
+
+  /** Ends only the claim with this fencing token, or throws "not_held". */
+  public int forceRelease(String name, String reason, long fencingToken) {
+    return force(
+        name, reason, Long.toString(Checks.range("fencingToken", fencingToken, 1, Long.MAX_VALUE)));
+  }
+
+  /**
+   * Like {@link #close(Duration)} with two seconds, but waits only for locks that seem to be in
+   * use: the holder has checked for a loss, or the lock was acquired by another thread that is
+   * alive.
+   */
+  @Override
+  public void close() {
+    Thread closer = Thread.currentThread();
+    keeper.close(true, Limits.GRACE_DEFAULT_MS, claim -> claim.isInUse(closer));
+  }
+
+  /**
+   * Fails open calls, signals the loss of all locks and sessions, and gives their holders up to
+   * {@code grace} to release them. Then it releases the rest and disconnects.
+   */
+  public void close(Duration grace) {
+    keeper.close(true, graceMsOf(grace), claim -> true);
+  }
+
+  /** Like {@link #close(Duration)}, but leaves the rest to expire. Holders can still release. */
+  public void closeLeavingLocks(Duration grace) {
+    keeper.close(false, graceMsOf(grace), claim -> true);
+  }
+
+  @Override
+  public String toString() {
+    return "client of " + settings.endpoints();
+  }
+
+  private static long graceMsOf(Duration grace) {
+    return Checks.millis("grace", grace, 0, Limits.TIMEOUT_MAX_MS);
+  }
+
+  private Message query(String op, String name, Map<String, Object> fields) {
+    var call = new Call(op, Checks.name(name), "", settings.timeoutMs());
+    call.fields = fields;
+    return connection.query(call, response -> response);
+  }
+
+  private int force(String name, String reason, String fencingToken) {
+    String route = "/v1/locks/" + HttpCall.encode(Checks.name(name));
+    Checks.string("reason", reason, Limits.LABEL_BYTES_MAX);
+    Map<String, Object> query =
+        Map.of("force", true, "reason", reason, "fencingToken", fencingToken);
+    return (int) new HttpCall(connection, "DELETE", route, query).await().number("released");
+  }
+
+  /** The options of a client. */
+  public static final class Builder {
+    private final List<Endpoint> endpoints;
+    private Credentials credentials = new Credentials(() -> "", false);
+    private SSLContext tls;
+    private long timeoutMs = Limits.TIMEOUT_DEFAULT_MS;
+    private long ttlMs = Limits.TTL_DEFAULT_MS;
+    private String owner = "";
+
+    /** Tests can't wait for minutes. */
+    long continueAfterMs = Limits.CONTINUE_AFTER_MS;
+
+    private Builder(String... urls) {
+      if (urls.length == 0) {
+        throw HoldfastException.badRequest("A client needs at least one URL");
+      }
+      try {
+        endpoints =
+            Stream.of(urls)
+                .map(url -> Endpoint.parse(requireNonNull(url, "url").strip()))
+                .distinct()
+                .toList();
+      } catch (IllegalArgumentException e) {
+        throw HoldfastException.badRequest(e.getMessage());
+      }
+    }
+
+    public Builder apiKey(String apiKey) {
+      String key = Checks.key("apiKey", apiKey);
+      credentials = new Credentials(() -> key, false);
+      return this;
+    }
+
+    /**
+     * Sets a function that returns the current access token. The client calls it for each attempt
+     * to connect, also concurrently, so it should cache its token.
+     */
+    public Builder token(Callable<String> token) {
+      credentials = new Credentials(requireNonNull(token, "token"), true);
+      return this;
+    }
+
+    /** Configures TLS, for example to trust a private certificate authority. */
+    public Builder sslContext(SSLContext context) {
+      tls = requireNonNull(context, "context");
+      return this;
+    }
+
+    /** Sets how long a call may take beyond its wait. The default is 10 s. */
+    public Builder timeout(Duration timeout) {
+      timeoutMs = Checks.millis("timeout", timeout, Limits.TIMEOUT_MIN_MS, Limits.TIMEOUT_MAX_MS);
+      return this;
+    }
+
+    /** Sets the default of {@link LockRequest#ttl}, which is otherwise 30 s. */
+    public Builder ttl(Duration ttl) {
+      ttlMs = Checks.ttl(ttl);
+      return this;
+    }
+
+    /** Sets the default of {@link LockRequest#owner}, and the owner of sessions and leases. */
+    public Builder owner(String label) {
+      owner = Checks.owner(label);
+      return this;
+    }
+
+    /** See {@link Holdfast#connect}. */
+    public Holdfast connect() {
+      return new Holdfast(
+          new Settings(endpoints, credentials, tls, timeoutMs, ttlMs, owner, continueAfterMs));
+    }
+  }
+}

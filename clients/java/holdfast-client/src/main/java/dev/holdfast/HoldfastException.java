@@ -1,0 +1,74 @@
+package dev.holdfast;
+
+import java.time.Duration;
+
+/** The base of all exceptions of the client. Match on {@link #code}, never on the message. */
+public class HoldfastException extends RuntimeException implements Cloneable {
+  private static final long serialVersionUID = 1;
+
+  private final String code;
+  private final boolean retryable;
+  private final Duration retryAfter;
+  private final String requestId;
+
+  HoldfastException(String code, String message, boolean retryable, Throwable cause) {
+    super(message, cause);
+    this.code = code;
+    this.retryable = retryable;
+    this.retryAfter = Duration.ZERO;
+    this.requestId = cause instanceof HoldfastException earlier ? earlier.requestId : "";
+  }
+
+  HoldfastException(String code, String message, Message response) {
+    super(message, null);
+    this.code = code;
+    this.retryable = response.flag("retryable");
+    this.retryAfter = Duration.ofMillis(response.number("retryAfterMs"));
+    this.requestId = response.string("requestId");
+  }
+
+  /**
+   * Returns the service's code, such as "forbidden", or the client's: "lock_lost", "unavailable",
+   * "closed", or "cancelled" after an interrupt.
+   */
+  public String code() {
+    return code;
+  }
+
+  /** Returns whether the same call may succeed later. */
+  public boolean isRetryable() {
+    return retryable;
+  }
+
+  /** Returns the pause that the service suggests before a retry, or zero. */
+  public Duration retryAfter() {
+    return retryAfter;
+  }
+
+  /** Returns the id that finds a failure in the service's log, or an empty string. */
+  public String requestId() {
+    return requestId;
+  }
+
+  /** Returns a copy with the current thread's stack, because one failure can reach many callers. */
+  HoldfastException forCaller() {
+    try {
+      return (HoldfastException) ((HoldfastException) clone()).fillInStackTrace();
+    } catch (CloneNotSupportedException e) {
+      throw new AssertionError(e);
+    }
+  }
+
+  static HoldfastException badRequest(String message) {
+    return new HoldfastException("bad_request", message, false, null);
+  }
+
+  static HoldfastException closed() {
+    return new HoldfastException("closed", "The client was closed", false, null);
+  }
+
+  static HoldfastException interrupted() {
+    return new HoldfastException(
+        "cancelled", "The thread was interrupted", false, new InterruptedException());
+  }
+}

@@ -1,0 +1,126 @@
+package dev.holdfast;
+
+import dev.holdfast.internal.Daemons;
+import dev.holdfast.internal.Endpoint;
+import dev.holdfast.internal.EventLoop;
+import dev.holdfast.internal.HttpResponse;
+import dev.holdfast.internal.Json;
+import dev.holdfast.internal.Limits;
+import dev.holdfast.internal.WebSocket;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ProtocolException;
+import java.net.Proxy;
+import java.net.Socket;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Callable;
+import java.util.concurrent.LinkedTransferQueue;
+import java.util.function.Consumer;
+import javax.net.ssl.SSLContext;
+
+/** One WebSocket to one server, with a thread that reads and one that writes. It never reopens. */
+final class Link {
+  /** No call has this id. */
+  static final long UNUSED_ID = 1;
+
+  static final Map<String, Object> PING = Map.of("id", UNUSED_ID, "op", "ping");
+  private static final String WITH_SENT_ONCE = "holdfast.v1.1.json";
+
+  final Endpoint endpoint;
+  final InetAddress address;
+  private final EventLoop loop;
+  private final Socket tcp = new Socket(Proxy.NO_PROXY);
+
+  /** An empty frame ends the writer. */
+  private final BlockingQueue<List<Object>> frames = new LinkedTransferQueue<>();
+
+  private List<Object> unsent = new ArrayList<>();
+  private WebSocket socket;
+  boolean knowsSentOnce;
+
+  Link(EventLoop loop, Endpoint endpoint, InetAddress address) {
+    this.loop = loop;
+    this.endpoint = endpoint;
+    this.address = address;
+  }
+
+  /** Blocks until the server has responded to a ping, or until {@link #close}. */
+  void open(SSLContext tls, String key) throws IOException {
+    Socket stream = endpoint.connect(tcp, address, tls);
+    HttpResponse response =
+        WebSocket.upgrade(endpoint, stream, key, WITH_SENT_ONCE + ", holdfast.v1.json");
+    if (response.status() != 101) {
+      throw Message.rejectionOf(endpoint, response);
+    }
+    knowsSentOnce = response.header("sec-websocket-protocol").equals(WITH_SENT_ONCE);
+    socket = new WebSocket(response.in(), stream.getOutputStream());
+    socket.write(Json.write(List.of(PING)));
+    if (read().stream().allMatch(message -> message.status() == 0)) {
+      throw new ProtocolException("it does not speak Holdfast's protocol");
+    }
+  }
+
+  /** Both functions are called on the event loop. */
+  void start(Consumer<List<Message>> received, Consumer<HoldfastException> broken) {
+    repeat(
+        "reader",
+        broken,
+        () -> {
+          List<Message> messages = read();
+          loop.post(() -> received.accept(messages));
+          return true;
+        });
+    repeat(
+        "writer",
+        broken,
+        () -> {
+          List<Object> frame = frames.take();
+          if (!frame.isEmpty()) {
+            socket.write(Json.write(frame));
+          }
+          return !frame.isEmpty();
+        });
+  }
+
+  /** Requests of tasks that are already queued on the event loop share a frame. */
+  void send(Map<String, Object> request) {
+    unsent.add(request);
+    if (unsent.size() == 1) {
+      loop.post(this::flush);
+    } else if (unsent.size() == Limits.FRAME_REQUESTS_MAX) {
+      flush();
+    }
+  }
+
+  void close() {
+    frames.add(List.of());
+    Endpoint.abort(tcp);
+  }
+
+  private void flush() {
+    if (!unsent.isEmpty()) {
+      frames.add(unsent);
+      unsent = new ArrayList<>();
+    }
+  }
+
+  private List<Message> read() throws IOException {
+    return Message.allOf(Json.read(socket.read()));
+  }
+
+  private void repeat(String role, Consumer<HoldfastException> broken, Callable<Boolean> step) {
+    Runnable task =
+        () -> {
+          try {
+            while (step.call()) {}
+          } catch (Exception e) {
+            var error = UnavailableException.broken(endpoint, e);
+            loop.post(() -> broken.accept(error));
+          }
+        };
+    Daemons.newThread(role, task).start();
+  }
+}

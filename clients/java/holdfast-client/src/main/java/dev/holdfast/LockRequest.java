@@ -1,0 +1,149 @@
+package dev.holdfast;
+
+import static dev.holdfast.HoldfastException.badRequest;
+
+import dev.holdfast.internal.Limits;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * The options of an acquire. A request is immutable: each option returns a new one. Threads may
+ * share a request, and each acquire makes a claim of its own. Locks are not reentrant.
+ */
+public final class LockRequest<T extends Held> {
+  private static final long UNSET = -1;
+
+  private interface Target<T> {
+    T acquire(Map<String, Object> fields, long waitMs);
+  }
+
+  private final Target<T> target;
+  private final Map<String, Object> fields;
+  private final long waitMs;
+
+  private LockRequest(Target<T> target, Map<String, Object> fields, long waitMs) {
+    this.target = target;
+    this.fields = fields;
+    this.waitMs = waitMs;
+  }
+
+  static LockRequest<HeldLock> ofOne(Keeper keeper, Claim session, String name) {
+    Checks.name(name);
+    return of(
+        keeper,
+        session,
+        (fields, waitMs) -> new HeldLock(keeper.acquire(name, fields, waitMs, session)));
+  }
+
+  static LockRequest<LockGroup> ofAll(Keeper keeper, Claim session, Collection<String> given) {
+    List<String> names = given.stream().map(Checks::name).toList();
+    if (names.isEmpty() || Set.copyOf(names).size() < names.size()) {
+      throw badRequest("lockAll needs at least one name, and none twice");
+    }
+    return of(
+        keeper,
+        session,
+        (fields, waitMs) -> LockGroup.acquire(keeper, names, fields, waitMs, session));
+  }
+
+  private static <T extends Held> LockRequest<T> of(
+      Keeper keeper, Claim session, Target<T> target) {
+    Settings settings = keeper.connection.settings;
+    var request =
+        new LockRequest<>(
+            target, settings.fieldsWithTtl(session == null ? settings.ttlMs() : 0), UNSET);
+    return session == null ? request : request.with("sessionId", session.grant.token);
+  }
+
+  /** Sets how long the service keeps the lock after the last renewal: 1 s to 24 h. */
+  public LockRequest<T> ttl(Duration ttl) {
+    if (fields.containsKey("sessionId")) {
+      throw badRequest("A lock in a session has the session's ttl");
+    }
+    return with("ttlMs", Checks.ttl(ttl));
+  }
+
+  /** Sets how long to wait for a lock that is held. For a group, this is the total time. */
+  public LockRequest<T> waitUpTo(Duration wait) {
+    return new LockRequest<>(target, fields, Checks.millis("waitUpTo", wait, 0, Limits.FOREVER_MS));
+  }
+
+  /** Holds the lock together with other shared holders. */
+  public LockRequest<T> shared() {
+    return withMode("shared");
+  }
+
+  /** Acquires one of a semaphore's permits. All clients must use the same limit: 1 to 10,000. */
+  public LockRequest<T> semaphore(int limit) {
+    return semaphore(limit, 1);
+  }
+
+  /** Acquires several of a semaphore's permits at once. */
+  public LockRequest<T> semaphore(int limit, int permits) {
+    Checks.range("limit", limit, 1, Limits.SEMAPHORE_LIMIT_MAX);
+    Checks.range("permits", permits, 1, limit);
+    // Servers before 0.3.0 reject the field "permits".
+    return withMode("semaphore")
+        .with("limit", limit)
+        .with("permits", permits == 1 ? null : permits);
+  }
+
+  /** Sets a label for people who look at the lock, of at most 256 bytes. */
+  public LockRequest<T> owner(String owner) {
+    return with("owner", Checks.owner(owner).isEmpty() ? null : owner);
+  }
+
+  /** Attaches maps, collections, strings, numbers and booleans: at most 1,024 bytes as JSON. */
+  public LockRequest<T> metadata(Map<String, ?> metadata) {
+    return with("metadata", Checks.metadata(metadata));
+  }
+
+  /** Sets how long nobody gets the lock after it was lost: at most 5 minutes. */
+  public LockRequest<T> lockDelay(Duration delay) {
+    return with("lockDelayMs", Checks.millis("lockDelay", delay, 0, Limits.LOCK_DELAY_MAX_MS));
+  }
+
+  /**
+   * Acquires the lock. A call that throws leaves nothing held.
+   *
+   * @throws LockHeldException if the lock is held, after the wait if there is one
+   * @throws HoldfastException with the code "cancelled" if the thread is interrupted, which it
+   *     stays
+   */
+  public T acquire() {
+    return target.acquire(fields, waitMs == UNSET ? 0 : waitMs);
+  }
+
+  /** Like {@link #acquire}, but returns nothing if the lock is held. */
+  public Optional<T> tryAcquire() {
+    try {
+      return Optional.of(acquire());
+    } catch (LockHeldException e) {
+      return Optional.empty();
+    }
+  }
+
+  /** Like {@link #acquire}, but waits without a limit by default. The lock is a term as leader. */
+  public T elect() {
+    return target.acquire(fields, waitMs == UNSET ? Limits.FOREVER_MS : waitMs);
+  }
+
+  private LockRequest<T> withMode(String mode) {
+    if (!fields.getOrDefault("mode", mode).equals(mode)) {
+      throw badRequest("A lock is either shared or a semaphore");
+    }
+    return with("mode", mode);
+  }
+
+  /** A null value removes the field. */
+  private LockRequest<T> with(String field, Object value) {
+    Map<String, Object> changed = new LinkedHashMap<>(fields);
+    changed.compute(field, (name, old) -> value);
+    return new LockRequest<>(target, changed, waitMs);
+  }
+}

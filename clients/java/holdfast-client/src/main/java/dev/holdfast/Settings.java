@@ -1,0 +1,34 @@
+package dev.holdfast;
+
+import dev.holdfast.internal.Endpoint;
+import dev.holdfast.internal.Limits;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import javax.net.ssl.SSLContext;
+
+/** What {@link Holdfast.Builder} has collected. A null {@code tls} is the JVM's default. */
+record Settings(
+    List<Endpoint> endpoints,
+    Credentials credentials,
+    SSLContext tls,
+    long timeoutMs,
+    long ttlMs,
+    String owner,
+    long continueAfterMs) {
+  long patienceMs() {
+    return Math.max(timeoutMs, Limits.PATIENCE_MIN_MS);
+  }
+
+  /** Returns the fields of a request for a new claim or session. A TTL of 0 is left out. */
+  Map<String, Object> fieldsWithTtl(long claimTtlMs) {
+    Map<String, Object> fields = new LinkedHashMap<>();
+    if (claimTtlMs > 0) {
+      fields.put("ttlMs", claimTtlMs);
+    }
+    if (!owner.isEmpty()) {
+      fields.put("owner", owner);
+    }
+    return fields;
+  }
+}

@@ -1,0 +1,77 @@
+package dev.holdfast;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import dev.holdfast.internal.Limits;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedTransferQueue;
+
+/** The state of a lock now and after each change. A slow reader gets only the newest state. */
+public final class Watch implements AutoCloseable {
+  /** It stays open, so each new link sends it again. */
+  final Call call;
+
+  private final Keeper keeper;
+
+  /** The newest state, or the exception that ended the watch. */
+  private final BlockingQueue<Object> newest = new LinkedTransferQueue<>();
+
+  // These belong to the event loop.
+  private long revision;
+  private boolean hasEnded;
+
+  Watch(Keeper keeper, String name) {
+    this.keeper = keeper;
+    call = new Call("watch", name, "", Limits.FOREVER_MS);
+    call.handler = (response, error) -> end(error);
+  }
+
+  /** Waits for the next state. Once the watch or its client is closed, it throws "closed". */
+  public LockState next() {
+    return next(Duration.ofMillis(Limits.FOREVER_MS)).orElseThrow();
+  }
+
+  /** Like {@link #next()}, but returns nothing if no state arrives in time. */
+  public Optional<LockState> next(Duration timeout) {
+    try {
+      Object item = newest.poll(MILLISECONDS.convert(timeout), MILLISECONDS);
+      if (item instanceof HoldfastException error) {
+        newest.add(error);
+        throw error.forCaller();
+      }
+      return Optional.ofNullable((Message) item).map(LockState::of);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw HoldfastException.interrupted();
+    }
+  }
+
+  @Override
+  public void close() {
+    keeper.connection.loop.post(
+        () -> end(new HoldfastException("closed", "The watch was closed", false, null)));
+  }
+
+  void changed(Message state) {
+    // After a reconnect the state arrives again, perhaps from a server that is slightly behind.
+    if (state.number("revision") >= revision) {
+      revision = state.number("revision");
+      replace(state);
+    }
+  }
+
+  void end(HoldfastException error) {
+    if (!hasEnded) {
+      hasEnded = true;
+      replace(error);
+      keeper.watches.remove(this);
+    }
+  }
+
+  private void replace(Object item) {
+    newest.clear();
+    newest.add(item);
+  }
+}

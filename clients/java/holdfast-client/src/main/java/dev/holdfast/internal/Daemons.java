@@ -1,0 +1,29 @@
+package dev.holdfast.internal;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+
+/** The client's threads. None keeps the JVM alive, and all go on working during its shutdown. */
+public final class Daemons {
+  /** Gives each task a thread at once, so a task that blocks delays no other. */
+  public static final ExecutorService POOL =
+      new ThreadPoolExecutor(
+          0,
+          Integer.MAX_VALUE,
+          Limits.THREAD_IDLE_MS,
+          MILLISECONDS,
+          new SynchronousQueue<>(),
+          task -> newThread("task", task));
+
+  private Daemons() {}
+
+  public static Thread newThread(String role, Runnable task) {
+    // Inheriting thread-local values would run the application's code, and keep its objects alive.
+    var thread = new Thread(null, task, "holdfast-" + role, 0, false);
+    thread.setDaemon(true);
+    return thread;
+  }
+}

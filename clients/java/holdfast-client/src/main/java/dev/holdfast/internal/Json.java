@@ -1,0 +1,104 @@
+package dev.holdfast.internal;
+
+import com.fasterxml.jackson.core.JsonFactory;
+import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonToken;
+import java.io.EOFException;
+import java.io.IOException;
+import java.io.StringWriter;
+import java.math.BigDecimal;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+
+/** Converts between JSON and maps, lists, strings, numbers, booleans and null. */
+public final class Json {
+  private static final JsonFactory FACTORY = new JsonFactory();
+
+  private Json() {}
+
+  public static Object read(String json) throws IOException {
+    try (JsonParser parser = FACTORY.createParser(json)) {
+      Object value = readValue(parser, parser.nextToken());
+      if (parser.nextToken() != null) {
+        throw new IOException("there is more than one JSON value");
+      }
+      return value;
+    }
+  }
+
+  /** Throws {@link IllegalArgumentException} if the value contains another type. */
+  public static String write(Object value) {
+    var json = new StringWriter();
+    try (JsonGenerator generator = FACTORY.createGenerator(json)) {
+      writeValue(generator, value, 0);
+    } catch (IOException e) {
+      throw new IllegalArgumentException(e.getMessage(), e);
+    }
+    return json.toString();
+  }
+
+  private static Object readValue(JsonParser parser, JsonToken token) throws IOException {
+    if (token == null) {
+      throw new EOFException("there is no JSON value");
+    }
+    return switch (token) {
+      case START_OBJECT -> {
+        Map<String, Object> fields = new LinkedHashMap<>();
+        for (String name; (name = parser.nextFieldName()) != null; ) {
+          fields.put(name, readValue(parser, parser.nextToken()));
+        }
+        yield Collections.unmodifiableMap(fields);
+      }
+      case START_ARRAY -> {
+        List<Object> items = new ArrayList<>();
+        while (parser.nextToken() != JsonToken.END_ARRAY) {
+          items.add(readValue(parser, parser.currentToken()));
+        }
+        yield Collections.unmodifiableList(items);
+      }
+      case VALUE_STRING -> parser.getText();
+      case VALUE_NUMBER_INT, VALUE_NUMBER_FLOAT -> parser.getNumberValue();
+      case VALUE_TRUE, VALUE_FALSE -> parser.getBooleanValue();
+      default -> null;
+    };
+  }
+
+  private static void writeValue(JsonGenerator out, Object value, int depth) throws IOException {
+    if (depth > Limits.JSON_DEPTH_MAX) {
+      throw new IOException("it is nested too deeply, or contains itself");
+    } else if (value instanceof String string) {
+      out.writeString(string);
+    } else if (value instanceof Long number) {
+      out.writeNumber(number);
+    } else if (value instanceof Number number) {
+      if (!Double.isFinite(number.doubleValue())) {
+        throw new IOException("JSON has no number " + number);
+      }
+      out.writeNumber(new BigDecimal(number.toString()));
+    } else if (value instanceof Boolean flag) {
+      out.writeBoolean(flag);
+    } else if (value instanceof Map<?, ?> fields) {
+      out.writeStartObject();
+      for (var field : fields.entrySet()) {
+        out.writeFieldName(String.valueOf(field.getKey()));
+        writeValue(out, field.getValue(), depth + 1);
+      }
+      out.writeEndObject();
+    } else if (value instanceof Collection<?> items) {
+      out.writeStartArray();
+      for (Object item : items) {
+        writeValue(out, item, depth + 1);
+      }
+      out.writeEndArray();
+    } else if (value == null) {
+      out.writeNull();
+    } else {
+      throw new IOException("JSON has no type for " + value.getClass().getName());
+    }
+  }
+}

@@ -1,0 +1,131 @@
+package dev.holdfast.internal;
+
+/** Every bound of the client. */
+public final class Limits {
+  // Limits that the service enforces.
+  public static final long TTL_MIN_MS = 1_000;
+  public static final long TTL_MAX_MS = 86_400_000;
+  public static final long LOCK_DELAY_MAX_MS = 300_000;
+  public static final int SEMAPHORE_LIMIT_MAX = 10_000;
+  public static final int NAME_BYTES_MAX = 512;
+  public static final int TOKEN_BYTES_MAX = 64;
+  public static final int LABEL_BYTES_MAX = 256;
+  public static final int METADATA_BYTES_MAX = 1_024;
+  public static final int JSON_DEPTH_MAX = 520;
+  public static final int PAGE_LOCKS_MAX = 1_000;
+
+  /** The longest wait of one request. The client continues a longer wait. */
+  public static final long WAIT_MAX_MS = 300_000;
+
+  /** When a long wait is sent again, well before the service would end it. */
+  public static final long CONTINUE_AFTER_MS = 240_000;
+
+  // Defaults, and what callers may set.
+  public static final long TTL_DEFAULT_MS = 30_000;
+  public static final long TIMEOUT_DEFAULT_MS = 10_000;
+  public static final long TIMEOUT_MIN_MS = 100;
+  public static final long TIMEOUT_MAX_MS = 86_400_000;
+
+  /** A century: unlimited in practice, and sums of it do not overflow. */
+  public static final long FOREVER_MS = 100 * 365 * 86_400_000L;
+
+  /** A deadline is this much earlier than the service's, because a timer may fire late. */
+  public static final long MARGIN_MS = 40;
+
+  /** Allows for two clocks that are each off by 500 ppm. */
+  public static final long MARGIN_DIVISOR = 1_000;
+
+  /** How often timeouts, retries and renewals are checked. */
+  public static final long TICK_MS = 100;
+
+  /** A grant with less time left is not used: it could end before the next tick sees it. */
+  public static final long USABLE_MIN_MS = 2 * TICK_MS;
+
+  /** A share of the renewal interval, which spreads the renewals of locks acquired together. */
+  public static final double RENEWAL_JITTER = 0.1;
+
+  /** How long connecting goes on after the last call, so that a caller's retry can use it. */
+  public static final long LINGER_MS = 1_000;
+
+  /** A link that is silent for this long gets a ping. */
+  public static final long PING_AFTER_MS = 1_000;
+
+  /** After this much silence, of a link or an attempt, the client also tries a new link. */
+  public static final long SILENCE_MS = 2_000;
+
+  /** A silent link or attempt is closed after this time, or after the timeout if that is longer. */
+  public static final long PATIENCE_MIN_MS = 10_000;
+
+  /** Open attempts to connect to one URL. */
+  public static final int ATTEMPTS_MAX = 4;
+
+  /** The head start of one address of a host over the next. */
+  public static final long NEXT_ADDRESS_MS = 250;
+
+  // The pause between retries doubles within this range.
+  public static final long BACKOFF_MIN_MS = 100;
+  public static final long BACKOFF_MAX_MS = 5_000;
+
+  /** The service keeps a wait's position for 5 s, so a client with waits retries sooner. */
+  public static final long BACKOFF_WAITING_MAX_MS = 1_000;
+
+  /** Pauses shrink as a lock nears its deadline, but not below this. */
+  public static final long RETRY_MIN_MS = 250;
+
+  /** The head start of other servers over one that drains or can't reach the locks. */
+  public static final long HEAD_START_MS = 1_000;
+
+  /** If no server can reach the locks, the client changes servers only once in this time. */
+  public static final long AVOID_INTERVAL_MS = 10_000;
+
+  /** Closing a socket withdraws its waits, so a replaced link stays open until they have moved. */
+  public static final long OVERLAP_MS = 2_000;
+
+  /** How long a release is retried. The TTL is no bound, because a failover restarts it. */
+  public static final long RELEASE_RETRY_MS = 86_400_000;
+
+  /** How long holders have by default to release their locks when the client closes. */
+  public static final long GRACE_DEFAULT_MS = 2_000;
+
+  /** How long a closing client waits for the responses to releases. */
+  public static final long FINISH_MS = 500;
+
+  /** How long a token function has to replace a token that is no longer accepted. */
+  public static final long NEW_TOKEN_MS = 5_000;
+
+  /** Concurrent calls of a token function, each of which keeps a thread if it hangs. */
+  public static final int TOKEN_CALLS_MAX = 16;
+
+  /** So many requests of the greatest length fit into the service's frame of 1 MiB. */
+  public static final int FRAME_REQUESTS_MAX = 64;
+
+  /** The service never sends a longer message or body. */
+  public static final int RECEIVED_BYTES_MAX = 32 << 20;
+
+  // Far more than the service or a proxy sends before an HTTP body.
+  public static final int HEADER_BYTES_MAX = 16_384;
+  public static final int HEADERS_MAX = 256;
+
+  /** Messages that wait for a slow log handler. Further messages are counted and dropped. */
+  public static final int LOG_QUEUE_MAX = 1_000;
+
+  /** An idle thread ends after this time, so a closed client leaves none behind. */
+  public static final long THREAD_IDLE_MS = 200;
+
+  /** How long a closing client waits for its last log messages, since the JVM may exit next. */
+  public static final long LOG_FLUSH_MS = 200;
+
+  /** How often a closing client checks whether it can go on. */
+  public static final long CLOSE_POLL_MS = 2;
+
+  /** An outage is logged after this time, or after the timeout if that is shorter. */
+  public static final long OUTAGE_WARNING_MS = 10_000;
+
+  /** How many locks of a session are verified after one keep-alive. */
+  public static final int VERIFIED_LOCKS_MAX = 100;
+
+  /** How many failed adoptions the client remembers. */
+  public static final int FAILED_ADOPTIONS_MAX = 10_000;
+
+  private Limits() {}
+}

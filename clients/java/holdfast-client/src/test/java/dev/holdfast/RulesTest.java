@@ -1,0 +1,193 @@
+package dev.holdfast;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import dev.holdfast.internal.Limits;
+import java.time.Duration;
+import org.junit.jupiter.api.Test;
+
+/** The rules of all clients that the conformance suite can't provoke with a real server. */
+class RulesTest extends Scripted {
+  @Test
+  void theDeadlineCountsFromTheRequest() throws Exception {
+    var caller = call(client.lock("a")::acquire);
+    var acquire = server.next("acquire");
+    Thread.sleep(500);
+    acquire.grant(60_000);
+    assertTrue(caller.result().remaining().toMillis() <= 59_400);
+  }
+
+  @Test
+  void aGrantWhoseTimeIsOverIsReleased() throws Exception {
+    var caller = call(client.lock("a")::acquire);
+    var first = server.next("acquire");
+    first.grant(100);
+    assertEquals(first.token(), server.next("release").token());
+    server.next("acquire").grant(HOUR_MS);
+    assertNotEquals(first.token(), caller.result().lockToken());
+  }
+
+  @Test
+  void aLossRightBehindTheGrantIsNoticedAndClosingThrows() throws Exception {
+    var caller = call(client.lock("a")::acquire);
+    var acquire = server.next("acquire");
+    acquire.send("[" + acquire.grantOf(HOUR_MS) + "," + acquire.lossEvent() + "]");
+    var lock = caller.result();
+    assertEquals("forced", lock.lost().get().reason());
+    var error =
+        assertThrows(
+            LockLostException.class,
+            () -> {
+              try (lock) {
+                lock.assertHeld();
+              }
+            });
+    assertInstanceOf(LockLostException.class, error.getSuppressed()[0]);
+  }
+
+  @Test
+  void aRetryHasTheSameTokenAndItsRejectionReleasesIt() throws Exception {
+    var caller = call(client.lock("a")::acquire);
+    var first = server.next("acquire");
+    first.reject(504, "outcome_unknown");
+    var second = server.next("acquire");
+    second.reject(409, "lock_held");
+    assertEquals(first.token(), second.token());
+    assertEquals(first.token(), server.next("release").token());
+    assertInstanceOf(LockHeldException.class, caller.error());
+  }
+
+  @Test
+  void aLongWaitIsContinuedAndThenNotSentOnce() throws Exception {
+    var builder = Holdfast.builder(server.url());
+    builder.continueAfterMs = 2_500;
+    client = builder.connect();
+    var caller = call(client.lock("a")::elect);
+    var first = server.next("acquire");
+    assertEquals(300_000, first.message().number("waitMs"));
+    server.next("acquire").grant(HOUR_MS);
+    run(caller.result()::release);
+    var release = server.next("release");
+    assertEquals(first.token(), release.token());
+    assertFalse(release.message().has("sentOnce"));
+  }
+
+  @Test
+  void sentOnceIsDecidedForEachLinkAndADrainingServerIsLeft() throws Exception {
+    try (var old = new ScriptedServer("holdfast.v1.json")) {
+      old.isDown = true;
+      client = Holdfast.connect(server.url(), old.url());
+      run(hold(HOUR_MS)::release);
+      var release = server.next("release");
+      assertTrue(release.message().flag("sentOnce"));
+      old.isDown = false;
+      release.reject(503, "draining");
+      server.isDown = true;
+      assertFalse(old.next("release").message().has("sentOnce"));
+    }
+  }
+
+  @Test
+  void failedRenewalsAreRetriedWithoutATtlAndBecomeTheCause() throws Exception {
+    var lock = hold(5_000);
+    server.next("renew").reject(500, "internal");
+    assertFalse(server.next("renew").message().has("ttlMs"));
+    assertEquals("internal", ((HoldfastException) lock.lost().get().getCause()).code());
+  }
+
+  @Test
+  void aReleaseFindsTheLockGoneOnlyAtItsFirstTry() throws Exception {
+    var once = run(hold(HOUR_MS)::close);
+    server.next("release").reject(410, "not_held");
+    assertInstanceOf(LockLostException.class, once.error());
+    var twice = run(hold(HOUR_MS)::release);
+    server.next("release").reject(504, "outcome_unknown");
+    server.next("release").reject(410, "not_held");
+    twice.result();
+  }
+
+  @Test
+  void aReleaseWhileDisconnectedOutlastsItsTimeout() throws Exception {
+    client = Holdfast.builder(server.url()).timeout(Duration.ofMillis(200)).connect();
+    var lock = granted(HOUR_MS, client.lock("a")::elect);
+    server.isDown = true;
+    assertThrows(UnavailableException.class, lock::release);
+    Thread.sleep(500);
+    server.isDown = false;
+    assertEquals(lock.lockToken(), server.next("release").token());
+  }
+
+  @Test
+  void aFailedAdoptionLimitsTheNext() throws Exception {
+    var failing = call(() -> client.adopt(new Handle("a", "token", 7, 60_000, Limits.FOREVER_MS)));
+    server.next("renew").grant(HOUR_MS);
+    assertEquals(60_000, server.next("renew").message().number("ttlMs"));
+    failing.thread().interrupt();
+    assertEquals("cancelled", failing.error().code());
+    var next = call(() -> client.adopt(new Handle("a", "token", 7, HOUR_MS, Limits.FOREVER_MS)));
+    server.next("renew").grant(HOUR_MS);
+    assertTrue(next.result().remaining().toMillis() < 60_000);
+  }
+
+  @Test
+  void aLeaseIsNotExtendedBeyondARenewalThatMayStillArrive() throws Exception {
+    var lease = granted(HOUR_MS, () -> client.tryLease("a", HOUR).orElseThrow());
+    var shorter = call(() -> lease.endIn(Duration.ofMinutes(1)));
+    server.next("renew").reject(504, "outcome_unknown");
+    server.next("renew").grant(60_000);
+    assertTrue(shorter.result());
+    assertFalse(lease.endIn(HOUR));
+  }
+
+  @Test
+  void aKeepAliveDoesNotRenewALockThatWasGrantedAfterIt() throws Exception {
+    var opening = call(() -> client.session(HOUR));
+    server.next("session.open").grant(6_000);
+    var keepAlive = server.next("session.keepalive");
+    var lock = granted(60_000, opening.result().lock("a")::acquire);
+    keepAlive.grant(HOUR_MS);
+    // This grant is read after the response to the keep-alive.
+    hold(HOUR_MS);
+    assertTrue(opening.result().remaining().toMinutes() > 1);
+    assertTrue(lock.remaining().toMillis() < 60_000);
+  }
+
+  @Test
+  void aReleaseInASessionIsNeverGivenUp() throws Exception {
+    var opening = call(() -> client.session(HOUR));
+    server.next("session.open").grant(HOUR_MS);
+    run(granted(HOUR_MS, opening.result().lock("a")::acquire)::close);
+    server.next("release").reject(500, "internal");
+    server.next("release").reject(500, "internal");
+    assertFalse(server.next("release").message().has("sentOnce"));
+  }
+
+  @Test
+  void aForcedReleaseWithAnUnknownOutcomeIsNotRetried() {
+    // The scripted server responds to HTTP as a proxy without a route would.
+    assertEquals("outcome_unknown", call(() -> client.forceRelease("a", "stuck")).error().code());
+  }
+
+  @Test
+  void watchesOfOneNameShareTheSubscription() throws Exception {
+    var first = client.watch("a");
+    server.next("watch");
+    try (var second = client.watch("a")) {
+      server.next("watch");
+      first.close();
+      server
+          .next("watch")
+          .send(
+              "[{'event':'changed','name':'a','revision':5},{'event':'changed','name':'a','revision':4}]");
+      assertEquals(5, second.next().revision());
+      assertTrue(second.next(Duration.ofMillis(50)).isEmpty());
+    }
+    server.next("unwatch");
+    assertEquals("closed", assertThrows(HoldfastException.class, first::next).code());
+  }
+}

@@ -1,0 +1,229 @@
+package dev.holdfast.driver;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import dev.holdfast.Handle;
+import dev.holdfast.Held;
+import dev.holdfast.HeldLock;
+import dev.holdfast.Holdfast;
+import dev.holdfast.HoldfastException;
+import dev.holdfast.LockGroup;
+import dev.holdfast.LockHeldException;
+import dev.holdfast.LockLostException;
+import dev.holdfast.LockRequest;
+import dev.holdfast.LockState;
+import dev.holdfast.Session;
+import dev.holdfast.internal.Json;
+import java.io.BufferedReader;
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+
+/** Runs the commands of test/clients/driver.ts with the Java client, each on its own thread. */
+public final class Driver {
+  private static final Map<Long, Object> OBJECTS = new ConcurrentHashMap<>();
+  private static final Map<Long, Thread> THREADS = new ConcurrentHashMap<>();
+  private static final PrintStream OUT = new PrintStream(System.out, true, UTF_8);
+
+  private final Map<?, ?> command;
+
+  private Driver(Map<?, ?> command) {
+    this.command = command;
+  }
+
+  public static void main(String[] args) throws IOException {
+    var in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+    for (String line; (line = in.readLine()) != null; ) {
+      var driver = new Driver((Map<?, ?>) Json.read(line));
+      var thread = new Thread(driver::respond);
+      thread.setDaemon(true);
+      THREADS.put(driver.number("id", 0), thread);
+      thread.start();
+    }
+  }
+
+  private void respond() {
+    Map<String, Object> response = new HashMap<>(Map.of("id", command.get("id")));
+    try {
+      response.put("result", perform(OBJECTS.get(number("target", 0))));
+    } catch (IOException | GeneralSecurityException | RuntimeException e) {
+      response.put("error", describeError(e));
+    }
+    OUT.println(Json.write(response));
+  }
+
+  private Object perform(Object target) throws IOException, GeneralSecurityException {
+    Holdfast client = target instanceof Holdfast holdfast ? holdfast : null;
+    String name = string("name");
+    return switch (string("op")) {
+      case "acquire", "acquireAll" -> keep(request(target).acquire());
+      case "try" -> request(target).tryAcquire().map(this::keep).orElse(null);
+      case "elect" -> keep(request(target).elect());
+      case "adopt" -> keep(client.adopt(Handle.fromJson(Json.write(command.get("handle")))));
+      case "open" -> keep(open());
+      case "session" -> keep(client.session(duration("ttlMs")));
+      case "watch" -> keep(watch(client, name));
+      case "next" -> describeState((LockState) ((Supplier<?>) target).get());
+      case "get" -> describeState(client.get(name));
+      case "verify" -> client.verify(name, number("fencingToken", 0));
+      case "list" ->
+          client
+              .list(string("prefix"), string("owner"), (int) number("limit", 100))
+              .map(Driver::describeState)
+              .toList();
+      case "forceRelease" ->
+          has("fencingToken")
+              ? client.forceRelease(name, string("reason"), number("fencingToken", 0))
+              : client.forceRelease(name, string("reason"));
+      case "remaining" -> ((Held) target).remaining().toMillis();
+      case "lost" -> ((Held) target).lost().join().reason();
+      case "detach" -> Json.read(((HeldLock) target).detach().toJson());
+      case "release" -> run(((Held) target)::release);
+      case "downgrade" -> run(((HeldLock) target)::downgrade);
+      case "cancel" -> run(THREADS.get(number("target", 0))::interrupt);
+      case "close" -> run(() -> close(client));
+      default -> throw new IllegalArgumentException("unknown op " + string("op"));
+    };
+  }
+
+  private static Object run(Runnable action) {
+    action.run();
+    return null;
+  }
+
+  /** The suite expects a watch to report an invalid name when it is read. */
+  private static Supplier<LockState> watch(Holdfast client, String name) {
+    try {
+      return client.watch(name)::next;
+    } catch (HoldfastException e) {
+      return () -> {
+        throw e;
+      };
+    }
+  }
+
+  private Holdfast open() throws IOException, GeneralSecurityException {
+    var builder =
+        Holdfast.builder(strings("urls").toArray(String[]::new))
+            .apiKey(string("apiKey"))
+            .timeout(duration("timeoutMs"));
+    if (has("tokenFile")) {
+      builder.token(() -> Files.readString(Path.of(string("tokenFile"))));
+    }
+    if (has("caFile")) {
+      var pem = new ByteArrayInputStream(Files.readAllBytes(Path.of(string("caFile"))));
+      var authorities = KeyStore.getInstance("PKCS12");
+      authorities.load(null, null);
+      authorities.setCertificateEntry(
+          "ca", CertificateFactory.getInstance("X.509").generateCertificate(pem));
+      var trust = TrustManagerFactory.getInstance("PKIX");
+      trust.init(authorities);
+      var tls = SSLContext.getInstance("TLS");
+      tls.init(null, trust.getTrustManagers(), null);
+      builder.sslContext(tls);
+    }
+    return builder.connect();
+  }
+
+  private void close(Holdfast client) {
+    if (Objects.equals(command.get("release"), false)) {
+      client.closeLeavingLocks(duration("graceMs"));
+    } else if (has("graceMs")) {
+      client.close(duration("graceMs"));
+    } else {
+      client.close();
+    }
+  }
+
+  @SuppressWarnings("unchecked") // The keys of JSON objects are strings.
+  private LockRequest<?> request(Object target) {
+    LockRequest<?> request;
+    if (target instanceof Session session) {
+      request = has("names") ? session.lockAll(strings("names")) : session.lock(string("name"));
+    } else {
+      var client = (Holdfast) target;
+      request = has("names") ? client.lockAll(strings("names")) : client.lock(string("name"));
+    }
+    for (Object option : command.keySet()) {
+      request =
+          switch ((String) option) {
+            case "ttlMs" -> request.ttl(duration("ttlMs"));
+            case "waitMs" -> request.waitUpTo(duration("waitMs"));
+            case "lockDelayMs" -> request.lockDelay(duration("lockDelayMs"));
+            case "shared" -> (Boolean) command.get("shared") ? request.shared() : request;
+            case "limit" -> request.semaphore((int) number("limit", 0), (int) number("permits", 1));
+            case "owner" -> request.owner(string("owner"));
+            case "metadata" -> request.metadata((Map<String, ?>) command.get("metadata"));
+            default -> request;
+          };
+    }
+    return request;
+  }
+
+  /** Stores the object for later commands, and returns its fencing tokens. */
+  private List<Long> keep(Object created) {
+    OBJECTS.put(number("id", 0), created);
+    if (created instanceof LockGroup group) {
+      return group.locks().stream().map(HeldLock::fencingToken).toList();
+    }
+    return created instanceof HeldLock lock ? List.of(lock.fencingToken()) : List.of();
+  }
+
+  private static Object describeState(LockState state) {
+    List<?> holders =
+        state.holders().stream()
+            .map(holder -> Map.of("owner", holder.owner(), "fencingToken", holder.fencingToken()))
+            .toList();
+    return Map.of("name", state.name(), "queueLength", state.queueLength(), "holders", holders);
+  }
+
+  private static Object describeError(Exception e) {
+    Map<String, Object> fields = new HashMap<>(Map.of("message", e.toString()));
+    if (e instanceof HoldfastException error) {
+      fields.put("code", error.code());
+      fields.put("retryAfterMs", error.retryAfter().toMillis());
+    }
+    if (e instanceof LockLostException lost) {
+      fields.put("reason", lost.reason());
+    } else if (e instanceof LockHeldException held) {
+      fields.put("queueLength", held.queueLength());
+      held.holder().ifPresent(holder -> fields.put("owner", holder.owner()));
+    }
+    return fields;
+  }
+
+  private boolean has(String field) {
+    return command.containsKey(field);
+  }
+
+  private String string(String field) {
+    return Objects.toString(command.get(field), "");
+  }
+
+  private List<String> strings(String field) {
+    return ((List<?>) command.get(field)).stream().map(String.class::cast).toList();
+  }
+
+  private long number(String field, long absent) {
+    return command.get(field) instanceof Number number ? number.longValue() : absent;
+  }
+
+  private Duration duration(String field) {
+    return Duration.ofMillis(number(field, 0));
+  }
+}

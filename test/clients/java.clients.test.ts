@@ -1,0 +1,153 @@
+/** The Maven build of the Java client, its guide, and the applications that need a JVM of their own. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFile, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { delimiter, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { afterAll, beforeAll, describe, expect, test, type TestContext, vi } from 'vitest';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import { Holdfast } from '../../src/client/index.ts';
+import { type HoldfastServer, pause, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { classPathOf, copyJavaSources, MAVEN_FLAGS, QUICK_JAVA } from '../servers/programs/java.ts';
+import { javaMissing, run } from './toolchains.ts';
+
+const GUIDE_IMPORTS = [
+  'static org.junit.jupiter.api.Assertions',
+  'dev.holdfast',
+  'java.util',
+  'net.javacrumbs.shedlock.core',
+  'net.javacrumbs.shedlock.spring.annotation',
+  'org.springframework.context.annotation',
+  'org.springframework.scheduling.annotation',
+];
+const PATIENTLY = { timeout: 120_000, interval: 50 };
+
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+let server: HoldfastServer;
+let report: string;
+let java: string[];
+
+/** Joins the guide's classes and statements. The SQL write runs again after a later holder's. */
+function programOf(guide: string): string {
+  const examples = [...guide.matchAll(/^```java\n(.*?)^```/gms)].map(([, code]) => code);
+  const classes = examples.filter((code) => /^class /m.test(code)).join('');
+  const statements = examples.filter((code) => !/^class /m.test(code)).map((code) => `{${code}}`);
+  return `${GUIDE_IMPORTS.map((name) => `import ${name}.*;`).join('')}
+    ${classes.match(/^import .*/gm)!.join('')}
+    class Guide {
+      public static void main(String[] args) throws Exception {
+        Orders.main(args);
+        var client = Holdfast.connect("http://127.0.0.1:7420");
+        var db = java.sql.DriverManager.getConnection("jdbc:h2:mem:");
+        db.createStatement().execute("CREATE TABLE accounts (id INT, balance INT, fence BIGINT) AS VALUES (7, 0, 0)");
+        ${statements.join('')}
+        db.createStatement().execute("UPDATE accounts SET fence = " + Long.MAX_VALUE);
+        ${statements.find((code) => code.includes('UPDATE'))}
+        try (var spring = new AnnotationConfigApplicationContext(Jobs.class)) {
+          for (int i = 0; i < 2; i++) spring.getBean(Jobs.class).sendInvoices();
+        }
+      }
+    }
+    ${classes.replaceAll(/^import .*/gm, '')}`.replaceAll('http://127.0.0.1:7420', server.url);
+}
+
+function startApplication(url: string, { onTestFinished }: TestContext) {
+  const args = [...java.slice(1), 'dev.holdfast.shedlock.ScheduledApplication'];
+  const env = { ...process.env, HOLDFAST_TEST_URL: url };
+  const child = spawn(java[0], args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  killAtExit(child);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const lines: string[] = [];
+  createInterface(child.stdout).on('line', (line) => lines.push(line));
+  return { child, lines };
+}
+
+describe.skipIf(javaMissing).concurrent('Java', { timeout: 300_000 }, () => {
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    server = await startHoldfast({ folder: folder.path });
+    await copyJavaSources(folder.path);
+    const build = ['mvn', ...MAVEN_FLAGS, '-Plint', 'verify'];
+    report = await run(folder.path, build, { HOLDFAST_TEST_URL: server.url });
+    const modules = ['holdfast-shedlock', 'holdfast-client'];
+    const paths = modules.map((module) => classPathOf(join(folder.path, 'clients/java', module, 'target')));
+    java = [...QUICK_JAVA, '-cp', [folder.path, ...(await Promise.all(paths))].join(delimiter)];
+  }, 900_000);
+
+  afterAll(async () => {
+    await server?.kill();
+    await folder?.remove();
+  });
+
+  test('JUnit, google-java-format and Error Prone pass, and nothing is skipped', () => {
+    expect(report.match(/Tests run: [1-9]\d*, Failures: 0, Errors: 0, Skipped: 0$/gm)).toHaveLength(2);
+  });
+
+  test("the guide's examples run, and it names the version that is built", async () => {
+    const guide = await readFile(join(ROOT, 'docs/guides/java.md'), 'utf8');
+    expect(report).toContain(`holdfast-client-${/<version>(.*)</.exec(guide)![1]}.jar`);
+    await writeFile(join(folder.path, 'Guide.java'), programOf(guide));
+    await run(folder.path, [...java, 'com.sun.tools.javac.Main', '-proc:none', 'Guide.java']);
+    expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
+      expect.stringMatching(/^saving with fencing token \d+$/),
+      'continuing export',
+      '2 machines',
+      'written',
+      'a later holder has written',
+      'sending invoices',
+    ]);
+  });
+
+  // Only Linux has 127.0.0.2 by default.
+  test.skipIf(process.platform !== 'linux')(
+    'locks work with a silent first address, a blocked common pool and log, and during shutdown',
+    async ({ onTestFinished }) => {
+      const silent = createServer((socket) => socket.on('error', () => undefined).resume());
+      await once(silent.listen(server.port, '127.0.0.2'), 'listening');
+      onTestFinished(() => void silent.close());
+      const tried = once(silent, 'connection');
+      await writeFile(join(folder.path, 'hosts'), '127.0.0.2 locks.test\n127.0.0.1 locks.test\n');
+      // With a parallelism of 1, CompletableFuture would not use the common pool anyway.
+      const flags = [
+        '-Djdk.net.hosts.file=hosts',
+        '-Djava.util.concurrent.ForkJoinPool.common.parallelism=2',
+      ];
+      const command = [...java, ...flags, 'dev.holdfast.BusyApplication', `http://locks.test:${server.port}`];
+      expect(await run(folder.path, command)).toBe('no thread is left\nforced\nreleased during shutdown\n');
+      expect(await (await fetch(`${server.url}/v1/locks/busy`)).json()).toMatchObject({ held: false });
+      await tried;
+    },
+  );
+
+  test('two Spring applications share their jobs through a restart and a shutdown', async (context) => {
+    const data = await temporaryFolder();
+    let own = await startHoldfast({ folder: data.path });
+    const witness = new Holdfast({ url: own.url, timeoutMs: 120_000 });
+    context.onTestFinished(async () => {
+      await witness.close();
+      await own.kill();
+      await data.remove();
+    });
+    const gate = await witness.acquireAll(['kept', 'until-shutdown']);
+    const applications = [1, 2].map(() => startApplication(own.url, context));
+    const count = (line: string) =>
+      applications.flatMap(({ lines }) => lines).filter((one) => one === line).length;
+    await vi.waitUntil(() => count('started') === 2, PATIENTLY);
+    await gate.release();
+    await vi.waitUntil(() => count('kept') > 0 && count('until-shutdown') > 0, PATIENTLY);
+    await pause(5_000);
+    expect([count('kept'), count('until-shutdown')]).toEqual([1, 1]);
+
+    // The restart gives the kept lock its 8 s again, but it must end 8 s after it was acquired.
+    await own.kill();
+    own = await startHoldfast({ folder: data.path, port: own.port });
+    await vi.waitUntil(() => count('kept') === 2, { ...PATIENTLY, timeout: 7_000 });
+
+    const { child } = applications.find(({ lines }) => lines.includes('until-shutdown'))!;
+    const stoppedAt = performance.now();
+    child.kill('SIGTERM');
+    await vi.waitUntil(() => count('until-shutdown') === 2, PATIENTLY);
+    expect(performance.now() - stoppedAt).toBeGreaterThan(1_000);
+  });
+});
