@@ -439,7 +439,9 @@ export const LIMITS = {
   trailGroupBytes: 256 * KiB,
   /** The audit log flushes its buffered events at this age or size. A query flushes them immediately. */
   auditGroupMs: 4_000,
-  auditGroupBytes: 64 * MiB,
+  auditGroupBytes: 32 * MiB,
+  /** From this many events per auditGroupMs (5,000 per second), the audit log is compressed for speed. */
+  auditBusyEvents: 20_000,
   /** Size of an event's JSON. A record has at most about 2 KiB of strings, and escaping makes a byte six. */
   auditEventBytesMax: 16 * KiB,
   /** Addresses, principals and session hashes that the audit thread keeps decoded, of each kind. */
