@@ -168,11 +168,11 @@ export const LIMITS = {
    * machine.
    */
   overloadGrowthMs: 100,
-  /** How often the throughput of a saturated worker is measured. */
+  /** How often the throughput of a saturated worker is measured. It is free again if nothing was shed for this long. */
   overloadMeasureMs: 200,
   /** A worker that decides nothing for this long is assumed to be waiting for its shard. */
   overloadStuckMs: 100,
-  /** A worker no longer counts as saturated once its queue has been short for this long. */
+  /** The thresholds of a standing queue apply for this long after it. */
   overloadCalmMs: 1_000,
   /**
    * Delay before a wait or watch is resent after its owner was lost. It doubles with each failure, up to

@@ -7,7 +7,7 @@
  * work. Rejecting requests helps only if requests are what fills the turns:
  *
  *   free ─ slow turns under heavy load for `overloadPatienceMs` ─► full
- *    ▲───────────────── no slow turn for `overloadCalmMs` ──────────┘
+ *    ▲───────────────── no slow turn for `overloadMeasureMs` ───────┘
  *
  * A turn is slow if it read at least `overloadOpsMin` requests and took longer than
  * `overloadAcquiresMs`. Load is heavy at `overloadBurstOps` requests per `overloadPatienceMs`; a lighter
@@ -74,7 +74,7 @@ export class MainThreadLag {
   };
 
   private slowTurnEnded(turnMs: number, requests: number, now: number): void {
-    if (this.turnStartedAt - this.slowAt > LIMITS.overloadCalmMs) {
+    if (this.turnStartedAt - this.slowAt > LIMITS.overloadMeasureMs) {
       this.isFull = false;
       this.measurement = undefined;
     }

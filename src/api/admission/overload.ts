@@ -11,7 +11,10 @@
  * worker's capacity only while the queue never runs empty, so it is measured only then. Bursts are
  * admitted:
  *
- *   free ─ a long queue for `overloadPatienceMs` ─► full ─ a short queue for `overloadCalmMs` ─► free
+ *   free ─ a long queue for `overloadPatienceMs` ─► full ─ it has caught up ─► free
+ *
+ * A worker has caught up if its queue is short although nothing was shed for `overloadMeasureMs`. The queue
+ * need not stay short: at high rates, every brief pause makes it long.
  *
  * A worker becomes full sooner if it has received more than a burst and its queue still grows fast,
  * because whatever queues up during the grace period takes as long again to drain. Until a worker has
@@ -102,8 +105,8 @@ class WorkerQueue {
   private readonly load: WorkerLoad;
   /** Ops per millisecond while the worker is full, and 0 while it is free. */
   private rate = 0;
-  /** When the queue last held LIMITS.overloadOpsMin ops or more. */
-  private longAt = -Infinity;
+  /** When the wait was last long enough to shed requests. */
+  private shedAt = -Infinity;
   /** When the worker last made progress, and how many ops it had decided by then. */
   private movedAt = -Infinity;
   private decided = 0;
@@ -128,18 +131,19 @@ class WorkerQueue {
       this.movedAt = now;
     }
     if (waiting < LIMITS.overloadOpsMin) {
-      if (now - this.longAt > LIMITS.overloadCalmMs) this.rate = 0;
+      if (now - this.shedAt > LIMITS.overloadMeasureMs) this.rate = 0;
       this.measureFrom(now, waiting);
       return 0;
     }
-    this.longAt = now;
     this.longest = Math.max(this.longest, waiting);
     if (isStuck) this.measureFrom(now, waiting);
     else if (this.isMeasured(now - this.fromAt, waiting)) {
       this.rate = (decided - this.from) / (now - this.fromAt);
       this.measureFrom(now, waiting);
     }
-    return this.rate === 0 ? 0 : waiting / this.rate;
+    const waitMs = this.rate === 0 ? 0 : waiting / this.rate;
+    if (waitMs > LIMITS.overloadAcquiresMs) this.shedAt = now;
+    return waitMs;
   }
 
   /** Whether a measurement that has run for `ms` gives the rate of a full worker. */

@@ -140,6 +140,19 @@ describe('a front whose worker keeps up', () => {
     expect(service.rejected).toBe(0);
   });
 
+  it('rejects nothing after a slow start, although pauses keep making the queue long', () => {
+    const service = new Service();
+    service.run(1_500, 150, { rate: 600 });
+    service.run(300, 1_200, { rate: 600 });
+    const { rejected } = service;
+    expect(rejected).toBeGreaterThan(0);
+    for (let i = 0; i < 20; i++) {
+      service.run(30, 0, { rate: 600 });
+      service.run(120, 1_200, { rate: 600 });
+    }
+    expect(service.rejected).toBe(rejected);
+  });
+
   it('rejects nothing when a busy worker falls a little further behind after a pause', () => {
     const service = new Service();
     service.run(200, 0, { rate: 600 });
