@@ -66,7 +66,7 @@ const NO_TOKEN: Uint8Array = new Uint8Array(0);
 const op = new Op();
 const response = new OpResponse();
 /** Larger responses are sent directly instead of being copied into the buffer. */
-const LARGE_BYTES = 64 * 1024;
+const LARGE_BYTES = 4 * 1024;
 /** Small frames are copied into this buffer, which is faster than creating a DataView for each frame. */
 const smallFrame = new Uint8Array(8 * 1024);
 
@@ -91,7 +91,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private responded = 0;
   private mark = 0;
   private markedAt = 0;
-  /** Responses written by the front, until they are flushed. */
+  /** Responses that wait for the next flush. */
   private readonly own = new ResponseBytes(new ArrayBuffer(64));
   private flushing = false;
   /** undefined if tracing is off. */
@@ -152,22 +152,29 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     for (const request of [...this.coordinated.values()]) request.endUnlessPermitted(identity);
   }
 
+  /**
+   * While other requests are open, more responses may arrive in this turn, from other workers and
+   * processes. They share one frame, because a write costs as much as dozens of ops.
+   */
   responses(source: ResponseBytes, at: number, end: number): void {
-    this.countResponded(this.countFinal(source, at, end));
-    this.writer.send(source.bytes.subarray(at, end), true);
-  }
-
-  /** Counts the final responses in [at, end), and logs server errors. */
-  private countFinal({ view }: ResponseBytes, at: number, end: number): number {
+    const { view } = source;
     let count = 0;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
-      const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
       // Events are not responses to a request.
-      if (status >= FINAL_STATUS_MIN) count++;
-      if (status >= FAILURE_STATUS_MIN) this.failed(view, next);
+      if (view.getUint16(next + RESPONSE_STATUS_AT, true) >= FINAL_STATUS_MIN) count++;
+    }
+    this.countResponded(count);
+    if (this.open === 0 && this.own.length === 0) this.send(source, at, end);
+    else this.pass(source, at, end);
+  }
+
+  /** Sends the responses in [at, end) as one frame, and logs server errors. */
+  private send({ bytes, view }: ResponseBytes, at: number, end: number): void {
+    for (let next = at; next < end; next += view.getUint32(next, true)) {
+      if (view.getUint16(next + RESPONSE_STATUS_AT, true) >= FAILURE_STATUS_MIN) this.failed(view, next);
     }
     if (this.spans?.isEmpty === false) this.endSpans(this.spans, view, at, end);
-    return count;
+    this.writer.send(bytes.subarray(at, end), true);
   }
 
   private endSpans(spans: OpenSpans, view: DataView, at: number, end: number): void {
@@ -202,8 +209,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   flush(): void {
     this.flushing = false;
     if (this.own.length === 0) return;
-    this.countFinal(this.own, 0, this.own.length);
-    this.writer.send(this.own.bytes.subarray(0, this.own.length), true);
+    this.send(this.own, 0, this.own.length);
     this.own.reset();
   }
 
@@ -267,13 +273,13 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.coordinated.get(id)?.handle?.cancel();
   }
 
-  /** Sends a response to a multi-op request. The response already has the client's id. */
+  /** Sends responses by the end of the turn. They already have the client's ids. */
   pass(source: ResponseBytes, at: number, end: number): void {
     if (end - at >= LARGE_BYTES) {
       const { flushing } = this;
       this.flush();
       this.flushing = flushing;
-      this.writer.send(source.bytes.subarray(at, end), true);
+      this.send(source, at, end);
       return;
     }
     this.own.append(source, at, end);

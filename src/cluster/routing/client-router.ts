@@ -70,6 +70,7 @@ export class ClientRouter {
   /** Sends as many of the slot's waiting ops as can be sent now. */
   sendWaiting(slot: number): void {
     const { waiting, rejecter } = this;
+    if (!waiting.has(slot)) return;
     for (let op = waiting.peek(slot); op !== undefined; op = waiting.peek(slot)) {
       if (op.isWaitOrWatch && rejecter.isCancelled(op.connection, op.id))
         rejecter.reject(op.connection, op.id, 'moving');

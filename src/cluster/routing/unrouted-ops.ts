@@ -125,7 +125,7 @@ export class UnroutedOps {
   }
 
   has(slot: number): boolean {
-    return this.queues.has(slot);
+    return this.queues.size > 0 && this.queues.has(slot);
   }
 
   /** Returns false if the queue is full. */

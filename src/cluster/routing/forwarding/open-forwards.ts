@@ -33,7 +33,7 @@ export class OpenForwards {
 
   /** Whether an op for the slot may be forwarded to `term` now. */
   mayGoTo(slot: number, term: string): boolean {
-    if (this.count[slot] === 0) return !this.retryAt.has(slot);
+    if (this.count[slot] === 0) return this.retryAt.size === 0 || !this.retryAt.has(slot);
     return this.returning[slot] === 0 && this.term[slot] === term;
   }
 

@@ -18,6 +18,7 @@ export class ReturnOrder {
 
   /** Sorts the slot's returned ops in `waiting`. Call when its last forward in flight is done. */
   restore(slot: number, waiting: UnroutedOps): void {
+    if (this.slots.size === 0) return;
     const sequences = this.slots.get(slot);
     if (sequences === undefined) return;
     this.slots.delete(slot);
