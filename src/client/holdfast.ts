@@ -5,7 +5,9 @@ import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
 import { callOnce } from './transport/single-call.ts';
 import { PLAIN_TERMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
-import { badRequest, type HoldfastError, LockLostError, quote } from './errors.ts';
+import { badRequest, quote } from './errors.ts';
+import { adopt, renewByToken } from './locks/by-token.ts';
+import type { CloseOptions } from './locks/closing.ts';
 import { FOREVER, HeldLock } from './locks/held-lock.ts';
 import { type Host, systemHost } from './host.ts';
 import type { HttpServer } from './transport/http.ts';
@@ -22,6 +24,7 @@ import {
   metadataJson,
   ownerOf,
   textOf,
+  tokenOf,
   ttlOf,
   warnOnce,
   wrong,
@@ -31,14 +34,15 @@ import { makeToken } from './locks/tokens.ts';
 import type { Tracer } from './tracing.ts';
 import { watch } from './watch.ts';
 import {
+  GRACE_MS_MAX,
   NAME_CHARACTERS_MAX,
   OWNER_CHARACTERS_MAX,
   PATIENCE_MS,
   TIMEOUT_MS,
   TIMEOUT_MS_MAX,
   TIMEOUT_MS_MIN,
-  TOKEN_CHARACTERS_MAX,
   TTL_MS,
+  WARN_AFTER_MS,
 } from './limits.ts';
 
 export interface HoldfastOptions {
@@ -94,16 +98,11 @@ export interface ForceOptions {
   readonly fencingToken?: number | undefined;
 }
 
-export interface CloseOptions {
-  /** If false, held locks and sessions are not released, and expire with their TTL. Default true. */
-  readonly release?: boolean | undefined;
-}
-
 /** The state of a claim after it was renewed by its token. */
 export interface Renewed {
   readonly fencingToken: number;
   readonly ttlMs: number;
-  /** Milliseconds, counted from the response. */
+  /** Milliseconds, counted from the response. Limited by the TTLs of this client's late renewals. */
   readonly expiresInMs: number;
 }
 
@@ -127,7 +126,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
     const timeoutMs = integerOf('timeoutMs', options.timeoutMs, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX) ?? TIMEOUT_MS;
     const open: OpenLink = (url, events) => transport(host, url, apiKey, events);
     const patienceMs = Math.max(timeoutMs, PATIENCE_MS);
-    const settings = { urls, open, patienceMs, hasKeyFunction: typeof apiKey === 'function' };
+    const warnAfterMs = Math.min(timeoutMs, WARN_AFTER_MS);
+    const settings = { urls, open, patienceMs, warnAfterMs, hasKeyFunction: typeof apiKey === 'function' };
     const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
     const defaults: LockDefaults = {
@@ -167,24 +167,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * any other lock. Rejects with a `LockLostError` if the lock has ended meanwhile.
    */
   async adopt(handle: LockHandle, options: AdoptOptions = {}): Promise<Lock> {
-    // A string is probably the handle's JSON, which has the lock token, so the message does not show it.
-    if (!handle?.lockToken)
-      throw badRequest('adopt needs the object that detach returned, with its lockToken');
     checkOptions('adopt', options, ['maxHoldMs']);
-    const terms = { ...FOREVER, maxHoldMs: durationOf('maxHoldMs', options.maxHoldMs, Infinity) };
-    const name = textOf('the name of a lock', handle.name, NAME_CHARACTERS_MAX);
-    const query = { op: Op.renew, name, token: tokenOf(handle.lockToken), ttlMs: ttlOf(handle.ttlMs) };
-    const lock = await callOnce(
-      this.#keeper,
-      { ...query, maxHoldMs: terms.maxHoldMs },
-      (response, call) => new HeldLock(this.#keeper, call, response, terms),
-      name,
-    ).catch((error: HoldfastError) => {
-      throw error.code === 'not_held' ? new LockLostError(name, error.code) : error;
-    });
-    // This process may have been paused for longer than the TTL.
-    lock.assertHeld();
-    return lock;
+    return adopt(this.#keeper, handle, durationOf('maxHoldMs', options.maxHoldMs, Infinity));
   }
 
   /** Reads the current state of a lock. */
@@ -245,17 +229,19 @@ export class Holdfast extends Locks implements AsyncDisposable {
   async renew(name: string, lockToken: string, options: RenewOptions = {}): Promise<Renewed> {
     checkOptions('renew', options, ['ttlMs', 'metadata']);
     const query = {
-      op: Op.renew,
-      name,
+      name: this.#keeper.nameOf(name),
       token: tokenOf(lockToken),
       ttlMs: ttlOf(options.ttlMs),
       metadata: metadataJson(options.metadata),
     };
-    return callOnce(this.#keeper, query, ({ fencingToken, ttlMs, expiresInMs }) => ({
-      fencingToken,
-      ttlMs,
-      expiresInMs,
-    }));
+    return renewByToken(
+      this.#keeper,
+      query,
+      ({ fencingToken, ttlMs, expiresInMs, receivedAt }, { sentAt }) => {
+        const limitMs = Math.max(0, sentAt + this.#keeper.pendingTtls.shortestMs(lockToken) - receivedAt);
+        return { fencingToken, ttlMs, expiresInMs: Math.min(expiresInMs, limitMs) };
+      },
+    );
   }
 
   /** Releases a claim by its token. Rejects with the code `not_held` if the token does not hold the lock. */
@@ -276,11 +262,15 @@ export class Holdfast extends Locks implements AsyncDisposable {
     return callOnce(this.#keeper, query, ({ queueLength }) => queueLength);
   }
 
-  /** Releases all held locks and sessions, whose signals abort, and closes the connection. */
+  /**
+   * Aborts the signals of all held locks and sessions, gives their holders time to release them, releases
+   * the rest, and closes the connection.
+   */
   close(options?: CloseOptions): Promise<void> {
     // When `close` is used as a listener, its argument is a signal name or an event.
-    if (options?.constructor === Object) checkOptions('close', options, ['release']);
-    return this.#keeper.close(options?.release !== false);
+    if (options?.constructor === Object) checkOptions('close', options, ['release', 'graceMs']);
+    const graceMs = integerOf('graceMs', options?.graceMs, 0, GRACE_MS_MAX);
+    return this.#keeper.close({ release: options?.release, graceMs });
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -313,12 +303,17 @@ function checkClientOptions(options: HoldfastOptions): void {
   }
 }
 
-function tokenOf(token: string): string {
-  return textOf('a lock token', token, TOKEN_CHARACTERS_MAX);
-}
-
 function fencingTokenOf(token: number | undefined): number {
   return integerOf('fencingToken', token, 1, Number.MAX_SAFE_INTEGER) ?? 0;
+}
+
+/** The jsdom of Jest 29 has no `URL.canParse`. */
+function isServerUrl(url: string): boolean {
+  try {
+    return /^(http|ws)s?:/i.test(url) && !new URL(url).host.includes(',');
+  } catch {
+    return false;
+  }
 }
 
 /** Validates the URLs, and strips a trailing slash or the WebSocket path. */
@@ -326,7 +321,7 @@ export function urlsOf(given: HoldfastOptions['url']): string[] {
   const urls = [given].flat().map(String);
   if (urls.length === 0) throw badRequest('url is empty');
   return urls.map((url) => {
-    if (!URL.canParse(url) || !/^(http|ws)s?:/i.test(url) || new URL(url).host.includes(',')) {
+    if (!isServerUrl(url)) {
       const shown = quote(url.replace(/^(\w+:\/\/)?.*@/s, '$1…@'));
       throw badRequest(`url must be like http://127.0.0.1:7420, or an array of such URLs, not ${shown}`);
     }

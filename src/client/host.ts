@@ -1,5 +1,6 @@
 /** The environment that the client runs in: Node, a browser, or a model of both in tests. */
 import { clockOf } from './locks/deadline.ts';
+import { warn } from './options.ts';
 import { type SendHttp, sendHttp } from './transport/http.ts';
 import { openSocket, type OpenSocket } from './transport/socket.ts';
 import { type Timer, Timers, TURN_END } from './timers.ts';
@@ -11,6 +12,10 @@ export interface Host {
   after(delayMs: number, run: () => void): Timer;
   /** Calls `run` once, after the current code and all microtasks that it causes. */
   atTurnEnd(run: () => void): void;
+  /** Replaces `after` for the grace period of `close`. */
+  afterGrace?(delayMs: number, run: () => void): Timer;
+  /** Tells the user of a problem that fails no call. */
+  warn?(message: string): void;
   /** A random number from 0 to less than 1. */
   random(): number;
   readonly openSocket: OpenSocket;
@@ -32,6 +37,7 @@ export function systemHost(): Host {
     // Node warns about a negative delay.
     after: (delayMs, run) => timers.start(Math.max(0, delayMs), run),
     atTurnEnd: (run) => void timers.start(TURN_END, run),
+    warn,
     random: Math.random,
     openSocket,
     sendHttp,

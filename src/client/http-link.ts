@@ -58,6 +58,7 @@ const BATCHED: Readonly<Record<number, string>> = {
 
 class HttpLink implements Link {
   readonly url: string;
+  readonly lacksEvents = true;
   readonly #apiKey: ApiKey | undefined;
   /** Pings reuse this key, so that they don't call an `apiKey` function every second. */
   #lastKey: string | undefined;

@@ -8,7 +8,6 @@
 export {
   type AdoptOptions,
   type ClaimTokens,
-  type CloseOptions,
   type ForceOptions,
   Holdfast,
   type HoldfastOptions,
@@ -18,6 +17,7 @@ export {
 export type { ApiKey } from './transport/api-key.ts';
 export type { AcquireOptions } from './acquire-options.ts';
 export type { Lock, LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './locks/lock.ts';
+export type { CloseOptions } from './locks/closing.ts';
 export type { UsingOptions } from './locks/using.ts';
 export type { LockGroup } from './locks/group.ts';
 export type { Semaphore } from './locks/locks.ts';

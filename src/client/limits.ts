@@ -25,6 +25,9 @@ export const TIMEOUT_MS = 10_000;
 /** With a shorter timeout, calls would often fail just before a successful response. */
 export const TIMEOUT_MS_MIN = 100;
 export const TIMEOUT_MS_MAX = 86_400_000;
+/** How long `close` waits for a lock that is in use: well within the time that supervisors allow. */
+export const GRACE_MS = 2_000;
+export const GRACE_MS_MAX = 86_400_000;
 
 /** The most distinct warnings per process. Unknown option names may come from data, so a bound is needed. */
 export const WARNINGS_MAX = 100;
@@ -52,6 +55,10 @@ export const GRID = 0.01;
  * keep renewing them together.
  */
 export const JITTER = 0.1;
+/** The pending TTLs of this many recent claims are remembered, besides those of held locks. */
+export const PENDING_TOKENS_MAX = 10_000;
+/** How many locks of a session are verified after one keep-alive, if they get no events. */
+export const VERIFIES_MAX = 100;
 
 // ---- the connection
 
@@ -66,6 +73,8 @@ export const PING_AFTER_TICKS = 4;
 export const SILENCE_MS = 2_000;
 /** A silent link or attempt is closed after this time, or after `timeoutMs` if that is longer. */
 export const PATIENCE_MS = 10_000;
+/** A wait or watch without a server warns after this time, or after `timeoutMs` if that is shorter. */
+export const WARN_AFTER_MS = 10_000;
 /** The most concurrent connection attempts per URL. */
 export const ATTEMPTS_MAX = 4;
 /** The first delay before a reconnect. It doubles up to BACKOFF_MS_MAX. */

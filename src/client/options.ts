@@ -10,6 +10,7 @@ import { badRequest, type HoldfastError, quote } from './errors.ts';
 import {
   METADATA_CHARACTERS_MAX,
   OWNER_CHARACTERS_MAX,
+  TOKEN_CHARACTERS_MAX,
   TTL_MS_MAX,
   TTL_MS_MIN,
   WARNINGS_MAX,
@@ -21,6 +22,10 @@ const warned = new Set<string>();
 export function warnOnce(message: string): void {
   if (warned.has(message) || warned.size >= WARNINGS_MAX) return;
   warned.add(message);
+  warn(message);
+}
+
+export function warn(message: string): void {
   if (typeof globalThis.process?.emitWarning === 'function') process.emitWarning(message, 'HoldfastWarning');
   // oxlint-disable-next-line no-console
   else console.warn(`Holdfast: ${message}`);
@@ -100,6 +105,10 @@ export function textOf(field: string, value: string, charactersMax: number): str
   if (typeof value !== 'string') throw wrong(field, 'a string', value);
   if (value.length <= charactersMax) return value;
   throw badRequest(`${field} must have at most ${charactersMax} bytes, but has ${value.length} characters`);
+}
+
+export function tokenOf(token: string): string {
+  return textOf('a lock token', token, TOKEN_CHARACTERS_MAX);
 }
 
 export function ownerOf(owner: string | undefined): string {

@@ -62,11 +62,12 @@ function schedule(
   delayMs: number,
   run: () => void,
 ): Timer {
-  if (delayMs === TURN_END) {
+  // Jest's jsdom environment has only timers.
+  if (delayMs === TURN_END && (setImmediate || globalThis.MessageChannel) !== undefined) {
     (setImmediate ?? afterMessage)(run);
     return { cancel() {} };
   }
-  const timer = setTimeout(run, delayMs);
+  const timer = setTimeout(run, Math.max(0, delayMs));
   return { cancel: () => clearTimeout(timer), unref: () => timer.unref?.() };
 }
 

@@ -35,6 +35,12 @@ describe.each(['real', 'fake'])('with %s timers', (timers) => {
     start();
   });
 
+  test('close ends its grace period even if nothing advances the clock', async () => {
+    await a.acquire('x');
+    await a.close({ graceMs: 10 });
+    expect(await b.tryAcquire('x')).not.toBeNull();
+  });
+
   test('expire aborts the signal, and then grants the next waiter', async () => {
     const lock = await a.acquire('x');
     expect(await b.tryAcquire('x')).toBeNull();

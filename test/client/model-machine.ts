@@ -23,6 +23,9 @@ export class Machine {
   lossRate = 0.03;
   /** The total time spent blocked or asleep, including the current pause. */
   pausedMs = 0;
+  /** Until `endsAt`, a connection that sends anything gets stuck, and delivers it at `deliversAt`. */
+  jam = { endsAt: 0, deliversAt: 0 };
+  readonly warnings: string[] = [];
   readonly world: World;
   readonly lines = new Set<Line>();
   private readonly servers: ReadonlyMap<string, ModelServer>;
@@ -100,6 +103,7 @@ export class Machine {
       now: clockOf(monotonic, wall),
       after: (delayMs, run) => this.after(delayMs / this.rate, run),
       atTurnEnd: (run) => void this.after(0, run),
+      warn: (message) => this.warnings.push(message),
       random: world.random,
       openSocket: (url, apiKey, events) => this.openSocket(url, apiKey, events),
       sendHttp: (url, request) => this.sendHttp(new URL(url), request),
@@ -200,6 +204,8 @@ class Line {
   }
 
   up(deliver: () => void): void {
+    const { world, jam } = this.machine;
+    if (world.now < jam.endsAt) this.upAt = Math.max(this.upAt, jam.deliversAt);
     this.upAt = this.carry(this.upAt, () => this.isBroken || deliver());
   }
 

@@ -175,7 +175,7 @@ function frameOf(id: number, response: MemoryResponse): Uint8Array {
     const retryAfterMs = retryAfterMsOf(code);
     Object.assign(reply, { status, code: wire, retryAfterMs, sections: retryAfterMs && Section.queue });
   } else {
-    const { status, fencingToken, ttlMs, waitedMs, expiresInMs, queueLength, revision } = response;
+    const { status, fencingToken, ttlMs, waitedMs, expiresInMs, queueLength, revision, current } = response;
     const claim = ttlMs !== undefined && {
       sections: Section.claim,
       fencingToken,
@@ -184,7 +184,8 @@ function frameOf(id: number, response: MemoryResponse): Uint8Array {
       expiresInMs,
     };
     const state = revision !== undefined && { sections: Section.state, queueLength, revision };
-    Object.assign(reply, { status }, claim, state);
+    const verdict = current !== undefined && { sections: Section.verdict, current };
+    Object.assign(reply, { status }, claim, state, verdict);
   }
   const out = new ResponseBytes(new ArrayBuffer(256));
   writeResponse(out, reply);

@@ -79,3 +79,14 @@ test('otherwise spans go to the provider that the program registered with @opent
   await useTwice(connect());
   expect(seen).toEqual(SPANS);
 });
+
+test('a tracer that throws after the grant leaves no lock held', async () => {
+  const { tracer } = recorder();
+  const end = (): never => expect.fail('the exporter is broken');
+  const { world, holdfast } = connect({
+    startActiveSpan: (name, options, run) =>
+      tracer.startActiveSpan(name, options, (span) => run({ ...span, end })),
+  });
+  await expect(settled(world, holdfast.acquire('order'))).rejects.toThrow('broken');
+  expect(await settled(world, holdfast.verify('order', 1))).toEqual({ current: false });
+});

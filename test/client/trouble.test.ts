@@ -236,6 +236,95 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(lock.remainingMs()).toBeLessThan(2_000);
   });
 
+  test.each(['the lock', 'its token', 'an adopt that fails'])(
+    'a lock outlasts a shorter TTL from %s that arrives minutes late',
+    async (sender) => {
+      const stage = stageOf({ timeoutMs: 1_000 });
+      const { world, holdfast } = stage;
+      let lock = await stage.acquire(HOUR_MS);
+      const short = { ttlMs: 20_000 };
+      const jam = (): void => {
+        stage.service.onRequest = (request) => stage.requests.push(request);
+        stage.machine.jam = { endsAt: world.now + 100, deliversAt: 120_000 };
+      };
+      if (sender === 'an adopt that fails') {
+        const handle = lock.detach();
+        stage.service.onRequest = jam;
+        await stage.errorOf(holdfast.adopt({ ...handle, ...short }));
+        await settled(world, holdfast.watch('lock').next());
+        await stage.pass(11_000);
+        lock = await settled(world, holdfast.adopt(handle));
+      } else {
+        jam();
+        if (sender === 'the lock') await settled(world, lock.renew(short));
+        else await stage.errorOf(holdfast.renew('lock', lock.lockToken, short));
+        // This takes the client off the stuck connection.
+        await settled(world, lock.renew());
+        await settled(world, lock.renew({ ttlMs: HOUR_MS }));
+      }
+      await world.until(150_000);
+      expect(stage.requests.findLast(({ ttlMs }) => ttlMs > 0)).toMatchObject(short);
+      expect(stage.service.holderOf('lock')).toBe(lock.lockToken);
+      expect(lock.remainingMs()).toBeLessThan(short.ttlMs);
+    },
+  );
+
+  test('a wait warns once of each outage', async () => {
+    const stage = stageOf();
+    stage.server.kill();
+    const waiting = stage.wait();
+    await stage.pass(60_000);
+    expect(stage.machine.warnings).toEqual([expect.stringContaining('the line broke')]);
+    stage.server.isUp = true;
+    await stage.pass(6_000);
+    await settled(stage.world, waiting.lock!.release());
+    stage.server.kill();
+    stage.wait();
+    await stage.pass(12_000);
+    expect(stage.machine.warnings).toHaveLength(2);
+  });
+
+  test('a session finds a lock that ended without an event, among more than it verifies at once', async () => {
+    const stage = stageOf();
+    const { world, holdfast } = stage;
+    const session = await settled(world, holdfast.session());
+    const locks = await settled(
+      world,
+      session.acquireAll(Array.from({ length: 150 }, (_, i) => `${100 + i}`)),
+    );
+    stage.machine.reset();
+    await settled(world, holdfast.release(locks[149].name, locks[149].lockToken));
+    await stage.pass(25_000);
+    expect(locks.filter(({ signal }) => signal.aborted).map(({ name }) => name)).toEqual(['249']);
+  });
+
+  test('a session does not keep a claim alive whose acquire has failed', async () => {
+    const stage = stageOf();
+    const session = await settled(stage.world, stage.holdfast.session({ ttlMs: HOUR_MS }));
+    stage.service.onRequest = () => {
+      stage.service.onRequest = () => {};
+      stage.machine.cut(60_000);
+    };
+    await stage.errorOf(session.acquire('lock'));
+    expect(stage.service.holderOf('lock')).toBeDefined();
+    await stage.pass(90_000);
+    expect(stage.service.holderOf('lock')).toBeUndefined();
+  });
+
+  test('close() waits for the work of using, but not for locks that nobody has checked', async () => {
+    const stage = stageOf();
+    const { world, holdfast, service } = stage;
+    await settled(world, holdfast.acquireAll(['idle']));
+    const working = holdfast.using('lock', {}, () => world.pause(1_000)).catch((error: unknown) => error);
+    await stage.pass(100);
+    const closing = holdfast.close();
+    await stage.pass(800);
+    expect(service.holderOf('lock')).toBeDefined();
+    await settled(world, closing, 500);
+    expect(await working).toMatchObject({ reason: 'closed' });
+    expect(service.heldLocks()).toEqual([]);
+  });
+
   test('a renewal that is retried after a keep does not shorten it', async () => {
     const stage = stageOf();
     const lock = await stage.acquire(30_000);

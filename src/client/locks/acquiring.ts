@@ -119,7 +119,7 @@ class Acquiring extends Call implements HoldTerms {
   #granted(response: OpResponse): void {
     const { receivedAt, waitedMs, expiresInMs } = response;
     // The end of the session may have overtaken this response, and nothing would renew the lock.
-    const hasSessionEnded = this.session?.remainingMs() === 0;
+    const hasSessionEnded = this.session?.leftMs() === 0;
     if (!hasSessionEnded && receivedAt < deadlineOf(this.sentAt, waitedMs, expiresInMs)) {
       this.#end();
       return this.#resolve(new HeldLock(this.#keeper, this, response, this));
@@ -140,7 +140,7 @@ class Acquiring extends Call implements HoldTerms {
 
   #releaseInBackground(): void {
     const { connection, host, timeoutMs } = this.#keeper;
-    connection.abandon(Op.release, this.name, this.token, host.now() + timeoutMs);
+    connection.abandon(Op.release, this.name, this.token, host.now() + timeoutMs, this.session);
   }
 
   #fail(reason: unknown): void {

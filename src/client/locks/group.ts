@@ -14,13 +14,30 @@ export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
 }
 
 export function groupOf(locks: readonly Lock[]): LockGroup {
-  return Object.assign([...locks], {
-    signal: AbortSignal.any(locks.map((lock) => lock.signal)),
+  const group = Object.assign([...locks], {
     remainingMs: () => locks.reduce((least, lock) => Math.min(least, lock.remainingMs()), Infinity),
     assertHeld: () => locks.forEach((lock) => lock.assertHeld()),
     release: (options?: ReleaseOptions) => allSettled(locks.map((lock) => lock.release(options))),
     [Symbol.asyncDispose]: () => disposeAll(locks),
   });
+  let signal: AbortSignal | undefined;
+  // Created on demand, because reading the signal of a lock makes `close` wait for its holder.
+  const get = (): AbortSignal => (signal ??= firstLossOf(locks));
+  return Object.defineProperty(group as Omit<LockGroup, 'signal'>, 'signal', {
+    get,
+    enumerable: true,
+    configurable: true,
+  }) as LockGroup;
+}
+
+/** The jsdom of Jest 29 has no `AbortSignal.any`. */
+function firstLossOf(locks: readonly Lock[]): AbortSignal {
+  const aborter = new AbortController();
+  for (const { signal } of locks) {
+    if (signal.aborted) aborter.abort(signal.reason);
+    signal.addEventListener('abort', () => aborter.abort(signal.reason));
+  }
+  return aborter.signal;
 }
 
 /** Releases all locks, ignoring errors from locks that were already lost. */

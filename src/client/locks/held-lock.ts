@@ -19,7 +19,9 @@ import {
   quote,
   sessionBound,
 } from '../errors.ts';
-import type { KeptLock, Keeper } from './keeper.ts';
+import type { Keeper } from './keeper.ts';
+import type { KeptLock } from './kept-lock.ts';
+import { verifySome } from './verifying.ts';
 import type { LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './lock.ts';
 import { checkOptions, keepMsOf, metadataJson, ttlOf, warnOnce } from '../options.ts';
 import { GRID, JITTER, TICK_MS } from '../limits.ts';
@@ -49,6 +51,9 @@ export class HeldLock implements KeptLock {
   readonly #heldSince: number;
   /** When the lock stops renewing itself, on the client's clock. */
   readonly #renewUntil: number;
+  readonly #wasAcquireSentOnce: boolean;
+  /** The value of the keeper's `eventLinks` at the grant. */
+  readonly #eventLink: number;
   #ttlMs = 0;
   #deadline = 0;
   #renewAt = Infinity;
@@ -60,8 +65,8 @@ export class HeldLock implements KeptLock {
   #renewal: Call | undefined;
   /** The open renewal that the lock sent automatically. */
   #automatic: Call | undefined;
-  /** Renewals with a new TTL that the service may still apply, even after later renewals. */
-  #ttlChanges: Call[] | undefined;
+  /** The open renewals that set a TTL. */
+  #ttlChanges: Set<Call> | undefined;
   #loss: LockLostError | undefined;
   /** Why the last renewal failed. */
   #cause: HoldfastError | undefined;
@@ -69,6 +74,7 @@ export class HeldLock implements KeptLock {
   #aborter: AbortController | undefined;
   #mayBeDowngraded = false;
   #users = 0;
+  #wasChecked = false;
   #events: EventTarget | undefined;
 
   /** `call` is the granted acquire, the renewal that adopted the lock, or the request that opened the session. */
@@ -80,7 +86,9 @@ export class HeldLock implements KeptLock {
     this.#keeper = keeper;
     this.#heldSince = response.receivedAt;
     this.#renewUntil = call.sentAt + response.waitedMs + maxHoldMs;
-    if (call.op === Op.renew && call.ttlMs > 0 && call.sends > 1) this.#ttlChanges = [call];
+    this.#wasAcquireSentOnce =
+      call.op === Op.acquire && call.sends === 1 && response.status === 201 && !session;
+    this.#eventLink = keeper.eventLinks;
     this.#prolong(response, call);
   }
 
@@ -115,12 +123,23 @@ export class HeldLock implements KeptLock {
   }
 
   remainingMs(): number {
-    const now = this.#check();
-    if (this.#isOver) return 0;
-    return this.#deadline - now;
+    this.#wasChecked = true;
+    return this.leftMs();
   }
 
   assertHeld(): void {
+    this.#wasChecked = true;
+    this.throwIfOver();
+  }
+
+  /** Like `remainingMs`, but does not mark the lock as in use. */
+  leftMs(): number {
+    const now = this.#check();
+    return this.#isOver ? 0 : this.#deadline - now;
+  }
+
+  /** Like `assertHeld`, but does not mark the lock as in use. */
+  throwIfOver(): void {
     this.#check();
     if (this.#loss) throw this.#loss;
     if (this.#release) throw new LockLostError(this.name, this.isDetached ? 'detached' : 'released');
@@ -131,11 +150,7 @@ export class HeldLock implements KeptLock {
     checkOptions('renew', options, ['ttlMs', 'metadata']);
     const ttlMs = ttlOf(options.ttlMs) ?? 0;
     const metadata = metadataJson(options.metadata);
-    if (ttlMs > 0) {
-      // The service may apply a shorter TTL before its response arrives, or even if no response arrives.
-      this.#deadline = Math.min(this.#deadline, deadlineOf(this.#keeper.host.now(), 0, ttlMs));
-      this.#schedule();
-    }
+    if (ttlMs > 0) this.expectTtl(ttlMs);
     const error = await new Promise((done) => this.#renew(ttlMs, metadata, done));
     if (this.#loss ?? error) throw this.#loss ?? error;
   }
@@ -170,9 +185,16 @@ export class HeldLock implements KeptLock {
     this.#release = DETACHED;
     this.#stopRenewing();
     this.#keeper.drop(this);
-    // A late renewal from this client must not shorten a TTL that the adopter relies on.
-    const ttlMs = Math.min(this.#ttlMs, this.#shortestTtlMs(this.#keeper.host.now()));
-    return { name: this.name, lockToken: this.#token, fencingToken: this.fencingToken, ttlMs };
+    const { name, lockToken, fencingToken, trustedTtlMs } = this;
+    const pendingTtlMs = this.#keeper.pendingTtls.shortestMs(lockToken);
+    // Clients up to 0.3.0 ignore `pendingTtlMs`, so `ttlMs` is limited too.
+    return {
+      name,
+      lockToken,
+      fencingToken,
+      ttlMs: trustedTtlMs,
+      ...(pendingTtlMs < Infinity && { pendingTtlMs }),
+    };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -202,6 +224,31 @@ export class HeldLock implements KeptLock {
 
   // ---- called by the keeper
 
+  get isInUse(): boolean {
+    return this.#wasChecked || this.#users > 0 || (this.#aborter ?? this.#events) !== undefined;
+  }
+
+  get isReleased(): boolean {
+    return this.#release !== undefined;
+  }
+
+  get renewsItself(): boolean {
+    return this.session === undefined && this.#keeper.host.now() < this.#renewUntil;
+  }
+
+  get trustedTtlMs(): number {
+    return Math.min(this.#ttlMs, this.#keeper.pendingTtls.shortestMs(this.#token));
+  }
+
+  expectTtl(ttlMs: number): void {
+    // The service rejects a TTL for a lock in a session.
+    if (this.session) return;
+    const now = this.#keeper.host.now();
+    this.#deadline = Math.min(this.#deadline, deadlineOf(now, 0, ttlMs));
+    this.#renewAt = Math.min(this.#renewAt, now + Math.floor(ttlMs / 3));
+    this.#schedule();
+  }
+
   act(now: number): void {
     if (now >= this.#deadline) return this.lose('expired');
     if (now >= this.#dangerAt) this.#warn();
@@ -213,7 +260,7 @@ export class HeldLock implements KeptLock {
 
   renewSoon(): void {
     this.#renewAt = Infinity;
-    if (this.session !== undefined || this.#keeper.host.now() >= this.#renewUntil) return;
+    if (!this.renewsItself) return;
     // The connection retries a renewal that is still open.
     if (this.#automatic && this.#automatic === this.#renewal) return;
     this.#stopRenewing();
@@ -271,27 +318,21 @@ export class HeldLock implements KeptLock {
   }
 
   #prolong({ waitedMs, expiresInMs, ttlMs }: OpResponse, { sentAt }: Call): void {
-    const shortestMs = this.#shortestTtlMs(sentAt);
+    const shortestMs = this.session ? Infinity : this.#keeper.pendingTtls.shortestMs(this.#token);
     this.#ttlMs = ttlMs;
     // The retry of an acquire returns a claim that has less than its TTL left.
     const leftMs = Math.min(expiresInMs, shortestMs);
-    // A shorter TTL may have begun right after the request was sent.
-    this.#deadline = deadlineOf(sentAt, leftMs < expiresInMs ? 0 : waitedMs, leftMs);
+    // A pending TTL may have begun right after the request was sent.
+    const delayMs = Math.min(waitedMs, shortestMs - leftMs);
+    this.#deadline = deadlineOf(sentAt, delayMs, leftMs);
     if (this.session === undefined) {
-      const renewAt = sentAt + waitedMs + (leftMs / 3) * (1 - JITTER * this.#keeper.host.random());
+      const renewAt = sentAt + delayMs + (leftMs / 3) * (1 - JITTER * this.#keeper.host.random());
       const fullMs = Math.min(ttlMs, shortestMs);
       const gridMs = Math.ceil(fullMs * GRID);
       this.#renewAt = Math.floor(renewAt / gridMs) * gridMs;
       this.#dangerAt = Math.floor(this.#deadline - fullMs / 3);
     }
     this.#schedule();
-  }
-
-  /** The shortest TTL that a retry or a late copy of a renewal may still set. */
-  #shortestTtlMs(now: number): number {
-    if (!this.#ttlChanges) return Infinity;
-    this.#ttlChanges = this.#ttlChanges.filter(({ giveUpAt }) => now < giveUpAt + this.#keeper.timeoutMs);
-    return this.#ttlChanges.reduce((shortest, { ttlMs }) => Math.min(shortest, ttlMs), Infinity);
   }
 
   /** Call this only while the lock is held. */
@@ -303,6 +344,10 @@ export class HeldLock implements KeptLock {
   /** `done` gets the error, if there is one. */
   #renew(ttlMs: number, metadata: string, done?: (error?: HoldfastError) => void): Call {
     const op = this.name === '' ? Op.sessionKeepAlive : Op.renew;
+    const ended = (status?: number): void => {
+      this.#ttlChanges?.delete(call);
+      this.#keeper.pendingTtls.settle(call, status);
+    };
     const failed = (error: HoldfastError): void => {
       if (call === this.#renewal) this.#renewalFailed(error);
       done?.(error);
@@ -311,10 +356,7 @@ export class HeldLock implements KeptLock {
       ttlMs,
       terms: metadata === '' ? PLAIN_TERMS : { ...PLAIN_TERMS, metadata },
       responded: (response: OpResponse) => {
-        // No other copy of this request can arrive.
-        if (call.sends === 1 && response.status < 500) {
-          this.#ttlChanges = this.#ttlChanges?.filter((one) => one !== call);
-        }
+        ended(response.status);
         if (response.code !== '') {
           if (isGone(response.code)) this.lose(response.code);
           return failed(errorOf(response, this.name));
@@ -322,9 +364,15 @@ export class HeldLock implements KeptLock {
         if (call === this.#renewal && !this.#isOver) this.#renewed(response, call);
         done?.();
       },
-      failed,
+      failed(error: HoldfastError) {
+        ended();
+        failed(error);
+      },
     });
-    if (ttlMs > 0) (this.#ttlChanges ??= []).push(call);
+    if (ttlMs > 0) {
+      (this.#ttlChanges ??= new Set()).add(call);
+      this.#keeper.pendingTtls.add(this.#token, ttlMs);
+    }
     this.#renewal = call;
     this.#keeper.connection.submit(call);
     return call;
@@ -337,10 +385,18 @@ export class HeldLock implements KeptLock {
     this.#stopRenewing();
     this.#cause = undefined;
     this.#prolong(response, call);
-    for (const lock of this.#locks()) {
+    if (this.name === '') this.#keptAlive(response, call);
+  }
+
+  #keptAlive(response: OpResponse, call: Call): void {
+    const locks = this.#locks();
+    const { eventLinks } = this.#keeper;
+    for (const lock of locks) {
       // A keep-alive that was sent before a lock was acquired did not renew it.
       if (call.sentAt >= lock.#heldSince) lock.#prolong(response, call);
     }
+    const unsubscribed = locks.filter((lock) => eventLinks === 0 || lock.#eventLink < eventLinks);
+    verifySome(this.#keeper, unsubscribed);
   }
 
   /** The claim may still be valid, so the lock retries until its deadline. */
@@ -380,7 +436,7 @@ export class HeldLock implements KeptLock {
     const now = this.#check();
     const giveUpAt = now + this.#keeper.timeoutMs;
     this.#stopRenewing();
-    this.#keeper.drop(this);
+    this.#keeper.released(this);
     this.#endLocks();
     if (this.#loss) {
       // The service may keep the claim for longer than this client trusted it.
@@ -392,6 +448,7 @@ export class HeldLock implements KeptLock {
     return new Promise((resolve) => {
       const call = new Releasing(this, keepMs > 0 ? Op.renew : this.#releaseOp, giveUpAt, resolve);
       call.ttlMs = keepMs;
+      call.wasAcquireSentOnce = keepMs === 0 && this.#wasAcquireSentOnce;
       this.#keeper.connection.submit(call);
     });
   }
@@ -401,7 +458,7 @@ export class HeldLock implements KeptLock {
   }
 
   #abandon(giveUpAt: number): void {
-    this.#keeper.connection.abandon(this.#releaseOp, this.name, this.#token, giveUpAt);
+    this.#keeper.connection.abandon(this.#releaseOp, this.name, this.#token, giveUpAt, this.session);
   }
 
   #endLocks(): void {

@@ -7,25 +7,14 @@ import type { OpResponse } from '../protocol/response.ts';
 import { Connection, type ConnectionEvents, type ConnectionSettings } from '../transport/connection.ts';
 import type { LossReason } from '../errors.ts';
 import type { Host } from '../host.ts';
-import type { Lock, LockEvent } from './lock.ts';
+import type { Link } from '../transport/link.ts';
+import { type CloseOptions, Closing } from './closing.ts';
+import type { KeptLock } from './kept-lock.ts';
+import { PendingTtls } from './pending-ttls.ts';
 import { CLOCK_CHECK_MS, NAME_CHARACTERS_MAX } from '../limits.ts';
 import { textOf } from '../options.ts';
 import type { Timer } from '../timers.ts';
 import { CONTENDED, EXPIRED } from '../protocol/wire.ts';
-
-/** A lock that the keeper manages. */
-export interface KeptLock extends Lock {
-  /** When the lock has to act next. */
-  readonly dueAt: number;
-  act(now: number): void;
-  /** Renews the lock together with the next calls, if it renews itself. */
-  renewSoon(): void;
-  /** Marks the lock as lost and notifies its holder. */
-  lose(reason: LossReason): void;
-  emit(event: LockEvent): void;
-  /** The session of the lock, if it has one. */
-  readonly session: KeptLock | undefined;
-}
 
 /** Ordered by status number, starting at EXPIRED. */
 const LOSSES: readonly LossReason[] = ['expired', 'forced', 'session_ended'];
@@ -35,11 +24,15 @@ export class Keeper implements ConnectionEvents {
   readonly connection: Connection;
   /** How long a call may take, in milliseconds. */
   readonly timeoutMs: number;
+  readonly pendingTtls = new PendingTtls(() => [...this.#locks].map((lock) => lock.lockToken));
+  /** Counts the links that deliver events. 0 if the transport has none. */
+  eventLinks = 0;
   /** `@eu-west:`, or empty. */
   readonly #prefix: string;
   readonly #locks = new Set<KeptLock>();
   #timer: Timer | undefined;
   #timerAt = Infinity;
+  #closing: Closing | undefined;
 
   constructor(host: Host, settings: ConnectionSettings, timeoutMs: number, place: string) {
     this.host = host;
@@ -68,11 +61,18 @@ export class Keeper implements ConnectionEvents {
     this.#locks.delete(lock);
   }
 
+  /** The holder is done with the lock, which may have been lost before. */
+  released(lock: KeptLock): void {
+    this.drop(lock);
+    this.#closing?.released(lock);
+  }
+
   /**
    * The service sends events about a claim to the connection that last acquired or
    * renewed it. So a new connection renews all locks.
    */
-  linked(): void {
+  linked(link: Link): void {
+    if (!link.lacksEvents) this.eventLinks++;
     for (const lock of this.#locks) lock.renewSoon();
   }
 
@@ -92,14 +92,16 @@ export class Keeper implements ConnectionEvents {
   }
 
   /** Ends all locks, and then the connection. */
-  close(releasesLocks: boolean): Promise<void> {
-    // The connection closes first, so that no further lock is granted.
-    const closed = this.connection.close();
-    const held = this.find(() => true);
+  close(options: CloseOptions): Promise<void> {
+    if (this.#closing) return this.#closing.done;
+    // Sessions come last, so that their locks are lost as `closed` too.
+    const held = this.find(() => true).reverse();
+    // Set before any listener runs, because it may call the client again.
+    this.#closing = new Closing(this.host, this.connection, held, options);
+    this.connection.beginClosing();
     for (const lock of held) lock.lose('closed');
-    if (releasesLocks) for (const lock of held) void lock[Symbol.asyncDispose]();
     this.#arm();
-    return closed;
+    return this.#closing.done;
   }
 
   /** Returns a snapshot, which is unaffected by later acquires and releases. */

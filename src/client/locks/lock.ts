@@ -24,6 +24,11 @@ export interface LockHandle {
   readonly fencingToken: number;
   /** The TTL that the lock gets when it is adopted. */
   readonly ttlMs: number;
+  /**
+   * Present if a late copy of an earlier renewal may still set this TTL. The adopter trusts the lock for no
+   * longer than this after each renewal.
+   */
+  readonly pendingTtlMs?: number;
 }
 
 /**

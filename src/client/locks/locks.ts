@@ -2,6 +2,7 @@
 import { acquire, type AcquireDefaults } from './acquiring.ts';
 import { badRequest, LockHeldError } from '../errors.ts';
 import { allSettled, disposeAll, groupOf, type LockGroup } from './group.ts';
+import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
 import type { AcquireOptions } from '../acquire-options.ts';
@@ -43,10 +44,15 @@ export class Locks {
   acquire(name: string, options: AcquireOptions = NO_OPTIONS): Promise<Lock> {
     const tracer = tracerOf(this.#defaults.tracer);
     if (!tracer) return acquire(this.#keeper, this.#defaults, name, options);
+    let lock: Lock | undefined;
     return traced(tracer, 'holdfast.acquire', name, async (span) => {
-      const lock = await acquire(this.#keeper, this.#defaults, name, options);
+      lock = await acquire(this.#keeper, this.#defaults, name, options);
       span.setAttribute('holdfast.fencing_token', lock.fencingToken);
       return lock;
+    }).catch(async (error: unknown) => {
+      // If the tracer throws after the grant, nobody else could release the lock.
+      await lock?.[Symbol.asyncDispose]();
+      throw error;
     });
   }
 
@@ -103,7 +109,7 @@ export class Locks {
         );
       }
       // One lock may have been lost while the client waited for another.
-      for (const lock of locks.values()) lock.assertHeld();
+      for (const lock of locks.values()) (lock as HeldLock).throwIfOver();
     } catch (error) {
       await disposeAll([...locks.values()]);
       throw error;

@@ -1,8 +1,7 @@
 /** Reads and writes the bytes of the binary protocol: little-endian integers and strings in UTF-8. */
 import { BUFFER_BYTES } from '../limits.ts';
+import { DECODER, ENCODER } from './utf8.ts';
 
-const ENCODER = new TextEncoder();
-const DECODER = new TextDecoder();
 const TWO_TO_32 = 2 ** 32;
 
 export class Writer {

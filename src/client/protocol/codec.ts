@@ -37,8 +37,8 @@ function has(fields: number, field: number): boolean {
   return (fields & field & 0xff) !== 0;
 }
 
-/** Appends the request for this call. */
-export function writeCall(out: Writer, call: Call): void {
+/** Appends the request for this call. `knowsSentOnce`: the server has selected v1.1. */
+export function writeCall(out: Writer, call: Call, knowsSentOnce = false): void {
   const { terms, op } = call;
   const start = out.length;
   let fields = BODIES[op];
@@ -47,6 +47,7 @@ export function writeCall(out: Writer, call: Call): void {
     fields += Wire.OPTIONAL;
     flags |= Wire.HAS_OPTIONAL;
   }
+  if (knowsSentOnce && call.wasAcquireSentOnce) flags |= Wire.SENT_ONCE;
   writeBody(out, call, fields);
   const { view } = out;
   view.setUint16(start, out.length - start, true);

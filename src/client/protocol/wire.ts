@@ -3,6 +3,9 @@
  * bundlers can inline them.
  */
 
+/** The subprotocols that the client offers, the preferred one first. */
+export const PROTOCOLS = ['holdfast.v1.1.bin', 'holdfast.v1.bin'];
+
 /** The id of responses and events that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;
 
@@ -19,6 +22,8 @@ export const CONTENDED = 105;
 export const HAS_OPTIONAL = 2;
 /** Subscribes this socket to the events that the claim is lost or contended. */
 export const WANTS_EVENTS = 4;
+/** In a release: no copy of the claim's acquire can still arrive. Only since v1.1. */
+export const SENT_ONCE = 16;
 
 /**
  * ---- fields of requests, in their order

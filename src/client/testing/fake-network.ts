@@ -3,6 +3,7 @@
  * silent, and what they carry is delivered when the outage ends.
  */
 import type { HoldTerms } from '../locks/held-lock.ts';
+import { DECODER, ENCODER } from '../protocol/utf8.ts';
 import { NO_REQUEST } from '../protocol/wire.ts';
 import type { Call } from '../transport/call.ts';
 import { responseOf } from '../transport/http.ts';
@@ -56,6 +57,11 @@ export class FakeNetwork {
     const receivedAt = this.scheduler.now();
     this.#events?.responded(id, Object.assign(responseOf(response.status, response), { receivedAt }));
   }
+}
+
+/** UTF-8 replaces lone surrogates. */
+function asReceived(text: string): string {
+  return DECODER.decode(ENCODER.encode(text));
 }
 
 class FakeLink implements Link {
@@ -123,7 +129,9 @@ class FakeLink implements Link {
   readonly #listener: Respond = (event) => this.#post(() => this.#network.deliver(NO_REQUEST, event));
 
   #serve(id: number, call: Call & Partial<HoldTerms>): void {
-    const { op, name, token, ttlMs, waitMs, terms, maxHoldMs = Infinity } = call;
+    const { op, token, ttlMs, waitMs, maxHoldMs = Infinity } = call;
+    const name = asReceived(call.name);
+    const terms = { ...call.terms, owner: asReceived(call.terms.owner) };
     const request = { op, name, token, ttlMs, waitMs, terms, listener: this.#listener };
     const respond: Respond = (response) => {
       if (response.status >= 200) this.#withdrawals.delete(id);

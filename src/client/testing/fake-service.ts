@@ -52,6 +52,9 @@ export class FakeService implements AsyncDisposable {
       now: () => scheduler.now(),
       after: (delayMs, run) => scheduler.after(delayMs, run),
       atTurnEnd: (run) => scheduler.soon(run),
+      afterGrace: (delayMs, run) => scheduler.afterEitherClock(delayMs, run),
+      // A test causes its outages on purpose.
+      warn: () => {},
       // Without jitter, a test has the same timing in every run.
       random: () => 0.5,
       sendHttp: async (url) => {
@@ -104,10 +107,10 @@ export class FakeService implements AsyncDisposable {
     this.#scheduler.flush();
   }
 
-  /** Ends any outage and closes all clients. */
+  /** Ends any outage and closes all clients, without waiting for holders. */
   async close(): Promise<void> {
     this.endOutage();
-    await Promise.all([...this.#networks.keys()].map((client) => client.close()));
+    await Promise.all([...this.#networks.keys()].map((client) => client.close({ graceMs: 0 })));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,23 +1,45 @@
 /** Serves `GET /v1/locks` from the in-memory service. */
-import { LIST_LIMIT, LIST_LIMIT_MAX } from '../limits.ts';
+import { LIST_LIMIT, LIST_LIMIT_MAX, NAME_CHARACTERS_MAX, OWNER_CHARACTERS_MAX } from '../limits.ts';
 import type { HttpResponse } from '../transport/http.ts';
 import type { MemoryService } from './memory-service.ts';
+import { isLine } from './validation.ts';
 
-/** The locks are sorted by name, and a cursor is the last name of the previous page. */
+/** Begins every cursor, so that a made-up one is rejected. */
+const CURSOR = 'fake-after:';
+
+/** The locks are sorted by name, and a cursor has the last name of the previous page. */
 export function listLocks(service: MemoryService, query: URLSearchParams): HttpResponse {
   const limit = Number(query.get('limit') ?? LIST_LIMIT);
-  if (!Number.isInteger(limit) || limit < 1 || limit > LIST_LIMIT_MAX) {
-    const detail = `limit must be an integer from 1 to ${LIST_LIMIT_MAX}.`;
+  const detail = problemOf(query, limit);
+  if (detail) {
     const problem = { type: 'urn:holdfast:error:bad_request', code: 'bad_request', detail };
     return { status: 400, text: JSON.stringify(problem) };
   }
   const owner = query.get('owner');
+  const after = query.get('cursor')?.slice(CURSOR.length) ?? '';
   const found = service
     .heldLocks()
-    .filter(({ name }) => name.startsWith(query.get('prefix') ?? '') && name > (query.get('cursor') ?? ''))
+    .filter(({ name }) => name.startsWith(query.get('prefix') ?? '') && name > after)
     .filter(({ holders }) => !owner || holders.some(({ terms }) => terms.owner === owner))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
-  const locks = found.slice(0, limit).map((lock) => lock.state());
-  const nextCursor = found.length > limit ? locks[limit - 1].name : undefined;
+  const locks = found.slice(0, limit).map((lock) => ({ ...lock.state(), source: 'shard', ageMs: 0 }));
+  const nextCursor = found.length > limit ? CURSOR + locks[limit - 1].name : undefined;
   return { status: 200, text: JSON.stringify({ locks, nextCursor }) };
+}
+
+function problemOf(query: URLSearchParams, limit: number): string | undefined {
+  if (!Number.isInteger(limit) || limit < 1 || limit > LIST_LIMIT_MAX) {
+    return `limit must be an integer from 1 to ${LIST_LIMIT_MAX}.`;
+  }
+  for (const [field, bytesMax] of Object.entries({
+    prefix: NAME_CHARACTERS_MAX,
+    owner: OWNER_CHARACTERS_MAX,
+  })) {
+    const text = query.get(field);
+    if (text && !isLine(text, bytesMax))
+      return `${field} has at most ${bytesMax} bytes without control characters.`;
+  }
+  if (query.get('cursor')?.startsWith(CURSOR) === false)
+    return 'cursor must be the nextCursor of an earlier page.';
+  return undefined;
 }

@@ -79,8 +79,8 @@ export class MemoryService {
       return respond(this.#grantOf(200, claim));
     }
     if (this.#ended.has(token)) return respond(rejection('not_held'));
-    if (lock.conflictsWith(terms)) return respond(rejection('mode_conflict'));
     if (terms.sessionId && !this.#sessions.has(terms.sessionId)) return respond(rejection('session_ended'));
+    if (lock.conflictsWith(terms)) return respond(rejection('mode_conflict'));
     if (queue.length === 0 && lock.admits(terms)) {
       this.#grant(lock, waiter);
       return lock.changed();

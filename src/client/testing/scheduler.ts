@@ -22,6 +22,10 @@ interface Alarm {
   readonly timer: ReturnType<typeof setTimeout>;
 }
 
+/** Jest may have replaced the global timers before this file is loaded, but leaves Node's module alone. */
+const { setTimeout: startReal, clearTimeout: stopReal } =
+  globalThis.process?.getBuiltinModule?.('node:timers') ?? globalThis;
+
 export class Scheduler {
   readonly #mayKeepProcess: () => boolean;
   readonly #ready: (() => void)[] = [];
@@ -65,6 +69,20 @@ export class Scheduler {
       },
       unref: () => void (task.keepsProcess = false),
     };
+  }
+
+  /** Like `after`, but real time counts too, so that a test that never advances its clock does not hang. */
+  afterEitherClock(delayMs: number, run: () => void): Timer {
+    const cancel = (): void => {
+      task.cancel();
+      stopReal(timer);
+    };
+    const ring = (): void => {
+      cancel();
+      run();
+    };
+    const [task, timer] = [this.after(delayMs, ring), startReal(ring, delayMs)];
+    return { cancel };
   }
 
   /** Runs everything that is due, including the work that it causes. */

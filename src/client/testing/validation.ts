@@ -7,11 +7,13 @@ import {
   TOKEN_CHARACTERS_MIN,
 } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
+import { ENCODER } from '../protocol/utf8.ts';
 import { isOnSession, type MemoryRequest } from './messages.ts';
 
-const TOKEN = new RegExp(`^[\\w-]{${TOKEN_CHARACTERS_MIN},${TOKEN_CHARACTERS_MAX}}$`);
+const TOKEN = new RegExp(`^[\\w.~-]{${TOKEN_CHARACTERS_MIN},${TOKEN_CHARACTERS_MAX}}$`);
+/** The binary protocol reads any token of this length as a UUID. */
+const UUID_BYTES = 16;
 const CONTROL = /\p{Cc}/u;
-const ENCODER = new TextEncoder();
 
 /** Returns what is wrong with the request, or undefined if it is valid. */
 export function problemOf({ op, name, token, terms }: MemoryRequest): string | undefined {
@@ -21,8 +23,8 @@ export function problemOf({ op, name, token, terms }: MemoryRequest): string | u
   }
   const needsToken =
     op === Op.renew || op === Op.release || op === Op.downgrade || (op === Op.verify && fencingToken === 0);
-  if (needsToken && !TOKEN.test(token)) {
-    return `A lock token has ${TOKEN_CHARACTERS_MIN} to ${TOKEN_CHARACTERS_MAX} letters, digits, "-" or "_".`;
+  if (needsToken && !TOKEN.test(token) && bytesOf(token) !== UUID_BYTES) {
+    return `A lock token has ${TOKEN_CHARACTERS_MIN} to ${TOKEN_CHARACTERS_MAX} letters, digits, ".", "_", "~" or "-".`;
   }
   if (owner && !isLine(owner, OWNER_CHARACTERS_MAX)) {
     return `owner has at most ${OWNER_CHARACTERS_MAX} bytes without control characters.`;
@@ -36,7 +38,7 @@ export function problemOf({ op, name, token, terms }: MemoryRequest): string | u
   return undefined;
 }
 
-function isLine(text: string, bytesMax: number): boolean {
+export function isLine(text: string, bytesMax: number): boolean {
   return text !== '' && bytesOf(text) <= bytesMax && !CONTROL.test(text);
 }
 

@@ -45,6 +45,8 @@ export class Call {
   ttlMs = 0;
   /** When an acquire stops waiting, on the client's clock; 0 if it does not wait. */
   waitUntil = 0;
+  /** For a release: the service need not remember the token, because no copy of the acquire is left. */
+  wasAcquireSentOnce = false;
 
   // ---- set by the connection
   /** Unique among the open calls. */
@@ -72,5 +74,8 @@ export class Call {
   failed(_error: HoldfastError): void {}
 }
 
-/** The last call for a claim. A closing client still waits for its response. */
+/** One of the last calls for a claim. A closing client still sends it, and waits for its response. */
 export class FinalCall extends Call {}
+
+/** A call that no caller waits for. It does not keep the process alive for long. */
+export class BackgroundCall extends Call {}

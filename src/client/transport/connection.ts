@@ -6,11 +6,11 @@
  *   idle ─call► dialing ─found─► linked ─closed, draining─► dialing
  *                  │               └─silent─► linked and dialing, until either works
  *                  └─rejected─► idle: every open call fails
- *   only cleanups are open ─► resting: the process may exit ─► dialing
+ *   only background calls are open ─► resting: the process may exit ─► dialing
  *   any ─close─► closing: only releases go on ─► closed
  */
 import type { OpResponse } from '../protocol/response.ts';
-import { Call, FinalCall } from './call.ts';
+import { BackgroundCall, type Call, FinalCall } from './call.ts';
 import { backoffMs, Dialer, type Servers } from './dialer.ts';
 import { errorOf, HoldfastError, UnavailableError } from '../errors.ts';
 import type { Host } from '../host.ts';
@@ -35,19 +35,18 @@ import { NO_REQUEST } from '../protocol/wire.ts';
 export interface ConnectionSettings extends Servers {
   /** Whether `apiKey` is a function, so that the next link may use a different key. */
   readonly hasKeyFunction: boolean;
+  /** How long calls go without a server before the client warns. */
+  readonly warnAfterMs: number;
 }
 
 export interface ConnectionEvents {
   /** There is a new link. The client must resubscribe to events, which the service sends to one socket. */
-  linked(): void;
+  linked(link: Link): void;
   /** An event that belongs to no call. */
   event(response: OpResponse): void;
   /** Whether the process must stay alive even if no call is open. */
   isNeeded(): boolean;
 }
-
-/** A release whose result nobody waits for. It does not keep the process alive for long. */
-class Cleanup extends Call {}
 
 export class Connection {
   readonly #host: Host;
@@ -65,12 +64,14 @@ export class Connection {
   #nextId = 0;
   #ticker: Timer | undefined;
   #restTimer: Timer | undefined;
-  /** When the connection rests if only cleanups are open. */
+  /** When the connection rests if only background calls are open. */
   #restAt = 0;
   #wasAccepted = false;
   /** When the service began to reject the key. */
   #keyRejectedAt = -Infinity;
-  #closing: Promise<void> | undefined;
+  /** When to warn of the current outage: Infinity once that is done, undefined without an outage. */
+  #warnAt: number | undefined;
+  #isClosing = false;
   /** Set while a closing connection waits for its last calls. */
   #callEnded: (() => void) | undefined;
   #isClosed = false;
@@ -89,7 +90,7 @@ export class Connection {
 
   /** Sends a call, which gets exactly one result. Calls of one event-loop turn are sent together. */
   submit(call: Call, pauseMs = 0): void {
-    if (this.#isClosed || (this.#closing && !isRelease(call))) {
+    if (this.#isClosed || (this.#isClosing && !isRelease(call))) {
       this.#host.atTurnEnd(() => call.failed(closedError()));
       return;
     }
@@ -111,10 +112,20 @@ export class Connection {
     return call.sends > 0;
   }
 
-  /** Ends any claim, wait or session that the token may belong to. Tries until `giveUpAt`. */
-  abandon(op: number, name: string, token: string, giveUpAt: number): void {
+  /**
+   * Ends any claim, wait or session that the token may belong to. Tries until `giveUpAt`, and for as long as
+   * the claim's session lives, whose keep-alives would otherwise renew it for ever.
+   */
+  abandon(op: number, name: string, token: string, giveUpAt: number, session?: { leftMs(): number }): void {
+    const send = (until: number, pauseMs: number): void => {
+      const call = new BackgroundCall(op, name, token, until);
+      const retry = (): unknown => session?.leftMs() && send(this.#host.now() + session.leftMs(), TICK_MS);
+      call.failed = retry;
+      call.responded = ({ status }) => status >= 429 && retry();
+      this.submit(call, pauseMs);
+    };
     this.#restAt = Math.max(this.#restAt, this.#host.now() + LINGER_MS);
-    this.submit(new Cleanup(op, name, token, giveUpAt));
+    send(giveUpAt, 0);
   }
 
   /** Builds the timeout error for a call, including the most recent failure that the client saw. */
@@ -127,15 +138,14 @@ export class Connection {
     return error;
   }
 
-  /** Fails all open calls except releases. Closes when these have their responses, or after a short time. */
-  close(): Promise<void> {
-    // Set before any call fails, because a failure handler may call the client again.
-    this.#closing ??= Promise.resolve().then(() => this.#finish());
+  /** Fails all open and later calls except releases. */
+  beginClosing(): void {
+    this.#isClosing = true;
     for (const call of this.#calls()) if (!isRelease(call)) this.#fail(call, closedError());
-    return this.#closing;
   }
 
-  async #finish(): Promise<void> {
+  /** Closes when the releases have their responses, or after a short time. */
+  async finish(): Promise<void> {
     let isLate = false;
     const timer = this.#host.after(FINISH_MS, () => {
       isLate = true;
@@ -247,7 +257,7 @@ export class Connection {
     this.#unsent = [];
     link.keepProcess(this.#ticker !== undefined);
     this.#send(this.#calls(), link);
-    this.#events.linked();
+    this.#events.linked(link);
   }
 
   #disconnected(error: HoldfastError): void {
@@ -322,15 +332,32 @@ export class Connection {
     for (const call of calls) this.#checkCall(call, now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
+    this.#warnOfOutage(now);
     // Calls that just timed out count too: their callers may retry, so a slow connect should continue.
     const isNeeded =
-      this.#events.isNeeded() || [...calls, ...this.#calls()].some((call) => !(call instanceof Cleanup));
+      this.#events.isNeeded() ||
+      [...calls, ...this.#calls()].some((call) => !(call instanceof BackgroundCall));
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
     if (isNeeded || (isExpecting && now < this.#restAt)) return this.#tickLater();
     this.#ticker = undefined;
     if (isExpecting) this.#rest();
     else if (this.#link) this.#link.keepProcess(false);
     else this.#dialer.stop();
+  }
+
+  /** A wait or a watch may retry for ever, so a wrong URL would otherwise look like a busy lock. */
+  #warnOfOutage(now: number): void {
+    const { error } = this.#dialer;
+    if (!error || !this.#calls().some((call) => call.op === Op.watch || call.waitUntil > now)) {
+      this.#warnAt = undefined;
+      return;
+    }
+    this.#warnAt ??= now + this.#settings.warnAfterMs;
+    // A write to a full stderr blocks the event loop, which must not delay the signals of held locks.
+    if (now < this.#warnAt || this.#events.isNeeded()) return;
+    this.#warnAt = Infinity;
+    const cause = error.cause instanceof Error && error.cause.message;
+    this.#host.warn?.(`${error.message}${cause ? ` (${cause})` : ''}. The client keeps trying.`);
   }
 
   #checkCall(call: Call, now: number): void {
@@ -352,7 +379,7 @@ export class Connection {
     this.#queue(call);
   }
 
-  /** Lets the process exit. If something else keeps it alive, the cleanups are retried later. */
+  /** Lets the process exit. If something else keeps it alive, the background calls are retried later. */
   #rest(): void {
     this.#hangUp();
     this.#unsent = [];

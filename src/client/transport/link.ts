@@ -10,7 +10,7 @@ import type { Host } from '../host.ts';
 import { Silence } from './silence.ts';
 import type { Socket } from './socket.ts';
 import { FRAME_BYTES } from '../limits.ts';
-import { NO_REQUEST } from '../protocol/wire.ts';
+import { NO_REQUEST, PROTOCOLS } from '../protocol/wire.ts';
 
 export interface LinkEvents {
   /** The server has sent its first response, so the link is ready. */
@@ -23,6 +23,8 @@ export interface LinkEvents {
 
 export interface Link {
   readonly url: string;
+  /** True if the server can't send events about claims over it. */
+  readonly lacksEvents?: boolean;
   send(calls: readonly Call[]): void;
   /** Called when the response is no longer needed. */
   forget(call: Call): void;
@@ -54,6 +56,7 @@ export class WebSocketLink implements Link {
   readonly #silence = new Silence();
   #isOpen = false;
   #isClosed = false;
+  #knowsSentOnce = false;
   #requestId: string | undefined;
 
   constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) {
@@ -72,7 +75,7 @@ export class WebSocketLink implements Link {
   send(calls: readonly Call[]): void {
     const out = this.#out;
     for (const call of calls) {
-      writeCall(out, call);
+      writeCall(out, call, this.#knowsSentOnce);
       if (out.length >= FRAME_BYTES) this.#flush();
     }
     if (out.length > 0) this.#flush();
@@ -99,7 +102,8 @@ export class WebSocketLink implements Link {
   #connect(apiKey: string | undefined): void {
     if (this.#isClosed) return;
     this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, {
-      opened: (requestId) => {
+      opened: (requestId, protocol) => {
+        this.#knowsSentOnce = protocol === PROTOCOLS[0];
         this.#requestId = requestId;
         this.#ping();
       },

@@ -3,16 +3,18 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { IDLE_SOCKET_MS, REJECTION_CHARACTERS_MAX } from '../limits.ts';
-import type { AnySocket } from './web-socket.ts';
+import { type AnySocket, openAnySocket as openInBrowser } from './web-socket.ts';
 
 export function openInNode(
   url: string,
-  protocol: string,
+  protocols: string[],
   apiKey: string | undefined,
   rejected: (status: number, text: string) => void,
-): AnySocket {
+): AnySocket | Promise<AnySocket> {
+  // Jest's jsdom environment resolves `ws` to its stub for browsers, and has a WebSocket of its own.
+  if (!WebSocket) return openInBrowser(url, protocols, apiKey, rejected);
   const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
-  const socket = new WebSocket(url, protocol, { headers, perMessageDeflate: false });
+  const socket = new WebSocket(url, protocols, { headers, perMessageDeflate: false });
   // Bun replaces `ws` with its own module, which lacks the events below and warns about listeners for them.
   if (process.versions['bun']) return closedWhenIdle(socket);
   let stream: Socket | undefined;

@@ -13,6 +13,10 @@ export interface Query extends Partial<Terms> {
   readonly ttlMs?: number | undefined;
   /** For the renewal that adopts a lock. */
   readonly maxHoldMs?: number;
+  /** Default: after the client's timeout. */
+  readonly giveUpAt?: number;
+  /** Called before the result is read, with the status of the response if there is one. */
+  readonly ended?: (call: Call, status?: number) => void;
 }
 
 /**
@@ -21,19 +25,24 @@ export interface Query extends Partial<Terms> {
  */
 export function callOnce<T>(
   keeper: Keeper,
-  { op, name, token = '', ttlMs = 0, maxHoldMs, ...terms }: Query,
+  { op, name, token = '', ttlMs = 0, maxHoldMs, giveUpAt, ended, ...terms }: Query,
   read: (response: OpResponse, call: Call) => T,
   fullName = keeper.nameOf(name),
 ): Promise<T> {
   const { connection, host, timeoutMs } = keeper;
   return new Promise((resolve) => {
-    const call = Object.assign(new Call(op, fullName, token, host.now() + timeoutMs), {
+    const call: Call = Object.assign(new Call(op, fullName, token, giveUpAt ?? host.now() + timeoutMs), {
       ttlMs,
       maxHoldMs,
       terms: { ...PLAIN_TERMS, ...terms },
-      responded: (response: OpResponse) =>
-        resolve(response.code === '' ? read(response, call) : located(errorOf(response, call.name))),
-      failed: (error: unknown) => resolve(located(error)),
+      responded(response: OpResponse) {
+        ended?.(call, response.status);
+        resolve(response.code === '' ? read(response, call) : located(errorOf(response, call.name)));
+      },
+      failed(error: unknown) {
+        ended?.(call);
+        resolve(located(error));
+      },
     });
     connection.submit(call);
   });

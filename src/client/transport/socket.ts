@@ -3,12 +3,11 @@ import { openAnySocket } from './any-socket.ts';
 import type { AnySocket } from './web-socket.ts';
 import type { JsonResponse } from './http.ts';
 import { badRequest, HoldfastError, isRetryable, UnavailableError } from '../errors.ts';
-
-const PROTOCOL = 'holdfast.v1.bin';
+import { PROTOCOLS } from '../protocol/wire.ts';
 
 export interface SocketEvents {
   /** `requestId` is the id of the handshake request, if known. Browsers don't expose it. */
-  opened(requestId?: string): void;
+  opened(requestId?: string, protocol?: string): void;
   /** The memory of `frame` may be reused after the call. */
   received(frame: Uint8Array): void;
   /** Called once, even if the socket never opened. Reconnecting helps only if the error is retryable. */
@@ -63,13 +62,13 @@ class HostSocket implements Socket {
   }
 
   async #open(apiKey: string | undefined): Promise<void> {
-    const socket = await openAnySocket(this.#url, PROTOCOL, apiKey, (status, text) => {
+    const socket = await openAnySocket(this.#url, PROTOCOLS, apiKey, (status, text) => {
       this.#end(rejectionOf(this.#url, status, text));
       this.close();
     });
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
-    socket.addEventListener('open', () => this.#events?.opened(socket.requestId));
+    socket.addEventListener('open', () => this.#events?.opened(socket.requestId, socket.protocol));
     socket.addEventListener('message', ({ data }) => {
       // The service sends no text frames.
       if (typeof data !== 'string') this.#events?.received(new Uint8Array(data as ArrayBuffer));

@@ -3,6 +3,7 @@
 /** The common part of the sockets of `ws` and browsers that is needed here. */
 export interface AnySocket {
   binaryType: string;
+  readonly protocol: string;
   addEventListener(event: 'open', listener: () => void): void;
   addEventListener(event: 'message', listener: (event: { data: unknown }) => void): void;
   addEventListener(event: 'close', listener: (event: { code: number; reason: string }) => void): void;
@@ -18,15 +19,15 @@ export interface AnySocket {
 /** `rejected` is called only in Node, with the HTTP response to the handshake. */
 export type OpenAnySocket = (
   url: string,
-  protocol: string,
+  protocols: string[],
   apiKey: string | undefined,
   rejected: (status: number, text: string) => void,
 ) => Promise<AnySocket>;
 
-export const openAnySocket: OpenAnySocket = async (url, protocol, apiKey) => {
+export const openAnySocket: OpenAnySocket = async (url, protocols, apiKey) => {
   const { WebSocket } = globalThis as unknown as {
     WebSocket: new (url: string, protocols: string[]) => AnySocket;
   };
   // A web page can't set headers for a WebSocket, so the API key is sent as a protocol name.
-  return new WebSocket(url, apiKey === undefined ? [protocol] : [protocol, `holdfast.bearer.${apiKey}`]);
+  return new WebSocket(url, apiKey === undefined ? protocols : [...protocols, `holdfast.bearer.${apiKey}`]);
 };

@@ -2,6 +2,7 @@
 await import('./suites/calls.ts');
 await import('./suites/lock.ts');
 await import('./suites/rules.ts');
+await import('./suites/differential.ts');
 await import('./suites/handover.ts');
 await import('./suites/reentrancy.ts');
 await import('./suites/proxies.ts');

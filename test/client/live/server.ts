@@ -12,9 +12,9 @@ export class LiveServer {
   private folder!: Awaited<ReturnType<typeof temporaryFolder>>;
   private readonly clients: Holdfast[] = [];
 
-  async start(): Promise<void> {
+  async start(args: readonly string[] = []): Promise<void> {
     this.folder = await temporaryFolder();
-    this.server = await startHoldfast({ folder: this.folder.path });
+    this.server = await startHoldfast({ folder: this.folder.path, args });
   }
 
   /** Restarts the server on the same port, with the same data. */
@@ -30,7 +30,7 @@ export class LiveServer {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.clients.map((client) => client.close()));
+    await Promise.all(this.clients.map((client) => client.close({ graceMs: 0 })));
     await this.server?.kill();
     await this.folder?.remove();
   }
@@ -38,10 +38,11 @@ export class LiveServer {
 
 let shared: LiveServer | undefined;
 
-export function useServer(): LiveServer {
+/** The first call's `args` are passed to the server. */
+export function useServer(args: readonly string[] = []): LiveServer {
   if (shared !== undefined) return shared;
   const live = (shared = new LiveServer());
-  beforeAll(() => live.start());
+  beforeAll(() => live.start(args));
   afterAll(() => live.stop());
   return live;
 }

@@ -13,7 +13,8 @@ import { useServer } from '../live/server.ts';
 const INSTALLED_KIB_MAX = 1_500_000 / 1_024;
 const ENTRIES = ['', '/http', '/fence', '/redlock', '/testing'].map((path) => `holdfast-client${path}`);
 
-const live = useServer();
+/** The origin of the page that Jest's jsdom simulates. */
+const live = useServer(['--allow-origin', 'http://localhost']);
 let project: Awaited<ReturnType<typeof temporaryFolder>>;
 let tarball: string;
 let installed: string;
@@ -49,6 +50,7 @@ beforeAll(async () => {
   await writeFile(join(project.path, 'package.json'), '{"dependencies":{"holdfast-client":"*"}}');
   await copyFile(join(import.meta.dirname, 'program.mjs'), join(project.path, 'program.mjs'));
   await copyFile(join(import.meta.dirname, 'jest-suite.cjs'), join(project.path, 'client.test.js'));
+  await copyFile(join(import.meta.dirname, 'jsdom-suite.cjs'), join(project.path, 'jsdom.test.js'));
 });
 afterAll(() => project.remove());
 
@@ -134,10 +136,10 @@ describe.concurrent('holdfast-client', () => {
     },
   );
 
-  test('works in Jest as it comes', async (context) => {
+  test('works in Jest as it comes, and under jsdom', async (context) => {
     const bin = await required(provideNpmTools(), context);
     const output = await node(join(bin, 'jest'), '--cacheDirectory', join(project.path, '.jest'));
-    expect(output).toMatch(/Tests: +4 passed, 4 total/);
+    expect(output).toMatch(/Tests: +7 passed, 7 total/);
   });
 
   test('passes publint and arethetypeswrong', async (context) => {

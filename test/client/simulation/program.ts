@@ -11,7 +11,7 @@ import {
   type OpenTransport,
   type Session,
 } from '../../../src/client/index.ts';
-import { FINISH_MS, LINGER_AGAIN_MS, REST_MS, TICK_MS } from '../../../src/client/limits.ts';
+import { FINISH_MS, GRACE_MS, LINGER_AGAIN_MS, REST_MS, TICK_MS } from '../../../src/client/limits.ts';
 import { WebSocketLink } from '../../../src/client/transport/link.ts';
 import * as Op from '../../../src/client/protocol/ops.ts';
 import type { Machine } from '../model-machine.ts';
@@ -80,7 +80,7 @@ export class Program {
       await this.expectExit();
     }
     this.isClosed = true;
-    await this.within(FINISH_MS, this.client.close());
+    await this.within(GRACE_MS + FINISH_MS, this.client.close());
     this.stopper.abort();
     await Promise.all([tasks, ...this.renewals]);
     await this.pause(1);
@@ -100,7 +100,15 @@ export class Program {
   private async work(): Promise<void> {
     const { world } = this.scene;
     const hold = (): Promise<void> => this.hold(this.client);
-    const tasks = [hold, hold, hold, () => this.useSession(), () => this.watch(), () => this.read()];
+    const tasks = [
+      hold,
+      hold,
+      hold,
+      () => this.outliveRenewal(),
+      () => this.useSession(),
+      () => this.watch(),
+      () => this.read(),
+    ];
     while (!this.stopper.signal.aborted) {
       await world
         .pick(tasks)()
@@ -158,6 +166,25 @@ export class Program {
       scene.check(!hadTime, 'a lock was lost although the service had been back for long');
     }
     await this.within(this.timeoutMs, lock.release());
+  }
+
+  /** Sets a long TTL while a copy of a shorter one is stuck, perhaps through a handle. */
+  private async outliveRenewal(): Promise<void> {
+    const { scene, client } = this;
+    const { world } = scene;
+    let lock = await client.acquire(`own-${world.random()}`, { signal: this.stopper.signal });
+    try {
+      scene.locks.set(lock.lockToken, lock);
+      scene.jam(this.machine, 1);
+      await lock.renew({ ttlMs: 15_000 });
+      if (world.random() < 0.5) await lock.renew({ ttlMs: 300_000 });
+      else lock = await client.adopt({ ...lock.detach(), ttlMs: 300_000 });
+      scene.locks.set(lock.lockToken, lock);
+      scene.count('late renewal');
+      await this.pause(world.between(0, 300_000), this.stopper.signal, lock.signal);
+    } finally {
+      await lock[Symbol.asyncDispose]();
+    }
   }
 
   private renew(lock: Lock, ttlMs: number): void {

@@ -10,6 +10,8 @@ import { ModelService } from '../model-service.ts';
 import { World } from '../model-world.ts';
 
 export const HOSTS = ['a', 'b'];
+/** How long programs run and faults occur. */
+export const RUN_MS = 30 * 60_000;
 
 const PROXY_RESPONSES: readonly HttpResponse[] = [
   { status: 404, text: '404 page not found' },
@@ -69,6 +71,13 @@ export class Scene {
     return machine;
   }
 
+  /** Delays what the machine sends in the next `ms`. Only the end of the run limits the delay. */
+  jam(machine: Machine, ms: number): void {
+    const { now, random } = this.world;
+    machine.jam = { endsAt: now + ms, deliversAt: Math.min(RUN_MS, now + 30_000 * (1 / random() - 1)) };
+    this.troubleUntil = Math.max(this.troubleUntil, now + ms);
+  }
+
   fault(): void {
     const { world, service, servers } = this;
     const machine = world.pick(this.machines.slice(-2));
@@ -78,6 +87,7 @@ export class Scene {
       block: () => machine.block(ms),
       sleep: () => machine.sleep(ms),
       cut: () => machine.cut(ms),
+      jam: () => this.jam(machine, ms),
       reset: () => machine.reset(),
       'slow connects': () => {
         machine.connectMs = world.between(2_000, 8_000);

@@ -7,12 +7,11 @@
 import { expect, test } from 'vitest';
 import type { OpenTransport } from '../../../src/client/index.ts';
 import { NAMES, Program, TRANSPORTS } from './program.ts';
-import { Scene } from './scene.ts';
+import { RUN_MS, Scene } from './scene.ts';
 
 const FIRST_SEED = Number(process.env['HOLDFAST_SEED'] ?? 1);
 const SEEDS = Number(process.env['HOLDFAST_SEEDS'] ?? 4);
 const MINUTE_MS = 60_000;
-const RUN_MS = 30 * MINUTE_MS;
 /** Longer than any fault, and than any TTL or wait that it leaves behind at the service. */
 const SETTLE_MS = 10 * MINUTE_MS;
 const PROGRAMS = 2;
@@ -25,6 +24,7 @@ const EVENTS = [
   'session',
   'watch',
   'continued wait',
+  'late renewal',
   'exit',
   'proxy',
   'unavailable',

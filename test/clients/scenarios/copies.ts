@@ -1,7 +1,7 @@
 /** Requests that are sent twice, and whose first copy arrives late. */
 import { expect } from 'vitest';
-import type { Client } from '../driver.ts';
-import { expectEndsFirst, scenario, type Scene, stage, until } from '../stage.ts';
+import type { Client, Held } from '../driver.ts';
+import { expectEndsFirst, scenario, type Scene, stage, until, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';
 
 const SHORT_MS = 300_000;
@@ -51,4 +51,29 @@ scenario('adopt sends a TTL only to change it, and then trusts the response', as
   const shorter = { ...handle, ttlMs: SHORT_MS };
   expect(await (await client.adopt(shorter)).detach()).toEqual(shorter);
   expect(await (await client.adopt({ ...handle, ttlMs: LONG_MS })).remainingMs()).toBeGreaterThan(SHORT_MS);
+});
+
+scenario('a release says "sent once" only if no copy of its acquire can arrive', async (scene) => {
+  const { witness, name } = scene;
+  const { tap, client } = await tapped(scene);
+  /** Returns the option of each copy of the release. */
+  const release = async (lock: Held): Promise<boolean[]> => {
+    tap.requests.length = 0;
+    await lock.release();
+    return tap.requests.filter(({ op }) => op === 'release').map(({ sentOnce }) => sentOnce === true);
+  };
+  const first = await client.acquire(name);
+  const waiting = client.acquire(name, WAIT);
+  await untilQueued(name, 1);
+  expect(await release(first)).toEqual([true]);
+  expect(await release(await waiting)).toEqual([true]);
+  expect(await release(await client.adopt((await witness.acquire(name)).detach()))).toEqual([false]);
+  expect(await release(await (await client.session()).acquire(name))).toEqual([false]);
+  void tap.withhold(({ op }) => op === 'acquire');
+  expect(await release(await client.acquire(name))).toEqual([false]);
+
+  const last = await client.acquire(name);
+  tap.isOldServer = true;
+  void tap.withhold(({ op }) => op === 'release');
+  expect(await release(last)).toEqual([true, false]);
 });

@@ -4,7 +4,12 @@ import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { cached } from '../../../src/cli/dev/programs/sources.ts';
 
-const PACKAGES = ['jest@30.5.2', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
+const PACKAGES = [
+  'jest@30.5.2',
+  'jest-environment-jsdom@30.5.2',
+  'publint@0.3.25',
+  '@arethetypeswrong/cli@0.18.5',
+];
 
 /** Returns the folder with the commands `jest`, `publint` and `attw`. */
 export async function provideNpmTools(): Promise<string> {

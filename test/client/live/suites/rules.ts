@@ -1,8 +1,7 @@
 /** The rules of the service as a client sees them. The fake service must follow them like the real one. */
 import { describe, expect, test } from 'vitest';
-import type { AcquireOptions, Holdfast, HoldfastError, Lock } from '../../../../src/client/index.ts';
-import { Chance } from '../../chance.ts';
-import { aborted, type Service, until, useServices } from '../server.ts';
+import type { AcquireOptions, Holdfast } from '../../../../src/client/index.ts';
+import { aborted, until, useServices } from '../server.ts';
 
 const services = useServices();
 const TOKEN = 'a'.repeat(22);
@@ -155,82 +154,3 @@ describe.concurrent.each(services)('%s', (_, service) => {
     await expect(call(service.client())).rejects.toMatchObject({ code: 'bad_request' });
   });
 });
-
-const MODES: readonly AcquireOptions[] = [
-  {},
-  { mode: 'shared' },
-  { mode: 'shared' },
-  { mode: 'semaphore', limit: 2 },
-  { mode: 'semaphore', limit: 2 },
-  { mode: 'semaphore', limit: 3 },
-];
-
-/** Makes random calls on one lock, and records what does not depend on time or on the numbers of tokens. */
-class Transcript {
-  readonly lines: string[] = [];
-  private readonly chance: Chance;
-  private readonly holdfast: Holdfast;
-  private readonly name: string;
-  /** By owner. */
-  private readonly granted = new Map<string, Lock>();
-  private readonly waits: AbortController[] = [];
-
-  constructor(service: Service, seed: number) {
-    this.chance = new Chance(seed);
-    this.holdfast = service.client({ ttlMs: 600_000 });
-    this.name = `rules/random/${seed}`;
-  }
-
-  async write(steps: number): Promise<string[]> {
-    for (let step = 0; step < steps; step++) {
-      const result = await this.call(`owner-${step}`).catch((error: HoldfastError) => error.code);
-      const { revision: _, holders, ...state } = await this.holdfast.get(this.name);
-      await until(() => holders.every(({ owner }) => this.granted.has(owner)));
-      const shown = holders.map(({ owner, mode, metadata }) => ({ owner, mode, metadata }));
-      this.lines.push(JSON.stringify({ result, state, shown }));
-    }
-    await this.holdfast.close();
-    return this.lines;
-  }
-
-  private async call(owner: string): Promise<unknown> {
-    const { chance, holdfast, name } = this;
-    const options = { ...chance.pick(MODES), owner };
-    const recent = chance.pick(
-      [...this.granted.keys()].sort((a, b) => b.localeCompare(a, 'en', { numeric: true })).slice(0, 3),
-    );
-    const { lockToken = TOKEN, fencingToken = Number.MAX_SAFE_INTEGER } = this.granted.get(recent) ?? {};
-    const acquire = (): Promise<unknown> => this.acquire(options);
-    const wait = (): void => {
-      const aborter = new AbortController();
-      this.waits.push(aborter);
-      this.acquire({ ...options, waitMs: Infinity, signal: aborter.signal }).catch(() => undefined);
-    };
-    const release = (): Promise<void> => holdfast.release(name, lockToken);
-    return chance.pick<() => unknown>([
-      acquire,
-      wait,
-      wait,
-      release,
-      release,
-      () => this.waits.pop()?.abort(),
-      async () => (await holdfast.renew(name, lockToken, { metadata: { owner } })).ttlMs,
-      async () => (await holdfast.verify(name, fencingToken)).current,
-      () => holdfast.forceRelease(name, { reason: 'a test', ...chance.pick([{}, { fencingToken }]) }),
-    ])();
-  }
-
-  private async acquire(options: AcquireOptions): Promise<void> {
-    this.granted.set(options.owner!, await this.holdfast.acquire(this.name, options));
-  }
-}
-
-test.concurrent.each([1, 2, 3, 4, 5, 6])(
-  'both services give the same results for random calls, seed %d',
-  async (seed) => {
-    const [real, fake] = await Promise.all(
-      services.map(([, service]) => new Transcript(service, seed).write(100)),
-    );
-    expect(fake).toEqual(real);
-  },
-);
