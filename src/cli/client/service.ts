@@ -2,6 +2,7 @@
 import { userInfo, hostname } from 'node:os';
 import { Holdfast, HoldfastError, LockHeldError, type LockMode } from '../../client/index.ts';
 import { urlsOf } from '../../client/holdfast.ts';
+import { systemHost } from '../../client/host.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { printable, quoted, showDuration } from './text.ts';
@@ -25,9 +26,18 @@ export function serviceOf(flags: ServiceFlags): Service {
 }
 
 /** @throws ConfigError: the address or the API key can't be used */
-export function openClient(flags: ServiceFlags): Holdfast {
+export function openClient(
+  flags: ServiceFlags,
+  say = (notice: string): void => void process.stderr.write(noticeLine(notice, flags.json)),
+): Holdfast {
   const servers = serversOf(flags);
-  return new Holdfast({ url: servers.map(({ url }) => url), apiKey: servers[0].apiKey });
+  const host = { ...systemHost(), warn: (message: string) => say(printable(message)) };
+  return new Holdfast({ url: servers.map(({ url }) => url), apiKey: servers[0].apiKey }, host);
+}
+
+/** A message for standard error that does not end the command. */
+export function noticeLine(notice: string, asJson = false): string {
+  return asJson ? `${JSON.stringify({ notice })}\n` : `holdfast: ${notice}\n`;
 }
 
 /**

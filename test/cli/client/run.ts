@@ -234,6 +234,22 @@ describe('holdfast run', () => {
     expect(await live.client().get('unread')).toMatchObject({ held: false });
   });
 
+  it.skipIf(!HAS_PROC)('ends leftovers and releases the lock while its standard error is full', async () => {
+    const workspace = newWorkspace();
+    // `yes` sleeps only once the pipe is full.
+    workspace.script('job', 'yes >&2 & await /proc/$!/stat "(yes) S"; echo full >log');
+    workspace.script(
+      'all',
+      'holdfast run clogged --ttl 1h -- ./job 2>&1 | { await go now; tail -n 1 >last; }',
+    );
+    const started = workspace.start('./all', []);
+    await until(() => workspace.read('log') !== '');
+    await using _ = await live.client().acquire('clogged', { waitMs: 60_000 });
+    workspace.script('go', 'now');
+    await started.exited;
+    expect(workspace.read('last')).toContain('processes that it left');
+  });
+
   it('finds orphans by their process group when it starts the command without a shell', async () => {
     const workspace = newWorkspace();
     workspace.script('a=b', '(sleep 600 & echo $! >orphan)');

@@ -15,6 +15,7 @@ import type { Selection } from './descendants.ts';
 import type { Ending } from '../ending.ts';
 import { Guarding } from './guarding.ts';
 import { type Inheritance, readInheritance } from './inheritance.ts';
+import { Notices } from './notices.ts';
 import { findProcess } from './process-table.ts';
 import { defaultOwner, explained, modeOf, openClient, type ServiceFlags } from '../service.ts';
 import { Signals } from './signals.ts';
@@ -58,8 +59,9 @@ interface Job {
 export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<never> {
   const inheritance = readInheritance(words);
   const session = findProcess(process.pid)?.session;
-  const client = openClient(flags);
-  const say = openNotices(flags.json);
+  const notices = new Notices(flags.json);
+  const { say } = notices;
+  const client = openClient(flags, say);
   const command = new Command(inheritance);
   const signals = new Signals(inheritance);
   let ending: Ending;
@@ -75,27 +77,19 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   } catch (error) {
     if (signals.withdrawal === undefined) {
       await signals.stop();
+      await notices.written;
       throw explained(error, flags.conflictExitCode);
     }
-    await Promise.race([client.close(), pause(RELEASE_MS)]);
+    await Promise.race([client.close({ graceMs: 0 }), pause(RELEASE_MS)]);
     ending = await signals.withdrawal;
   }
   await signals.stop();
+  await notices.written;
   signals.raise(ending);
   // At exit, Node would reset the terminal and the pipes to the modes that they had at startup. That would
   // undo what the command, or a pager later in the pipeline, has set.
   for (const fd of [0, 1, 2]) closeSync(fd);
   process.exit(ending.exitCode);
-}
-
-/** Standard error is shared with the command and the caller. */
-function openNotices(asJson = false): Say {
-  const stream = process.stderr as typeof process.stderr & { _handle?: { setBlocking?(is: boolean): void } };
-  // Node makes a pipe non-blocking, for all processes that write to it. Their writes would fail when it is full.
-  stream['_handle']?.setBlocking?.(true);
-  // A closed pipe or terminal must not end the process that renews the lock.
-  stream.on('error', () => {});
-  return (notice) => void stream.write(asJson ? `${JSON.stringify({ notice })}\n` : `holdfast: ${notice}\n`);
 }
 
 async function obtain(
