@@ -34,18 +34,6 @@ func (c *Client) Elect(ctx context.Context, name string, options ...AcquireOptio
 	return c.Acquire(ctx, name, append([]AcquireOption{Wait(Forever)}, options...)...)
 }
 
-// Adopt takes over a lock that a client has detached. If the lock has ended meanwhile, the error is
-// [ErrLockLost]. After any other error the handle stays valid.
-func (c *Client) Adopt(ctx context.Context, handle Handle) (*Lock, error) {
-	if err := checkString("the lock token of a handle", handle.LockToken, tokenBytesMax); err != nil {
-		return nil, err
-	}
-	return c.claim(ctx, call{
-		request:  request{Op: "renew", Name: handle.Name, LockToken: handle.LockToken, TTLMs: handle.TTLMs},
-		giveUpAt: time.Now().Add(c.conn.timeout),
-	})
-}
-
 func (c *Client) acquire(ctx context.Context, name string, t terms) (*Lock, error) {
 	now := time.Now()
 	k := call{request: t.request, giveUpAt: now.Add(t.wait + c.conn.timeout)}
@@ -53,15 +41,14 @@ func (c *Client) acquire(ctx context.Context, name string, t terms) (*Lock, erro
 	if t.wait > 0 {
 		k.waitUntil = now.Add(t.wait)
 	}
-	return c.claim(ctx, k)
+	return c.claim(ctx, &acquiring{call: k, session: t.session})
 }
 
-func (c *Client) claim(ctx context.Context, k call) (*Lock, error) {
-	if err := checkName(k.Name); err != nil {
+func (c *Client) claim(ctx context.Context, a *acquiring) (*Lock, error) {
+	if err := checkName(a.Name); err != nil && a.Op != "session.open" {
 		return nil, err
 	}
-	a := &acquiring{call: k, client: c, ctx: ctx}
-	a.done = a.responded
+	a.client, a.ctx, a.done = c, context.WithoutCancel(ctx), a.responded
 	err := c.await(ctx, func(finish func(*Error)) {
 		a.finish = finish
 		a.start(0)
@@ -72,8 +59,8 @@ func (c *Client) claim(ctx context.Context, k call) (*Lock, error) {
 	return a.lock, err
 }
 
-// acquiring is one acquire or adoption, from the call until the caller gets the lock. It runs with the
-// mutex held, so the lock is known before the next event about it is read.
+// acquiring is one acquire, adoption or opening of a session, until the caller gets the result. It runs
+// with the mutex held, so the lock is known before the next event about it is read.
 //
 //	sent ─ granted ─► the caller gets the lock
 //	  ▲ ├─ granted, but its time is over ─► released, and sent again
@@ -81,24 +68,44 @@ func (c *Client) claim(ctx context.Context, k call) (*Lock, error) {
 //	       rejected, cancelled, no response ─► an error, and whatever may be held is released
 type acquiring struct {
 	call
-	client *Client
-	ctx    context.Context
-	finish func(*Error)
-	lock   *Lock
+	client  *Client
+	ctx     context.Context
+	finish  func(*Error)
+	lock    *Lock
+	session *Lock  // of an acquire, or nil
+	handle  Handle // of an adoption
 }
 
 func (a *acquiring) start(pause time.Duration) {
-	if a.Op == "acquire" {
+	if a.hasSessionEnded() && !a.client.conn.isClosing {
+		a.finish(&Error{Code: "session_ended", Message: "the session has ended"})
+		return
+	}
+	switch a.Op {
+	case "acquire":
 		a.LockToken = newToken()
+	case "session.open":
+		a.SessionID = newToken()
 	}
 	a.sends = 0
 	a.client.conn.submit(&a.call, pause)
 }
 
-// letGo releases whatever the token may hold, or may get from a copy that is still on its way.
+func (a *acquiring) hasSessionEnded() bool {
+	return a.session != nil && a.session.check(time.Now()) == 0
+}
+
+// letGo releases whatever the token may hold, or may get from a copy that is still on its way. An
+// adoption leaves its claim held, and records the TTL that such a copy would set.
 func (a *acquiring) letGo() {
-	if a.Op == "acquire" && a.sends > 0 {
-		a.client.conn.abandon(a.Name, a.LockToken, millis(a.TTLMs))
+	switch {
+	case a.sends == 0:
+	case a.Op == "renew":
+		a.client.pending.add(a.LockToken, a.TTLMs)
+	case a.session != nil:
+		a.session.abandonMember(a.Name, a.LockToken)
+	default:
+		a.client.conn.abandon(a.Name, a.token(), millis(a.TTLMs))
 	}
 }
 
@@ -107,6 +114,8 @@ func (a *acquiring) responded(m *message, err *Error) {
 	case err != nil:
 		a.letGo()
 		a.finish(err)
+	case m.Code == "" && a.Op == "renew":
+		a.adopted(m)
 	case m.Code == "":
 		a.granted(m)
 	case m.Code == "not_held" && a.Op == "renew":
@@ -119,14 +128,34 @@ func (a *acquiring) responded(m *message, err *Error) {
 	}
 }
 
+// adopted sends the handle's TTL only if it differs: should this call fail, the next adopter can't know
+// of its copies.
+func (a *acquiring) adopted(m *message) {
+	// Only the newer of two locks with one token is renewed, so the older one must not be trusted.
+	if earlier := a.client.held[a.LockToken]; earlier != nil {
+		earlier.end("not_held")
+	}
+	if a.TTLMs != a.handle.TTLMs && m.TTLMs != a.handle.TTLMs {
+		a.TTLMs = a.handle.TTLMs
+		a.start(0)
+		return
+	}
+	a.client.pending.add(a.LockToken, a.handle.PendingTTLMs)
+	if a.sends > 1 {
+		a.client.pending.add(a.LockToken, a.TTLMs)
+	}
+	a.granted(m)
+}
+
 func (a *acquiring) granted(m *message) {
 	now := time.Now()
-	if timeLeft(deadlineOf(a.sentAt, m), now) >= usableMin {
-		a.lock = a.client.keep(a.ctx, &a.call, m)
+	if timeLeft(deadlineOf(a.sentAt, m, a.client.pending.of(a.LockToken)), now) >= usableMin && !a.hasSessionEnded() {
+		a.lock = a.client.keep(a, m)
 		a.finish(nil)
 		return
 	}
-	// This process or the response was delayed, and another client may hold the lock by now.
+	// This process or the response was delayed, and another client may hold the lock by now. Or the
+	// session has ended, which start reports.
 	a.letGo()
 	if now.Before(a.giveUpAt) {
 		a.start(0)

@@ -17,27 +17,35 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 )
 
 // Client talks to one Holdfast service over one WebSocket. It is safe for concurrent use.
 type Client struct {
-	conn *connection
+	conn         *connection
+	closing      context.Context // ends when Close is called
+	beginClosing context.CancelFunc
+	closeOnce    sync.Once
+
 	// These are guarded by conn.mu.
-	held map[string]*Lock // by lock token
+	held    map[string]*Lock // by lock token or session id
+	pending pendingTTLs
 	// The service keeps one watch per name and socket, and its events serve all watches of the name.
 	watches map[string][]*watch
 }
 
 // New returns a client for the service at url. It connects at its first call, and reconnects by itself.
 func New(url string, options ...Option) (*Client, error) {
-	s := &settings{timeout: defaultTimeout, logger: slog.Default(), continueAfter: continueAfter}
+	s := &settings{timeout: defaultTimeout, log: logQueue{logger: slog.Default()}, continueAfter: continueAfter}
 	for _, option := range append([]Option{WithURLs(url), WithAPIKey(""), WithDefaults(TTL(defaultTTL))}, options...) {
 		if err := option(s); err != nil {
 			return nil, err
 		}
 	}
 	c := &Client{held: map[string]*Lock{}, watches: map[string][]*watch{}}
+	c.pending.byToken = map[string]time.Duration{}
+	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
 	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())
 	return c, nil
@@ -61,20 +69,6 @@ func (c *Client) Get(ctx context.Context, name string) (State, error) {
 func (c *Client) Verify(ctx context.Context, name string, fencingToken uint64) (bool, error) {
 	response, err := c.query(ctx, request{Op: "verify", Name: name, FencingToken: fencingToken})
 	return err == nil && response.Current, err
-}
-
-// Close fails open calls with [ErrClosed], ends and releases held locks, and disconnects. It waits for
-// the releases for at most half a second. No goroutine of the client outlives it. The error is always nil.
-func (c *Client) Close() error {
-	c.conn.mu.Lock()
-	c.conn.beginClosing()
-	for _, lock := range c.held {
-		lock.end("closed")
-		lock.discard()
-	}
-	c.conn.mu.Unlock()
-	c.conn.close()
-	return nil
 }
 
 func (c *Client) query(ctx context.Context, r request) (*message, error) {
@@ -110,13 +104,15 @@ func (c *Client) await(ctx context.Context, start func(finish func(*Error)), can
 		return err.orNil()
 	case <-ctx.Done():
 	}
+	// The context is the caller's code, so it must not run under the mutex.
+	ended := ctx.Err()
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
 	if len(result) > 0 {
 		return (<-result).orNil()
 	}
 	cancel()
-	return ctx.Err()
+	return ended
 }
 
 func (c *Client) linked() {
@@ -141,6 +137,9 @@ func (c *Client) event(m *message) {
 	case m.Event == "lost":
 		if lock := c.held[m.LockToken]; lock != nil {
 			lock.end(m.Reason)
+			if lock.session != nil && m.Reason != "forced" {
+				lock.session.end(m.Reason)
+			}
 		}
 	case m.Event == "changed" || (m.Code != "" && m.Name != ""):
 		for _, w := range c.watches[m.Name] {
@@ -148,7 +147,7 @@ func (c *Client) event(m *message) {
 		}
 	case m.Code != "":
 		// A watch that was in place has failed, and the service does not say which.
-		c.conn.logger.Warn("holdfast: the service reported an error without a request", "error", errorOf(m))
+		c.conn.log.add(slog.LevelWarn, "the service reported an error without a request", "error", errorOf(m))
 		for _, watches := range c.watches {
 			watches[0].resendAt = time.Now().Add(retryMin)
 		}

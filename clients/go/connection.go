@@ -15,6 +15,7 @@ type call struct {
 	request
 	giveUpAt  time.Time
 	waitUntil time.Time // zero: it does not wait
+	isFinal   bool      // a closing client still sends it
 	// done gets the final response, which may have an error code, or why there is none.
 	// It is called with the connection's mutex held.
 	done func(*message, *Error)
@@ -85,7 +86,7 @@ func (c *connection) spawn(run func()) {
 // ---- calls
 
 func (c *connection) submit(k *call, pause time.Duration) {
-	if c.ctx.Err() != nil || (c.isClosing && k.Op != "release") {
+	if c.ctx.Err() != nil || (c.isClosing && !k.isFinal) {
 		k.done(nil, closedError())
 		return
 	}
@@ -150,14 +151,15 @@ func (c *connection) calls() []*call {
 	return calls
 }
 
-// abandon ends any claim or wait of the token in the background, for as long as a claim could last.
+// abandon ends any claim, wait or session of the token in the background, for as long as a claim could last.
 func (c *connection) abandon(name, token string, ttl time.Duration) {
 	c.submit(&call{
-		request:  request{Op: "release", Name: name, LockToken: token},
+		request:  releaseOf(name, token),
+		isFinal:  true,
 		giveUpAt: time.Now().Add(max(c.timeout, ttl)),
 		done: func(_ *message, err *Error) {
 			if err != nil && c.ctx.Err() == nil {
-				c.logger.Warn("holdfast: a lock may stay held until its TTL ends", "lock", name, "error", err)
+				c.log.add(slog.LevelWarn, "a lock may stay held until its TTL ends", "lock", name, "error", err)
 			}
 		},
 	}, 0)
@@ -223,7 +225,7 @@ func (c *connection) retry(k *call, m *message) bool {
 	}
 	k.rejection, k.resendAt = errorOf(m), now.Add(pause)
 	k.retries++
-	c.logger.Debug("holdfast: retrying", "op", k.Op, "lock", k.Name, "error", k.rejection)
+	c.log.add(slog.LevelDebug, "retrying", "op", k.Op, "lock", k.Name, "error", k.rejection)
 	hasOthers := len(c.urls) > 1
 	isCutOff := hasOthers && (m.Code == "shard_unavailable" || m.Code == "outcome_unknown")
 	if m.Code == "draining" || (isCutOff && now.Sub(c.avoidedAt) > avoidInterval) {
@@ -325,7 +327,7 @@ func (c *connection) report(err *Error) {
 	if c.trouble != nil {
 		level = slog.LevelDebug
 	}
-	c.logger.Log(c.ctx, level, "holdfast: reconnecting", "error", err)
+	c.log.add(level, "reconnecting", "error", err)
 	c.trouble = err
 }
 
@@ -419,7 +421,7 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 func (c *connection) beginClosing() {
 	c.isClosing = true
 	for _, k := range c.calls() {
-		if k.Op != "release" {
+		if !k.isFinal {
 			c.finish(k, nil, closedError())
 		}
 	}

@@ -43,7 +43,8 @@ type Error struct {
 	// Holder is the oldest holder of a lock that is held. It is nil during a lock delay.
 	Holder      *Holder
 	QueueLength int
-	// Reason says why a lock is not held: "expired", "forced", "not_held", "closed", "released" or "detached".
+	// Reason says why a lock is not held: "expired", "forced", "not_held", "session_ended", "closed",
+	// "released" or "detached".
 	Reason string
 	// RequestID finds a failure of the service in its log.
 	RequestID string
@@ -102,7 +103,11 @@ func heldError(m *message, name string, hasWaited bool) *Error {
 }
 
 func lostError(name, reason string, cause *Error) *Error {
-	text := fmt.Sprintf("the lock %q is not held any more: %s", name, strings.ReplaceAll(reason, "_", " "))
+	text := fmt.Sprintf("the lock %q is not held any more: ", name)
+	if name == "" {
+		text = "the session is over: "
+	}
+	text += strings.ReplaceAll(reason, "_", " ")
 	err := &Error{Code: "lock_lost", Message: text, Reason: reason}
 	if cause != nil {
 		err.Message += ": " + cause.Message

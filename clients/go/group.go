@@ -41,9 +41,9 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, options ...Acqu
 		}
 		g.locks = append(g.locks, byName[name])
 	}
-	if err == nil {
-		// One lock may have been lost during the wait for another.
-		err = g.Err()
+	// One lock may have been lost during the wait for another.
+	for i := 0; err == nil && i < len(g.locks); i++ {
+		err = g.locks[i].err()
 	}
 	if err != nil {
 		if results := g.beginRelease(); !errors.Is(err, ErrUnavailable) {
@@ -87,6 +87,9 @@ func (g *Group) Format(f fmt.State, _ rune) {
 
 // Context is like [Lock.Context]. It is cancelled as soon as one of the locks ends.
 func (g *Group) Context() context.Context {
+	for _, lock := range g.locks {
+		lock.isInUse.Store(true)
+	}
 	return checkedContext{g.ctx, g.Remaining}
 }
 

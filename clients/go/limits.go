@@ -21,6 +21,9 @@ const (
 	defaultTimeout = 10 * time.Second
 	timeoutMin     = 100 * time.Millisecond
 	timeoutMax     = 24 * time.Hour
+	// defaultGrace is well within the time that supervisors give a process to stop.
+	defaultGrace = 2 * time.Second
+	graceMax     = 24 * time.Hour
 )
 
 // How long a lock is trusted.
@@ -34,6 +37,10 @@ const (
 	// renewalJitter is a share of the renewal interval. Locks that were acquired together don't
 	// always renew together.
 	renewalJitter = 0.1
+	// The pending TTLs of so many recent claims are remembered, besides those of held locks.
+	pendingTokensMax = 10_000
+	// So many locks of a session are verified after one keep-alive, if they get no events.
+	verifiesMax = 100
 )
 
 // The connection.
@@ -47,6 +54,8 @@ const (
 	silence = 2 * time.Second
 	// A silent link or attempt is closed after patienceMin, or after the timeout if that is longer.
 	patienceMin = 10 * time.Second
+	// nextAddressAfter is how long an address of a host name may be silent before the next is tried too.
+	nextAddressAfter = 250 * time.Millisecond
 	// attemptsMax limits the open attempts to connect to one URL.
 	attemptsMax = 4
 	backoffMin  = 100 * time.Millisecond
@@ -65,6 +74,12 @@ const (
 	continueAfter = 4 * time.Minute
 	// finishTime is how long Close, or a Release whose context has ended, waits for releases.
 	finishTime = 500 * time.Millisecond
+	// gracePoll is how often Close checks whether the holders have released.
+	gracePoll = 5 * time.Millisecond
+	// flushTime is how long Close waits for the log handler.
+	flushTime = 100 * time.Millisecond
+	// logRecordsMax limits the records that wait for a slow log handler.
+	logRecordsMax = 1_000
 	// newTokenTime is how long a token function has to replace a token that is no longer accepted.
 	newTokenTime = 5 * time.Second
 	// So many requests of the greatest length fit into the service's frame of 1 MiB.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -28,26 +27,16 @@ type link struct {
 
 // openLink returns once the server has responded to a ping.
 func openLink(ctx context.Context, s *settings, url string) (*link, *Error) {
-	key, err := s.key(ctx)
-	if err != nil {
-		return nil, unavailable("the token function failed: %w", err)
+	header, failure := s.header(ctx)
+	if failure != nil {
+		return nil, failure
 	}
-	key, invalid := headerValueOf("the result of the token function", key)
-	if invalid != nil {
-		return nil, invalid
-	}
-	header := http.Header{}
-	if key != "" {
-		header.Set("Authorization", "Bearer "+key)
-	}
-	transport := &http.Transport{DialContext: (&net.Dialer{}).DialContext, TLSClientConfig: s.tls}
-	defer transport.CloseIdleConnections()
-	// A proxy's redirect, such as to a login page, must not get the key.
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	client := s.httpClient()
+	defer client.CloseIdleConnections()
 	socket, response, err := websocket.Dial(ctx, url, &websocket.DialOptions{
-		HTTPClient:   &http.Client{Transport: transport, CheckRedirect: stay},
+		HTTPClient:   client,
 		HTTPHeader:   header,
-		Subprotocols: []string{"holdfast.v1.json"},
+		Subprotocols: []string{protocolV11, protocolV1},
 	})
 	if err != nil {
 		if response != nil && response.Body != nil {
@@ -77,6 +66,7 @@ func (l *link) greet(ctx context.Context) error {
 
 // send queues a request. Requests that queue up while a frame is written share the next one.
 func (l *link) send(r request) {
+	r.SentOnce = r.SentOnce && l.socket.Subprotocol() == protocolV11
 	l.mu.Lock()
 	l.unsent = append(l.unsent, r)
 	l.mu.Unlock()
@@ -141,8 +131,8 @@ func brokenError(url string, cause error) *Error {
 
 // rejectionOf takes only Holdfast's own response as final. Whatever a proxy says may change.
 func rejectionOf(url string, response *http.Response) *Error {
-	// The library has read the start of the body into memory.
-	body, _ := io.ReadAll(response.Body)
+	// A body that can't be read is no problem document.
+	body, _ := io.ReadAll(io.LimitReader(response.Body, receivedBytesMax))
 	var problem message
 	if json.Unmarshal(body, &problem) == nil && problem.Type == "urn:holdfast:error:"+problem.Code {
 		return errorOf(&problem)

@@ -3,7 +3,7 @@ package holdfast
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,6 +17,11 @@ type Lock struct {
 	ttl          time.Duration
 	ctx          context.Context
 	cancel       context.CancelCauseFunc
+	pendingTTL   time.Duration // that a late renewal may still set, or Forever
+	session      *Lock         // nil if the lock renews itself
+	grantedAt    time.Time
+	wasSentOnce  bool        // no copy of the acquire can still arrive
+	isInUse      atomic.Bool // the holder has checked for a loss, so Close waits for it
 
 	// These are guarded by the connection's mutex.
 	deadline      time.Time
@@ -25,14 +30,8 @@ type Lock struct {
 	failure       *Error // of the last renewal
 	ended         string // the reason; empty while the lock is held
 	isReleaseSent bool
-}
-
-// Handle is a detached lock. As JSON it is the same in every client. It has the secret lock token.
-type Handle struct {
-	Name         string `json:"name"`
-	LockToken    string `json:"lockToken"`
-	FencingToken uint64 `json:"fencingToken"`
-	TTLMs        int64  `json:"ttlMs"`
+	members       map[*Lock]bool // the held locks of a session
+	verifiedAt    time.Time
 }
 
 // Name returns the name of the lock.
@@ -54,11 +53,13 @@ func (l *Lock) Format(f fmt.State, _ rune) {
 // [ErrLockLost] when the lock can't be trusted any more, and without a cause when the lock is released
 // or detached. It has the values of the context that acquired the lock, but not its deadline.
 func (l *Lock) Context() context.Context {
+	l.isInUse.Store(true)
 	return checkedContext{l.ctx, l.Remaining}
 }
 
 // Remaining returns for how long the lock can be trusted without another renewal, or 0.
 func (l *Lock) Remaining() time.Duration {
+	l.isInUse.Store(true)
 	l.client.conn.mu.Lock()
 	defer l.client.conn.mu.Unlock()
 	return l.check(time.Now())
@@ -66,6 +67,11 @@ func (l *Lock) Remaining() time.Duration {
 
 // Err returns nil if the lock can be trusted now. Otherwise the error is [ErrLockLost], with the reason.
 func (l *Lock) Err() error {
+	l.isInUse.Store(true)
+	return l.err()
+}
+
+func (l *Lock) err() error {
 	l.client.conn.mu.Lock()
 	defer l.client.conn.mu.Unlock()
 	if l.check(time.Now()) > 0 {
@@ -83,16 +89,22 @@ func (l *Lock) Release(ctx context.Context) error {
 	return awaitRelease(ctx, l.beginRelease())
 }
 
-// Detach stops the renewals and leaves the lock held. Another client must call [Client.Adopt] before
-// the TTL ends.
-func (l *Lock) Detach() (Handle, error) {
-	l.client.conn.mu.Lock()
-	defer l.client.conn.mu.Unlock()
-	if l.check(time.Now()) == 0 {
-		return Handle{}, lostError(l.name, l.ended, l.failure)
+// Downgrade turns an exclusive lock into a shared one without releasing it. Readers may get the lock as
+// soon as it is called, even if it fails, so finish writing first.
+func (l *Lock) Downgrade(ctx context.Context) error {
+	if err := l.err(); err != nil {
+		return err
 	}
-	l.end("detached")
-	return Handle{l.name, l.token, l.fencingToken, l.ttl.Milliseconds()}, nil
+	m, err := l.client.query(ctx, request{Op: "downgrade", Name: l.name, LockToken: l.token})
+	if m != nil && m.isGone() {
+		l.client.conn.mu.Lock()
+		l.end(m.Code)
+		l.client.conn.mu.Unlock()
+	}
+	if lost := l.err(); lost != nil {
+		return lost
+	}
+	return err
 }
 
 // checkedContext reads the clock, because after a pause of the process the caller may run before the
@@ -113,7 +125,6 @@ func (c checkedContext) Err() error {
 }
 
 func (c checkedContext) check() {
-	// Client.await reads a context that has ended with the mutex held, which remaining would lock again.
 	if c.Context.Err() == nil {
 		c.remaining()
 	}
@@ -136,16 +147,17 @@ func (l *Lock) beginRelease() <-chan *Error {
 	}
 	l.end("released")
 	l.isReleaseSent = true
-	k := &call{request: request{Op: "release", Name: l.name, LockToken: l.token}, giveUpAt: now.Add(conn.timeout)}
+	k := &call{request: releaseOf(l.name, l.token), giveUpAt: now.Add(conn.timeout), isFinal: true}
+	k.SentOnce = l.wasSentOnce
 	k.done = func(m *message, err *Error) {
-		if err == nil && m.Code != "" && m.Code != "not_held" {
+		if err == nil && m.Code != "" && !m.isGone() {
 			err = errorOf(m)
 		}
 		if err != nil && err.Retryable {
-			conn.abandon(l.name, l.token, l.ttl)
+			l.abandon()
 		}
 		// Otherwise an earlier copy, or the TTL, may have ended the claim after the work was done.
-		if err == nil && m.Code == "not_held" && k.sends == 1 && timeLeft(l.deadline, time.Now()) > 0 {
+		if err == nil && m.isGone() && k.sends == 1 && timeLeft(l.deadline, time.Now()) > 0 {
 			l.ended = m.Code
 			err = lostError(l.name, l.ended, nil)
 		}
@@ -174,112 +186,4 @@ func awaitRelease(ctx context.Context, results ...<-chan *Error) error {
 		}
 	}
 	return first.orNil()
-}
-
-// ---- the rest needs the connection's mutex
-
-// deadlineOf returns until when a claim can be trusted. The service starts the TTL between the request
-// and its response. The client counts from the request, so it never stops later.
-func deadlineOf(sentAt time.Time, m *message) time.Time {
-	promised := millis(m.WaitedMs + m.ExpiresInMs)
-	return sentAt.Add(promised - promised/marginDivisor - margin)
-}
-
-// timeLeft also reads the wall clock, because the monotonic one may stop while the machine sleeps.
-func timeLeft(deadline, now time.Time) time.Duration {
-	return min(deadline.Sub(now), deadline.Round(0).Sub(now))
-}
-
-func (c *Client) keep(ctx context.Context, k *call, m *message) *Lock {
-	// Only the newer of two locks with one token is renewed, so the older one must not be trusted.
-	if earlier := c.held[k.LockToken]; earlier != nil {
-		earlier.end("not_held")
-	}
-	l := &Lock{client: c, name: k.Name, token: k.LockToken, fencingToken: m.FencingToken, ttl: millis(m.TTLMs)}
-	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	l.prolong(k, m)
-	c.held[l.token] = l
-	return l
-}
-
-func (l *Lock) prolong(k *call, m *message) {
-	l.deadline = deadlineOf(k.sentAt, m)
-	interval := float64(millis(m.ExpiresInMs)) / 3 * (1 - renewalJitter*rand.Float64())
-	l.renewAt = k.sentAt.Add(millis(m.WaitedMs) + time.Duration(interval))
-}
-
-// check ends the lock if its deadline has passed, and returns the time left.
-func (l *Lock) check(now time.Time) time.Duration {
-	if left := timeLeft(l.deadline, now); l.ended == "" && left > 0 {
-		return left
-	}
-	l.end("expired")
-	return 0
-}
-
-func (l *Lock) isLost() bool {
-	return l.ended != "" && l.ended != "released" && l.ended != "detached"
-}
-
-func (l *Lock) end(reason string) {
-	if l.ended != "" {
-		return
-	}
-	l.ended = reason
-	delete(l.client.held, l.token)
-	if l.renewal != nil {
-		l.client.conn.forget(l.renewal)
-		if l.failure == nil {
-			l.failure = l.client.conn.timeoutOf(l.renewal)
-		}
-	}
-	if reason != "expired" {
-		l.failure = nil
-	}
-	if l.isLost() {
-		l.cancel(ErrLockLost)
-	} else {
-		l.cancel(nil)
-	}
-}
-
-// discard releases in the background. The service may keep a claim for longer than it was trusted.
-func (l *Lock) discard() {
-	if !l.isReleaseSent && l.ended != "detached" {
-		l.isReleaseSent = true
-		l.client.conn.abandon(l.name, l.token, l.ttl)
-	}
-}
-
-// tick returns the time left.
-func (l *Lock) tick(now time.Time) time.Duration {
-	left := l.check(now)
-	if left > 0 && l.renewal == nil && !now.Before(l.renewAt) {
-		r := request{Op: "renew", Name: l.name, LockToken: l.token}
-		l.renewal = &call{request: r, giveUpAt: l.deadline, done: l.renewed}
-		l.client.conn.submit(l.renewal, 0)
-	}
-	return left
-}
-
-func (l *Lock) renewed(m *message, err *Error) {
-	now := time.Now()
-	// A response after the deadline does not revive the lock.
-	left := l.check(now)
-	k := l.renewal
-	l.renewal = nil
-	switch {
-	case left == 0:
-	case err == nil && m.Code == "":
-		l.failure = nil
-		l.prolong(k, m)
-	case err == nil && m.Code == "not_held":
-		l.end(m.Code)
-	default:
-		// The claim may still hold, so it is tried again until the deadline.
-		if l.failure = err; err == nil {
-			l.failure = errorOf(m)
-		}
-		l.renewAt = now.Add(max(retryMin, left/3))
-	}
 }

@@ -21,7 +21,8 @@ type AcquireOption func(*terms) error
 // terms are the options of an acquire.
 type terms struct {
 	request
-	wait time.Duration
+	wait    time.Duration
+	session *Lock
 }
 
 // TTL sets how long the service keeps the lock after the last renewal: 1 s to 24 h. The default is 30 s.
@@ -111,6 +112,8 @@ func (t terms) resolve(options []AcquireOption) (terms, error) {
 	switch {
 	case err != nil:
 		return t, err
+	case t.session != nil && t.TTLMs > 0:
+		return t, badRequest("a lock in a session has the session's TTL")
 	case t.Limit == 0 && t.Permits > 0:
 		return t, badRequest("Permits needs Semaphore")
 	case t.Limit == 0:
@@ -137,7 +140,7 @@ type settings struct {
 	keyCanChange  bool
 	tls           *tls.Config
 	timeout       time.Duration
-	logger        *slog.Logger
+	log           logQueue
 	defaults      terms
 	continueAfter time.Duration
 }
@@ -173,8 +176,8 @@ func WithAPIKey(key string) Option {
 }
 
 // WithTokenFunc sets a function that returns the current access token. The client calls it for each
-// attempt to connect, also concurrently, so it should cache its token. It must return when its
-// context ends.
+// attempt to connect and each HTTP request, also concurrently, so it should cache its token. It must
+// return when its context ends.
 func WithTokenFunc(token func(context.Context) (string, error)) Option {
 	return func(s *settings) error {
 		if token == nil {
@@ -205,12 +208,13 @@ func WithTimeout(timeout time.Duration) Option {
 }
 
 // WithLogger sets where reconnects and failed background releases are logged. The default is [slog.Default].
+// The handler runs on a goroutine of its own, and records are dropped if it stays blocked.
 func WithLogger(logger *slog.Logger) Option {
 	return func(s *settings) error {
 		if logger == nil {
 			return badRequest("the logger is nil")
 		}
-		s.logger = logger
+		s.log.logger = logger
 		return nil
 	}
 }
@@ -251,7 +255,7 @@ func headerValueOf(what, key string) (string, *Error) {
 	return key, nil
 }
 
-func checkRange[T int | time.Duration](what string, value, least, most T) error {
+func checkRange[T int | int64 | time.Duration](what string, value, least, most T) error {
 	if value < least || value > most {
 		return badRequest("%s must be from %v to %v, not %v", what, least, most, value)
 	}

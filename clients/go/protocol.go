@@ -1,16 +1,25 @@
 package holdfast
 
 import (
+	"cmp"
 	"encoding/json"
 	"time"
 )
 
-// request is a request of the protocol holdfast.v1.json.
+// The client prefers v1.1, which adds sentOnce.
+const (
+	protocolV1  = "holdfast.v1.json"
+	protocolV11 = "holdfast.v1.1.json"
+)
+
+// request is a request of the JSON protocol.
 type request struct {
 	ID           uint64          `json:"id"`
 	Op           string          `json:"op"`
 	Name         string          `json:"name,omitempty"`
 	LockToken    string          `json:"lockToken,omitempty"`
+	SentOnce     bool            `json:"sentOnce,omitempty"`
+	SessionID    string          `json:"sessionId,omitempty"`
 	FencingToken uint64          `json:"fencingToken,omitempty"`
 	TTLMs        int64           `json:"ttlMs,omitempty"`
 	WaitMs       int64           `json:"waitMs,omitempty"`
@@ -20,6 +29,19 @@ type request struct {
 	Permits      int             `json:"permits,omitempty"`
 	Owner        string          `json:"owner,omitempty"`
 	Metadata     json.RawMessage `json:"metadata,omitempty"`
+}
+
+// releaseOf returns the request that ends a claim or a wait, or a session if there is no name.
+func releaseOf(name, token string) request {
+	if name == "" {
+		return request{Op: "session.end", SessionID: token}
+	}
+	return request{Op: "release", Name: name, LockToken: token}
+}
+
+// token returns the secret of the claim or session that the request is about.
+func (r *request) token() string {
+	return cmp.Or(r.LockToken, r.SessionID)
 }
 
 // ping has an id that no call has. The id null of a message also reads as 0.
@@ -90,6 +112,10 @@ type State struct {
 
 func (h holderMessage) holder() Holder {
 	return Holder{h.Owner, h.FencingToken, h.Mode, max(1, h.Permits), millis(h.ExpiresInMs), h.Metadata}
+}
+
+func (m *message) isGone() bool {
+	return m.Code == "not_held" || m.Code == "session_ended"
 }
 
 func (m *message) state() State {

@@ -90,7 +90,7 @@ func (s *service) client(options ...Option) *Client {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(func() { client.Close() })
+	s.t.Cleanup(func() { client.Shutdown(Grace(0)) })
 	return client
 }
 

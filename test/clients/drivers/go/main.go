@@ -17,7 +17,9 @@ import (
 
 type command struct {
 	ID, Target                            int
-	Op, Name, Owner                       string
+	Release                               *bool
+	GraceMs                               *time.Duration
+	Op, Name, Owner, Prefix, Reason       string
 	APIKey, TokenFile, CAFile             string
 	URLs, Names                           []string
 	TimeoutMs, TTLMs, WaitMs, LockDelayMs time.Duration
@@ -36,6 +38,18 @@ type held interface {
 	Err() error
 	Release(context.Context) error
 }
+
+// locker is a client or a session.
+type locker interface {
+	Acquire(context.Context, string, ...holdfast.AcquireOption) (*holdfast.Lock, error)
+	TryAcquire(context.Context, string, ...holdfast.AcquireOption) (*holdfast.Lock, bool, error)
+	Elect(context.Context, string, ...holdfast.AcquireOption) (*holdfast.Lock, error)
+	AcquireAll(context.Context, []string, ...holdfast.AcquireOption) (*holdfast.Group, error)
+}
+
+type session struct{ *holdfast.Session }
+
+func (s session) Release(ctx context.Context) error { return s.End(ctx) }
 
 var objects, cancels sync.Map
 
@@ -79,7 +93,20 @@ func perform(ctx context.Context, c command) (any, error) {
 		state, err, _ := target.(func() (holdfast.State, error, bool))()
 		return describeState(state, err)
 	case "close":
-		return nil, client.Close()
+		return nil, shutDown(client, c)
+	case "session":
+		opened, err := client.Session(ctx, holdfast.TTL(c.TTLMs*time.Millisecond), holdfast.Owner(c.Owner))
+		objects.Store(c.ID, session{opened})
+		return []uint64{}, err
+	case "list":
+		return list(ctx, client, c)
+	case "forceRelease":
+		if c.FencingToken > 0 {
+			return 1, client.ForceReleaseClaim(ctx, c.Name, c.Reason, c.FencingToken)
+		}
+		return client.ForceRelease(ctx, c.Name, c.Reason)
+	case "downgrade":
+		return nil, target.(*holdfast.Lock).Downgrade(ctx)
 	case "remaining":
 		return target.(held).Remaining().Seconds() * 1000, nil
 	case "lost":
@@ -90,7 +117,30 @@ func perform(ctx context.Context, c command) (any, error) {
 	case "detach":
 		return target.(*holdfast.Lock).Detach()
 	}
-	return hold(ctx, client, c)
+	return hold(ctx, target.(locker), c)
+}
+
+func shutDown(client *holdfast.Client, c command) error {
+	var options []holdfast.CloseOption
+	if c.GraceMs != nil {
+		options = append(options, holdfast.Grace(*c.GraceMs*time.Millisecond))
+	}
+	if c.Release != nil && !*c.Release {
+		options = append(options, holdfast.LeaveLocks())
+	}
+	return client.Shutdown(options...)
+}
+
+func list(ctx context.Context, client *holdfast.Client, c command) ([]fields, error) {
+	states := []fields{}
+	for state, err := range client.List(ctx, holdfast.Filter{Prefix: c.Prefix, Owner: c.Owner, PageSize: c.Limit}) {
+		described, err := describeState(state, err)
+		if err != nil {
+			return nil, err
+		}
+		states = append(states, described)
+	}
+	return states, nil
 }
 
 func open(c command) error {
@@ -115,13 +165,14 @@ func open(c command) error {
 	return err
 }
 
-func hold(ctx context.Context, client *holdfast.Client, c command) (tokens []uint64, err error) {
-	options := []holdfast.AcquireOption{holdfast.TTL(c.TTLMs * time.Millisecond), holdfast.Owner(c.Owner)}
+func hold(ctx context.Context, client locker, c command) (tokens []uint64, err error) {
+	options := []holdfast.AcquireOption{holdfast.Owner(c.Owner)}
 	addIf := func(isSet bool, option holdfast.AcquireOption) {
 		if isSet {
 			options = append(options, option)
 		}
 	}
+	addIf(c.TTLMs > 0, holdfast.TTL(c.TTLMs*time.Millisecond))
 	addIf(c.WaitMs > 0, holdfast.Wait(c.WaitMs*time.Millisecond))
 	addIf(c.LockDelayMs > 0, holdfast.LockDelay(c.LockDelayMs*time.Millisecond))
 	addIf(c.Shared, holdfast.Shared())
@@ -137,7 +188,7 @@ func hold(ctx context.Context, client *holdfast.Client, c command) (tokens []uin
 	case "elect":
 		lock, err = client.Elect(ctx, c.Name, options...)
 	case "adopt":
-		lock, err = client.Adopt(ctx, c.Handle)
+		lock, err = client.(*holdfast.Client).Adopt(ctx, c.Handle)
 	case "acquireAll":
 		group, err := client.AcquireAll(ctx, c.Names, options...)
 		if err != nil {

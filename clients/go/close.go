@@ -1,0 +1,102 @@
+package holdfast
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// A CloseOption changes how [Client.Shutdown] ends held locks.
+type CloseOption func(*closeTerms)
+
+type closeTerms struct {
+	grace       time.Duration
+	hasGrace    bool
+	leavesLocks bool
+}
+
+// Grace sets how long the holders of all locks and sessions have to stop their work and release: at
+// most 24 h.
+func Grace(grace time.Duration) CloseOption {
+	return func(t *closeTerms) { t.grace, t.hasGrace = grace, true }
+}
+
+// LeaveLocks lets locks and sessions expire instead of releasing them. It makes the default [Grace] 0.
+func LeaveLocks() CloseOption {
+	return func(t *closeTerms) { t.leavesLocks = true }
+}
+
+// Close fails open calls with [ErrClosed], and cancels the contexts of all locks and sessions. Holders
+// that have ever called Context, Err or Remaining then have 2 s to stop their work and release. After
+// that, Close releases the rest and disconnects, within about half a second.
+//
+// Only a log handler or token function that blocks outlives it. The error is always nil.
+func (c *Client) Close() error {
+	return c.Shutdown()
+}
+
+// Shutdown is [Client.Close] with options. It fails only if an option is invalid. Later calls wait for
+// the first one.
+func (c *Client) Shutdown(options ...CloseOption) error {
+	var t closeTerms
+	for _, option := range options {
+		option(&t)
+	}
+	if !t.hasGrace && !t.leavesLocks {
+		t.grace = defaultGrace
+	}
+	if err := checkRange("Grace", t.grace, 0, graceMax); err != nil {
+		return err
+	}
+	c.closeOnce.Do(func() { c.shutDown(t) })
+	return nil
+}
+
+func (c *Client) shutDown(t closeTerms) {
+	c.beginClosing()
+	c.conn.mu.Lock()
+	c.conn.beginClosing()
+	held := slices.Collect(maps.Values(c.held))
+	for _, lock := range held {
+		lock.end("closed")
+	}
+	isUnused := func(l *Lock) bool { return !t.hasGrace && !l.isInUse.Load() }
+	c.awaitHolders(slices.DeleteFunc(slices.Clone(held), isUnused), time.Now().Add(t.grace))
+	for _, lock := range held {
+		if !t.leavesLocks && lock.session == nil {
+			lock.discard()
+		}
+	}
+	c.conn.mu.Unlock()
+	c.conn.close()
+	c.conn.log.flush()
+}
+
+// awaitHolders needs the mutex, and unlocks it while it waits. It renews the claims, because a TTL
+// may be shorter than the grace.
+func (c *Client) awaitHolders(awaited []*Lock, giveUpAt time.Time) {
+	renewals := map[*Lock]*call{}
+	for now := time.Now(); len(awaited) > 0 && now.Before(giveUpAt); now = time.Now() {
+		for _, l := range awaited {
+			if l.session != nil {
+				l = l.session
+			}
+			if now.Before(l.renewAt) {
+				continue
+			}
+			if renewals[l] == nil {
+				// The lock is lost already, so the response changes nothing.
+				renewals[l] = &call{request: l.renewRequest(), giveUpAt: giveUpAt, isFinal: true, done: func(*message, *Error) {}}
+			}
+			l.renewAt = now.Add(min(l.ttl, l.pendingTTL) / 3)
+			c.conn.submit(renewals[l], 0)
+		}
+		c.conn.mu.Unlock()
+		time.Sleep(gracePoll)
+		c.conn.mu.Lock()
+		awaited = slices.DeleteFunc(awaited, func(l *Lock) bool { return l.isReleaseSent })
+	}
+	for _, k := range renewals {
+		c.conn.forget(k)
+	}
+}

@@ -1,0 +1,118 @@
+package holdfast
+
+// The caller's code and the network may hang or fail. Neither may keep a lock trusted.
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestABlockedLogAndTokenFunctionDelayNeitherTheLossNorClose(t *testing.T) {
+	t.Parallel()
+	unread, pipe := io.Pipe()
+	defer unread.Close()
+	var hangs atomic.Bool
+	s := newService(t, "renew")
+	client := s.client(WithLogger(slog.New(slog.NewTextHandler(pipe, nil))), WithTokenFunc(func(context.Context) (string, error) {
+		if hangs.Load() {
+			io.WriteString(pipe, "fetching a token")
+		}
+		return "key", nil
+	}))
+	lost := mustLock(t, acquireLater(background, client, TTL(3*time.Second))).Context().Done()
+	hangs.Store(true)
+	s.next("acquire").socket.CloseNow()
+	await(t, lost)
+	closed := make(chan error)
+	go func() { closed <- client.Close() }()
+	await(t, closed)
+}
+
+// nosyContext calls the client from its Err.
+type nosyContext struct {
+	context.Context
+	lock *Lock
+}
+
+func (c nosyContext) Err() error {
+	c.lock.Remaining()
+	return c.Context.Err()
+}
+
+func TestAContextIsNotCalledUnderTheMutex(t *testing.T) {
+	t.Parallel()
+	s := newService(t, "acquire")
+	client := s.client()
+	first := acquireLater(background, client)
+	s.next("acquire").grant(nil)
+	ctx, cancel := context.WithCancel(background)
+	second := acquireLater(nosyContext{ctx, mustLock(t, first)}, client)
+	s.next("acquire")
+	cancel()
+	is(t, await(t, second).err, context.Canceled)
+}
+
+func TestASilentAddressDoesNotHoldUpTheNext(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(background, patience)
+	defer cancel()
+	working, _ := net.Pipe()
+	conn, _ := dialFirst(ctx, 3, func(ctx context.Context, i int) (net.Conn, error) {
+		if i == 0 {
+			<-ctx.Done()
+		}
+		if i < 2 {
+			return nil, io.EOF
+		}
+		return working, nil
+	})
+	equal(t, conn, working)
+	_, err := dialFirst(ctx, 2, func(context.Context, int) (net.Conn, error) { return nil, io.EOF })
+	is(t, err, io.EOF)
+}
+
+func TestTheTTLOfACancelledAdoptStaysPending(t *testing.T) {
+	t.Parallel()
+	s := newService(t, "renew")
+	client := s.client()
+	ctx, cancel := context.WithCancel(background)
+	hour := fields{"ttlMs": 3_600_000, "expiresInMs": 3_600_000}
+	go func() {
+		(<-s.requests["renew"]).grant(hour)
+		<-s.requests["renew"]
+		cancel()
+		(<-s.requests["renew"]).grant(hour)
+	}()
+	_, err := client.Adopt(ctx, Handle{Name: "a", LockToken: "t", TTLMs: 60_000})
+	is(t, err, context.Canceled)
+	lock, err := client.Adopt(background, Handle{Name: "a", LockToken: "t", TTLMs: 3_600_000})
+	is(t, err, nil)
+	equal(t, lock.Remaining() < time.Minute, true)
+}
+
+func TestAListIsRetriedAfterAProxyErrorButAForcedReleaseIsNot(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	var requests atomic.Int32
+	s.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+		io.WriteString(w, []string{"{}", "<html>", `{"locks":[{"name":"a"}]}`}[requests.Add(1)-1])
+		return true
+	})
+	client := s.client()
+	_, err := client.ForceRelease(background, "a", "test")
+	equal(t, err.(*Error).Code, "outcome_unknown")
+	for state, err := range client.List(background, Filter{}) {
+		is(t, err, nil)
+		equal(t, state.Name, "a")
+	}
+	client.Close()
+	_, err = client.ForceRelease(background, "a", "test")
+	is(t, err, ErrClosed)
+	equal(t, requests.Load(), 3)
+}

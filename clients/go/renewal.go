@@ -1,0 +1,153 @@
+package holdfast
+
+// The deadline, the renewals and the end of a lock or session. The methods need the connection's mutex.
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// deadlineOf returns until when a claim can be trusted. The service starts the TTL between the request
+// and its response. The client counts from the request, so it never stops later. A pending TTL may
+// begin right after the request, too.
+func deadlineOf(sentAt time.Time, m *message, pendingTTL time.Duration) time.Time {
+	promised := min(millis(m.WaitedMs+m.ExpiresInMs), pendingTTL)
+	return sentAt.Add(promised - promised/marginDivisor - margin)
+}
+
+// timeLeft also reads the wall clock, because the monotonic one may stop while the machine sleeps.
+func timeLeft(deadline, now time.Time) time.Duration {
+	return min(deadline.Sub(now), deadline.Round(0).Sub(now))
+}
+
+func (c *Client) keep(a *acquiring, m *message) *Lock {
+	l := &Lock{
+		client:       c,
+		name:         a.Name,
+		token:        a.token(),
+		fencingToken: m.FencingToken,
+		ttl:          millis(m.TTLMs),
+		pendingTTL:   c.pending.of(a.LockToken),
+		session:      a.session,
+		grantedAt:    time.Now(),
+		wasSentOnce:  a.Op == "acquire" && a.sends == 1 && m.Status == 201 && a.session == nil,
+	}
+	l.ctx, l.cancel = context.WithCancelCause(a.ctx)
+	l.prolong(&a.call, m)
+	c.held[l.token] = l
+	if l.name == "" {
+		l.members = map[*Lock]bool{}
+	} else if l.session != nil {
+		l.session.members[l] = true
+	}
+	return l
+}
+
+func (l *Lock) prolong(k *call, m *message) {
+	l.deadline = deadlineOf(k.sentAt, m, l.pendingTTL)
+	left := min(millis(m.ExpiresInMs), l.pendingTTL)
+	interval := float64(left) / 3 * (1 - renewalJitter*rand.Float64())
+	l.renewAt = k.sentAt.Add(min(millis(m.WaitedMs), l.pendingTTL-left) + time.Duration(interval))
+}
+
+// check ends the lock if its deadline has passed, and returns the time left.
+func (l *Lock) check(now time.Time) time.Duration {
+	if left := timeLeft(l.deadline, now); l.ended == "" && left > 0 {
+		return left
+	}
+	l.end("expired")
+	return 0
+}
+
+func (l *Lock) isLost() bool {
+	return l.ended != "" && l.ended != "released" && l.ended != "detached"
+}
+
+func (l *Lock) end(reason string) {
+	if l.ended != "" {
+		return
+	}
+	l.ended = reason
+	delete(l.client.held, l.token)
+	if l.renewal != nil {
+		l.client.conn.forget(l.renewal)
+		if l.failure == nil {
+			l.failure = l.client.conn.timeoutOf(l.renewal)
+		}
+	}
+	if reason != "expired" {
+		l.failure = nil
+	}
+	if l.isLost() {
+		l.cancel(ErrLockLost)
+	} else {
+		l.cancel(nil)
+	}
+	if l.session != nil {
+		delete(l.session.members, l)
+	}
+	if reason != "closed" {
+		reason = "session_ended"
+	}
+	for member := range l.members {
+		member.end(reason)
+	}
+}
+
+// discard releases in the background. The service may keep a claim for longer than it was trusted.
+func (l *Lock) discard() {
+	if !l.isReleaseSent && l.ended != "detached" {
+		l.isReleaseSent = true
+		l.abandon()
+	}
+}
+
+func (l *Lock) abandon() {
+	if l.session != nil {
+		l.session.abandonMember(l.name, l.token)
+	} else {
+		l.client.conn.abandon(l.name, l.token, l.ttl)
+	}
+}
+
+// renewRequest has no TTL, so a late copy of it can't shorten the claim.
+func (l *Lock) renewRequest() request {
+	if l.name == "" {
+		return request{Op: "session.keepalive", SessionID: l.token}
+	}
+	return request{Op: "renew", Name: l.name, LockToken: l.token}
+}
+
+// tick returns the time left.
+func (l *Lock) tick(now time.Time) time.Duration {
+	left := l.check(now)
+	if left > 0 && l.session == nil && l.renewal == nil && !now.Before(l.renewAt) {
+		l.renewal = &call{request: l.renewRequest(), giveUpAt: l.deadline, done: l.renewed}
+		l.client.conn.submit(l.renewal, 0)
+	}
+	return left
+}
+
+func (l *Lock) renewed(m *message, err *Error) {
+	now := time.Now()
+	// A response after the deadline does not revive the lock.
+	left := l.check(now)
+	k := l.renewal
+	l.renewal = nil
+	switch {
+	case left == 0:
+	case err == nil && m.Code == "":
+		l.failure = nil
+		l.prolong(k, m)
+		l.keptAlive(k, m)
+	case err == nil && m.isGone():
+		l.end(m.Code)
+	default:
+		// The claim may still hold, so it is tried again until the deadline.
+		if l.failure = err; err == nil {
+			l.failure = errorOf(m)
+		}
+		l.renewAt = now.Add(max(retryMin, left/3))
+	}
+}
