@@ -66,7 +66,7 @@ function startApplication(url: string, { onTestFinished }: TestContext) {
 describe.skipIf(javaMissing).concurrent('Java', { timeout: 300_000 }, () => {
   beforeAll(async () => {
     folder = await temporaryFolder();
-    server = await startHoldfast({ folder: folder.path });
+    server = await startHoldfast({ folder: folder.path, args: ['--allow-host', 'locks.test'] });
     await copyJavaSources(folder.path);
     const build = ['mvn', ...MAVEN_FLAGS, '-Plint', 'verify'];
     report = await run(folder.path, build, { HOLDFAST_TEST_URL: server.url });
