@@ -13,7 +13,7 @@ import type { SentFrame, Transport, Way } from './actors/client.ts';
 import type { ClientConnection, Frame } from './actors/client-connection.ts';
 import type { Rule, Violation } from './checks/history.ts';
 import { CALM, ModelConnection, type NetworkFaults } from './world/model-connection.ts';
-import { ModelStore } from './world/model-store.ts';
+import { INVALID, ModelStore } from './world/model-store.ts';
 import { CALM_PEERS, type PeerFaults, PeerNetwork } from './world/peer-network.ts';
 import { SimProcess } from './process.ts';
 import type { Random } from './world/random.ts';
@@ -215,6 +215,8 @@ export class Cluster {
       honestClocks: this.options.honestClocks,
       complain: (text) => {
         if (this.lost !== undefined && text.includes('the shard is halted')) return;
+        // A term may resign because of a fault, but never because of its own invalid commit.
+        if (text.includes('the worker begins a new term') && !text.includes(INVALID)) return;
         this.violate(
           /answer|respon|forward|sent|served|stopped with/.test(text) ? 'answered' : 'defect',
           text,
@@ -295,6 +297,8 @@ export class Cluster {
     for (const store of this.stores) {
       store.down = false;
       store.full = false;
+      store.isLow = false;
+      store.commitBytesMax = Infinity;
       store.slowWrites = 0;
     }
     this.setStoreFaults({ ...CALM });

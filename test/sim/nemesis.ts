@@ -1,7 +1,8 @@
 /** Starts random faults of its profile at random times. Every lasting fault has its own end. */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../src/platform/limits.ts';
-import type { WatchEvent } from '../../src/storage/store.ts';
+import { ShardError, type WatchEvent } from '../../src/storage/store.ts';
+import { termKey, voteKey } from '../../src/storage/slots/records.ts';
 import { type Cluster, regionOf } from './cluster.ts';
 import { EvictionFaults } from './eviction-faults.ts';
 import type { ModelStore } from './world/model-store.ts';
@@ -148,6 +149,11 @@ export class Nemesis {
       case 'full':
         store.full = true;
         return this.later(100, 5_000, `${store.name} has free space`, () => void (store.full = false));
+      case 'lowSpace':
+        store.isLow = true;
+        return this.later(500, 3_000, `${store.name} has enough space`, () => void (store.isLow = false));
+      case 'rejectCommits':
+        return this.rejectCommits(store);
       case 'slowDisk':
         return this.slowDisk(machine, store);
       case 'storm':
@@ -214,6 +220,24 @@ export class Nemesis {
     if (this.random.chance(0.5)) return;
     this.cluster.kill(machine);
     this.cluster.start(machine);
+  }
+
+  /** A barred term stays barred after the faults, so its slots are served again only if it resigns. */
+  private rejectCommits(store: ModelStore): void {
+    const { random } = this;
+    const terms = recordsOf<{ process: string }>(store, 'term');
+    if (terms.length === 0 || random.chance(0.3)) {
+      store.commitBytesMax = random.pick([900, 9_000]);
+      return this.later(100, 3_000, `${store.name} has no limit`, () => void (store.commitBytesMax = Infinity));
+    }
+    const outcome = random.pick(['rejected', 'unknown'] as const);
+    const reason = random.pick(['invalid', 'not_allowed', 'other'] as const);
+    const [term, { process }] = random.pick(terms);
+    store.barredTerms.set(termKey(term), new ShardError(outcome, 'barred', { reason }));
+    // An idle term would notice only after the faults. A vote against its process makes it commit.
+    const lease = store.leaseOf(termKey(term));
+    const vote = { put: voteKey(process, 'nemesis'), value: new Uint8Array(0), lease };
+    store.txn({ compares: [], changes: [vote] }, 'nemesis');
   }
 
   private lose(store: ModelStore): void {

@@ -1,4 +1,5 @@
 /** The possible faults, and the workload profiles, each of which is a mix of faults. */
+import type { LIMITS } from '../../src/platform/limits.ts';
 import { COPY_SHARE_MAX } from './actors/client.ts';
 import { CALM_CLIENTS, type ClientNetwork } from './cluster.ts';
 import type { PlaceRegions } from '../../src/storage/slots/places.ts';
@@ -33,6 +34,10 @@ export interface Faults {
   readonly forget?: number;
   readonly outage?: number;
   readonly full?: number;
+  /** More than half of a store's quota is in use, so every effect makes a checkpoint due. */
+  readonly lowSpace?: number;
+  /** A store accepts no commits of one term, or none above some size. */
+  readonly rejectCommits?: number;
   readonly storm?: number;
   /** Writes to a store time out, but are committed. */
   readonly slowDisk?: number;
@@ -66,6 +71,9 @@ export interface Faults {
  * - justified: evicting a process that is running is a violation
  */
 export type Evictions = 'none' | 'normal' | 'hasty' | 'justified';
+
+/** For each limit, the values from which a run draws one. */
+export type LimitChoices = Partial<Record<keyof typeof LIMITS, readonly number[]>>;
 
 export interface Profile {
   readonly faults: Faults;
@@ -105,6 +113,11 @@ export interface Profile {
   readonly silentAfterMs?: number;
   /** If not set, processes evict in half of the runs, so that the other half depends on leases. */
   readonly evictions?: Evictions;
+  readonly limits?: LimitChoices;
+  /** Number of slots whose checkpoints have several chunks. */
+  readonly largeSlots?: number;
+  /** Adds atomic batches, watches, cached reads, and clients that wrongly say "sent once". */
+  readonly hasSideLoad?: boolean;
 }
 
 const FLAKY_STORE: NetworkFaults = {
@@ -439,6 +452,74 @@ export const PROFILES = {
     store: FLAKY_STORE,
     clients: FLAKY_CLIENTS,
     peers: FLAKY_PEERS,
+  },
+  /** Checkpoints span several commits, while their slots change owners and stores. */
+  checkpoints: {
+    faults: { stop: 4, join: 4, reweigh: 4, lowSpace: 2, killMover: 2, kill: 1, endLease: 2 },
+    everyMs: 700,
+    store: { ...CALM, delayMs: 5 },
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    rebalanceDelayMs: 100,
+    sweepEveryMs: 300,
+    silentAfterMs: 100,
+    largeSlots: 2,
+    limits: {
+      checkpointChunkBytes: [4_096],
+      checkpointShareBytes: [2_500],
+      commitBytesMax: [6_000, 100_000],
+      journalBytesMax: [1_000],
+      journalTrimBytes: [100],
+      takeoverQuietMs: [500, 100],
+      statusEveryMs: [300],
+    },
+  },
+  /** Commits can never succeed, so their terms must end. */
+  rejections: {
+    faults: { rejectCommits: 6, stop: 1, deaf: 1 },
+    everyMs: 1_500,
+    store: FLAKY_STORE,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    largeSlots: 1,
+    limits: { commitFailingMs: [500], commitFailuresMin: [2], commitPartBytesMin: [8_192] },
+  },
+  /** Rounds, queues and slots are full. */
+  overload: {
+    faults: { outage: 2, slowDisk: 2, pauseWorker: 2, stop: 2, join: 2, endLease: 2 },
+    everyMs: 1_200,
+    store: { ...CALM, delayMs: 3 },
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    stores: 1,
+    waits: 0.5,
+    limits: {
+      roundResponsesMax: [2, 8],
+      waitingOpsMax: [4, 30],
+      waitingBatchBytesMin: [1],
+      waitersMax: [1, 3],
+      slotBytesMax: [2_000, 100_000],
+    },
+  },
+  /** The side load while slots move without failures, so that claims must expire on time. */
+  calmSide: {
+    faults: { stop: 1, join: 1 },
+    everyMs: 2_500,
+    store: CALM,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    prompt: true,
+    hasSideLoad: true,
+    limits: { unconfirmedMs: [1_000] },
+  },
+  side: {
+    faults: { kill: 2, stop: 1, endLease: 3, deaf: 2, partition: 2, pauseWorker: 2, breakPeers: 2, reweigh: 1 },
+    everyMs: 1_200,
+    store: FLAKY_STORE,
+    clients: FLAKY_CLIENTS,
+    peers: FLAKY_PEERS,
+    hasSideLoad: true,
+    limits: { unconfirmedMs: [1_000] },
   },
 } as const satisfies Record<string, Profile>;
 

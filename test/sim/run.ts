@@ -8,6 +8,10 @@ import { Buffer } from 'node:buffer';
 import { STUB_ENDED } from '../../src/api/multi-step/session-acquire.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots/records.ts';
+import { OpFlag } from '../../src/platform/op.ts';
+import { keepLarge } from './actors/ballast.ts';
+import { SideLoad } from './actors/side-load.ts';
+import { drawLimits, setEvictionLimits, widenLimits } from './drawn-limits.ts';
 import { Actor } from './actors/actor.ts';
 import { checkHistory, describe } from './checks/checker.ts';
 import { Client } from './actors/client.ts';
@@ -117,72 +121,6 @@ const ATTENTIVE: ReadonlySet<string> = new Set<keyof Faults>([
   'cutPeers',
 ]);
 
-const ISOLATED_AFTER_MS = LIMITS.isolatedAfterMs;
-const { peerPingMs, evictionMsMax, goneGraceMs, silentGraceMs } = LIMITS;
-const limits = LIMITS as { -readonly [K in keyof typeof LIMITS]: number };
-
-/**
- * Some limits are too high for a run of a few seconds. So each seed draws lower
- * ones, to include checkpoints, truncation and sweeps. The code reads LIMITS when it
- * uses them.
- */
-function drawLimits(
-  random: Random,
-  { rebalanceDelayMs, isolatedAfterMs, sweepEveryMs, reattachMs, silentAfterMs }: Profile,
-): void {
-  limits.journalBytesMax = random.pick([64 * 1024 * 1024, 20_000, 5_000, 1_000]);
-  limits.checkpointChunkBytes = random.pick([256 * 1024, 4_096]);
-  limits.sweepEveryMs = random.pick([30_000, 4_000, 700]);
-  if (sweepEveryMs !== undefined) limits.sweepEveryMs = sweepEveryMs;
-  limits.recordPollMs = random.pick([10_000, 2_000]);
-  // Small also because unused memory must be cleared.
-  limits.entryBytesMax = random.pick([64 * 1024, 32 * 1024, 16 * 1024]);
-  limits.batchSealBytes = random.pick([128 * 1024, 8_192, 4_096, 2_048]);
-  limits.pageBytesMax = random.pick([1024 * 1024, 3_000]);
-  limits.compactEveryMs = random.pick([1_500, 300]);
-  limits.rebalanceDelayMs = random.pick([3_000, 1_000, 300]);
-  if (rebalanceDelayMs !== undefined) limits.rebalanceDelayMs = rebalanceDelayMs;
-  limits.returnHomeMs = random.fork('homecoming').pick([1_000, 3_000]);
-  limits.followMs = random.fork('follow').pick([2_000, 500]);
-  limits.handoversOpenMax = random.pick([32, 2]);
-  limits.peerSilenceMs = random.pick([2_000, 700]);
-  limits.isolatedAfterMs = isolatedAfterMs ?? ISOLATED_AFTER_MS;
-  limits.silentAfterMs = silentAfterMs ?? Infinity;
-  limits.readAheadRestMs = random.fork('read ahead').pick([30_000, 200]);
-  limits.notOwnerRetryMs = random.pick([20, 5, 200]);
-  limits.peerRequestsMax = random.pick([131_072, 131_072, 6]);
-  limits.peerBacklogBytesMax = random.pick([16 * 1024 * 1024, 2_000]);
-  limits.reattachMs = random.pick([5_000, 1_500, 10_000]);
-  if (reattachMs !== undefined) limits.reattachMs = reattachMs;
-  limits.waitingBatchBytesMin = random.fork('parked').pick([16 * 1024, 1]);
-  limits.movesAtOnceMax = random.fork('homes').pick([8, 1]);
-  // Some clients have longer TTLs, and lock delays of up to 1 s.
-  limits.ttlUnrecordedMs = random.fork('ttls').pick([PIPED_TTL_MS_MAX / 2, PIPED_TTL_MS_MAX / 16]);
-  limits.lockDelayMsMax = 1_000;
-  // With the short step, commits to nearby stores are pipelined too, and many overtake each other.
-  limits.pipelineStepMs = random.fork('pipeline').pick([5, 0.1]);
-}
-
-function setEvictionLimits(evictions: Evictions): void {
-  limits.evictionMsMax = evictions === 'none' ? 0 : evictionMsMax;
-  // Versions that don't evict also ping less often.
-  limits.peerPingMs = evictions === 'none' ? 500 : peerPingMs;
-  limits.goneGraceMs = evictions === 'hasty' ? 0 : goneGraceMs;
-  limits.silentGraceMs = evictions === 'hasty' ? 0 : silentGraceMs;
-  // A probation must end within SETTLE_MS.
-  limits.probationMsMin = 300;
-  limits.probationMsMax = 600;
-}
-
-/**
- * Raises the limits at which requests are rejected, because no request may be rejected when there are no
- * faults.
- */
-function widenLimits(): void {
-  limits.peerRequestsMax = 131_072;
-  limits.peerBacklogBytesMax = 16 * 1024 * 1024;
-}
-
 export async function run(seed: number, profileName?: ProfileName): Promise<RunResult> {
   const random = new Random(seed, 'run');
   const name = profileName ?? PROFILE_NAMES[seed % PROFILE_NAMES.length];
@@ -212,6 +150,7 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
   watchEvictions(cluster, evictions === 'justified');
   const history = new History(cluster.closedAt, cluster.killedAt);
   const clients = load(cluster, random, profile, history);
+  if (profile.hasSideLoad) new SideLoad(cluster, clients[0]);
   const wellFrom = await live(cluster, clients, random, profile, history);
   const restAt = scheduler.now;
   const final = await readAllBack(cluster, random, history);
@@ -284,6 +223,8 @@ function load(cluster: Cluster, random: Random, profile: Profile, history: Histo
     pipe(client, `pipe/${i}`, BURST_EVERY_MS);
     clients.push(client);
   }
+  for (let i = 0; i < (profile.largeSlots ?? 0); i++) keepLarge(clients[i], `large${i}`);
+  if (profile.hasSideLoad) read(clients[1], HOT, 2 * READ_EVERY_MS, OpFlag.cached);
   return clients;
 }
 

@@ -23,3 +23,9 @@ it('the simulation runs a seed the same way every time', async () => {
   hashes.add((await run(8, 'waits')).hash);
   expect(hashes.size).toBe(3);
 });
+
+it('a client that wrongly says "sent once" causes unused claims, which expire on time', async () => {
+  const { violations, history } = await run(3, 'calmSide');
+  expect(violations).toEqual([]);
+  expect(history.revived).toBeGreaterThan(0);
+});

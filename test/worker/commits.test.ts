@@ -82,29 +82,26 @@ describe('the size of a commit', () => {
   });
 });
 
-it('a slot is handed over while its checkpoint is between two chunks', async () => {
-  setLimits({ journalBytesMax: 0, checkpointChunkBytes: 4 * KiB, checkpointShareBytes: 8 * KiB });
-  const { rig, workers } = await WorkerRig.resolved('a', 'b');
-  const [a, b] = workers;
-  const [slot] = a.served;
-  for (const op of largeAcquires(40, [slot])) {
-    a.send([op]);
-    await rig.run(0.01);
+describe('between two chunks of a checkpoint', () => {
+  /** Makes a slot of `a` large, and calls `then` when the first of two commits with its checkpoint is sent. */
+  async function atFirstChunks(then: (a: RigWorker, b: RigWorker, slot: number) => void) {
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
+    const [slot] = a.served;
+    const ops = largeAcquires(10, [slot]);
+    for (const op of ops) await a.ask(op);
+    setLimits({ journalBytesMax: 0, journalTrimBytes: 0, checkpointChunkBytes: 4 * KiB, checkpointShareBytes: 7 * KiB });
+    a.send([acquire(slot, 'last')]);
+    then(a, b, slot);
+    expect(await rig.until(() => b.served.has(slot), 2 * LIMITS.leaseTtlMs, 5)).toBe(true);
+    expect((await b.ask({ ...ops[0], token: 'other' })).status).toBe(409);
+    rig.check();
   }
-  await rig.run(SOON_MS);
-  intercept(a, ({ changes }) => {
-    const keys = changes.flatMap((change) => ('put' in change ? [change.put] : []));
-    const isPartial =
-      keys.some((key) => key.includes('/checkpoint/')) && !keys.some((key) => key.includes('/slot/'));
-    if (isPartial && a.served.has(slot)) a.worker.shards[0].handovers.plan(new Map([[slot, b.term]]), 1);
-    return undefined;
-  });
-  for (const op of largeAcquires(100, [slot], 'more')) {
-    if (a.served.has(slot)) a.send([op]);
-    await rig.run(5);
-  }
-  expect(b.said('owned').flatMap(({ slots }) => [...slots])).toContain(slot);
-  rig.check();
+
+  it('its slot can be handed over', () =>
+    atFirstChunks((a, b, slot) => a.worker.shards[0].handovers.plan(new Map([[slot, b.term]]), 1)));
+
+  it('its owner can die', () => atFirstChunks((a) => a.kill()));
 });
 
 describe('a commit that keeps failing', () => {

@@ -10,6 +10,7 @@
  * clock, without a safety margin. The checker needs the most demanding client that
  * still keeps the contract.
  */
+import { OpFlag } from '../../../src/platform/op.ts';
 import type { PendingRequest, Client } from './client.ts';
 import { type Claim, PLAIN, type Target } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
@@ -37,6 +38,8 @@ export class Actor {
    */
   private strays = false;
   private lastFencingToken = 0;
+  /** The claims whose acquire was sent exactly once, and got 201. Their releases say so. */
+  private readonly sentOnce = new WeakSet<Claim>();
 
   /** @param targets returns the options for each new claim */
   constructor(client: Client, name: string, targets: (random: Random) => Target = () => PLAIN) {
@@ -80,10 +83,10 @@ export class Actor {
     this.ttlMs = random.pick(TTLS_MS);
     this.ttlMsMin = this.ttlMs;
     this.strays = false;
-    this.acquire();
+    this.acquire(true);
   }
 
-  private acquire(): void {
+  private acquire(isFirst = false): void {
     const claim = this.claim!;
     const target = this.target;
     const { random } = this.client;
@@ -95,6 +98,7 @@ export class Actor {
         this.pending = undefined;
         if (record.copies > 0 || reply === undefined) this.strays = true;
         if (reply === undefined) return this.doubt();
+        if (isFirst && record.copies === 0 && reply.status === 201) this.sentOnce.add(claim);
         if (reply.status < 300) {
           this.promised(reply, sentLocal);
           return this.hold(0);
@@ -207,11 +211,15 @@ export class Actor {
 
   private sendRelease(claim: Claim, triesLeft: number): void {
     claim.releaseSentAt = Math.min(claim.releaseSentAt, this.client.now);
-    this.client.ask({ op: 'release', name: this.name, claim }, (reply) => {
+    this.client.ask({ op: 'release', name: this.name, claim, flags: this.releaseFlags(claim) }, (reply) => {
       const failed = reply === undefined || reply.status >= 500;
       if (failed && triesLeft > 1) this.pause(1, () => this.sendRelease(claim, triesLeft - 1));
       else if (this.client.random.chance(0.15)) this.pause(6, () => this.useStale(claim));
     });
+  }
+
+  private releaseFlags(claim: Claim): number {
+    return this.sentOnce.has(claim) ? OpFlag.sentOnce : 0;
   }
 
   private tooLate(): void {
@@ -225,7 +233,7 @@ export class Actor {
     const { random } = this.client;
     const op = random.pick(['renew', 'release', 'verify'] as const);
     if (op === 'release') claim.releaseSentAt = Math.min(claim.releaseSentAt, this.client.now);
-    this.client.ask({ op, name: this.name, claim }, () => undefined);
+    this.client.ask({ op, name: this.name, claim, flags: this.releaseFlags(claim) }, () => undefined);
   }
 
   private promised(reply: Reply, sentLocal: number): void {

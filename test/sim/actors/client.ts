@@ -53,6 +53,10 @@ export interface Submission {
   readonly fencingToken?: number;
   readonly ttlMs?: number;
   readonly target?: Target;
+  /** Replaces the random metadata. */
+  readonly metadata?: string;
+  /** `sentOnce` for a release, `cached` for a get. */
+  readonly flags?: number;
 }
 
 /** `reply` is undefined if the outcome is unknown. */
@@ -76,6 +80,9 @@ interface Queued {
  * service forgets the token.
  */
 export const COPY_SHARE_MAX = 0.4;
+
+/** A cached read may return what a read that was sent this much earlier could have returned. */
+const CACHED_AGE_MS = 1_000;
 
 export class Client {
   readonly name: string;
@@ -224,6 +231,12 @@ export class Client {
     this.after(patienceMs, giveUp);
   }
 
+  /** Sends a request in its own frame, and leaves it out of the history. There may be no reply, or two. */
+  sendUnrecorded(submission: Submission, onReply: (reply: Reply) => void = () => undefined): void {
+    const reply = (_: number, response: Reply): void => this.after(0, () => onReply(response));
+    this.transport.send({ requests: [this.request(submission)], reply, lost: () => undefined });
+  }
+
   /** Closes the client's connections. The outcome of its open requests stays unknown. */
   hangUp(): void {
     this.scheduler.note(`${this.name} hangs up`);
@@ -285,7 +298,8 @@ export class Client {
     this.after(patience, giveUp);
   }
 
-  private request({ op, name, claim, fencingToken = 0, ttlMs = 0, target = PLAIN }: Submission): Request {
+  request(submission: Submission): Request {
+    const { op, name, claim, fencingToken = 0, ttlMs = 0, target = PLAIN, flags = 0 } = submission;
     const token = claim === undefined || (op === 'verify' && fencingToken > 0) ? '' : claim.token;
     return {
       op,
@@ -294,8 +308,8 @@ export class Client {
       owner: claim?.owner ?? '',
       fencingToken,
       ttlMs,
-      flags: this.flags(target, claim),
-      metadata: this.metadata(op),
+      flags: this.flags(target, claim) | flags,
+      metadata: submission.metadata ?? this.metadata(op),
       ...target,
     };
   }
@@ -310,8 +324,9 @@ export class Client {
     const { name, token, fencingToken, mode, limit, permits, waitMs, lockDelayMs, session } = request;
     const id = this.history.ops.length + 1;
     const key = `${wire} ${name}`;
+    const isCached = op === 'get' && (request.flags & OpFlag.cached) !== 0;
     // A copy may take effect in any order relative to other ops, and so may a request that needs several ops.
-    const inOrder = wire !== 0 && copies === 0 && waitMs === 0 && session === '';
+    const inOrder = wire !== 0 && copies === 0 && waitMs === 0 && session === '' && !isCached;
     const after = inOrder ? (this.lastOn.get(key) ?? 0) : 0;
     if (inOrder) this.lastOn.set(key, id);
     const record: OpRecord = {
@@ -322,7 +337,7 @@ export class Client {
       token,
       fencingToken,
       target: { mode, limit, permits, waitMs, lockDelayMs, session },
-      sentAt: this.now,
+      sentAt: isCached ? this.now - CACHED_AGE_MS : this.now,
       patienceMs,
       endedAt: Infinity,
       seen: undefined,

@@ -75,6 +75,10 @@ export function fillOp(op: Op, request: Request): void {
   op.flags = request.flags & OpFlag.full;
   // Only for tokens that a server could have created, and only in ops in which servers create them.
   if (request.op === 'acquire' && token.length === 16) op.flags |= request.flags & OpFlag.madeToken;
+  // One UUID in eight stands for a token that was derived from an idempotency key.
+  if (request.op === 'acquire' && token.length === 16 && token[0] < 32) op.flags |= OpFlag.keyed;
+  if (request.op === 'release') op.flags |= request.flags & OpFlag.sentOnce;
+  if (request.op === 'get') op.flags |= request.flags & OpFlag.cached;
   op.keyAt = 0;
   op.keyLength = key.length;
   op.tokenAt = key.length;

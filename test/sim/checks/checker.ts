@@ -22,13 +22,15 @@ export function checkHistory(history: History, options: CheckOptions): Violation
   learnFencingTokens(history, violations);
   const names = groupBy(history.ops, (op) => op.name);
   const claimsOf = groupBy([...history.claims.values()], (claim) => claim.name);
-  for (const [name, ops] of names) {
+  for (const name of new Set([...names.keys(), ...claimsOf.keys()])) {
+    const ops = names.get(name) ?? [];
     const claims = claimsOf.get(name) ?? [];
     endForced(ops, claims, (options.requestTimeoutMs ?? Infinity) * STRAY_SHARE);
     if (options.honestClocks) {
       checkExclusion(name, claims, violations);
       checkFreedEarly(name, ops, claims, violations);
     }
+    if (ops.length === 0) continue;
     checkFencing(name, ops, violations);
     checkRetries(name, ops, violations);
     checkStale(name, ops, claims, violations);

@@ -4,6 +4,9 @@
  */
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 
+/** Requests for locks with this prefix are not recorded, only their claims (actors/side-load.ts). */
+export const SIDE_PREFIX = 'side/';
+
 export type OpName = 'acquire' | 'renew' | 'downgrade' | 'release' | 'get' | 'verify' | 'force';
 /** Requests about a session itself. */
 export type SessionOpName = 'open' | 'keepalive' | 'end';
@@ -133,6 +136,8 @@ export interface Claim {
 export class History {
   readonly ops: OpRecord[] = [];
   readonly sessionOps: SessionRecord[] = [];
+  /** Claims that a late copy of an acquire created after a careless release. */
+  revived = 0;
   readonly claims = new Map<string, Claim>();
   /** Closed connections of clients, and when they closed: by the client, or because the process ended. */
   readonly closedAt: ReadonlyMap<number, number>;

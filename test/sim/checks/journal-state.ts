@@ -149,6 +149,7 @@ export class JournalState {
       case 'closed':
         return this.closed(effect, by);
       case 'confirmed':
+        return this.endStub(effect, by);
       case 'joined':
         if (!this.openStubs.has(key)) this.lacks(effect);
         return;
@@ -302,12 +303,16 @@ export class JournalState {
     if (lockDelayMs > 0 && reason !== 'released') lock.delay = { number, ms: lockDelayMs, since: at };
   }
 
-  private closed(effect: JournalEffect, by: Writer): void {
-    const { slot, of } = effect;
-    const stub = this.openStubs.get(`${slot} ${of}`);
+  private endStub(effect: JournalEffect, by: Writer): void {
+    const stub = this.openStubs.get(`${effect.slot} ${effect.of}`);
     if (stub === undefined) return this.lacks(effect);
     stub.closedAt = by.at;
-    this.openStubs.delete(`${slot} ${of}`);
+    this.openStubs.delete(`${effect.slot} ${effect.of}`);
+  }
+
+  private closed(effect: JournalEffect, by: Writer): void {
+    const { slot, of } = effect;
+    this.endStub(effect, by);
     for (const row of [...this.rows.values()]) {
       if (row.lock.slot !== slot || (row.stub !== of && row.batch !== of)) continue;
       if (row.grant === undefined) this.withdrawn(row, 'session', by);

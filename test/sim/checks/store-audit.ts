@@ -12,6 +12,7 @@
  *   exclusion   holders and waiters are compatible (journal-state.ts)
  *   durability  whatever a response acknowledged was written first
  *   audit trail each commit has audit records for exactly its effects
+ *   repeat      a token is granted once, unless its client wrongly said "sent once"
  *   rejected    a rejected request was not written, not even later
  *   freed early no claim expires while its client was promised more time
  *   freed late  without faults, a claim expires soon after its TTL. A handover
@@ -22,7 +23,7 @@
 import { Buffer } from 'node:buffer';
 import type { AuditOptions } from './audit-options.ts';
 import { describe } from './checker.ts';
-import type { Claim, History, OpRecord, Rule, Violation } from './history.ts';
+import { type Claim, type History, type OpRecord, type Rule, SIDE_PREFIX, type Violation } from './history.ts';
 import { readJournalEntry, type JournalEffect } from './journal-reader.ts';
 import { type Grant, JournalState } from './journal-state.ts';
 import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
@@ -55,6 +56,8 @@ function describeOwner({ owner, next }: Ownership): string {
  * commit, and perhaps a handover of the slot.
  */
 const FREED_MS = 600;
+/** Every profile remembers ended tokens for longer than this. */
+const REMEMBERED_MS = 2_000;
 /** A lock delay counts from the decision, not from the commit. */
 const DELAY_SLACK_MS = 60;
 
@@ -71,6 +74,7 @@ export function checkStores(
   for (const op of history.ops) checkAcknowledged(op, grants, history, violations);
   checkRejected(grants, history, violations);
   for (const claim of history.claims.values()) if (honestClocks) checkPromise(claim, grants, violations);
+  if (history.ops.length > 0) checkRevivals(locks.grants, options, violations);
   if (prompt) checkPrompt(grants, history, violations);
   if (prompt) checkDelays(locks.delays, violations);
   for (const { of, closedAt } of locks.stubs) {
@@ -344,6 +348,7 @@ function checkRejected(grants: ReadonlyMap<string, Grant>, history: History, vio
     violations.push({ rule: 'rejected', text });
   };
   for (const grant of grants.values()) {
+    if (grant.name.startsWith(SIDE_PREFIX)) continue;
     judge('acquire', grant, grant.grantedAt);
     if (grant.reason === 'released') judge('release', grant, grant.endedAt);
   }
@@ -353,6 +358,23 @@ function checkRejected(grants: ReadonlyMap<string, Grant>, history: History, vio
 function mayHaveWorked({ seen, copies, target }: OpRecord): boolean {
   if (seen === undefined || copies > 0 || seen.status < 300) return true;
   return seen.status === 410 && (target.waitMs > 0 || target.session !== '');
+}
+
+/** A late copy of an acquire may create a claim only after a careless release, and that claim must end. */
+function checkRevivals(grants: readonly Grant[], options: AuditOptions, violations: Violation[]): void {
+  const last = new Map<string, Grant>();
+  for (const grant of grants) {
+    const { name, token, fencingToken, endedAt } = grant;
+    const before = last.get(token);
+    last.set(token, grant);
+    if (name.startsWith(SIDE_PREFIX)) {
+      if (endedAt > (options.restAt ?? Infinity))
+        violations.push({ rule: 'freed late', text: `${name}: claim ${fencingToken} has not ended` });
+    } else if (before?.reason === 'released' && options.honestClocks && grant.grantedAt - before.endedAt < REMEMBERED_MS) {
+      const text = `${name}: claim ${fencingToken} has the token of the released claim ${before.fencingToken}`;
+      violations.push({ rule: 'repeat', text });
+    }
+  }
 }
 
 function checkPromise(claim: Claim, grants: ReadonlyMap<string, Grant>, violations: Violation[]): void {

@@ -5,10 +5,12 @@
  * update the mutation when the code changes.
  */
 import type { Mutation } from './mutation.ts';
+import { COMMIT_MUTATIONS } from './commits.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
 import { PIPELINE_MUTATIONS } from './pipeline.ts';
+import { SENT_ONCE_MUTATIONS } from './sent-once.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
 
 export type { Mutation };
@@ -441,4 +443,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PIPELINE_MUTATIONS,
   ...MOVE_MUTATIONS,
   ...EVICTION_MUTATIONS,
+  ...COMMIT_MUTATIONS,
+  ...SENT_ONCE_MUTATIONS,
 ];

@@ -16,6 +16,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { engineOf } from '../../../src/storage/engines.ts';
 import {
   COMMIT_HEADROOM,
+  CommitTooLarge,
   ShardError,
   type Change,
   type Commit,
@@ -209,7 +210,9 @@ export class ModelConnection implements ShardStore {
       this.misuses.push(`commit of ${journalKey} compares a value on an embedded store`);
     const values = commit.changes.flatMap((change) => ('put' in change ? [change.value] : []));
     const copies = values.map((value) => Buffer.from(value));
+    const obstacle = this.obstacleTo(termKey, [entry, ...values]);
     const reply = this.write(`commit ${journalKey}`, LIMITS.commitTimeoutMs, () => {
+      if (obstacle !== undefined) throw obstacle;
       const txn = expectedValue === undefined ? sent : this.ifValue(sent, termKey, expectedValue);
       const result = this.store.txn(txn, this.client);
       if (result.succeeded) this.committed?.(termKey);
@@ -217,12 +220,18 @@ export class ModelConnection implements ShardStore {
     });
     // The bytes belong to the storage engine until the call has ended.
     const check = () => {
-      const same = entry.every((byte, i) => byte === buffer[entryAt + i]);
+      const same = Buffer.compare(entry, buffer.subarray(entryAt, entryEnd)) === 0;
       if (!same || copies.some((copy, i) => !copy.equals(values[i])))
         this.misuses.push(`the bytes of ${journalKey} changed while its commit was under way`);
     };
     reply.then(check, check);
     return reply;
+  }
+
+  private obstacleTo(termKey: string, values: readonly Uint8Array[]): ShardError | undefined {
+    const bytes = values.reduce((sum, { length }) => sum + length, 0);
+    if (bytes <= this.store.commitBytesMax) return this.store.barredTerms.get(termKey);
+    return new CommitTooLarge(bytes, new ShardError('rejected', 'HTTP status 413', { reason: 'too_large' }));
   }
 
   /** Returns `txn` with a compare that holds right now if, and only if, the key has this value. */

@@ -51,6 +51,8 @@ export type ModelChange = Change & { readonly keepLease?: boolean };
 
 /** The `by` of the log entry that marks the loss of all data. */
 export const LOSS = 'loss';
+/** Begins the error for a request that no correct client sends. */
+export const INVALID = 'invalid request';
 /** etcd rejects larger requests. */
 const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
 /** etcd checks for expired leases twice a second. */
@@ -63,6 +65,12 @@ export class ModelStore {
   compacted = 0;
   /** The store accepts only deletions. */
   full = false;
+  /** The store reports that nearly all of its quota is in use. */
+  isLow = false;
+  /** Commits with more bytes of values are rejected, as by a proxy. */
+  commitBytesMax = Infinity;
+  /** Every commit on one of these term keys fails with its error. */
+  readonly barredTerms = new Map<string, ShardError>();
   /** The store can't be reached, and leases do not expire, as in an etcd without a leader. */
   down = false;
   /** Share of the writes that are committed although their calls time out, as with a slow disk. */
@@ -250,7 +258,7 @@ export class ModelStore {
     let bytes = this.keyBytes;
     for (const versions of this.versions.values()) bytes += versions[versions.length - 1].value?.length ?? 0;
     const { revision, full: noSpace } = this;
-    return { bytes, bytesInUse: bytes, quotaBytes: 0, noSpace, version: '3.6.16', revision };
+    return { bytes, bytesInUse: bytes, quotaBytes: this.isLow ? bytes : 0, noSpace, version: '3.6.16', revision };
   }
 
   private read(key: string, revision: number): KeyValue | undefined {
@@ -266,23 +274,23 @@ export class ModelStore {
   /** Rejects what etcd rejects regardless of the compares. */
   private check(compares: number, changes: readonly ModelChange[]): void {
     if (compares > LIMITS.txnOpsMax || changes.length > LIMITS.txnOpsMax)
-      throw rejected('too many operations in txn');
+      throw invalid('too many operations in txn');
     let bytes = 0;
     const puts = new Set<string>();
     for (const change of changes) {
       if (!('put' in change)) continue;
       bytes += change.put.length + change.value.length;
-      if (puts.has(change.put)) throw rejected(`duplicate key ${change.put} in txn`);
+      if (puts.has(change.put)) throw invalid(`duplicate key ${change.put} in txn`);
       puts.add(change.put);
       if (this.full) throw new ShardError('rejected', `${this.name}: no space`, { noSpace: true });
     }
-    if (bytes > REQUEST_BYTES_MAX) throw rejected('the request is too large');
+    if (bytes > REQUEST_BYTES_MAX) throw invalid('the request is too large');
     for (const change of changes) {
       if ('put' in change) continue;
       const { delete: from, upTo } = change;
       for (const key of puts) {
         if (key === from || (upTo !== undefined && key >= from && key < upTo))
-          throw rejected(`duplicate key ${key} in txn`);
+          throw invalid(`duplicate key ${key} in txn`);
       }
     }
   }
@@ -355,6 +363,10 @@ export class ModelStore {
     if (this.down) lease.expiry = this.expireLater(id, lease.ttlMs);
     else this.endLease(id, 'lease');
   }
+}
+
+function invalid(detail: string): ShardError {
+  return new ShardError('rejected', `${INVALID}: ${detail}`, { reason: 'invalid' });
 }
 
 function rejected(detail: string): ShardError {

@@ -1,0 +1,133 @@
+/**
+ * Clients whose requests the model of linearizability does not cover. They share a few locks of their own.
+ * Only their claims are in the history, so exclusion, promised times and the journals are still checked.
+ */
+import type { BatchResponder, OpenRequest } from '../../../src/api/multi-step/coordination.ts';
+import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { type Claim, SIDE_PREFIX } from '../checks/history.ts';
+import type { Cluster } from '../cluster.ts';
+import type { SimProcess } from '../process.ts';
+import type { Client, Submission } from './client.ts';
+import { fillOp, readReply, type Reply } from './request.ts';
+
+const NAMES = Array.from({ length: 8 }, (_, i) => `${SIDE_PREFIX}${i}`);
+const TTL_MS = 2_000;
+const EVERY_MS = 250;
+/** This long after the last request, every claim has ended. */
+const REST_MS = 4 * TTL_MS;
+
+interface OpenWatch {
+  readonly process: SimProcess;
+  request?: OpenRequest | undefined;
+  /** The last state that it has received. */
+  last?: Reply;
+}
+
+export class SideLoad {
+  private readonly cluster: Cluster;
+  private readonly client: Client;
+  /** By lock. */
+  private readonly watches = new Map<string, OpenWatch>();
+
+  constructor(cluster: Cluster, client: Client) {
+    this.cluster = cluster;
+    this.client = client;
+    this.repeat(() => this.releaseCarelessly());
+    this.repeat(() => this.inProcess((process) => this.acquireAtomically(process)));
+    this.repeat(() => this.inProcess((process) => this.watch(process)), () => this.endWatches());
+  }
+
+  /** Every watch must know by now that its lock is free. */
+  private endWatches(): void {
+    const { cluster } = this;
+    for (const [name, { process, request, last }] of this.watches) {
+      if (!process.alive) continue;
+      if (last?.holders.length !== 0)
+        cluster.violate('liveness', `the watch of ${name} at ${process.id} shows ${JSON.stringify(last)}`);
+      cluster.scheduler.after(0, `${process.id} loses a watcher`, () => request?.leave(), process.domain);
+    }
+  }
+
+  /** Says "sent once" in the release, although a copy of the acquire follows it. */
+  private releaseCarelessly(): void {
+    const { client } = this;
+    const claim = client.newClaim(client.random.pick(NAMES));
+    const sentLocal = client.clock.now();
+    client.sendUnrecorded(acquireOf(claim), (reply) => {
+      if (reply.status !== 201 || claim.fencingToken !== 0) return;
+      const count = ({ status }: Reply): void => void (status === 201 && client.history.revived++);
+      this.hold(claim, reply, sentLocal, () => client.sendUnrecorded(acquireOf(claim), count));
+    });
+  }
+
+  private acquireAtomically(process: SimProcess): void {
+    const { client } = this;
+    const names = new Set([0, 1, 2].map(() => client.random.pick(NAMES)));
+    const claims = [...names].map((name) => client.newClaim(name));
+    const sentLocal = client.clock.now();
+    const held: BatchResponder['held'] = (source, starts) => {
+      for (const [i, claim] of claims.entries()) this.hold(claim, readReply(source, starts[i]), sentLocal);
+    };
+    const batch = process.front.coordinators.atomic.begin({ held, failed() {}, rejected() {} });
+    for (const claim of claims) batch?.add(this.opOf(acquireOf(claim), process));
+    batch?.submit();
+  }
+
+  private watch(process: SimProcess): void {
+    const name = this.client.random.pick(NAMES);
+    if (this.watches.get(name)?.process.alive) return;
+    const op = Object.assign(this.opOf({ op: 'get', name }, process), { kind: Kind.watch });
+    const end = (): void => void this.watches.delete(name);
+    const watch: OpenWatch = { process };
+    this.watches.set(name, watch);
+    watch.request = process.front.coordinators.waits.submit(op, {
+      interim: (source, at) => void (watch.last = readReply(source, at)),
+      final: end,
+      rejected: end,
+    });
+  }
+
+  /** Relies on the claim for a while, sometimes until it expires, and then releases it. */
+  private hold(claim: Claim, reply: Reply, sentLocal: number, afterRelease?: () => void): void {
+    const { client } = this;
+    claim.fencingToken = reply.fencingToken;
+    claim.promisedUntil = client.clock.trueTimeOf(sentLocal + reply.waitedMs + reply.expiresInMs);
+    const belief = { from: client.now, until: claim.promisedUntil };
+    claim.beliefs.push(belief);
+    client.after(client.random.between(0, client.random.chance(0.2) ? 1.5 * TTL_MS : 100), () => {
+      belief.until = Math.min(belief.until, client.now);
+      claim.releaseSentAt = client.now;
+      client.sendUnrecorded({ op: 'release', name: claim.name, claim, flags: OpFlag.sentOnce }, ({ status }) => {
+        if (status === 204 && client.random.chance(0.4)) afterRelease?.();
+      });
+    });
+  }
+
+  private opOf(submission: Submission, process: SimProcess): Op {
+    const op = new Op();
+    fillOp(op, this.client.request(submission));
+    op.receivedAt = process.clock.now();
+    return op;
+  }
+
+  /** Runs `work` on the main thread of a serving process, as its HTTP handler would. */
+  private inProcess(work: (process: SimProcess) => void): void {
+    const process = this.client.random.pick(this.cluster.machines);
+    if (process === undefined) return;
+    const run = (): void => void (process.state === 'serving' && work(process));
+    this.cluster.scheduler.after(0, `${process.id} receives a side request`, run, process.domain);
+  }
+
+  private repeat(work: () => void, atRest: () => void = () => undefined): void {
+    const { client } = this;
+    client.after(client.random.delay(EVERY_MS), () => {
+      if (client.stopped) return client.after(REST_MS, atRest);
+      work();
+      this.repeat(work, atRest);
+    });
+  }
+}
+
+function acquireOf(claim: Claim): Submission {
+  return { op: 'acquire', name: claim.name, claim, ttlMs: TTL_MS };
+}
