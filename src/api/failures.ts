@@ -1,7 +1,7 @@
 /**
  * Logs requests that failed with a server error (status 500 and above), under the request id that the client
  * sees in its error. When many requests fail, only the first few of each period are logged, followed by a
- * count of the rest.
+ * count of the rest. Load shedding rejects thousands of requests for one reason, so only the first is logged.
  */
 import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
@@ -29,25 +29,35 @@ export function describeRequest({ kind, quotedName }: JsonRequest): Pick<Failure
 export class Failures {
   private readonly log: Log<'info'>;
   private count = 0;
+  private logged = 0;
+  private isOverloaded = false;
   private periodEnd = 0;
 
   constructor(log: Log<'info'>) {
     this.log = log;
   }
 
-  /** `describe` is only called if the failure is actually logged. */
+  /** `describe` is only called if the failure may be logged. */
   add(describe: () => Failure): void {
-    if (++this.count > LIMITS.failuresLoggedMax) return;
+    if (++this.count > LIMITS.failuresExaminedMax || this.logged === LIMITS.failuresLoggedMax) return;
     const failure = describe();
+    if (failure.code === 'overloaded') {
+      if (this.isOverloaded) return;
+      this.isOverloaded = true;
+    }
+    this.logged++;
     this.log.info({ ...failure }, `a request failed: ${failure.code}`);
   }
 
   /** To be called regularly. */
   sweep(now: number): void {
     if (now < this.periodEnd) return;
-    const more = this.count - LIMITS.failuresLoggedMax;
-    if (more > 0) this.log.info({ more }, `${more} more requests failed`);
+    const more = this.count - this.logged;
+    const when = this.isOverloaded ? ' while the service was overloaded' : '';
+    if (more > 0) this.log.info({ more }, `${more} more requests failed${when}`);
     this.count = 0;
+    this.logged = 0;
+    this.isOverloaded = false;
     this.periodEnd = now + LIMITS.failuresLoggedMs;
   }
 }

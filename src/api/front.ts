@@ -140,6 +140,7 @@ export class Front {
   /** Set while the process drains. Determines which client requests are rejected. */
   private restriction: Restriction | undefined;
   private timer: Timer | undefined;
+  private socketsWarnedAt = -Infinity;
   private sweeps = 0;
   private readonly requestIdPrefix = randomBytes(6).toString('base64url');
   private requestIds = 0;
@@ -358,9 +359,10 @@ export class Front {
   }
 
   private admitsConnection(): boolean {
-    const { listener, log } = this.dependencies;
+    const { listener, log, clock } = this.dependencies;
     const sockets = listener.httpSockets + this.webSockets.count;
-    if (sockets === LIMITS.socketsMax + 1) {
+    if (sockets > LIMITS.socketsMax && clock.now() - this.socketsWarnedAt >= LIMITS.failuresLoggedMs) {
+      this.socketsWarnedAt = clock.now();
       log.warn({ socketsMax: LIMITS.socketsMax }, 'too many sockets: closing new connections');
     }
     return sockets <= LIMITS.socketsMax;

@@ -35,7 +35,7 @@ export async function runService(
   settings: Settings,
   cleanUp: () => Promise<void> = async () => {},
 ): Promise<void> {
-  const log = openLog(settings.log);
+  const log = openLog(settings.log, settings.logLevel);
   if (settings.clusterKey !== undefined && hasByteOrderMark(settings.clusterKey))
     log.warn({}, BYTE_ORDER_MARK);
   const end = ending(cleanUp);
@@ -74,7 +74,7 @@ export async function runService(
     await cleanUp();
     throw startError(error);
   }
-  announceListening(log, settings.log, server.url);
+  announceListening(settings.log, server.url);
   if (isReloadDue) server.reload();
 }
 

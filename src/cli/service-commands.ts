@@ -167,6 +167,7 @@ function addUp(program: Command): void {
       UP_DATA,
     )
     .option('--log <form>', 'log format: pretty, json or ecs')
+    .option('--log-level <level>', 'lowest level to log: debug, info, warn, error or fatal')
     .option('--tls', 'use TLS, with a certificate authority created in the data folder')
     .allowExcessArguments(false)
     .action(async (options: UpOptions) => {

@@ -8,9 +8,8 @@ import { Writable } from 'node:stream';
 import { pino } from 'pino';
 import { PinoPretty } from 'pino-pretty';
 import { redact, redactingReplacer } from './config/redact.ts';
+import type { LogLevel } from './config/log-level.ts';
 import { ecsOptions } from './ecs.ts';
-
-type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'fatal';
 
 /** The logger of the main thread. A part that needs only some levels names them: `Log<'warn'>`. */
 export type Log<Level extends LogLevel = LogLevel> = Readonly<
@@ -33,10 +32,10 @@ const HOOKS = { streamWrite: (line: string) => `${JSON.stringify(JSON.parse(line
  * Writes synchronously, so that no line is lost when the process exits. This is cheap because successful ops
  * are not logged.
  */
-export function openLog(format: LogFormat): Log {
+export function openLog(format: LogFormat, level: LogLevel = 'info'): Log {
   if (format !== 'pretty') {
     return pino(
-      { ...(format === 'ecs' ? ecsOptions() : OPTIONS), hooks: HOOKS },
+      { ...(format === 'ecs' ? ecsOptions() : OPTIONS), level, hooks: HOOKS },
       pino.destination({ fd: 1, sync: true }),
     );
   }
@@ -47,7 +46,7 @@ export function openLog(format: LogFormat): Log {
     ignore: 'pid,hostname',
     singleLine: true,
   });
-  return pino({ ...OPTIONS, formatters: {}, hooks: HOOKS }, lines);
+  return pino({ ...OPTIONS, formatters: {}, level, hooks: HOOKS }, lines);
 }
 
 /**
@@ -64,9 +63,9 @@ function lastingStream(out: { write(text: string): void }): Writable {
   });
 }
 
-/** Reports that the service is ready. Scripts wait for exactly this text. */
-export function announceListening(log: Log, format: LogFormat, url: string): void {
-  if (format !== 'pretty') return log.info({ url }, 'listening');
+/** Reports that the service is ready. Scripts wait for exactly this text, so no log level hides it. */
+export function announceListening(format: LogFormat, url: string): void {
+  if (format !== 'pretty') return openLog(format).info({ url }, 'listening');
   // Avoids process.stdout, which ends the process if its reader has gone.
   pino.destination({ fd: 1, sync: true }).write(`holdfast listening on ${url}\n`);
 }

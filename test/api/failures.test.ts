@@ -85,15 +85,28 @@ test('when many requests fail, the log has the first few and a count of the rest
   const lines: string[] = [];
   const failures = new Failures({ info: (_, message) => void lines.push(message) });
   const fail = (times: number): void => {
-    for (let i = 0; i < times; i++) failures.add(() => ({ requestId: 'a', code: 'overloaded' }));
+    for (let i = 0; i < times; i++) failures.add(() => ({ requestId: 'a', code: 'moving' }));
   };
   failures.sweep(0);
   fail(LIMITS.failuresLoggedMax + 5);
   failures.sweep(LIMITS.failuresLoggedMs - 1);
   fail(1);
-  expect(lines).toEqual(Array(LIMITS.failuresLoggedMax).fill('a request failed: overloaded'));
+  expect(lines).toEqual(Array(LIMITS.failuresLoggedMax).fill('a request failed: moving'));
   lines.length = 0;
   failures.sweep(LIMITS.failuresLoggedMs);
   fail(1);
-  expect(lines).toEqual(['6 more requests failed', 'a request failed: overloaded']);
+  expect(lines).toEqual(['6 more requests failed', 'a request failed: moving']);
+});
+
+test('under overload, the log has one rejection and a summary, and still shows other failures', () => {
+  const lines: string[] = [];
+  const failures = new Failures({ info: (_, message) => void lines.push(message) });
+  for (let i = 0; i < 5_000; i++)
+    failures.add(() => ({ requestId: 'a', code: i === 50 ? 'internal' : 'overloaded' }));
+  failures.sweep(0);
+  expect(lines).toEqual([
+    'a request failed: overloaded',
+    'a request failed: internal',
+    '4998 more requests failed while the service was overloaded',
+  ]);
 });

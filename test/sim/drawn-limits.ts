@@ -85,4 +85,3 @@ export function widenLimits(): void {
   limits.slotBytesMax = DEFAULTS.slotBytesMax;
   limits.peerBacklogBytesMax = 16 * 1024 * 1024;
 }
-

@@ -228,7 +228,12 @@ export class Nemesis {
     const terms = recordsOf<{ process: string }>(store, 'term');
     if (terms.length === 0 || random.chance(0.3)) {
       store.commitBytesMax = random.pick([900, 9_000]);
-      return this.later(100, 3_000, `${store.name} has no limit`, () => void (store.commitBytesMax = Infinity));
+      return this.later(
+        100,
+        3_000,
+        `${store.name} has no limit`,
+        () => void (store.commitBytesMax = Infinity),
+      );
     }
     const outcome = random.pick(['rejected', 'unknown'] as const);
     const reason = random.pick(['invalid', 'not_allowed', 'other'] as const);

@@ -513,7 +513,16 @@ export const PROFILES = {
     limits: { unconfirmedMs: [1_000] },
   },
   side: {
-    faults: { kill: 2, stop: 1, endLease: 3, deaf: 2, partition: 2, pauseWorker: 2, breakPeers: 2, reweigh: 1 },
+    faults: {
+      kill: 2,
+      stop: 1,
+      endLease: 3,
+      deaf: 2,
+      partition: 2,
+      pauseWorker: 2,
+      breakPeers: 2,
+      reweigh: 1,
+    },
     everyMs: 1_200,
     store: FLAKY_STORE,
     clients: FLAKY_CLIENTS,

@@ -90,7 +90,12 @@ describe('between two chunks of a checkpoint', () => {
     const [slot] = a.served;
     const ops = largeAcquires(10, [slot]);
     for (const op of ops) await a.ask(op);
-    setLimits({ journalBytesMax: 0, journalTrimBytes: 0, checkpointChunkBytes: 4 * KiB, checkpointShareBytes: 7 * KiB });
+    setLimits({
+      journalBytesMax: 0,
+      journalTrimBytes: 0,
+      checkpointChunkBytes: 4 * KiB,
+      checkpointShareBytes: 7 * KiB,
+    });
     a.send([acquire(slot, 'last')]);
     then(a, b, slot);
     expect(await rig.until(() => b.served.has(slot), 2 * LIMITS.leaseTtlMs, 5)).toBe(true);

@@ -15,7 +15,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ownOrigins } from '../../platform/config/access/own-origins.ts';
-import { announceListening, openLog, type LogFormat } from '../../platform/log.ts';
+import { announceListening, type LogFormat } from '../../platform/log.ts';
 import { Child } from './servers/children.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { Haproxy, isReady, type Backend } from './servers/haproxy.ts';
@@ -106,7 +106,7 @@ class Processes {
     const first = this.children[0]!;
     say(`try kill -9 ${first.pid}: the others take over. To start it again, run in another terminal:`);
     say(`  ${shellLine(this.commandLine(backends[0]))}`);
-    announceListening(openLog(log), log, this.haproxy!.url);
+    announceListening(log, this.haproxy!.url);
   }
 
   async stop(): Promise<void> {

@@ -33,6 +33,7 @@ export interface UpOptions {
   readonly data: string;
   readonly port?: string;
   readonly log?: string;
+  readonly logLevel?: string;
   readonly tls?: boolean;
 }
 
@@ -49,6 +50,7 @@ export async function runUp(options: UpOptions): Promise<void> {
   const own: Flags = {
     ...(options.port !== undefined && { port: options.port }),
     ...(options.log !== undefined && { log: options.log }),
+    ...(options.logLevel !== undefined && { 'log-level': options.logLevel }),
   };
   const tls = options.tls ? await localTls(resolve(options.data, 'tls'), Date.now()) : undefined;
   if (options.processes !== undefined) return runUpWithProcesses(options, options.processes, own, tls);
@@ -80,7 +82,7 @@ async function runUpWithProcesses(
   own: Flags,
   tls: LocalTls | undefined,
 ): Promise<void> {
-  const { port, log } = readSettings(own);
+  const { port, log, logLevel } = readSettings(own);
   if (!(await isFree(port))) {
     throw new CommandError(Exit.unavailable, `cannot listen on 127.0.0.1:${port}: the port is in use`);
   }
@@ -94,7 +96,7 @@ async function runUpWithProcesses(
     const { shardsFile, stop } = local;
     printTrustHint(tls);
     printAuditExample(local, port, tls);
-    const flags = flagsOf(local);
+    const flags = [...flagsOf(local), ...(options.logLevel === undefined ? [] : ['--log-level', logLevel])];
     await runProcesses({
       shardsFile,
       flags,

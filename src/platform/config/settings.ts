@@ -24,6 +24,7 @@ import {
 import { rateOf, requests, type DefaultRates } from './access/allowances.ts';
 import type { TlsFiles } from './certificate.ts';
 import { ConfigError, shown, shownContent, shownSetting } from './error.ts';
+import { LOG_LEVELS, type LogLevel } from './log-level.ts';
 import { absolutePath } from './path.ts';
 import { parseRedisUrl, REDIS_URLS, type RedisAddress } from './urls/redis-url.ts';
 import {
@@ -63,6 +64,7 @@ export interface Settings extends FoundTraces {
   /** Additional names accepted in the Host header when there is no keys file. */
   readonly allowHost: readonly string[];
   readonly log: 'pretty' | 'json' | 'ecs';
+  readonly logLevel: LogLevel;
   readonly requestTimeoutMs: number;
   /** HOST:PORT at which other processes reach this one. Defaults to the listening address. */
   readonly advertise: string | undefined;
@@ -259,6 +261,13 @@ const TABLE: readonly Setting[] = [
     z.enum(['pretty', 'json', 'ecs'], 'pretty, json or ecs'),
     'log format: pretty, json or ecs (Elastic Common Schema)',
     'pretty',
+  ),
+  setting(
+    'log-level',
+    '<level>',
+    z.enum(LOG_LEVELS, 'debug, info, warn, error or fatal'),
+    'lowest level to log: debug, info, warn, error or fatal',
+    'info',
   ),
   setting(
     'request-timeout-ms',
@@ -479,6 +488,7 @@ export function readSettings(
     allowOrigin: value<readonly string[]>('allow-origin', []),
     allowHost: value<readonly string[]>('allow-host', []),
     log: value<Settings['log']>('log', 'pretty'),
+    logLevel: value<LogLevel>('log-level', 'info'),
     requestTimeoutMs: value<number>('request-timeout-ms', LIMITS.requestTimeoutMsDefault),
     advertise: value<string | undefined>('advertise', undefined),
     clusterKey:

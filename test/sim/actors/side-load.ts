@@ -34,7 +34,10 @@ export class SideLoad {
     this.client = client;
     this.repeat(() => this.releaseCarelessly());
     this.repeat(() => this.inProcess((process) => this.acquireAtomically(process)));
-    this.repeat(() => this.inProcess((process) => this.watch(process)), () => this.endWatches());
+    this.repeat(
+      () => this.inProcess((process) => this.watch(process)),
+      () => this.endWatches(),
+    );
   }
 
   /** Every watch must know by now that its lock is free. */
@@ -97,9 +100,12 @@ export class SideLoad {
     client.after(client.random.between(0, client.random.chance(0.2) ? 1.5 * TTL_MS : 100), () => {
       belief.until = Math.min(belief.until, client.now);
       claim.releaseSentAt = client.now;
-      client.sendUnrecorded({ op: 'release', name: claim.name, claim, flags: OpFlag.sentOnce }, ({ status }) => {
-        if (status === 204 && client.random.chance(0.4)) afterRelease?.();
-      });
+      client.sendUnrecorded(
+        { op: 'release', name: claim.name, claim, flags: OpFlag.sentOnce },
+        ({ status }) => {
+          if (status === 204 && client.random.chance(0.4)) afterRelease?.();
+        },
+      );
     });
   }
 

@@ -23,7 +23,14 @@
 import { Buffer } from 'node:buffer';
 import type { AuditOptions } from './audit-options.ts';
 import { describe } from './checker.ts';
-import { type Claim, type History, type OpRecord, type Rule, SIDE_PREFIX, type Violation } from './history.ts';
+import {
+  type Claim,
+  type History,
+  type OpRecord,
+  type Rule,
+  SIDE_PREFIX,
+  type Violation,
+} from './history.ts';
 import { readJournalEntry, type JournalEffect } from './journal-reader.ts';
 import { type Grant, JournalState } from './journal-state.ts';
 import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
@@ -370,7 +377,11 @@ function checkRevivals(grants: readonly Grant[], options: AuditOptions, violatio
     if (name.startsWith(SIDE_PREFIX)) {
       if (endedAt > (options.restAt ?? Infinity))
         violations.push({ rule: 'freed late', text: `${name}: claim ${fencingToken} has not ended` });
-    } else if (before?.reason === 'released' && options.honestClocks && grant.grantedAt - before.endedAt < REMEMBERED_MS) {
+    } else if (
+      before?.reason === 'released' &&
+      options.honestClocks &&
+      grant.grantedAt - before.endedAt < REMEMBERED_MS
+    ) {
       const text = `${name}: claim ${fencingToken} has the token of the released claim ${before.fencingToken}`;
       violations.push({ rule: 'repeat', text });
     }

@@ -258,7 +258,14 @@ export class ModelStore {
     let bytes = this.keyBytes;
     for (const versions of this.versions.values()) bytes += versions[versions.length - 1].value?.length ?? 0;
     const { revision, full: noSpace } = this;
-    return { bytes, bytesInUse: bytes, quotaBytes: this.isLow ? bytes : 0, noSpace, version: '3.6.16', revision };
+    return {
+      bytes,
+      bytesInUse: bytes,
+      quotaBytes: this.isLow ? bytes : 0,
+      noSpace,
+      version: '3.6.16',
+      revision,
+    };
   }
 
   private read(key: string, revision: number): KeyValue | undefined {
