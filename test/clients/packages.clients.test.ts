@@ -60,7 +60,7 @@ describe.skipIf(pythonMissing).concurrent('Python', SUITE, () => {
   test('mypy --strict', () => python('mypy', '--cache-dir', cacheFolder('mypy'), 'src', 'tests', DRIVERS));
 
   test('ruff', async () => {
-    const settings = ['--no-cache', '--config', 'pyproject.toml', '.', DRIVERS, BENCH];
+    const settings = ['--no-cache', '--config', 'pyproject.toml', '.', join(ROOT, 'test/clients'), BENCH];
     await python('ruff', 'check', ...settings);
     await python('ruff', 'format', '--check', ...settings);
   });
@@ -70,14 +70,15 @@ describe.skipIf(pythonMissing).concurrent('Python', SUITE, () => {
     const offline = ['--no-index', '--no-deps', '--no-build-isolation', '--no-compile'];
     await python('pip', 'install', '--quiet', ...offline, '--target', site, PYTHON_CLIENT);
     await readFile(join(site, 'holdfast/py.typed'));
-    const outputOf = async (page: string): Promise<string> => {
-      const program = (await codeBlocks(page, 'python')).join('\n');
+    const outputOf = async (page: string, last = ''): Promise<string> => {
+      const program = [...(await codeBlocks(page, 'python')), last].join('\n');
       return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });
     };
-    expect((await outputOf('docs/guides/python.md')).split('\n')).toEqual([
+    expect((await outputOf('docs/guides/python.md', 'test_send_all()')).split('\n')).toEqual([
       expect.stringMatching(/^saving order-1 with fencing token \d+$/),
       'building with one of 10 permits',
       'continuing export',
+      "[('index/a', 'exclusive'), ('index/b', 'shared')]",
       "The lock 'order-2' is held by 'billing' True",
       '',
     ]);

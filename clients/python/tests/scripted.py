@@ -16,11 +16,13 @@ from websockets.exceptions import ConnectionClosed
 from websockets.http11 import Request as Handshake
 from websockets.http11 import Response
 from websockets.sync.server import ServerConnection, serve
+from websockets.typing import Subprotocol
 
 T = TypeVar("T")
 
 # Ends a test that hangs. No test is meant to come near it.
 PATIENCE = 60
+GRANTED = ("acquire", "renew", "session.open", "session.keepalive")
 
 
 class Request(dict[str, Any]):
@@ -32,9 +34,9 @@ class Request(dict[str, Any]):
     def reject(self, status: int, code: str, **fields: Any) -> None:
         self.respond(status, code=code, retryable=status > 500, **fields)
 
-    def grant(self, **fields: Any) -> None:
+    def grant(self, status: int = 201, **fields: Any) -> None:
         ttl = self.get("ttlMs", 30_000)
-        self.respond(201, **{"fencingToken": 7, "ttlMs": ttl, "expiresInMs": ttl, "waitedMs": 0, **fields})
+        self.respond(status, **{"fencingToken": 7, "ttlMs": ttl, "expiresInMs": ttl, "waitedMs": 0, **fields})
 
     def force(self) -> None:
         self.push(event="lost", name=self["name"], lockToken=self["lockToken"], reason="forced")
@@ -48,13 +50,20 @@ class Service:
     """Grants everything, except the ops in `manual`. `next` returns the requests of an op in order."""
 
     def __init__(self) -> None:
+        self.protocol = "holdfast.v1.json"
         self.manual: set[str] = set()
         self.on_handshake: Callable[[ServerConnection, Handshake], Response | None] = lambda *_: None
         self.sockets: set[ServerConnection] = set()
         self.requests: defaultdict[str, Queue[Request]] = defaultdict(Queue)
-        for op in ("acquire", "renew", "release", "watch", "unwatch"):
+        for op in (*GRANTED, "release", "verify", "watch", "unwatch", "session.end"):
             self.requests[op] = Queue()
-        self._server = serve(self._serve, "127.0.0.1", 0, process_request=self._handshake)
+        self._server = serve(
+            self._serve,
+            "127.0.0.1",
+            0,
+            process_request=self._handshake,
+            select_subprotocol=lambda *_: Subprotocol(self.protocol),
+        )
         self.url = f"http://127.0.0.1:{self._server.socket.getsockname()[1]}"
 
     def __enter__(self) -> Service:
@@ -81,8 +90,8 @@ class Service:
                     self.requests[request["op"]].put(request)
                     if is_manual:
                         continue
-                    if request["op"] in ("acquire", "renew"):
-                        request.grant()
+                    if request["op"] in GRANTED:
+                        request.grant(200 if request["op"] in ("renew", "session.keepalive") else 201)
                     else:
                         request.respond(200)
         self.sockets.discard(socket)

@@ -1,14 +1,19 @@
 """Context managers and decorators of both interfaces."""
 
 import asyncio
+import random
 import sys
 import threading
 import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, ExitStack
+from functools import partial
+from typing import Any
 
 import pytest
 from scripted import PATIENCE, Service, in_background, until
 
-from holdfast import AsyncHoldfast, Holdfast, LockLostError
+from holdfast import AsyncHoldfast, AsyncLock, Holdfast, Lock, LockLostError
 
 
 def test_a_block_releases_and_does_not_count_as_lost(client: Holdfast, service: Service) -> None:
@@ -148,3 +153,128 @@ def test_an_async_key_function_runs_on_the_callers_loop(service: Service) -> Non
 
     asyncio.run(main())
     assert set(threads) == {threading.current_thread()}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_blocks_release_their_own_claims_in_any_order_and_on_any_thread(client: Holdfast, seed: int) -> None:
+    context, choices = client.lock("a", limit=20), random.Random(seed)
+
+    def statement() -> Iterator[Lock]:
+        with context as lock:
+            yield lock
+
+    def stack() -> Iterator[Lock]:
+        with ExitStack() as exits:
+            yield exits.enter_context(context)
+
+    def step(block: Iterator[Lock]) -> Any:
+        advance = partial(next, block, None)
+        return advance() if choices.random() < 0.5 else in_background(advance).result(PATIENCE)
+
+    blocks = [choices.choice([statement, stack])() for _ in range(12)]
+    locks = {block: step(block) for block in blocks}
+    for block in choices.sample(blocks, len(blocks)):
+        step(block)
+        assert locks.pop(block).remaining() == 0
+        assert all(lock.remaining() > 0 for lock in locks.values())
+
+
+def test_async_blocks_of_one_task_release_their_own_claims(service: Service) -> None:
+    context = AsyncHoldfast(service.url, timeout=PATIENCE).lock("a", limit=2)
+
+    async def statement() -> AsyncIterator[AsyncLock]:
+        async with context as lock:
+            yield lock
+
+    async def main() -> None:
+        block = statement()
+        first = await anext(block)
+        async with AsyncExitStack() as stack:
+            second = await stack.enter_async_context(context)
+            await anext(block, None)
+            assert first.remaining() == 0 < second.remaining()
+        assert second.remaining() == 0
+
+    asyncio.run(main())
+
+
+def test_direct_calls_work_but_must_not_overlap(client: Holdfast, service: Service) -> None:
+    context = client.lock("a", limit=2)
+    assert hasattr(context, "__exit__")
+    first = context.__enter__()
+    with pytest.raises(RuntimeError, match="for each use"):
+        context.__enter__()
+    assert service.next("release")["lockToken"] != first.lock_token
+    with context:
+        pass
+    first.assert_held()
+    context.__exit__(None, None, None)
+    assert first.remaining() == 0
+    with pytest.raises(RuntimeError, match="without being entered"):
+        context.__exit__(None, None, None)
+
+
+def test_a_lock_outlives_a_dropped_exit_stack(client: Holdfast, service: Service) -> None:
+    with ExitStack() as stack:
+        lock = stack.enter_context(client.lock("a", ttl=3))
+        stack.pop_all()
+    service.next("renew")
+    lock.assert_held()
+
+
+def test_lost_is_a_truth_value_and_an_event(client: Holdfast, service: Service) -> None:
+    lock = client.acquire("a")
+    assert isinstance(lock.lost, threading.Event)
+    assert not lock.lost and not lock.lost.wait(0.01)
+    waiting = in_background(lock.lost.wait)
+    lock.lost.set()
+    assert waiting.result(PATIENCE)
+    lock.lost.clear()
+    assert not lock.lost
+    service.next("acquire").force()
+    until(lambda: lock.lost)
+
+
+def test_an_async_lock_moves_to_another_loop(service: Service) -> None:
+    async def key() -> str:
+        return "token"
+
+    async def acquire() -> AsyncLock:
+        lock = await AsyncHoldfast(service.url, api_key=key, timeout=PATIENCE).acquire("a", ttl=600)
+        assert not lock.lost
+        await asyncio.wait([asyncio.create_task(lock.lost.wait())], timeout=0.01)
+        return lock
+
+    async def work() -> None:
+        waiting = asyncio.create_task(lock.lost.wait())
+        with pytest.raises(LockLostError, match="forced"):
+            async with lock:
+                asyncio.get_running_loop().call_later(0.01, renewal.force)
+                await asyncio.Event().wait()
+        assert await waiting
+
+    lock = asyncio.run(acquire())
+    service.next("acquire").socket.close()
+    renewal = service.next("renew")
+    asyncio.run(asyncio.wait_for(work(), PATIENCE))
+
+
+def test_a_decorator_that_would_protect_nothing_is_an_error(client: Holdfast) -> None:
+    function: Any = print
+    with pytest.raises(TypeError, match="needs the name"):
+        client.lock(function)
+    with pytest.raises(TypeError, match="AsyncHoldfast"):
+        client.lock("a")(lambda: asyncio.sleep(0))().close()
+
+
+@pytest.mark.parametrize("release", [True, False])
+def test_close_renews_a_lock_until_its_block_is_left(
+    client: Holdfast, service: Service, release: bool
+) -> None:
+    with pytest.raises(LockLostError, match="closed"), client.lock("a", ttl=3) as lock:
+        closing = in_background(lambda: client.close(release=release, grace=10 * PATIENCE))
+        assert lock.lost.wait(PATIENCE)
+        service.next("renew")
+        assert service.requests["release"].empty() and not closing.done()
+    closing.result(PATIENCE)
+    service.next("release")

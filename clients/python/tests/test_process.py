@@ -1,12 +1,15 @@
 """Forks, signals and the interpreter's exit, each in a program of its own."""
 
 import os
+import pickle
 import signal
+import ssl
 import subprocess
 import sys
 import textwrap
 from pathlib import Path
 
+import pytest
 from scripted import PATIENCE, Service, until
 
 import holdfast
@@ -100,3 +103,25 @@ def test_a_client_that_is_dropped_closes_its_socket_after_its_last_lock(service:
     assert service.next("renew").socket is service.next("acquire").socket
     lock.release()
     until(lambda: not service.sockets)
+
+
+@pytest.mark.parametrize("call", ["client.elect('a').__enter__()", "next(client.watch('a'))"])
+def test_an_endless_retry_warns_without_any_logging_setup(service: Service, call: str) -> None:
+    service.on_handshake = lambda socket, _: socket.respond(404, "")
+    code = f"import signal; signal.alarm({PATIENCE}); client = holdfast.Holdfast(url, timeout=0.2); {call}"
+    with start(service, code) as program:
+        assert program.stdout is not None
+        line = program.stdout.readline()
+        program.kill()
+    assert line.startswith(f"Holdfast is unavailable at {service.url.replace('http', 'ws')}")
+
+
+def test_a_used_client_can_be_pickled_but_not_its_locks(client: holdfast.Holdfast, service: Service) -> None:
+    lock = client.acquire("a")
+    with pickle.loads(pickle.dumps(client.lock("b"))):
+        assert service.next("acquire").socket is not service.next("acquire").socket
+    for held in (lock, client.session(), client.acquire_all(["c"])):
+        with pytest.raises(TypeError, match=r"detach\(\)"):
+            pickle.dumps(held)
+    with pytest.raises(TypeError, match="in each process"):
+        pickle.dumps(holdfast.Holdfast(service.url, ssl_context=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)))

@@ -2,7 +2,10 @@
 
 import json
 import math
+import socket as sockets
+import sys
 import time
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
@@ -10,7 +13,7 @@ from scripted import PATIENCE, Service, in_background, until
 from websockets.http11 import Request, Response
 from websockets.sync.server import ServerConnection
 
-from holdfast import ClosedError, Holdfast, HoldfastError, LockLostError, UnavailableError, _limits
+from holdfast import ClosedError, Handle, Holdfast, HoldfastError, LockLostError, UnavailableError, _limits
 
 UNAUTHENTICATED = json.dumps({"type": "urn:holdfast:error:unauthenticated", "code": "unauthenticated"})
 
@@ -187,3 +190,90 @@ def test_watches_of_one_name_share_the_subscription(client: Holdfast, service: S
     assert service.requests["unwatch"].empty()
     second.close()
     assert service.next("unwatch")["name"] == "a"
+
+
+@pytest.mark.parametrize("case", ["once", "resent", "status 200", "session", "adopted", "older server"])
+def test_a_release_says_whether_its_acquire_was_sent_once(
+    client: Holdfast, service: Service, case: str
+) -> None:
+    service.protocol = "holdfast.v1.json" if case == "older server" else "holdfast.v1.1.json"
+    service.manual = {"acquire", "release"}
+    source = client.session() if case == "session" else client
+    acquiring = in_background(lambda: source.acquire("a", wait=5))
+    if case == "resent":
+        service.next("acquire").reject(503, "moving")
+    service.next("acquire").grant(200 if case == "status 200" else 201)
+    lock = acquiring.result(PATIENCE)
+    in_background((client.adopt(lock.detach()) if case == "adopted" else lock).release)
+    release = service.next("release")
+    assert release.get("sentOnce") is (True if case == "once" else None)
+    service.protocol, service.manual = "holdfast.v1.json", set()
+    release.socket.close()
+    assert "sentOnce" not in service.next("release")
+
+
+@pytest.mark.parametrize("first_copy", ["responded", "resent", "failed"])
+def test_a_ttl_change_counts_while_a_copy_may_arrive(
+    client: Holdfast, service: Service, first_copy: str
+) -> None:
+    service.manual = {"renew"}
+    handle = Handle(name="a", lockToken="t" * 32, fencingToken=7, ttlMs=100_000)
+    adopting = in_background(lambda: client.adopt(handle))
+    plain = service.next("renew")
+    assert "ttlMs" not in plain
+    plain.grant()
+    change = service.next("renew")
+    service.manual = set()
+    if first_copy == "failed":
+        change.reject(500, "internal")
+        assert adopting.exception(PATIENCE)
+    else:
+        change.grant() if first_copy == "responded" else change.socket.close()
+        handle = adopting.result(PATIENCE).detach()
+    handle["ttlMs"] = 600_000
+    with Holdfast(service.url, timeout=PATIENCE) as other:
+        lock = (client if first_copy == "failed" else other).adopt(handle)
+        assert (lock.remaining() > 100) == (first_copy == "responded")
+        handle = lock.detach()
+    expected = (600_000, None) if first_copy == "responded" else (100_000, 100_000)
+    assert (handle["ttlMs"], handle.get("pendingTtlMs")) == expected
+
+
+def test_a_keep_alive_extends_only_earlier_grants(client: Holdfast, service: Service) -> None:
+    service.manual = {"session.keepalive"}
+    session = client.session(ttl=600)
+    earlier = session.acquire("earlier")
+    service.next("acquire").socket.close()
+    keep_alive = service.next("session.keepalive")
+    later = session.acquire("later")
+    keep_alive.grant(200, expiresInMs=600_000)
+    verify = service.next("verify")
+    assert verify["name"] == "earlier"
+    assert later.remaining() < 30 < earlier.remaining()
+
+
+@pytest.mark.parametrize("failing", ["acquire", "release"])
+def test_a_release_in_a_session_is_retried_until_it_works(
+    client: Holdfast, service: Service, failing: str
+) -> None:
+    service.manual = {failing, "release"}
+    working = in_background(lambda: client.session().acquire("a").release())
+    first = service.next(failing)
+    first.reject(500, "internal")
+    assert working.exception(PATIENCE)
+    service.next("release").reject(500, "internal")
+    last = service.next("release")
+    last.respond(204)
+    assert last["lockToken"] == first["lockToken"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux drops connects to a full listener")
+def test_a_silent_first_address_is_skipped(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    with ExitStack() as stack:
+        silent = stack.enter_context(sockets.create_server(("127.0.0.1", 0), backlog=0)).getsockname()
+        stack.enter_context(sockets.create_connection(silent))
+        working = ("127.0.0.1", int(service.url.rpartition(":")[2]))
+        addresses = [(sockets.AF_INET, sockets.SOCK_STREAM, 6, "", one) for one in (silent, working)]
+        monkeypatch.setattr(sockets, "getaddrinfo", lambda *_args, **_options: addresses)
+        client = stack.enter_context(Holdfast("http://locks.test", timeout=5))
+        assert client.acquire("a").fencing_token == 7

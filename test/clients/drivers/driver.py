@@ -64,6 +64,10 @@ async def hold(client: Any, command: Command) -> list[int] | None:
     return held and [lock.fencing_token for lock in (held if "names" in command else [held])]
 
 
+def options_of(command: Command, **fields: str) -> Command:
+    return {option: command[field] for option, field in fields.items() if field in command}
+
+
 def describe(state: holdfast.LockState) -> Command:
     holders = [{"owner": holder.owner, "fencingToken": holder.fencing_token} for holder in state.holders]
     return {"name": state.name, "queueLength": state.queue_length, "holders": holders}
@@ -94,7 +98,21 @@ async def perform(command: Command) -> Any:
                 target.assert_held()
             except holdfast.LockLostError as error:
                 return error.reason
-        case "close" | "release" | "detach":
+        case "session":
+            ttl, owner = command["ttlMs"] / 1000, command.get("owner")
+            objects[command["id"]] = await call(command, target.session, ttl=ttl, owner=owner)
+            return []
+        case "list":
+            states = target.list(**options_of(command, prefix="prefix", owner="owner", page_size="limit"))
+            found = [state async for state in states] if IS_ASYNC else await call(command, list, states)
+            return [describe(state) for state in found]
+        case "forceRelease":
+            options = options_of(command, reason="reason", fencing_token="fencingToken")
+            return await call(command, target.force_release, command["name"], **options)
+        case "close":
+            grace = command["graceMs"] / 1000 if "graceMs" in command else None
+            await call(command, target.close, release=command.get("release", True), grace=grace)
+        case "release" | "detach" | "downgrade":
             return await call(command, getattr(target, command["op"]))
         case _:
             return await hold(target, command)

@@ -6,9 +6,7 @@
         save(order, fence=lock.fencing_token)
 """
 
-import logging
-
-from ._async import AsyncHoldfast, AsyncLock, AsyncLockContext, AsyncLockGroup
+from ._async import AsyncHoldfast, AsyncLock, AsyncLockContext, AsyncLockGroup, AsyncSession
 from ._errors import (
     BadRequestError,
     ClosedError,
@@ -19,7 +17,7 @@ from ._errors import (
     WaitTimeoutError,
 )
 from ._options import LockOptions
-from ._sync import Holdfast, Lock, LockContext, LockGroup
+from ._sync import Holdfast, Lock, LockContext, LockGroup, Session
 from ._values import Handle, Holder, LockState
 
 __all__ = [
@@ -27,6 +25,7 @@ __all__ = [
     "AsyncLock",
     "AsyncLockContext",
     "AsyncLockGroup",
+    "AsyncSession",
     "BadRequestError",
     "ClosedError",
     "Handle",
@@ -40,8 +39,7 @@ __all__ = [
     "LockLostError",
     "LockOptions",
     "LockState",
+    "Session",
     "UnavailableError",
     "WaitTimeoutError",
 ]
-
-logging.getLogger(__name__).addHandler(logging.NullHandler())

@@ -8,15 +8,20 @@ import math
 import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from functools import cached_property, partial, wraps
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
 
-from ._base import BaseClient, Entries, Held, OneLock, nothing_to_undo
+from . import _limits as limits
+from ._base import Acquirer, BaseClient, check_not_decorated, inherited_watch, nothing_to_undo
+from ._blocks import Blocks, Entry, Exit
 from ._claim import Claim
-from ._core import Core, Watch
+from ._core import Core
 from ._errors import HoldfastError, LockHeldError
-from ._options import LockOptions, name_of, names_of
+from ._held import BaseSession, Held, LossFlag, OneLock
+from ._loop import settle
+from ._options import LockOptions, Seconds, name_of, names_of
 from ._runtime import callers_mailbox
 from ._values import Handle, LockState, state_of
+from ._watch import Watch
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -26,18 +31,17 @@ R = TypeVar("R")
 H = TypeVar("H", bound="_Awaiting")
 
 
-class _LostEvent(asyncio.Event):
-    """Reads the clock, because the loop may have been blocked since the loss."""
-
-    def __init__(self, is_lost: Callable[[], bool]) -> None:
-        super().__init__()
-        self._is_lost = is_lost
-
-    def is_set(self) -> bool:
-        return self._is_lost() or super().is_set()
-
+class _LostEvent(LossFlag, asyncio.Event):
     async def wait(self) -> Literal[True]:
-        return True if self.is_set() else await super().wait()
+        """Unlike a plain event, it is not bound to one loop."""
+        mailbox = callers_mailbox()
+        woken: asyncio.Future[None] = mailbox.loop.create_future()
+        with self._waking(partial(mailbox.post, partial(settle, woken, None))):
+            while True:
+                seconds = self._time_to_next_check()
+                if self.is_set() or woken.done():
+                    return True
+                await asyncio.wait([woken], timeout=seconds)
 
 
 class _Block:
@@ -70,14 +74,8 @@ class _Awaiting(Held):
 
     @cached_property
     def lost(self) -> asyncio.Event:
-        """Set when the lock can't be trusted any more. A release does not set it."""
-        event = _LostEvent(self._is_lost)
-        self._on_loss(partial(self._post, event.set))
-        return event
-
-    @cached_property
-    def _post(self) -> Callable[[Callable[[], object]], None]:
-        return callers_mailbox().post
+        """Set, and true, when the lock can't be trusted any more. A release does not set it."""
+        return _LostEvent(self._observed())
 
     async def release(self) -> None:
         """Raises `LockLostError` if the lock was lost before. If it is cancelled, the release goes on."""
@@ -91,11 +89,21 @@ class _Awaiting(Held):
             raise loss
 
     async def __aenter__(self) -> Self:
-        self._block = _Block()
-        self._on_loss(partial(self._post, self._block.cancel))
+        try:
+            self._enter()
+            self._block = _Block()
+            cancel = partial(callers_mailbox().post, self._block.cancel)
+            for claim in self._claims:
+                claim.listeners.add(cancel)
+            if self._is_lost():
+                cancel()
+        except BaseException:
+            self._abandon()
+            raise
         return self
 
     async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        self._entry.is_left = True
         if self._block.leave() and isinstance(error, asyncio.CancelledError):
             error = None
         failure = None
@@ -108,6 +116,10 @@ class _Awaiting(Held):
 
 class AsyncLock(OneLock, _Awaiting):
     """A held lock, which renews itself. In `async with`, losing it cancels the block."""
+
+    async def downgrade(self) -> None:
+        """Makes an exclusive lock shared. Stop writing first: readers may come in even if the call fails."""
+        await self._downgrade().run_async()
 
 
 class AsyncLockGroup(_Awaiting):
@@ -130,23 +142,38 @@ class AsyncLockGroup(_Awaiting):
         return f"<AsyncLockGroup {self._locks}>"
 
 
-class AsyncLockContext(Generic[H]):
+async def _leave(
+    entry: Entry, context: Blocks[H], kind: object, error: BaseException | None, traceback: object
+) -> None:
+    entry.is_left = True
+    await context._take(entry).__aexit__(kind, error, traceback)
+
+
+class AsyncLockContext(Blocks[H]):
     """Holds a lock during an `async with` block, or during each call of the function that it decorates.
 
     Losing the lock cancels the block, which then raises `LockLostError`.
     """
 
-    def __init__(self, acquire: Callable[[], Awaitable[H]]) -> None:
-        self._acquire = acquire
-        self._entries: Entries[H] = Entries()
-
     async def __aenter__(self) -> H:
-        held = await self._acquire()
-        self._entries.add(asyncio.current_task(), held)
-        return await held.__aenter__()
+        looked_up = self._looked_up(inspect.currentframe())
+        entry = looked_up or Entry()
+        try:
+            held: H = await self._acquire_for(entry)
+            entry.held = await held.__aenter__()
+            if looked_up is None:
+                self._enter_directly(entry)
+        except BaseException:
+            entry.is_left = True
+            raise
+        return held
 
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        await self._entries.take(asyncio.current_task()).__aexit__(kind, error, traceback)
+    if TYPE_CHECKING:
+
+        async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None: ...
+
+    else:
+        __aexit__ = Exit(_leave)
 
     def __call__(self, function: Callable[P, Awaitable[R]]) -> Callable[P, Coroutine[Any, Any, R]]:
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
@@ -154,28 +181,25 @@ class AsyncLockContext(Generic[H]):
 
         @wraps(function)
         async def locked(*args: P.args, **kwargs: P.kwargs) -> R:
-            async with await self._acquire():
+            async with self:
                 return await function(*args, **kwargs)
 
         return locked
 
 
-class AsyncHoldfast(BaseClient):
-    """A client for asyncio, with the calls of `Holdfast`. It is not bound to one event loop."""
-
-    def _core(self) -> Core:
-        self._settings.key.loop = asyncio.get_running_loop()
-        return super()._core()
+class _Locks(Acquirer):
+    """The calls that acquire locks."""
 
     def lock(self, name: str, **options: Unpack[LockOptions]) -> AsyncLockContext[AsyncLock]:
         """Returns an async context manager and decorator that acquires the lock and releases it."""
-        return AsyncLockContext(partial(self.acquire, name, **options))
+        check_not_decorated(name)
+        return AsyncLockContext(partial(self.acquire, name, **options), takes_entry=True)
 
     def lock_all(
         self, names: Iterable[str], **options: Unpack[LockOptions]
     ) -> AsyncLockContext[AsyncLockGroup]:
         """Like `lock`, with `acquire_all`."""
-        return AsyncLockContext(partial(self.acquire_all, names_of(names), **options))
+        return AsyncLockContext(partial(self.acquire_all, names_of(names), **options), takes_entry=True)
 
     def elect(self, name: str, **options: Unpack[LockOptions]) -> AsyncLockContext[AsyncLock]:
         """Like `lock`, but waits without a limit by default. The block is one term as the leader."""
@@ -187,7 +211,8 @@ class AsyncHoldfast(BaseClient):
 
         A call that fails or is cancelled leaves nothing held.
         """
-        return AsyncLock(await self._acquire(name, options).run_async())
+        lock: AsyncLock = await self._acquire(AsyncLock, name, options).run_async()
+        return lock
 
     async def try_acquire(self, name: str, **options: Unpack[LockOptions]) -> AsyncLock | None:
         """Like `acquire`, but returns None if the lock is held."""
@@ -198,11 +223,34 @@ class AsyncHoldfast(BaseClient):
 
     async def acquire_all(self, names: Iterable[str], **options: Unpack[LockOptions]) -> AsyncLockGroup:
         """Acquires all locks or none, in an order that prevents deadlocks. `wait` is the total time."""
-        return AsyncLockGroup(await self._acquire_all(names, options).run_async())
+        group: AsyncLockGroup = await self._acquire_all(AsyncLockGroup, names, options).run_async()
+        return group
+
+
+class AsyncSession(BaseSession, _Locks, _Awaiting):
+    """Renews all its locks with one request. As a context manager it ends with the block."""
+
+    async def end(self) -> None:
+        """Releases all its locks. Raises `LockLostError` if the session was lost before."""
+        await self.release()
+
+
+class AsyncHoldfast(_Locks, BaseClient):
+    """A client for asyncio, with the calls of `Holdfast`. It is not bound to one event loop."""
+
+    def _core(self) -> Core:
+        self._settings.key.loop = asyncio.get_running_loop()
+        return super()._core()
+
+    async def session(self, *, ttl: Seconds | None = None, owner: str | None = None) -> AsyncSession:
+        """Opens a session, whose locks are renewed and released together. The defaults are the client's."""
+        session: AsyncSession = await self._open_session(AsyncSession, ttl, owner).run_async()
+        return session
 
     async def adopt(self, handle: Handle) -> AsyncLock:
         """Takes over a detached lock. Raises `LockLostError` if it has ended meanwhile."""
-        return AsyncLock(await self._adopt(handle).run_async())
+        lock: AsyncLock = await self._adopt(AsyncLock, handle).run_async()
+        return lock
 
     async def get(self, name: str) -> LockState:
         """Reads the current state of a lock."""
@@ -219,12 +267,33 @@ class AsyncHoldfast(BaseClient):
             core.runtime.post(partial(core.start_watch, watch))
             while not core.runtime.is_inherited:
                 yield await core.runtime.run_async(watch.next, nothing_to_undo)
+            raise inherited_watch()
         finally:
             core.runtime.post(partial(core.stop_watch, watch))
 
-    async def close(self) -> None:
-        """Fails open calls, ends and releases held locks, and disconnects, within half a second."""
-        for operation in self._close():
+    async def list(
+        self, prefix: str = "", *, owner: str | None = None, page_size: int = limits.PAGE_SIZE
+    ) -> AsyncGenerator[LockState, None]:
+        """Yields the held locks, and reads them page by page. The list is neither sorted nor a snapshot."""
+        cursor = None
+        while True:
+            page = await self._list(prefix, owner, page_size, cursor).run_async()
+            for lock in page["locks"]:
+                yield state_of(lock)
+            if not (cursor := page.get("nextCursor")):
+                return
+
+    async def force_release(self, name: str, *, reason: str, fencing_token: int | None = None) -> int:
+        """Ends all claims on a lock, or only one, and returns their number. It needs the `admin` right."""
+        return int((await self._force_release(name, reason, fencing_token).run_async())["released"])
+
+    async def close(self, *, release: bool = True, grace: Seconds | None = None) -> None:
+        """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
+
+        release: whether locks that are still held after the wait are released, or left to expire.
+        grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
+        """
+        for operation in self._close(release, grace):
             await operation.run_async()
 
     async def __aenter__(self) -> Self:

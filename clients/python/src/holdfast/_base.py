@@ -1,24 +1,30 @@
-"""What the blocking and the asyncio interface share. It runs on the callers' threads."""
+"""What the blocking and the asyncio client share. It runs on the callers' threads."""
 
 from __future__ import annotations
 
 import os
 import ssl
 import weakref
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple, cast
+from urllib.parse import quote, urlencode
 
 from . import _limits as limits
 from . import _runtime
+from ._blocks import Entry
 from ._claim import Claim
-from ._connection import log
-from ._core import Core, discard_all, release_all
-from ._dialer import Key, KeyFunction, Settings
-from ._errors import BadRequestError, ClosedError, HoldfastError, LockLostError
+from ._core import Core
+from ._dialer import Settings
+from ._errors import BadRequestError, ClosedError
+from ._key import Key, KeyFunction
 from ._options import (
     LockOptions,
     Seconds,
+    Terms,
+    adoption_of,
+    boolean_of,
+    fencing_token_of,
     integer_of,
     name_of,
     names_of,
@@ -28,9 +34,8 @@ from ._options import (
     urls_of,
 )
 from ._runtime import Runtime, Work
+from ._session import SessionClaim
 from ._values import Handle, Message
-
-T = TypeVar("T")
 
 
 class Operation(NamedTuple):
@@ -52,7 +57,55 @@ def nothing_to_undo(_result: object) -> None:
     pass
 
 
-class BaseClient:
+# Creates the object that the caller gets for a claim, or for a list of claims.
+Wrap = Callable[..., Any]
+
+
+def _holding(
+    core: Core, work: Work[Any], wrap: Wrap, undo: Callable[[Claim], object] = Claim.discard
+) -> Operation:
+    """Wraps the result on the runtime's thread, where no signal handler can make the caller lose it."""
+
+    async def wrapped() -> Any:
+        return wrap(await work())
+
+    return Operation(core.runtime, wrapped, lambda held: [undo(claim) for claim in held._claims])
+
+
+class Acquirer:
+    """A client or a session."""
+
+    _defaults: Message
+    _session: SessionClaim | None = None
+
+    def _core(self) -> Core:
+        raise NotImplementedError
+
+    def _acquire(self, wrap: Wrap, name: str, options: LockOptions) -> Operation:
+        arguments = name_of(name), *self._arguments_of(options)
+        core = self._core()
+        return _holding(core, partial(core.acquire, *arguments), wrap)
+
+    def _acquire_all(self, wrap: Wrap, names: Iterable[str], options: LockOptions) -> Operation:
+        arguments = names_of(names), *self._arguments_of(options)
+        if not arguments[0]:
+            raise BadRequestError("names is empty")
+        core = self._core()
+        return _holding(core, partial(core.acquire_all, *arguments), wrap)
+
+    def _arguments_of(self, options: LockOptions) -> tuple[Terms, SessionClaim | None, Entry | None]:
+        # A block passes its entry as an option, because a subclass may override `acquire`.
+        entry = cast(Message, options).pop("_entry", None)
+        return terms_of(self._defaults, options), self._session, entry
+
+
+def check_not_decorated(name: object) -> None:
+    """`@client.lock` without a name would replace the function with one that never runs it."""
+    if callable(name):
+        raise TypeError('the decorator needs the name of a lock: write @client.lock("name")')
+
+
+class BaseClient(Acquirer):
     def __init__(
         self,
         url: str | Iterable[str],
@@ -76,11 +129,32 @@ class BaseClient:
         urls = urls_of(url)
         timeout = seconds_of("timeout", timeout, limits.TIMEOUT_MIN, limits.TIMEOUT_MAX)
         self._settings = Settings(urls, Key(api_key), _tls_of(urls, ca_file, ssl_context), timeout)
-        self._defaults = terms_of({}, {"ttl": ttl} if owner is None else {"ttl": ttl, "owner": owner}).fields
+        self._defaults = _defaults_of({}, seconds_of("ttl", ttl, limits.TTL_MIN, limits.TTL_MAX), owner)
+        self._ca_file = None if ca_file is None else os.path.abspath(ca_file)
+        self._has_own_tls = ssl_context is not None
+        self._is_closed = False
+        self._start()
+
+    def _start(self) -> None:
         # A child process gets a core of its own.
         self._cores: dict[Runtime, Core] = {}
-        self._is_closed = False
         weakref.finalize(self, _retire, self._cores).atexit = False
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy has the same settings, its own connection, and none of the locks."""
+        if self._has_own_tls:
+            raise TypeError("A client with an ssl_context can't be pickled: create one in each process")
+        settings = self._settings
+        return vars(self) | {
+            "_cores": None,
+            "_settings": (settings.urls, settings.key.given, settings.timeout),
+        }
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        urls, key, timeout = state["_settings"]
+        self._settings = Settings(urls, Key(key), _tls_of(urls, self._ca_file, None), timeout)
+        self._start()
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {', '.join(self._settings.urls)}>"
@@ -93,30 +167,13 @@ class BaseClient:
             raise ClosedError
         return core
 
-    def _acquire(self, name: str, options: LockOptions) -> Operation:
-        arguments = name_of(name), terms_of(self._defaults, options)
-        core = self._core()
-        return Operation(core.runtime, partial(core.acquire, *arguments), Claim.discard)
+    def _adopt(self, wrap: Wrap, handle: Handle) -> Operation:
+        adoption, core = adoption_of(handle), self._core()
+        return _holding(core, partial(core.adopt, adoption), wrap, lambda claim: claim.end("detached"))
 
-    def _acquire_all(self, names: Iterable[str], options: LockOptions) -> Operation:
-        arguments = names_of(names), terms_of(self._defaults, options)
-        if not arguments[0]:
-            raise BadRequestError("names is empty")
-        core = self._core()
-        return Operation(core.runtime, partial(core.acquire_all, *arguments), discard_all)
-
-    def _adopt(self, handle: Handle) -> Operation:
-        if not isinstance(handle, Mapping):
-            raise BadRequestError(
-                f"a handle must be the dict from detach(), not of type {type(handle).__name__}"
-            )
-        name = name_of(handle.get("name"))
-        token = string_of("the lockToken of a handle", handle.get("lockToken"), limits.TOKEN_BYTES_MAX)
-        renewal: Message = {"op": "renew", "name": name, "lockToken": token}
-        if "ttlMs" in handle:
-            renewal["ttlMs"] = integer_of("the ttlMs of a handle", handle["ttlMs"], limits.TTL_MAX * 1000)
-        core = self._core()
-        return Operation(core.runtime, partial(core.adopt, renewal), lambda claim: claim.end("detached"))
+    def _open_session(self, wrap: Wrap, ttl: Seconds | None, owner: str | None) -> Operation:
+        fields, core = _defaults_of(self._defaults, ttl, owner), self._core()
+        return _holding(core, partial(core.open_session, fields), partial(wrap, self, fields))
 
     def _query(self, op: str, name: str, fields: Message) -> Operation:
         request = {"op": op, "name": name_of(name), **fields}
@@ -124,15 +181,49 @@ class BaseClient:
         return Operation(core.runtime, partial(core.query, request), nothing_to_undo)
 
     def _verify(self, name: str, fencing_token: int) -> Operation:
-        # A string may be a lock token, which no message may show.
-        if isinstance(fencing_token, str):
-            raise BadRequestError("fencing_token must be an integer, not a string")
-        token = integer_of("fencing_token", fencing_token, limits.FENCING_TOKEN_MAX)
-        return self._query("verify", name, {"fencingToken": token})
+        return self._query("verify", name, {"fencingToken": fencing_token_of(fencing_token)})
 
-    def _close(self) -> list[Operation]:
+    def _list(self, prefix: str, owner: str | None, page_size: int, cursor: str | None) -> Operation:
+        query = {
+            "prefix": string_of("prefix", prefix, limits.NAME_BYTES_MAX) or None,
+            "owner": None if owner is None else string_of("owner", owner, limits.OWNER_BYTES_MAX),
+            "limit": integer_of("page_size", page_size, limits.PAGE_SIZE_MAX),
+            "cursor": cursor,
+        }
+        return self._http("GET", "locks", query)
+
+    def _force_release(self, name: str, reason: str, fencing_token: int | None) -> Operation:
+        # In a path, these would name another route.
+        if name_of(name) in ("", ".", ".."):
+            raise BadRequestError(f"the name of a lock must not be {name!r}")
+        query = {
+            "force": "true",
+            "reason": string_of("reason", reason, limits.REASON_BYTES_MAX),
+            "fencingToken": None if fencing_token is None else fencing_token_of(fencing_token),
+        }
+        return self._http("DELETE", f"locks/{quote(name, safe='')}", query)
+
+    def _http(self, method: str, path: str, query: Message) -> Operation:
+        given = urlencode({key: value for key, value in query.items() if value is not None}, quote_via=quote)
+        core = self._core()
+        return Operation(core.runtime, partial(core.http, method, f"{path}?{given}"), nothing_to_undo)
+
+    def _close(self, release: bool, grace: Seconds | None) -> list[Operation]:
+        seconds = None if grace is None else seconds_of("grace", grace, 0, limits.GRACE_MAX)
+        arguments = boolean_of("release", release), seconds
         self._is_closed = True
-        return [Operation(core.runtime, core.close, None) for core in _living(self._cores)]
+        return [
+            Operation(core.runtime, partial(core.close, *arguments), None) for core in _living(self._cores)
+        ]
+
+
+def inherited_watch() -> RuntimeError:
+    return RuntimeError("This watch belongs to the parent process: call watch() again after a fork")
+
+
+def _defaults_of(inherited: Message, ttl: Seconds | None, owner: str | None) -> Message:
+    given = {option: value for option, value in (("ttl", ttl), ("owner", owner)) if value is not None}
+    return terms_of(inherited, cast(LockOptions, given)).fields
 
 
 def _living(cores: dict[Runtime, Core]) -> list[Core]:
@@ -160,96 +251,3 @@ def _tls_of(
     except OSError as error:
         raise BadRequestError(f"ca_file {os.fspath(ca_file)!r} can't be read: {error}") from error
     return context
-
-
-class Held:
-    """One lock, or several that are held together."""
-
-    def __init__(self, claims: Sequence[Claim]) -> None:
-        self._claims = claims
-
-    def remaining(self) -> float:
-        """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""
-        return min(claim.remaining() for claim in self._claims)
-
-    def assert_held(self) -> None:
-        """Raises `LockLostError` unless the lock can be trusted now."""
-        for claim in self._claims:
-            if error := claim.error():
-                raise error
-
-    def _is_lost(self) -> bool:
-        return any(claim.is_lost() for claim in self._claims)
-
-    def _on_loss(self, listener: Callable[[], None]) -> None:
-        for claim in self._claims:
-            claim.on_loss(listener)
-
-    def _loss(self) -> LockLostError | None:
-        return next((claim.error() for claim in self._claims if claim.is_lost()), None)
-
-    def _release(self) -> list[Operation]:
-        """The lock counts as released from now on. A child process leaves its parent's locks alone."""
-        for claim in self._claims:
-            claim.end("released")
-        runtime = self._claims[0].runtime
-        return [] if runtime.is_inherited else [Operation(runtime, partial(release_all, self._claims), None)]
-
-    def _leave(self, failure: HoldfastError | None, error: BaseException | None) -> None:
-        """Ends a block. `failure` is that of the release, and `error` is what the block raised."""
-        loss = self._loss()
-        if loss is None and failure is not None:
-            # The work was done under the lock, and the release goes on in the background.
-            log.warning("The release of %r failed: %s", self, failure)
-        # KeyboardInterrupt, SystemExit and cancellations go on.
-        if loss is None or isinstance(error, LockLostError) or not isinstance(error, Exception | None):
-            return
-        raise loss from error or loss.__cause__
-
-
-class OneLock(Held):
-    def __init__(self, claim: Claim) -> None:
-        super().__init__((claim,))
-
-    @property
-    def name(self) -> str:
-        return self._claims[0].name
-
-    @property
-    def fencing_token(self) -> int:
-        """Rises with each grant. Pass it to the resource, which must reject lower ones than it has seen."""
-        return self._claims[0].fencing_token
-
-    @property
-    def lock_token(self) -> str:
-        """The secret that renews and releases this claim."""
-        return self._claims[0].token
-
-    def detach(self) -> Handle:
-        """Stops renewing and leaves the lock held. Another client must `adopt` it before its TTL ends."""
-        claim = self._claims[0]
-        if not claim.end("detached"):
-            self.assert_held()
-        return Handle(
-            name=claim.name, lockToken=claim.token, fencingToken=claim.fencing_token, ttlMs=claim.ttl_ms
-        )
-
-    def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self.name!r} fencing_token={self.fencing_token}>"
-
-
-class Entries(Generic[T]):
-    """The locks of a context manager that several threads or tasks may be inside at once."""
-
-    def __init__(self) -> None:
-        self._entries: list[tuple[object, T]] = []
-
-    def add(self, caller: object, held: T) -> None:
-        self._entries.append((caller, held))
-
-    def take(self, caller: object) -> T:
-        entries = self._entries[::-1]
-        # Frameworks may leave a block on another thread or task than the one that entered it.
-        entry = next((entry for entry in entries if entry[0] == caller), entries[-1])
-        self._entries.remove(entry)
-        return entry[1]

@@ -1,82 +1,124 @@
 """One held lock: how long the client may trust it, and when it renews itself.
 
-    held -> released, detached                  by the program
-      `---> expired, forced, not_held, closed   lost: the listeners are called
-      `---> forked                              lost in a child process, and still held by the parent
+    held -> released, detached                                 by the program
+      `---> expired, forced, not_held, session_ended, closed   lost: the listeners are called
+      `---> forked                                             lost in a child, still held by the parent
 
 The deadline is `send time + waitedMs + expiresInMs - margin`. The service starts the TTL between the
 request and its response, and the client counts from the request, so it never stops later.
+
+There is no mutex, because a signal handler could run while a caller's thread holds it.
 """
 
 from __future__ import annotations
 
+import asyncio
 import math
 import time
 from collections.abc import Callable
+from typing import NamedTuple, NoReturn
 
 from . import _limits as limits
-from ._connection import Call, Connection, Outcome
+from ._blocks import Entry
+from ._call import Call, Outcome
+from ._connection import Connection
 from ._errors import HoldfastError, LockLostError, error_of, lost_error
-from ._runtime import jitter, now
+from ._loop import now
+from ._runtime import jitter
 from ._values import Message
 
 _VOLUNTARY = ("released", "detached")
+_GONE = ("not_held", "session_ended")
+
+
+class Grant(NamedTuple):
+    """A successful acquire or renewal."""
+
+    call: Call
+    response: Message
+    # The shortest TTL that a late copy of a renewal may still set, in ms.
+    pending_ttl_ms: float = math.inf
 
 
 class Claim:
-    # Why the claim is over. It is set once, except that a release may find the claim gone.
-    _ended: str | None = None
+    # The block that holds the claim.
+    entry: Entry | None = None
+    # Whether the holder has checked for a loss, and so may react to one.
+    is_observed = False
+    # Whether the holder is done with the claim, even if it was lost before.
+    is_left = False
+    # A closing client goes on renewing a claim while its holder stops.
+    is_in_grace = False
     # Why the last renewal failed.
     _cause: HoldfastError | None = None
     _renewal: Call | None = None
     _is_release_sent = False
-    _listeners: tuple[Callable[[], None], ...] = ()
+    _releasing: asyncio.Task[None] | None = None
 
-    def __init__(self, connection: Connection, held: dict[str, Claim], call: Call, response: Message) -> None:
-        self.name: str = call.request["name"]
-        self.token: str = call.request["lockToken"]
-        self.fencing_token: int = response["fencingToken"]
+    def __init__(self, connection: Connection, held: dict[str, Claim], grant: Grant) -> None:
+        call, response, self.pending_ttl_ms = grant
+        self.name: str = call.request.get("name", "")
+        self.token: str = call.request.get("lockToken") or call.request["sessionId"]
+        self.fencing_token: int = response.get("fencingToken", 0)
         self.ttl_ms: int = response["ttlMs"]
         self.runtime = connection.runtime
+        # Called after a loss, on any thread and perhaps twice. They must not block.
+        self.listeners: set[Callable[[], None]] = set()
         self._connection = connection
         self._held = held
+        # No copy of the acquire can arrive later, so the service need not remember the release.
+        self._was_sent_once = (
+            call.sends == 1 and response["status"] == 201 and "sessionId" not in call.request
+        )
+        # Why the claim is over. Of several threads, the first to append decides.
+        self._endings: list[str] = []
         self._prolong(call, response)
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(
+            "A held lock or session can't be pickled or copied. Pass lock.fencing_token to the other "
+            "process, or hand the lock over with lock.detach() and client.adopt(handle)"
+        )
 
     # ---- for any thread
 
+    @property
+    def ended(self) -> str | None:
+        return self._endings[0] if self._endings else None
+
     def remaining(self) -> float:
         """Returns 0 if the claim is over. It reads the clock, so it is right even after a pause."""
-        if self._ended is None and self.runtime.is_inherited:
-            self._ended = "forked"
-        if self._ended is not None:
+        if self._endings:
             return 0.0
         left = self._time_left()
-        if left > 0:
-            return left
-        self._end("expired")
-        return 0.0
+        if self.runtime.is_inherited:
+            # The listeners belong to the parent.
+            self._endings.append("forked")
+        elif reason := self._reason_to_end(left):
+            self._end(reason)
+        return 0.0 if self._endings else left
 
     def end(self, reason: str) -> bool:
         """Returns False if the claim was over already."""
         return self.remaining() > 0 and self._end(reason)
 
+    def leave(self) -> None:
+        """If the caller is interrupted after this, the next tick sends the release."""
+        self.is_left = True
+        self.end("released")
+
     def error(self) -> LockLostError | None:
         """Why the claim is not held."""
-        self.remaining()
-        return None if self._ended is None else lost_error(self.name, self._ended, self._cause)
+        if self.remaining() > 0:
+            return None
+        reason = self._endings[0]
+        return lost_error(self.name, reason, self._cause if reason == "expired" else None)
 
     def is_lost(self) -> bool:
-        return self.remaining() == 0 and self._ended not in _VOLUNTARY
+        return self.remaining() == 0 and self._endings[0] not in _VOLUNTARY
 
-    def on_loss(self, listener: Callable[[], None]) -> None:
-        """Calls the listener on the thread that notices the loss, or now if the claim is lost."""
-        if self.remaining() > 0:
-            with self.runtime.mutex:
-                if self._ended is None:
-                    self._listeners += (listener,)
-                    return
-        if self.is_lost():
-            listener()
+    def _reason_to_end(self, left: float) -> str | None:
+        return None if left > 0 else "expired"
 
     def _time_left(self) -> float:
         deadline, wall_offset = self._deadline
@@ -84,93 +126,148 @@ class Claim:
         return deadline - max(now(), time.time() - wall_offset)
 
     def _end(self, reason: str) -> bool:
-        with self.runtime.mutex:
-            if self._ended is not None:
-                return False
-            renewal = self._renewal
-            if reason != "expired":
-                self._cause = None
-            elif self._cause is None and renewal is not None:
-                self._cause = self._connection.timeout_of(renewal)
-            self._ended = reason
-            listeners, self._listeners = self._listeners, ()
-        if reason not in _VOLUNTARY:
-            for listener in listeners:
+        renewal = self._renewal
+        if reason == "expired" and self._cause is None and renewal is not None:
+            self._cause = self._connection.timeout_of(renewal)
+        self._endings.append(reason)
+        self._signal()
+        return self._endings[0] == reason
+
+    def _signal(self) -> None:
+        if self._endings[0] not in _VOLUNTARY:
+            for listener in self.listeners.copy():
                 listener()
-        return True
 
     # ---- for the runtime's thread
 
+    def is_in_use(self) -> bool:
+        return self.is_observed or self.entry is not None
+
+    def is_unwanted(self) -> bool:
+        return self.is_left or (self.entry is not None and self.entry.is_over())
+
+    def keep(self) -> None:
+        self._held[self.token] = self
+
+    def linked(self) -> None:
+        # The service reports a loss to the socket that last renewed the claim.
+        self.renew_at = 0.0
+
+    def lose(self, reason: str) -> None:
+        """The service has ended the claim."""
+        self.is_in_grace = False
+        self.end(reason)
+
     def tick(self, moment: float) -> float:
-        """Returns the time that the claim has left, or infinity once it is over."""
-        left = self.remaining()
+        """Returns the time for which the claim is kept, or infinity once it is over."""
+        left = self._time_to_keep()
+        # Checked second, so that a claim which another thread has just left is not dropped unreleased.
+        if self.is_unwanted():
+            left = 0
+            self.leave()
+            self._releasing = self.runtime.loop.create_task(self._release())
+            # A failed release goes on in the background, which reports its own end.
+            self._releasing.add_done_callback(asyncio.Task.exception)
         if left == 0:
-            self._stop()
+            # The thread that ended the claim may have been interrupted.
+            self._signal()
+            self.stop()
             return math.inf
         if moment >= self.renew_at and self._renewal is None:
-            request = {"op": "renew", "name": self.name, "lockToken": self.token}
-            call = self._renewal = Call(request, moment + left)
-            call.done = lambda outcome: self._renewed(call, outcome)
-            self._connection.submit(call)
+            self._renew(moment + left)
         return left
 
     async def release(self) -> None:
-        """Tells the service about a claim that is over."""
-        if self._ended != "released" or self._is_release_sent:
-            self.discard()
-            return
-        self._is_release_sent = True
-        self._stop()
-        request = {"op": "release", "name": self.name, "lockToken": self.token}
-        call = Call(request, now() + self._connection.timeout)
-        try:
+        """Tells the service about a claim that the holder has left."""
+        releasing, self._releasing = self._releasing, None
+        await (releasing or self._release())
+
+    async def downgrade(self) -> None:
+        if self.remaining() > 0:
+            call = Call(self._request("downgrade"), now() + self._connection.timeout)
             response = await self._connection.ask(call)
-            if response.get("code") not in (None, "not_held"):
+            if response.get("code") in _GONE:
+                self.lose(response["code"])
+            elif "code" in response:
                 raise error_of(response)
-        except HoldfastError as error:
-            if error.retryable:
-                self._connection.abandon(self.name, self.token, self.ttl_ms / 1000)
-            raise
-        # Otherwise an earlier copy, or the TTL, may have ended the claim after the work was done.
-        if "code" in response and call.sends == 1 and self._time_left() > 0:
-            self._ended = "not_held"
+        if error := self.error():
+            raise error
 
     def discard(self) -> None:
         """Releases in the background. The service may keep a claim for longer than it was trusted."""
-        self.end("released")
-        self._stop()
-        if not self._is_release_sent and self._ended != "detached":
+        self.leave()
+        self.stop()
+        if not self._is_release_sent and self.ended != "detached":
             self._is_release_sent = True
-            self._connection.abandon(self.name, self.token, self.ttl_ms / 1000)
+            self._abandon()
 
-    def _stop(self) -> None:
+    def stop(self) -> None:
+        """Stops renewing."""
+        self.is_in_grace = False
         if self._held.get(self.token) is self:
             del self._held[self.token]
         if self._renewal is not None:
             self._connection.forget(self._renewal)
             self._renewal = None
 
+    def _request(self, op: str) -> Message:
+        return {"op": op, "name": self.name, "lockToken": self.token}
+
+    def _abandon(self, failure: HoldfastError | None = None) -> None:
+        if failure is None or failure.retryable:
+            self._connection.abandon(self._request("release"), self.ttl_ms / 1000)
+
+    def _time_to_keep(self) -> float:
+        return max(0.0, self._time_left()) if self.is_in_grace else self.remaining()
+
+    async def _release(self) -> None:
+        if self.ended != "released" or self._is_release_sent:
+            self.discard()
+            return
+        self._is_release_sent = True
+        self.stop()
+        call = Call(self._request("release"), now() + self._connection.timeout)
+        call.was_acquire_sent_once = self._was_sent_once
+        try:
+            response = await self._connection.ask(call)
+            if "code" in response and response["code"] not in _GONE:
+                raise error_of(response)
+        except HoldfastError as error:
+            self._abandon(error)
+            raise
+        # Otherwise an earlier copy, or the TTL, may have ended the claim after the work was done.
+        if "code" in response and call.sends == 1 and self._time_left() > 0:
+            self._endings[0] = response["code"]
+
     def _prolong(self, call: Call, response: Message) -> None:
         waited, left = response["waitedMs"] / 1000, response["expiresInMs"] / 1000
+        if waited + left > self.pending_ttl_ms / 1000:
+            # The late copy may arrive right after this request.
+            waited, left = 0.0, self.pending_ttl_ms / 1000
         deadline = call.sent_at + (waited + left) * (1 - limits.MARGIN_RATE) - limits.MARGIN
+        self.ttl_ms = response["ttlMs"]
         # One attribute, so that other threads read both values of the same response.
         self._deadline: tuple[float, float] = (deadline, call.wall_offset)
-        self.renew_at: float = (
-            call.sent_at + waited + left / 3 * (1 - limits.RENEWAL_JITTER * jitter.random())
-        )
+        self.renew_at = call.sent_at + waited + left / 3 * (1 - limits.RENEWAL_JITTER * jitter.random())
+
+    def _renew(self, give_up_at: float) -> None:
+        # It has no TTL, so a late copy can't shorten the claim.
+        call = self._renewal = Call(self._request("renew"), give_up_at)
+        call.done = lambda outcome: self._renewed(call, outcome)
+        self._connection.submit(call)
 
     def _renewed(self, call: Call, outcome: Outcome) -> None:
         # A response after the deadline does not revive the claim.
-        left = self.remaining()
+        left = self._time_to_keep()
         self._renewal = None
         if left == 0:
             return
-        if isinstance(outcome, HoldfastError) or outcome.get("code") not in (None, "not_held"):
+        if isinstance(outcome, HoldfastError) or outcome.get("code") not in (None, *_GONE):
             # The claim may still hold, so it is tried again until the deadline.
             self._cause = outcome if isinstance(outcome, HoldfastError) else error_of(outcome)
             self.renew_at = now() + max(limits.RETRY_MIN, left / 3)
         elif "code" in outcome:
-            self._end("not_held")
+            self.lose(outcome["code"])
         else:
             self._cause = None
             self._prolong(call, outcome)

@@ -5,7 +5,7 @@ A new link sends all open calls again, in order and with the same tokens, so not
     idle -> dialing -> linked -> dialing                    the link broke
                |         `-----> linked and dialing         the server is silent, drains or is cut off
                `-> idle, and every open call fails          every server rejects the client
-    any -> closing: only releases go on -> closed
+    any -> closing: only releases and renewals go on -> closed
 """
 
 from __future__ import annotations
@@ -16,42 +16,20 @@ import itertools
 import logging
 import math
 import time
-from collections.abc import Callable
 from functools import partial
 from typing import Protocol
 
 from . import _limits as limits
+from ._call import Call, Outcome
 from ._dialer import Dialer, Settings, backoff
-from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, unavailable_error
+from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, subject_of, unavailable_error
 from ._link import PING, Link
-from ._runtime import Runtime, now, settle
+from ._loop import now, settle
+from ._runtime import Runtime
 from ._values import Message
 
-log = logging.getLogger("holdfast")
-
-Outcome = Message | HoldfastError
-
-
-class Call:
-    """One request, with its retries. `done` gets the final response, or why there is none."""
-
-    id = 0
-    done: Callable[[Outcome], None] | None = None
-    # When the request was last sent, and how far the wall clock was ahead of `now()` then.
-    sent_at = 0.0
-    wall_offset = 0.0
-    # If it was sent more than once, an earlier copy may have taken effect.
-    sends = 0
-    retries = 0
-    resend_at = math.inf
-    # The last response that caused a retry.
-    rejection: HoldfastError | None = None
-
-    def __init__(self, request: Message, give_up_at: float, wait_until: float = 0.0) -> None:
-        self.request = request
-        self.op: str = request["op"]
-        self.give_up_at = give_up_at
-        self.wait_until = wait_until
+_RELEASES = ("release", "session.end")
+_WHILE_CLOSING = (*_RELEASES, "renew", "session.keepalive")
 
 
 class Listener(Protocol):
@@ -59,6 +37,9 @@ class Listener(Protocol):
 
     def event(self, message: Message) -> None:
         """Gets the messages that belong to no call."""
+
+    def release_left(self) -> bool:
+        """Begins the releases that interrupted holders did not get to. Returns whether there were any."""
 
     def tick(self) -> float:
         """Returns the seconds until the first held lock ends, or infinity."""
@@ -71,7 +52,7 @@ class Connection:
         self.is_closing = False
         self._settings = settings
         self._listener = listener
-        self._dialer = Dialer(settings, self._pause_max, self._report)
+        self._dialer = Dialer(runtime, settings, self._pause_max, self._report)
         self._dialing: asyncio.Task[None] | None = None
         self._link: Link | None = None
         self._linked_at = 0.0
@@ -82,6 +63,8 @@ class Connection:
         self._trouble: HoldfastError | None = None
         # Seconds without a message. A pause of this process does not count.
         self._quiet = 0.0
+        # Seconds for which open calls have made no progress.
+        self._outage = 0.0
         self._avoided_at = -math.inf
         self._is_leaving = False
         self._ticker: asyncio.TimerHandle | None = None
@@ -93,7 +76,7 @@ class Connection:
     # ---- calls
 
     def submit(self, call: Call, pause: float = 0.0) -> None:
-        if self._is_closed or (self.is_closing and call.op != "release"):
+        if self._is_closed or (self.is_closing and call.op not in _WHILE_CLOSING):
             if call.done is not None:
                 call.done(ClosedError())
             return
@@ -117,13 +100,19 @@ class Connection:
             raise outcome
         return outcome
 
+    async def working_link(self, give_up_at: float) -> Link:
+        """Returns a link whose server has just responded."""
+        while True:
+            await self.ask(Call({"op": "ping"}, give_up_at))
+            if self._link is not None:
+                return self._link
+
     def forget(self, call: Call) -> None:
         self._open.pop(call.id, None)
 
-    def abandon(self, name: str, token: str, ttl: float) -> None:
+    def abandon(self, release: Message, ttl: float) -> None:
         """Ends any claim or wait of the token in the background, for as long as a claim could last."""
-        request = {"op": "release", "name": name, "lockToken": token}
-        self.submit(Call(request, now() + max(self.timeout, ttl)))
+        self.submit(Call(release, now() + max(self.timeout, ttl)))
 
     def notify(self, request: Message) -> None:
         """Sends a request that concerns only the current socket, and ignores the response."""
@@ -142,6 +131,8 @@ class Connection:
         call.wall_offset = wall - call.sent_at
         call.sends += 1
         request = {"id": call.id, **call.request}
+        if call.was_acquire_sent_once and self._link.has_sent_once:
+            request["sentOnce"] = True
         wait = min(call.wait_until - call.sent_at, limits.WAIT_MAX)
         if wait > 0:
             request["waitMs"] = math.ceil(wait * 1000)
@@ -165,13 +156,13 @@ class Connection:
         call.resend_at = math.inf
         self._open[call.id] = call
 
-    def _finish(self, call: Call, outcome: Outcome) -> None:
+    def finish(self, call: Call, outcome: Outcome) -> None:
         if self._open.pop(call.id, None) is None:
             return
         if call.done is not None:
             call.done(outcome)
         elif isinstance(outcome, HoldfastError):
-            log.warning("The lock %r may stay held until its TTL ends: %s", call.request["name"], outcome)
+            self.runtime.log.warning(f"{subject_of(call.name)} may stay held until its TTL ends: {outcome}")
 
     def _received(self, link: Link, message: Message) -> None:
         if link is not self._link:
@@ -195,7 +186,7 @@ class Connection:
             call.retries = 0
             call.rejection = None
         elif code is None or not self._retry(call, message, link):
-            self._finish(call, message)
+            self.finish(call, message)
 
     def _retry(self, call: Call, response: Message, link: Link) -> bool:
         """Schedules another copy if the error concerns the server and not the call."""
@@ -209,18 +200,24 @@ class Connection:
         pause = error.retry_after / 2 + min(left / 3, longest, backoff(call.retries))
         if pause + limits.TICK >= left:
             return False
-        log.debug("Retrying %s of %r after %s", call.op, call.request["name"], error)
+        self.runtime.log.routine(logging.DEBUG, f"Retrying {call.op} of {call.name!r} after {error}")
         call.rejection = error
         call.retries += 1
         call.resend_at = now() + pause
-        is_cut_off = code in ("shard_unavailable", "outcome_unknown") and len(self._settings.urls) > 1
+        self.reconsider(link, code)
+        return True
+
+    # ---- the link
+
+    def reconsider(self, link: Link, code: str) -> None:
+        """Looks for another server if the error says that this one can't serve."""
+        is_cut_off = (
+            code in ("shard_unavailable", "outcome_unknown", "unavailable") and len(self._settings.urls) > 1
+        )
         if code == "draining" or (is_cut_off and now() - self._avoided_at > limits.AVOID_INTERVAL):
             self._avoided_at = now()
             self._is_leaving = True
             self._dial(link.url if len(self._settings.urls) > 1 else "")
-        return True
-
-    # ---- the link
 
     def _dial(self, avoided: str = "") -> None:
         if self._dialing is None:
@@ -240,7 +237,7 @@ class Connection:
             self._hang_up()
             for call in list(self._open.values()):
                 # Callers raise it on different threads, so each gets its own.
-                self._finish(call, copy.copy(error))
+                self.finish(call, copy.copy(error))
             return
         if self._link is not None:
             self._replaced.add(self._link)
@@ -278,7 +275,9 @@ class Connection:
         self._link = None
 
     def _report(self, error: HoldfastError) -> None:
-        log.log(logging.DEBUG if self._trouble else logging.WARNING, "Reconnecting: %s", error)
+        self.runtime.log.routine(
+            logging.DEBUG if self._trouble else logging.WARNING, f"Reconnecting: {error}"
+        )
         self._trouble = error
 
     def _pause_max(self) -> float:
@@ -302,11 +301,23 @@ class Connection:
             self._report(error)
             self._dial()
 
+    def _check_progress(self, elapsed: float) -> None:
+        """Elections and watches retry for ever, so a wrong address would otherwise never show."""
+        is_linked = self._link is not None and self._quiet < limits.SILENCE
+        calls = self._open.values()
+        if is_linked and not (calls and all(call.rejection for call in calls)):
+            self._outage = 0.0
+        elif calls:
+            before, self._outage = self._outage, self._outage + elapsed
+            if before < min(self.timeout, limits.OUTAGE_WARNING) <= self._outage:
+                urls, cause = ", ".join(self._settings.urls), self.timeout_of(next(iter(calls)))
+                self.runtime.log.warning(f"Holdfast is unavailable at {urls}, still trying: {cause}")
+
     # ---- ticks, which run while there is something to do
 
     def _wake(self) -> None:
         if self._ticker is None:
-            self.runtime.release_checks.add(self._has_releases)
+            self.runtime.active.add(self)
             self._idle_at = now() + limits.LINGER
             self._tick_after(limits.TICK)
 
@@ -318,9 +329,10 @@ class Connection:
         moment = now()
         for call in list(self._open.values()):
             if moment >= call.give_up_at:
-                self._finish(call, self.timeout_of(call))
+                self.finish(call, self.timeout_of(call))
             elif moment >= call.resend_at:
                 self.send(call)
+        self._check_progress(elapsed)
         if self._open or self._lock_time_left < math.inf:
             self._idle_at = moment + limits.LINGER
             if self._link is not None:
@@ -334,15 +346,20 @@ class Connection:
         if self._ticker is not None:
             self._ticker.cancel()
         self._ticker = None
-        self.runtime.release_checks.discard(self._has_releases)
+        self.runtime.active.discard(self)
         self._stop_dialing()
         if self._link is None or self._is_retired:
             self._hang_up()
 
-    def _has_releases(self) -> bool:
-        return any(call.op == "release" for call in self._open.values())
-
     # ---- the end
+
+    def has_releases(self) -> bool:
+        return self._listener.release_left() or any(call.op in _RELEASES for call in self._open.values())
+
+    def hang_up_if_idle(self) -> None:
+        if not self.has_releases() and self._listener.tick() == math.inf and not self._open:
+            self._rest()
+            self._hang_up()
 
     def retire(self) -> None:
         """The client is no longer referenced. The link closes once its locks and calls have ended."""
@@ -353,18 +370,18 @@ class Connection:
     def begin_closing(self) -> None:
         self.is_closing = True
         for call in list(self._open.values()):
-            if call.op != "release":
-                self._finish(call, ClosedError())
+            if call.op not in _WHILE_CLOSING or call.is_adoption:
+                self.finish(call, ClosedError())
 
     async def close(self) -> None:
         """Closes when the releases have their responses, or after a short time."""
         give_up_at = now() + limits.FINISH
         while True:
             # Acquires that have just failed need a turn of the loop to queue their releases.
-            await asyncio.sleep(0.001)
+            await asyncio.sleep(limits.POLL)
             if not self._open or now() >= give_up_at:
                 break
         self._is_closed = self._is_retired = True
         self._rest()
         for call in list(self._open.values()):
-            self._finish(call, ClosedError())
+            self.finish(call, ClosedError())

@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 import os
 from collections.abc import Iterator, Sequence
 
 from . import _limits as limits
-from ._claim import Claim
-from ._connection import Call, Connection, Outcome, log
+from ._blocks import Entry
+from ._call import Call
+from ._claim import Claim, Grant
+from ._connection import Connection
 from ._dialer import Settings
 from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, held_error, lost_error
-from ._options import Terms
-from ._runtime import Runtime, now
-from ._values import LockState, Message, state_of
+from ._http import HttpCall
+from ._loop import now
+from ._options import Adoption, Terms
+from ._runtime import Runtime
+from ._session import BoundClaim, SessionClaim, session_ended
+from ._values import Message
+from ._watch import Watch
 
 
 def _new_tokens() -> Iterator[str]:
@@ -24,78 +31,42 @@ def _new_tokens() -> Iterator[str]:
         yield from (block[at : at + 32] for at in range(0, len(block), 32))
 
 
-class Watch:
-    """Keeps only the newest state, so a slow reader needs no memory."""
-
-    def __init__(self, name: str) -> None:
-        self.name = name
-        self.call = Call({"op": "watch", "name": name}, math.inf)
-        self.call.done = self.fail
-        self._newest: Message | None = None
-        self._revision = -1
-        self._error: HoldfastError | None = None
-        self._has_news = asyncio.Event()
-
-    def change(self, event: Message) -> None:
-        # After a reconnect the state arrives again, perhaps from a server that is slightly behind.
-        if event["revision"] >= self._revision:
-            self._newest, self._revision = event, event["revision"]
-            self._has_news.set()
-
-    def fail(self, outcome: Outcome) -> None:
-        self._error = outcome if isinstance(outcome, HoldfastError) else error_of(outcome)
-        self._has_news.set()
-
-    async def next(self) -> LockState:
-        while self._error is None and self._newest is None:
-            self._has_news.clear()
-            await self._has_news.wait()
-        if self._error is not None:
-            raise self._error
-        event, self._newest = self._newest, None
-        assert event is not None
-        return state_of(event)
-
-
 class Core:
     def __init__(self, runtime: Runtime, settings: Settings) -> None:
         self.runtime = runtime
         self.connection = Connection(runtime, settings, self)
+        self._settings = settings
         self._tokens = _new_tokens()
-        # By lock token.
+        self._closing: asyncio.Task[None] | None = None
+        # By lock token: the shortest TTL, in ms, that a late copy from an adoption may still set.
+        self._pending_ttls: dict[str, float] = {}
+        # By lock token or session id.
         self._held: dict[str, Claim] = {}
         # By name. The service keeps one watch per name and socket, and its events serve them all.
         self._watches: dict[str, list[Watch]] = {}
 
     # ---- acquiring
 
-    async def acquire(self, name: str, terms: Terms) -> Claim:
+    async def acquire(
+        self, name: str, terms: Terms, session: SessionClaim | None, entry: Entry | None
+    ) -> Claim:
         """Whether it fails or is cancelled, it releases whatever its token may hold."""
         connection = self.connection
         wait_until = now() + terms.wait if terms.wait > 0 else 0.0
         give_up_at = now() + terms.wait + connection.timeout
-        ttl = terms.fields["ttlMs"] / 1000
         pause = 0.0
         while True:
-            token = next(self._tokens)
-            call = Call(
-                {"op": "acquire", "name": name, "lockToken": token, **terms.fields}, give_up_at, wait_until
-            )
-            try:
-                response = await connection.ask(call, pause)
-            except (HoldfastError, asyncio.CancelledError):
-                if call.sends > 0:
-                    connection.abandon(name, token, ttl)
-                raise
+            request = {"op": "acquire", "name": name, "lockToken": next(self._tokens), **terms.fields}
+            call = Call(request, give_up_at, wait_until)
+            response = await self._ask_for_grant(call, pause, session)
             if "code" in response:
-                # This request, or an earlier copy that is still on its way, may get the lock.
-                if call.sends > 1 or response["status"] >= 500:
-                    connection.abandon(name, token, ttl)
                 pause = _pause_after(call, response)
                 continue
-            claim = Claim(connection, self._held, call, response)
+            grant = Grant(call, response)
+            claim = Claim(connection, self._held, grant) if session is None else BoundClaim(session, grant)
             if claim.remaining() >= limits.USABLE_MIN and not connection.is_closing:
-                self._held[token] = claim
+                claim.entry = entry
+                claim.keep()
                 return claim
             # This process or the response was delayed, and another client may hold the lock by now.
             claim.discard()
@@ -103,14 +74,44 @@ class Core:
                 raise UnavailableError("The lock was granted, but its TTL had passed when the response came")
             pause = 0.0
 
-    async def acquire_all(self, names: list[str], terms: Terms) -> list[Claim]:
+    async def _ask_for_grant(self, call: Call, pause: float, session: SessionClaim | None) -> Message:
+        if session is not None:
+            if session.remaining() == 0:
+                raise ClosedError if self.connection.is_closing else session_ended()
+            session.acquires.add(call)
+        try:
+            response = await self.connection.ask(call, pause)
+        except (HoldfastError, asyncio.CancelledError):
+            if call.sends > 0:
+                self._abandon(call, session)
+            raise
+        finally:
+            if session is not None:
+                session.acquires.discard(call)
+        # This request, or an earlier copy that is still on its way, may get the lock.
+        if "code" in response and (call.sends > 1 or response["status"] >= 500):
+            self._abandon(call, session)
+        if session is not None and response.get("code") == "session_ended":
+            session.lose("session_ended")
+        return response
+
+    def _abandon(self, acquire: Call, session: SessionClaim | None) -> None:
+        release = {"op": "release", "name": acquire.name, "lockToken": acquire.request["lockToken"]}
+        if session is None:
+            self.connection.abandon(release, acquire.request["ttlMs"] / 1000)
+        else:
+            session.abandon(release)
+
+    async def acquire_all(
+        self, names: list[str], terms: Terms, session: SessionClaim | None, entry: Entry | None
+    ) -> list[Claim]:
         wait_until = now() + terms.wait
         claims: dict[str, Claim] = {}
         try:
             # All clients use JavaScript's order of strings, so no two callers wait for each other.
             for name in sorted(names, key=lambda name: name.encode("utf-16-be")):
                 wait = max(0.001, wait_until - now()) if terms.wait > 0 else 0
-                claims[name] = await self.acquire(name, terms._replace(wait=wait))
+                claims[name] = await self.acquire(name, terms._replace(wait=wait), session, entry)
             # One lock may have been lost during the wait for another.
             for claim in claims.values():
                 if error := claim.error():
@@ -120,42 +121,81 @@ class Core:
             raise
         except HoldfastError:
             for claim in claims.values():
-                claim.end("released")
+                claim.leave()
             releases = asyncio.gather(*(claim.release() for claim in claims.values()), return_exceptions=True)
             await asyncio.shield(releases)
             raise
         return [claims[name] for name in names]
 
-    async def adopt(self, renewal: Message) -> Claim:
+    async def open_session(self, fields: Message) -> SessionClaim:
+        """A session that the caller never gets has no locks, so it can be left to expire."""
+        request = {"op": "session.open", "sessionId": next(self._tokens), **fields}
+        give_up_at = now() + self.connection.timeout
+        while now() < give_up_at:
+            call = Call(request, give_up_at)
+            response = await self.connection.ask(call)
+            if "code" not in response:
+                session = SessionClaim(self.connection, self._held, Grant(call, response))
+                if session.remaining() >= limits.USABLE_MIN and not self.connection.is_closing:
+                    session.keep()
+                    return session
+            elif response["code"] != "session_ended":
+                raise error_of(response)
+            request = request | {"sessionId": next(self._tokens)}
+        raise UnavailableError("The session was opened, but its TTL had passed when the response came")
+
+    async def adopt(self, handle: Adoption) -> Claim:
         """If it fails or is cancelled, the handle stays valid."""
-        name, token = renewal["name"], renewal["lockToken"]
         give_up_at = now() + self.connection.timeout
         while True:
-            call = Call(renewal, give_up_at)
-            response = await self.connection.ask(call)
-            if "code" in response:
-                raise lost_error(name, "not_held") if response["code"] == "not_held" else error_of(response)
-            if self.connection.is_closing:
-                raise ClosedError
-            claim = Claim(self.connection, self._held, call, response)
+            # A late copy of a renewal with a TTL could shorten the lock, so one is sent only if needed.
+            grant = await self._renew_adopted(handle, {}, give_up_at)
+            # Only the newer of two locks with one token is renewed, so the older one must not be trusted.
+            self._supersede(handle.token)
+            if handle.ttl_ms not in (None, grant.response["ttlMs"]):
+                grant = await self._renew_adopted(handle, {"ttlMs": handle.ttl_ms}, give_up_at)
+                self._supersede(handle.token)
+            claim = Claim(self.connection, self._held, grant)
             if claim.remaining() >= limits.USABLE_MIN:
-                break
+                claim.keep()
+                return claim
             if now() >= give_up_at:
                 raise UnavailableError("The lock was renewed, but its TTL had passed when the response came")
-        # Only the newer of two locks with one token is renewed, so the older one must not be trusted.
+
+    def _supersede(self, token: str) -> None:
         if earlier := self._held.get(token):
             earlier.end("not_held")
-            earlier.tick(now())
-        self._held[token] = claim
-        return claim
+            earlier.stop()
 
-    # ---- reading
+    async def _renew_adopted(self, handle: Adoption, change: Message, give_up_at: float) -> Grant:
+        name, token, pending = handle.name, handle.token, self._pending_ttls
+        call = Call({"op": "renew", "name": name, "lockToken": token, **change}, give_up_at)
+        call.is_adoption = True
+        is_accounted_for = False
+        try:
+            response = await self.connection.ask(call)
+            is_accounted_for = call.sends == 1 and response["status"] < 500
+        finally:
+            if change and call.sends > 0 and not is_accounted_for:
+                pending[token] = min(change["ttlMs"], pending.pop(token, math.inf))
+                if len(pending) > limits.PENDING_TTLS_MAX:
+                    del pending[next(iter(pending))]
+        if "code" in response:
+            raise lost_error(name, "not_held") if response["code"] == "not_held" else error_of(response)
+        if self.connection.is_closing:
+            raise ClosedError
+        return Grant(call, response, min(handle.pending_ttl_ms, pending.get(token, math.inf)))
+
+    # ---- other calls
 
     async def query(self, request: Message) -> Message:
         response = await self.connection.ask(Call(request, now() + self.connection.timeout))
         if "code" in response:
             raise error_of(response)
         return response
+
+    async def http(self, method: str, path: str) -> Message:
+        return await HttpCall(self.connection, self._settings, method, path).run()
 
     def start_watch(self, watch: Watch) -> None:
         self._watches.setdefault(watch.name, []).append(watch)
@@ -171,19 +211,44 @@ class Core:
         # The request of this watch may have replaced theirs without taking effect.
         self.connection.submit(others[-1].call)
 
-    async def close(self) -> None:
+    # ---- closing
+
+    async def close(self, release: bool, grace: float | None) -> None:
+        self._closing = self._closing or asyncio.create_task(self._close(release, grace))
+        await self._closing
+
+    async def _close(self, release: bool, grace: float | None) -> None:
+        give_up_at = now() + ((limits.GRACE if release else 0.0) if grace is None else grace)
         self.connection.begin_closing()
-        for claim in list(self._held.values()):
-            claim.end("closed")
-            claim.discard()
+        self.release_left()
+        # A session comes after its locks.
+        claims = sorted(self._held.values(), key=lambda claim: isinstance(claim, SessionClaim))
+        for claim in claims:
+            claim.is_in_grace = claim.end("closed")
+        awaited = [claim for claim in claims if grace is not None or claim.is_in_use()]
+        while awaited and now() < give_up_at:
+            if awaited[-1].is_in_grace:
+                await asyncio.sleep(limits.POLL)
+            else:
+                awaited.pop()
+        self.release_left()
+        for claim in claims:
+            if release and not claim.is_left:
+                claim.discard()
+            claim.stop()
         await self.connection.close()
 
     # ---- called by the connection
 
     def linked(self) -> None:
-        # The service reports a loss to the socket that last renewed the claim.
         for claim in self._held.values():
-            claim.renew_at = 0.0
+            claim.linked()
+
+    def release_left(self) -> bool:
+        unwanted = [claim for claim in self._held.values() if claim.is_unwanted()]
+        for claim in unwanted:
+            claim.tick(now())
+        return bool(unwanted)
 
     def tick(self) -> float:
         moment = now()
@@ -194,7 +259,7 @@ class Core:
         watches = self._watches.get(message.get("name", ""), [])
         if event == "lost":
             if claim := self._held.get(message["lockToken"]):
-                claim.end(message["reason"])
+                claim.lose(message["reason"])
         elif event == "changed":
             for watch in watches:
                 watch.change(message)
@@ -203,7 +268,9 @@ class Core:
                 watch.fail(message)
         elif event is None:
             # A watch that was in place has failed, and the service does not say which.
-            log.warning("The service reported an error without a request: %s", message.get("code"))
+            self.runtime.log.routine(
+                logging.WARNING, f"The service reported an error without a request: {message.get('code')}"
+            )
             for watches in self._watches.values():
                 watches[-1].call.resend_at = now() + limits.RETRY_MIN
 
@@ -215,7 +282,7 @@ def _pause_after(call: Call, response: Message) -> float:
     if code == "not_held" and now() < call.give_up_at:
         return limits.BACKOFF
     is_held = code in ("lock_held", "wait_timeout")
-    error = held_error(response, call.request["name"], call.wait_until > 0) if is_held else error_of(response)
+    error = held_error(response, call.name, call.wait_until > 0) if is_held else error_of(response)
     # The service ends a long wait that was not continued in time. A full queue may have room later.
     pause = limits.BACKOFF if is_held else min(error.retry_after, limits.BACKOFF_MAX)
     if pause > 0 and now() + pause < call.wait_until:

@@ -7,51 +7,21 @@ slow network may still complete them.
 from __future__ import annotations
 
 import asyncio
-import inspect
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from . import _limits as limits
-from ._errors import BadRequestError, HoldfastError, UnavailableError, unavailable_error
+from ._errors import HoldfastError, UnavailableError
+from ._key import Key
 from ._link import Link
-from ._options import key_of
-from ._runtime import in_thread, jitter, now
-
-KeyFunction = Callable[[], str | Awaitable[str]]
+from ._loop import now
+from ._runtime import Runtime, jitter
 
 
 def backoff(tries: int) -> float:
     """A random pause, so that clients that lost their server together don't return together."""
     return jitter.random() * min(limits.BACKOFF_MAX, limits.BACKOFF * (1 << min(tries, 16)))
-
-
-class Key:
-    """The API key of a client, or the function that returns its current access token."""
-
-    def __init__(self, given: str | KeyFunction | None) -> None:
-        self._given = given if callable(given) else key_of("api_key", "" if given is None else given)
-        self.can_change = callable(given)
-        # An async function runs on the loop from which the client was last called.
-        self.loop: asyncio.AbstractEventLoop | None = None
-
-    async def current(self) -> str:
-        if isinstance(self._given, str):
-            return self._given
-        try:
-            key = await in_thread(self._given)
-            if inspect.isawaitable(key) and self.loop is not None:
-                key = await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(_awaited(key), self.loop))
-        except Exception as error:
-            raise unavailable_error(f"The api_key function failed: {error!r}", error) from error
-        if inspect.iscoroutine(key):
-            key.close()
-            raise BadRequestError("an async api_key function needs AsyncHoldfast")
-        return key_of("the result of the api_key function", key)
-
-
-async def _awaited(key: Awaitable[str]) -> str:
-    return await key
 
 
 @dataclass(frozen=True)
@@ -68,8 +38,13 @@ class Settings:
 
 class Dialer:
     def __init__(
-        self, settings: Settings, pause_max: Callable[[], float], report: Callable[[HoldfastError], None]
+        self,
+        runtime: Runtime,
+        settings: Settings,
+        pause_max: Callable[[], float],
+        report: Callable[[HoldfastError], None],
     ) -> None:
+        self._runtime = runtime
         self._settings = settings
         self._pause_max = pause_max
         self._report = report
@@ -113,12 +88,22 @@ class Dialer:
             del attempts[earlier[1]]
         attempt = asyncio.create_task(self._open(url, limits.AVOID if is_avoided else 0))
         attempts[attempt] = url
-        attempt.get_loop().call_later(self._settings.patience, attempt.cancel)
+        timer = attempt.get_loop().call_later(self._settings.patience, attempt.cancel)
+        attempt.add_done_callback(lambda _attempt: timer.cancel())
         return attempt
 
     async def _open(self, url: str, delay: float) -> Link:
         await asyncio.sleep(delay)
-        return await Link.open(url, await self._settings.key.current(), self._settings.tls)
+        key = self._settings.key
+        token = await key.current(self._runtime.start_user_code)
+        try:
+            link = await Link.open(url, token, self._settings.tls, self._runtime.log.for_websockets)
+        except HoldfastError as error:
+            if error.code == "unauthenticated":
+                key.accepted = None
+            raise
+        key.accepted = token
+        return link
 
     async def _first(
         self, attempts: dict[asyncio.Task[Link], str], seconds: float, begun: list[asyncio.Task[Link]]

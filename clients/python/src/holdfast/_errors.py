@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+from contextlib import suppress
+
 from ._values import Holder, Message, holder_of
 
 
@@ -47,7 +50,7 @@ class LockLostError(HoldfastError):
     code = "lock_lost"
     name: str = ""
     reason: str = ""
-    """`expired`, `forced`, `not_held`, `closed`, `forked`, `released` or `detached`."""
+    """`expired`, `forced`, `not_held`, `session_ended`, `closed`, `forked`, `released` or `detached`."""
 
 
 class UnavailableError(HoldfastError):
@@ -66,8 +69,17 @@ class ClosedError(HoldfastError):
         super().__init__(message)
 
 
+def subject_of(name: str) -> str:
+    return f"The lock {name!r}" if name else "The session"
+
+
 def lost_error(name: str, reason: str, cause: BaseException | None = None) -> LockLostError:
-    error = LockLostError(f"The lock {name!r} is not held any more: {reason.replace('_', ' ')}")
+    message = f"{subject_of(name)} is not held any more: {reason.replace('_', ' ')}"
+    if reason == "forked":
+        message += (
+            ". It belongs to the parent process: acquire it after the fork, or use detach() and adopt()"
+        )
+    error = LockLostError(message)
     error.name = name
     error.reason = reason
     error.__cause__ = cause
@@ -105,3 +117,12 @@ def error_of(response: Message) -> HoldfastError:
     error.retry_after = response.get("retryAfterMs", 0) / 1000
     error.request_id = response.get("requestId", "")
     return error
+
+
+def problem_of(url: str, status: int, body: bytes | bytearray | None) -> HoldfastError:
+    """Only Holdfast's own response can be final. Whatever a proxy says may change."""
+    with suppress(ValueError, TypeError, KeyError):
+        problem = json.loads(body or b"")
+        if problem["type"] == f"urn:holdfast:error:{problem['code']}":
+            return error_of(problem)
+    return UnavailableError(f"{url} responded with status {status}: that is not Holdfast's response")

@@ -15,6 +15,8 @@ NAME_BYTES_MAX: Final = 512
 TOKEN_BYTES_MAX: Final = 64
 OWNER_BYTES_MAX: Final = 256
 METADATA_BYTES_MAX: Final = 1_024
+REASON_BYTES_MAX: Final = 256
+PAGE_SIZE_MAX: Final = 1_000
 
 # ---- defaults, and what callers may set
 
@@ -22,6 +24,10 @@ TTL: Final = 30
 TIMEOUT: Final = 10
 TIMEOUT_MIN: Final = 0.1
 TIMEOUT_MAX: Final = 86_400
+PAGE_SIZE: Final = 100
+# How long a closing client waits for the holders of its locks.
+GRACE: Final = 2.0
+GRACE_MAX: Final = 86_400
 
 # ---- how long a lock is trusted
 
@@ -33,6 +39,10 @@ MARGIN_RATE: Final = 0.001
 USABLE_MIN: Final = 0.2
 # Share of the renewal interval. Locks that were acquired together don't always renew together.
 RENEWAL_JITTER: Final = 0.1
+# Failed adoptions whose change of the TTL may still arrive. Beyond that, the oldest is forgotten.
+PENDING_TTLS_MAX: Final = 10_000
+# After a reconnect, a session asks for so many of its locks with each keep-alive.
+VERIFIES_PER_KEEP_ALIVE: Final = 100
 
 # ---- the connection
 
@@ -45,6 +55,10 @@ PING_AFTER: Final = 1.0
 SILENCE: Final = 2.0
 # A silent link or attempt is closed after this time, or after `timeout` if that is longer.
 PATIENCE: Final = 10.0
+# The head start of each address of a host name over the next, as in RFC 8305.
+NEXT_ADDRESS: Final = 0.25
+# An outage is reported after this time, or after `timeout` if that is shorter.
+OUTAGE_WARNING: Final = 10.0
 # Open attempts to connect to one URL.
 ATTEMPTS_MAX: Final = 4
 BACKOFF: Final = 0.1
@@ -65,7 +79,20 @@ CONTINUE_AFTER: Final = 240.0
 FINISH: Final = 0.5
 # How long an `api_key` function has to replace a token that the service no longer accepts.
 NEW_KEY: Final = 5.0
+# How long a reconnect waits for the `api_key` function before it tries the previous token.
+KEY_WAIT: Final = 0.1
+# An async `api_key` function is cancelled after this time.
+KEY_FUNCTION_MAX: Final = 60.0
 # So many requests of the greatest length fit into the service's frame of 1 MiB.
 FRAME_REQUESTS: Final = 64
 # The service disconnects a client before it has sent that much at once.
 RECEIVED_BYTES_MAX: Final = 32 * 1024 * 1024
+
+# ---- the process
+
+# Messages that wait for a slow log handler. Further ones are dropped and counted.
+LOG_QUEUE_MAX: Final = 1_000
+# The longest single wait of a caller. gevent takes a wait without any timer for a deadlock.
+BLOCK_MAX: Final = 3_600.0
+# How often a close, an exit or a coming fork checks whether it can go on.
+POLL: Final = 0.002

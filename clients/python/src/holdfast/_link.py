@@ -14,16 +14,15 @@ from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.typing import Subprotocol
 
 from . import _limits as limits
-from ._errors import HoldfastError, UnavailableError, error_of, unavailable_error
+from ._errors import HoldfastError, problem_of, unavailable_error
 from ._values import Message
 
 # The ids of calls begin at 1.
 PING: Message = {"id": 0, "op": "ping"}
 
 _encode = json.JSONEncoder(separators=(",", ":")).encode
-# At the level DEBUG the library logs headers and frames, which have keys and lock tokens.
-_library_log = logging.getLogger("holdfast.websockets")
-_library_log.setLevel(logging.WARNING)
+# v1.1 adds the option `sentOnce` of a release.
+_PROTOCOLS = [Subprotocol("holdfast.v1.1.json"), Subprotocol("holdfast.v1.json")]
 
 
 class _ConnectWithoutRedirects(connect):
@@ -35,19 +34,21 @@ class _ConnectWithoutRedirects(connect):
 class Link:
     def __init__(self, url: str, socket: ClientConnection) -> None:
         self.url = url
+        self.address: tuple[str, int] = socket.remote_address[:2]
+        self.has_sent_once = socket.subprotocol == _PROTOCOLS[0]
         self._socket = socket
         self._unsent: list[Message] = []
         self._has_unsent = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
     @classmethod
-    async def open(cls, url: str, key: str, tls: ssl.SSLContext | None) -> Link:
+    async def open(cls, url: str, key: str, tls: ssl.SSLContext | None, logger: logging.Logger) -> Link:
         """Returns once the server has responded to a ping. Raises only `HoldfastError`."""
         link = None
         try:
             socket = await _ConnectWithoutRedirects(
                 url,
-                subprotocols=[Subprotocol("holdfast.v1.json")],
+                subprotocols=_PROTOCOLS,
                 additional_headers={"Authorization": f"Bearer {key}"} if key else None,
                 ssl=tls if url.startswith("wss:") else None,
                 proxy=None,
@@ -55,14 +56,15 @@ class Link:
                 open_timeout=None,
                 ping_interval=None,
                 max_size=limits.RECEIVED_BYTES_MAX,
-                logger=_library_log,
+                logger=logger,
+                happy_eyeballs_delay=limits.NEXT_ADDRESS,
             )
             link = cls(url, socket)
             await socket.send(_encode(PING))
             if "status" not in json.loads(await socket.recv()):
                 raise ValueError("it does not speak Holdfast's protocol")
         except InvalidStatus as error:
-            raise _rejection_of(url, error.response.status_code, error.response.body) from None
+            raise problem_of(url, error.response.status_code, error.response.body) from None
         except BaseException as error:
             if link is not None:
                 link.close()
@@ -112,12 +114,3 @@ class Link:
 
 def _broken(url: str, cause: Exception) -> HoldfastError:
     return unavailable_error(f"No connection to {url}: {str(cause) or type(cause).__name__}", cause)
-
-
-def _rejection_of(url: str, status: int, body: bytes | bytearray | None) -> HoldfastError:
-    """Only Holdfast's own response can be final. Whatever a proxy says may change."""
-    with suppress(ValueError, TypeError, KeyError):
-        problem = json.loads(body or b"")
-        if problem["type"] == f"urn:holdfast:error:{problem['code']}":
-            return error_of(problem)
-    return UnavailableError(f"{url} responded with status {status}: that is not Holdfast's response")

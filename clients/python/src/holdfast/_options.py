@@ -1,4 +1,7 @@
-"""Checks what callers pass. Requests share frames, so one that can't be encoded must never be sent."""
+"""Checks what callers pass. Requests share frames, so one that can't be encoded must never be sent.
+
+The results have exactly the built-in types, so no method of a caller's subclass runs on the runtime's thread.
+"""
 
 from __future__ import annotations
 
@@ -45,12 +48,23 @@ class Terms(NamedTuple):
     wait: float
 
 
+class Adoption(NamedTuple):
+    """A checked handle."""
+
+    name: str
+    token: str
+    ttl_ms: int | None
+    pending_ttl_ms: float
+
+
 def terms_of(defaults: Message, options: LockOptions) -> Terms:
     fields = dict(defaults)
     for option in options.keys() - LockOptions.__optional_keys__:
         known = ", ".join(LockOptions.__annotations__)
         raise TypeError(f"unknown option {option!r}; the options are {known}")
     if "ttl" in options:
+        if "sessionId" in fields:
+            raise BadRequestError("a lock in a session has the session's ttl")
         fields["ttlMs"] = round(seconds_of("ttl", options["ttl"], limits.TTL_MIN, limits.TTL_MAX) * 1000)
     if "lock_delay" in options:
         delay = seconds_of("lock_delay", options["lock_delay"], 0, limits.LOCK_DELAY_MAX)
@@ -64,9 +78,7 @@ def terms_of(defaults: Message, options: LockOptions) -> Terms:
 
 
 def _mode_of(options: LockOptions) -> Message:
-    shared = options.get("shared", False)
-    if not isinstance(shared, bool):
-        raise _wrong("shared", "True or False", shared)
+    shared = boolean_of("shared", options.get("shared", False))
     if "limit" not in options:
         if "permits" in options:
             raise BadRequestError("permits needs the limit of the semaphore")
@@ -94,13 +106,41 @@ def seconds_of(option: str, value: object, least: float, most: float) -> float:
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not least <= seconds <= most:
         raise _wrong(option, f"a number of seconds from {least} to {most}", value)
-    return seconds
+    return float(seconds)
 
 
-def integer_of(option: str, value: object, most: int) -> int:
-    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= most:
-        raise _wrong(option, f"an integer from 1 to {most}", value)
+def integer_of(option: str, value: object, most: int, least: int = 1) -> int:
+    if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= most:
+        raise _wrong(option, f"an integer from {least} to {most}", value)
+    return int(value)
+
+
+def boolean_of(option: str, value: object) -> bool:
+    if not isinstance(value, bool):
+        raise _wrong(option, "True or False", value)
     return value
+
+
+def fencing_token_of(value: object) -> int:
+    # A string may be a lock token, which no message may show.
+    if isinstance(value, str):
+        raise BadRequestError("fencing_token must be an integer, not a string")
+    return integer_of("fencing_token", value, limits.FENCING_TOKEN_MAX)
+
+
+def adoption_of(handle: object) -> Adoption:
+    if not isinstance(handle, Mapping):
+        raise BadRequestError(f"a handle must be the dict from detach(), not of type {type(handle).__name__}")
+    name = name_of(handle.get("name"))
+    token = string_of("the lockToken of a handle", handle.get("lockToken"), limits.TOKEN_BYTES_MAX)
+    ttls = {
+        field: integer_of(
+            f"the {field} of a handle", handle[field], limits.TTL_MAX * 1000, limits.TTL_MIN * 1000
+        )
+        for field in ("ttlMs", "pendingTtlMs")
+        if field in handle
+    }
+    return Adoption(name, token, ttls.get("ttlMs"), ttls.get("pendingTtlMs", math.inf))
 
 
 def string_of(option: str, value: object, bytes_max: int) -> str:
@@ -113,7 +153,7 @@ def string_of(option: str, value: object, bytes_max: int) -> str:
         raise BadRequestError(f"{option} has a surrogate, which UTF-8 can't encode") from None
     if size > bytes_max:
         raise BadRequestError(f"{option} must have at most {bytes_max} bytes, but has {size}")
-    return value
+    return str.__str__(value)
 
 
 def name_of(name: object) -> str:
@@ -158,7 +198,7 @@ def key_of(option: str, key: object) -> str:
     if not isinstance(key, str):
         raise BadRequestError(f"{option} must be a string, not of type {type(key).__name__}")
     # A key that was read from a file ends with a line break.
-    key = key.strip()
+    key = str.strip(key)
     if not (key.isascii() and key.isprintable()):
         raise BadRequestError(f"{option} can't be sent in a header: it must be printable ASCII")
     return key

@@ -10,68 +10,26 @@ import asyncio
 import atexit
 import os
 import random
-import selectors
-import socket
 import sys
 import threading
 import time
+import traceback
 from collections import deque
 from collections.abc import Callable, Coroutine
-from contextlib import suppress
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from . import _limits as limits
 from ._errors import UnavailableError
+from ._log import Log
+from ._loop import Loop, now, settle
+from ._threads import new_waiter, start_thread, starter_for_user_code
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, T]]
 
-# Unlike time.monotonic, these clocks count while the machine sleeps, and tests that freeze the
-# time leave them alone.
-now: Callable[[], float]
-if sys.platform == "linux":
-    now = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
-elif sys.platform == "win32":
-    now = time.monotonic
-else:
-    now = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
-
 # Not the module's generator: the program may have seeded it.
 jitter = random.Random()
-
-
-def settle(future: asyncio.Future[T], result: T) -> None:
-    if not future.done():
-        future.set_result(result)
-
-
-async def in_thread(function: Callable[[], T]) -> T:
-    """Calls a blocking function. Not in an executor, whose threads would delay the interpreter's exit."""
-    loop = asyncio.get_running_loop()
-    outcome: asyncio.Future[tuple[T] | Exception] = loop.create_future()
-
-    def call() -> None:
-        result: tuple[T] | Exception
-        try:
-            result = (function(),)
-        except Exception as error:
-            result = error
-        loop.call_soon_threadsafe(settle, outcome, result)
-
-    threading.Thread(target=call, name="holdfast-call", daemon=True).start()
-    result = await outcome
-    if isinstance(result, Exception):
-        raise result
-    return result[0]
-
-
-class _Loop(asyncio.SelectorEventLoop):
-    def time(self) -> float:
-        return now()
-
-    async def getaddrinfo(self, *args: Any, **kwargs: Any) -> Any:
-        return await in_thread(partial(socket.getaddrinfo, *args, **kwargs))
 
 
 class Mailbox:
@@ -80,24 +38,25 @@ class Mailbox:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
         self._functions: deque[Callable[[], object]] = deque()
-        self._is_awake = False
+        self._drains = 0
+        self._woken_after = -1
 
     def post(self, function: Callable[[], object]) -> None:
         self._functions.append(function)
-        if self._is_awake:
+        drains = self._drains
+        if self._woken_after == drains:
             return
         try:
-            self._is_awake = True
+            self.loop.call_soon_threadsafe(self._drain)
+        except RuntimeError:
             # Nobody is left to notify on a loop that was closed.
-            with suppress(RuntimeError):
-                self.loop.call_soon_threadsafe(self._drain)
-        except BaseException:
-            # After a KeyboardInterrupt the next post must wake the loop.
-            self._is_awake = False
-            raise
+            if not self.loop.is_closed():
+                raise
+        # Set last, so that nobody relies on a wakeup that a signal handler delays or prevents.
+        self._woken_after = drains
 
     def _drain(self) -> None:
-        self._is_awake = False
+        self._drains += 1
         for _ in range(len(self._functions)):
             self._functions.popleft()()
 
@@ -143,32 +102,49 @@ class _Job(Generic[T]):
         self._notify()
 
 
+class Active(Protocol):
+    """A connection that has locks or calls, or had some a moment ago."""
+
+    def has_releases(self) -> bool: ...
+
+    def hang_up_if_idle(self) -> None: ...
+
+
 class Runtime:
     def __init__(self) -> None:
-        # Not epoll or kqueue: a child process would share their state with its parent.
-        self._selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
-        self.loop = _Loop(self._selector)
-        self.post = Mailbox(self.loop).post
-        # Guards the state of claims, which callers' threads read and end.
-        self.mutex = threading.RLock()
-        # Each says whether a connection has releases to send.
-        self.release_checks: set[Callable[[], bool]] = set()
-        # True in a child process, where the thread does not exist.
-        self.is_inherited = False
-        self._thread = threading.Thread(target=self.loop.run_forever, name="holdfast", daemon=True)
-        self._thread.start()
+        self.loop = Loop()
+        self.start_user_code = starter_for_user_code()
+        self.log = Log(self.loop, self.start_user_code)
+        self.active: set[Active] = set()
+        self._mailbox = Mailbox(self.loop)
+        self._pid = os.getpid()
+        self.loop.set_exception_handler(self._report)
+        start_thread(self._serve, "holdfast")
+
+    @property
+    def is_inherited(self) -> bool:
+        """True in a child process, where the thread does not exist. uWSGI forks without telling Python."""
+        return self._pid != os.getpid()
+
+    def post(self, function: Callable[[], object]) -> None:
+        if not self.is_inherited:
+            self._mailbox.post(function)
 
     def run(self, work: Work[T], undo: Callable[[T], object] | None = None) -> T:
         """Blocks until the work is done. If the caller is interrupted, `undo` gets any result."""
-        done = threading.Lock()
-        done.acquire()
-        job = _Job(work, undo, done.release)
+        # A finalizer may call at these times, and would wait forever.
+        if sys.is_finalizing() or asyncio._get_running_loop() is self.loop:
+            if undo is None:
+                self.post(_Job(work, undo, lambda: None).start)
+            raise UnavailableError("A finalizer can't wait for the service")
+        done = new_waiter()
+        job = _Job(work, undo, done.wake)
         try:
-            self.post(job.start)
-            # A finalizer may call at these times, and would wait forever.
-            if sys.is_finalizing() or threading.get_ident() == self._thread.ident:
-                raise UnavailableError("A finalizer can't wait for the service")
-            done.acquire()
+            self._mailbox.post(job.start)
+            while not done.wait():
+                pass
+            if _is_uwsgi_master():
+                self._come_to_rest()
             return job.task.result()
         except BaseException:
             self.post(job.abandon)
@@ -180,8 +156,10 @@ class Runtime:
         done: asyncio.Future[None] = mailbox.loop.create_future()
         job = _Job(work, undo, partial(mailbox.post, partial(settle, done, None)))
         try:
-            self.post(job.start)
+            self._mailbox.post(job.start)
             await done
+            if _is_uwsgi_master():
+                self._come_to_rest()
         except BaseException:
             self.post(job.abandon)
             raise
@@ -189,54 +167,79 @@ class Runtime:
 
     async def finish(self) -> None:
         give_up_at = now() + limits.FINISH
-        while True:
+        while now() < give_up_at:
             # Cancelled calls need a turn of the loop to queue their releases.
-            await asyncio.sleep(0.002)
-            if now() >= give_up_at or not any(check() for check in self.release_checks):
+            await asyncio.sleep(limits.POLL)
+            if not self.log.is_writing and not any(one.has_releases() for one in list(self.active)):
                 return
 
     def disown(self) -> None:
-        """Detaches a child process from its parent's sockets, without closing them for the parent."""
-        self.is_inherited = True
-        null = os.open(os.devnull, os.O_RDWR)
-        for key in list(self._selector.get_map().values()):
-            # The number stays in use, because a socket object will close it one day.
-            if key.fd != null:
-                os.dup2(null, key.fd, inheritable=False)
-        os.close(null)
+        # A later descendant may get the same process id.
+        self._pid = 0
+        self.loop.selector.disown()
+
+    def _serve(self) -> None:
+        self.loop.run_forever()
+        self.loop.close()
+
+    def _report(self, _loop: object, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        trace = "".join(traceback.format_exception(error)) if error else ""
+        self.post(partial(self.log.warning, f"Holdfast: {context['message']}\n{trace}"))
+
+    def _come_to_rest(self) -> None:
+        """uWSGI forks without the GIL. If the runtime's thread has it at that moment, the worker hangs."""
+
+        def hang_up() -> None:
+            for connection in list(self.active):
+                connection.hang_up_if_idle()
+            done.wake()
+
+        done = new_waiter()
+        self.post(hang_up)
+        done.wait(limits.FINISH)
+        give_up_at = now() + limits.FINISH
+        while now() < give_up_at:
+            time.sleep(limits.POLL)
+            if self.active or (self.loop.selector.is_idle and not self.log.is_writing):
+                return
 
 
-_current: Runtime | None = None
-_starting = threading.RLock()
-# Kept, so that the garbage collector does not report the parent's tasks as destroyed.
+def _is_uwsgi_master() -> bool:
+    worker_id = getattr(sys.modules.get("uwsgi"), "worker_id", None)
+    return worker_id is not None and worker_id() == 0 and sys.modules["uwsgi"].mule_id() == 0
+
+
+# By process id. It has no mutex, which a fork could copy in its locked state.
+_runtimes: dict[int, Runtime] = {}
+# Kept, so that the garbage collector does not run the cleanup of the parent's tasks.
 _inherited: list[tuple[Runtime, object]] = []
 
 
 def current() -> Runtime:
-    global _current
-    if _current is None:
-        with _starting:
-            _current = _current or Runtime()
-    return _current
+    pid = os.getpid()
+    if pid not in _runtimes:
+        _disown_inherited()
+        runtime = Runtime()
+        if _runtimes.setdefault(pid, runtime) is not runtime:
+            runtime.post(runtime.loop.stop)
+    return _runtimes[pid]
 
 
-def _after_fork() -> None:
-    global _current, _starting
-    _starting = threading.RLock()
+def _disown_inherited() -> None:
     jitter.seed()
-    runtime, _current = _current, None
-    if runtime is not None:
-        runtime.loop.set_exception_handler(lambda _loop, _context: None)
-        _inherited.append((runtime, asyncio.all_tasks(runtime.loop)))
-        runtime.disown()
+    for pid in list(_runtimes):
+        if pid != os.getpid() and (runtime := _runtimes.pop(pid, None)):
+            _inherited.append((runtime, asyncio.all_tasks(runtime.loop)))
+            runtime.disown()
 
 
 @atexit.register
 def _before_exit() -> None:
     """Sends the releases of calls that were just interrupted. Held locks end with their TTL."""
-    if _current is not None:
-        _current.run(_current.finish)
+    if runtime := _runtimes.get(os.getpid()):
+        runtime.run(runtime.finish)
 
 
 if sys.platform != "win32":
-    os.register_at_fork(after_in_child=_after_fork)
+    os.register_at_fork(after_in_child=_disown_inherited)

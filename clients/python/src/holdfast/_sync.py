@@ -7,14 +7,19 @@ import math
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
 from functools import cached_property, partial, wraps
-from typing import TYPE_CHECKING, Generic, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, ParamSpec, TypeVar
 
-from ._base import BaseClient, Entries, Held, OneLock, nothing_to_undo
+from . import _limits as limits
+from ._base import Acquirer, BaseClient, check_not_decorated, inherited_watch, nothing_to_undo
+from ._blocks import Blocks, Entry, Exit
 from ._claim import Claim
-from ._core import Watch
 from ._errors import HoldfastError, LockHeldError
-from ._options import LockOptions, name_of, names_of
+from ._held import BaseSession, Held, LossFlag, OneLock
+from ._loop import now
+from ._options import LockOptions, Seconds, name_of, names_of
+from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
+from ._watch import Watch
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -24,27 +29,24 @@ R = TypeVar("R")
 H = TypeVar("H", bound="_Blocking")
 
 
-class _LostEvent(threading.Event):
-    """Reads the clock, because after a pause the caller may run before the client's thread."""
-
-    def __init__(self, is_lost: Callable[[], bool]) -> None:
-        super().__init__()
-        self._is_lost = is_lost
-
-    def is_set(self) -> bool:
-        return self._is_lost() or super().is_set()
-
+class _LostEvent(LossFlag, threading.Event):
     def wait(self, timeout: float | None = None) -> bool:
-        return self.is_set() or super().wait(timeout) or self.is_set()
+        until = now() + (math.inf if timeout is None else timeout)
+        waiter = new_waiter()
+        with self._waking(waiter.wake):
+            while True:
+                seconds = min(until - now(), self._time_to_next_check())
+                if self.is_set() or seconds <= 0:
+                    return self.is_set()
+                if waiter.wait(seconds):
+                    return True
 
 
 class _Blocking(Held):
     @cached_property
     def lost(self) -> threading.Event:
-        """Set when the lock can't be trusted any more. A release does not set it."""
-        event = _LostEvent(self._is_lost)
-        self._on_loss(event.set)
-        return event
+        """Set, and true, when the lock can't be trusted any more. A release does not set it."""
+        return _LostEvent(self._observed())
 
     def release(self) -> None:
         """Raises `LockLostError` if the lock was lost before. A second release does nothing."""
@@ -58,9 +60,15 @@ class _Blocking(Held):
             raise loss
 
     def __enter__(self) -> Self:
+        try:
+            self._enter()
+        except BaseException:
+            self._abandon()
+            raise
         return self
 
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        self._entry.is_left = True
         failure = None
         try:
             self.release()
@@ -71,6 +79,10 @@ class _Blocking(Held):
 
 class Lock(OneLock, _Blocking):
     """A held lock, which renews itself. As a context manager it is released at the end of the block."""
+
+    def downgrade(self) -> None:
+        """Makes an exclusive lock shared. Stop writing first: readers may come in even if the call fails."""
+        self._downgrade().run()
 
 
 class LockGroup(_Blocking):
@@ -93,23 +105,38 @@ class LockGroup(_Blocking):
         return f"<LockGroup {self._locks}>"
 
 
-class LockContext(Generic[H]):
+def _leave(
+    entry: Entry, context: Blocks[H], kind: object, error: BaseException | None, traceback: object
+) -> None:
+    entry.is_left = True
+    context._take(entry).__exit__(kind, error, traceback)
+
+
+class LockContext(Blocks[H]):
     """Holds a lock during a `with` block, or during each call of the function that it decorates.
 
     Leaving the block raises `LockLostError` if the lock was lost meanwhile.
     """
 
-    def __init__(self, acquire: Callable[[], H]) -> None:
-        self._acquire = acquire
-        self._entries: Entries[H] = Entries()
-
     def __enter__(self) -> H:
-        held = self._acquire()
-        self._entries.add(threading.get_ident(), held)
+        looked_up = self._looked_up(inspect.currentframe())
+        entry = looked_up or Entry()
+        try:
+            held: H = self._acquire_for(entry)
+            entry.held = held
+            if looked_up is None:
+                self._enter_directly(entry)
+        except BaseException:
+            entry.is_left = True
+            raise
         return held
 
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        self._entries.take(threading.get_ident()).__exit__(kind, error, traceback)
+    if TYPE_CHECKING:
+
+        def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None: ...
+
+    else:
+        __exit__ = Exit(_leave)
 
     def __call__(self, function: Callable[P, R]) -> Callable[P, R]:
         # The body of such a function would run after the release.
@@ -120,22 +147,28 @@ class LockContext(Generic[H]):
 
         @wraps(function)
         def locked(*args: P.args, **kwargs: P.kwargs) -> R:
-            with self._acquire():
-                return function(*args, **kwargs)
+            with self:
+                result = function(*args, **kwargs)
+                # Another decorator may have hidden that the function is async.
+                if inspect.iscoroutine(result):
+                    result.close()
+                    raise TypeError("use AsyncHoldfast to decorate an async function")
+                return result
 
         return locked
 
 
-class Holdfast(BaseClient):
-    """A blocking client. Threads can share it, and a child process can go on using it after a fork."""
+class _Locks(Acquirer):
+    """The calls that acquire locks."""
 
     def lock(self, name: str, **options: Unpack[LockOptions]) -> LockContext[Lock]:
         """Returns a context manager and decorator that acquires the lock and releases it."""
-        return LockContext(partial(self.acquire, name, **options))
+        check_not_decorated(name)
+        return LockContext(partial(self.acquire, name, **options), takes_entry=True)
 
     def lock_all(self, names: Iterable[str], **options: Unpack[LockOptions]) -> LockContext[LockGroup]:
         """Like `lock`, with `acquire_all`."""
-        return LockContext(partial(self.acquire_all, names_of(names), **options))
+        return LockContext(partial(self.acquire_all, names_of(names), **options), takes_entry=True)
 
     def elect(self, name: str, **options: Unpack[LockOptions]) -> LockContext[Lock]:
         """Like `lock`, but waits without a limit by default. The block is one term as the leader."""
@@ -147,7 +180,8 @@ class Holdfast(BaseClient):
 
         A call that fails or is interrupted leaves nothing held.
         """
-        return Lock(self._acquire(name, options).run())
+        lock: Lock = self._acquire(Lock, name, options).run()
+        return lock
 
     def try_acquire(self, name: str, **options: Unpack[LockOptions]) -> Lock | None:
         """Like `acquire`, but returns None if the lock is held."""
@@ -158,11 +192,30 @@ class Holdfast(BaseClient):
 
     def acquire_all(self, names: Iterable[str], **options: Unpack[LockOptions]) -> LockGroup:
         """Acquires all locks or none, in an order that prevents deadlocks. `wait` is the total time."""
-        return LockGroup(self._acquire_all(names, options).run())
+        group: LockGroup = self._acquire_all(LockGroup, names, options).run()
+        return group
+
+
+class Session(BaseSession, _Locks, _Blocking):
+    """Renews all its locks with one request. As a context manager it ends with the block."""
+
+    def end(self) -> None:
+        """Releases all its locks. Raises `LockLostError` if the session was lost before."""
+        self.release()
+
+
+class Holdfast(_Locks, BaseClient):
+    """A blocking client. Threads can share it, and a child process can go on using it after a fork."""
+
+    def session(self, *, ttl: Seconds | None = None, owner: str | None = None) -> Session:
+        """Opens a session, whose locks are renewed and released together. The defaults are the client's."""
+        session: Session = self._open_session(Session, ttl, owner).run()
+        return session
 
     def adopt(self, handle: Handle) -> Lock:
         """Takes over a detached lock. Raises `LockLostError` if it has ended meanwhile."""
-        return Lock(self._adopt(handle).run())
+        lock: Lock = self._adopt(Lock, handle).run()
+        return lock
 
     def get(self, name: str) -> LockState:
         """Reads the current state of a lock."""
@@ -179,12 +232,33 @@ class Holdfast(BaseClient):
             core.runtime.post(partial(core.start_watch, watch))
             while not core.runtime.is_inherited:
                 yield core.runtime.run(watch.next, nothing_to_undo)
+            raise inherited_watch()
         finally:
             core.runtime.post(partial(core.stop_watch, watch))
 
-    def close(self) -> None:
-        """Fails open calls, ends and releases held locks, and disconnects, within half a second."""
-        for operation in self._close():
+    def list(
+        self, prefix: str = "", *, owner: str | None = None, page_size: int = limits.PAGE_SIZE
+    ) -> Generator[LockState, None, None]:
+        """Yields the held locks, and reads them page by page. The list is neither sorted nor a snapshot."""
+        cursor = None
+        while True:
+            page = self._list(prefix, owner, page_size, cursor).run()
+            for lock in page["locks"]:
+                yield state_of(lock)
+            if not (cursor := page.get("nextCursor")):
+                return
+
+    def force_release(self, name: str, *, reason: str, fencing_token: int | None = None) -> int:
+        """Ends all claims on a lock, or only one, and returns their number. It needs the `admin` right."""
+        return int((self._force_release(name, reason, fencing_token).run())["released"])
+
+    def close(self, *, release: bool = True, grace: Seconds | None = None) -> None:
+        """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
+
+        release: whether locks that are still held after the wait are released, or left to expire.
+        grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
+        """
+        for operation in self._close(release, grace):
             operation.run()
 
     def __enter__(self) -> Self:

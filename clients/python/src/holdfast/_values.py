@@ -38,7 +38,12 @@ class LockState:
     revision: int
 
 
-class Handle(TypedDict):
+class _OptionalHandleFields(TypedDict, total=False):
+    pendingTtlMs: int
+    """The shortest TTL that a delayed renewal of an earlier holder may still set."""
+
+
+class Handle(_OptionalHandleFields):
     """A detached lock. As JSON it is the same in every client. It is a secret: don't log it."""
 
     name: str

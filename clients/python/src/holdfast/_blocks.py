@@ -1,0 +1,99 @@
+"""Ties each claim to the `with` statement that acquired it.
+
+Neither the thread nor the task identifies a block: FastAPI enters on one thread and leaves on another.
+But a `with` statement, like `ExitStack`, looks up `__exit__` before it calls `__enter__`, and keeps
+the result until the block ends. So each lookup returns a new function that has an `Entry` of its own.
+
+A signal handler can raise at any point, even before the first line of `__exit__`. The statement then
+drops that function, which the runtime's thread sees through a weak reference.
+"""
+
+from __future__ import annotations
+
+import inspect
+import weakref
+from collections.abc import Callable
+from functools import partial
+from types import FrameType
+from typing import Any, Generic, TypeVar
+
+H = TypeVar("H")
+
+
+class Entry:
+    """One run of a block. The runtime's thread releases its claims once it is over."""
+
+    held: Any = None
+    # Setting an attribute is no call, so no signal handler can run before it.
+    is_left = False
+    # Something that the statement references for as long as it runs.
+    anchor: Callable[[], object] | None = None
+
+    def is_over(self) -> bool:
+        return self.is_left or (self.anchor is not None and self.anchor() is None)
+
+
+# The lookups that wait for their `__enter__`, by the frame that made them: the id of the context
+# manager (or of None), the entry, and a weak reference that removes the item if the lookup is dropped.
+_lookups: dict[tuple[int, int], tuple[int, Entry, Any]] = {}
+
+
+def _key_of_caller(frame: FrameType | None) -> tuple[int, int]:
+    caller = frame and frame.f_back
+    return id(caller), id(caller and caller.f_code)
+
+
+class Exit:
+    """The descriptor for `__exit__` and `__aexit__`. `leave` gets the entry before the usual arguments."""
+
+    def __init__(self, leave: Callable[..., object]) -> None:
+        self._leave = leave
+
+    def __get__(self, context: object, _owner: object = None) -> Callable[..., Any]:
+        entry = Entry()
+        # A traceback keeps the arguments of a function alive, but not the `partial` that called it.
+        if context is None:
+            # `ExitStack` asks the class. Dropping a stack is no reason to release, as after `pop_all`.
+            leave = partial(self._leave, entry)
+        else:
+            leave = partial(self._leave, entry, context)
+            entry.anchor = weakref.ref(leave)
+        key = _key_of_caller(inspect.currentframe())
+        _lookups[key] = (id(context), entry, weakref.ref(leave, partial(_lookups.pop, key)))
+        return leave
+
+
+class Blocks(Generic[H]):
+    """A context manager that several threads or tasks may be inside at once."""
+
+    def __init__(self, acquire: Callable[..., Any], *, takes_entry: bool = False) -> None:
+        self._acquire = acquire
+        self._takes_entry = takes_entry
+        # The one block that was entered by a direct call of `__enter__`. A dict has an atomic insert.
+        self._direct: dict[None, Entry] = {}
+
+    def _looked_up(self, frame: FrameType | None) -> Entry | None:
+        """Returns the entry of the statement that called `frame`."""
+        lookup = _lookups.pop(_key_of_caller(frame), None)
+        return lookup[1] if lookup is not None and lookup[0] in (id(self), id(None)) else None
+
+    def _acquire_for(self, entry: Entry) -> Any:
+        return self._acquire(_entry=entry) if self._takes_entry else self._acquire()
+
+    def _enter_directly(self, entry: Entry) -> None:
+        if self._direct.setdefault(None, entry) is not entry:
+            raise RuntimeError(
+                "This lock object is in use, and a direct call of __exit__ could not tell which claim to "
+                "release. Use a with statement or ExitStack, or call client.lock() for each use"
+            )
+
+    def _take(self, entry: Entry) -> H:
+        if entry.held is None:
+            entry = self._direct.pop(None, entry)
+        if entry.held is None:
+            raise RuntimeError("This lock object was left without being entered")
+        entry.is_left = True
+        held: H = entry.held
+        # The claims refer to the entry, and a cycle would wait for the garbage collector.
+        entry.held = None
+        return held

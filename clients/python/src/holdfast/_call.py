@@ -1,0 +1,38 @@
+"""The state of one request on the WebSocket."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+
+from ._errors import HoldfastError
+from ._values import Message
+
+Outcome = Message | HoldfastError
+
+
+class Call:
+    """One request, with its retries. `done` gets the final response, or why there is none."""
+
+    id = 0
+    done: Callable[[Outcome], None] | None = None
+    # When the request was last sent, and how far the wall clock was ahead of `now()` then.
+    sent_at = 0.0
+    wall_offset = 0.0
+    # If it was sent more than once, an earlier copy may have taken effect.
+    sends = 0
+    retries = 0
+    resend_at = math.inf
+    # The last response that caused a retry.
+    rejection: HoldfastError | None = None
+    # For a renewal: whether a caller waits for it.
+    is_adoption = False
+    # For a release: whether it may have the option `sentOnce`.
+    was_acquire_sent_once = False
+
+    def __init__(self, request: Message, give_up_at: float, wait_until: float = 0.0) -> None:
+        self.request = request
+        self.op: str = request["op"]
+        self.name: str = request.get("name", "")
+        self.give_up_at = give_up_at
+        self.wait_until = wait_until

@@ -1,0 +1,181 @@
+"""What the locks and sessions of both interfaces share. It runs on the callers' threads."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+
+from . import _limits as limits
+from ._base import Acquirer, BaseClient, Operation, nothing_to_undo
+from ._blocks import Entry
+from ._claim import Claim
+from ._core import Core, release_all
+from ._errors import HoldfastError, LockLostError, error_of
+from ._session import BoundClaim, SessionClaim
+from ._values import Handle, Message
+
+
+class LossFlag:
+    """The state of a `lost` event. It reads the clock, as a caller may run before the client's thread."""
+
+    def __init__(self, claims: Sequence[Claim]) -> None:
+        super().__init__()
+        self._claims = claims
+        self._wakers: set[Callable[[], None]] = set()
+        # A program may set the event itself, to stop its own loop.
+        self._was_set = False
+
+    def is_set(self) -> bool:
+        return self._was_set or any(claim.is_lost() for claim in self._claims)
+
+    def __bool__(self) -> bool:
+        return self.is_set()
+
+    def __repr__(self) -> str:
+        return f"<lost: {self.is_set()}>"
+
+    def set(self) -> None:
+        self._was_set = True
+        for wake in self._wakers.copy():
+            wake()
+
+    def clear(self) -> None:
+        self._was_set = False
+
+    def _time_to_next_check(self) -> float:
+        return min(limits.BLOCK_MAX, *(claim.remaining() or math.inf for claim in self._claims))
+
+    @contextmanager
+    def _waking(self, wake: Callable[[], None]) -> Iterator[None]:
+        groups = [self._wakers, *(claim.listeners for claim in self._claims)]
+        try:
+            for group in groups:
+                group.add(wake)
+            yield
+        finally:
+            for group in groups:
+                group.discard(wake)
+
+
+class Held:
+    """One lock, several that are held together, or a session."""
+
+    def __init__(self, claims: Sequence[Claim]) -> None:
+        self._claims = claims
+        self._entry = Entry()
+
+    def remaining(self) -> float:
+        """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""
+        return min(claim.remaining() for claim in self._observed())
+
+    def assert_held(self) -> None:
+        """Raises `LockLostError` unless the lock can be trusted now."""
+        for claim in self._observed():
+            if error := claim.error():
+                raise error
+
+    def _is_lost(self) -> bool:
+        return any(claim.is_lost() for claim in self._claims)
+
+    def _observed(self) -> Sequence[Claim]:
+        for claim in self._claims:
+            claim.is_observed = True
+        return self._claims
+
+    def _loss(self) -> LockLostError | None:
+        return next((claim.error() for claim in self._claims if claim.is_lost()), None)
+
+    def _abandon(self) -> None:
+        for claim in self._claims:
+            claim.leave()
+
+    def _release(self) -> list[Operation]:
+        """The lock counts as released from now on. A child process leaves its parent's locks alone."""
+        self._abandon()
+        runtime = self._claims[0].runtime
+        return [] if runtime.is_inherited else [Operation(runtime, partial(release_all, self._claims), None)]
+
+    def _enter(self) -> None:
+        for claim in self._claims:
+            claim.entry = claim.entry or self._entry
+
+    def _leave(self, failure: HoldfastError | None, error: BaseException | None) -> None:
+        """Ends a block. `failure` is that of the release, and `error` is what the block raised."""
+        loss = self._loss()
+        if loss is None and failure is not None:
+            # The work was done under the lock, and the release goes on in the background.
+            runtime = self._claims[0].runtime
+            runtime.post(partial(runtime.log.warning, f"The release of {self!r} failed: {failure}"))
+        # KeyboardInterrupt, SystemExit and cancellations go on.
+        if loss is None or isinstance(error, LockLostError) or not isinstance(error, Exception | None):
+            return
+        raise loss from error or loss.__cause__
+
+
+class OneLock(Held):
+    def __init__(self, claim: Claim) -> None:
+        super().__init__((claim,))
+
+    @property
+    def name(self) -> str:
+        return self._claims[0].name
+
+    @property
+    def fencing_token(self) -> int:
+        """Rises with each grant. Pass it to the resource, which must reject lower ones than it has seen."""
+        return self._claims[0].fencing_token
+
+    @property
+    def lock_token(self) -> str:
+        """The secret that renews and releases this claim."""
+        return self._claims[0].token
+
+    def detach(self) -> Handle:
+        """Stops renewing and leaves the lock held. Another client must `adopt` it before its TTL ends."""
+        claim = self._claims[0]
+        if isinstance(claim, BoundClaim):
+            raise error_of({"code": "session_bound", "detail": "A lock in a session can't be detached"})
+        if not claim.end("detached"):
+            self.assert_held()
+        # Clients that don't know `pendingTtlMs` are safe with the shorter TTL.
+        ttl_ms = int(min(claim.ttl_ms, claim.pending_ttl_ms))
+        handle = Handle(
+            name=claim.name, lockToken=claim.token, fencingToken=claim.fencing_token, ttlMs=ttl_ms
+        )
+        if claim.pending_ttl_ms < math.inf:
+            handle["pendingTtlMs"] = int(claim.pending_ttl_ms)
+        return handle
+
+    def _downgrade(self) -> Operation:
+        claim = self._claims[0]
+        if error := claim.error():
+            raise error
+        return Operation(claim.runtime, claim.downgrade, nothing_to_undo)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name!r} fencing_token={self.fencing_token}>"
+
+
+class BaseSession(Acquirer, Held):
+    def __init__(self, client: BaseClient, fields: Message, claim: SessionClaim) -> None:
+        super().__init__((claim,))
+        self._client = client
+        self._session = claim
+        self._defaults = {"sessionId": claim.token} | (
+            {"owner": fields["owner"]} if "owner" in fields else {}
+        )
+
+    @property
+    def session_id(self) -> str:
+        """The secret that renews and ends this session."""
+        return self._claims[0].token
+
+    def _core(self) -> Core:
+        if self._claims[0].runtime.is_inherited:
+            self.assert_held()
+        return self._client._core()
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} ttl={self._claims[0].ttl_ms / 1000:g}>"

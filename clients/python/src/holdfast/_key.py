@@ -1,0 +1,65 @@
+"""The API key of a client, or the function that returns its current access token."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from . import _limits as limits
+from ._errors import BadRequestError, unavailable_error
+from ._loop import off_loop
+from ._options import key_of
+from ._threads import Starter
+
+KeyFunction = Callable[[], str | Awaitable[str]]
+
+
+class Key:
+    def __init__(self, given: str | KeyFunction | None) -> None:
+        self.given = given if callable(given) else key_of("api_key", "" if given is None else given)
+        self.can_change = callable(given)
+        # The token with which a server last accepted this client, until one rejects it.
+        self.accepted: str | None = None
+        # An async function runs on the loop from which the client was last called.
+        self.loop: asyncio.AbstractEventLoop | None = None
+
+    async def current(self, start: Starter) -> str:
+        """A slow function must not delay renewals while its last token is still good."""
+        if not callable(self.given):
+            return self.given
+        asking = asyncio.create_task(off_loop(start, partial(self._ask, self.given)))
+        # asyncio would log an error that nobody reads.
+        asking.add_done_callback(lambda task: task.cancelled() or task.exception())
+        try:
+            await asyncio.wait([asking], timeout=limits.KEY_WAIT)
+            return await asking if asking.done() or self.accepted is None else self.accepted
+        finally:
+            asking.cancel()
+
+    def _ask(self, function: KeyFunction) -> str:
+        try:
+            key = function()
+            if inspect.isawaitable(key) and self.loop is not None:
+                key = _result_of(key, self.loop)
+        except Exception as error:
+            raise unavailable_error(f"The api_key function failed: {error!r}", error) from error
+        if inspect.iscoroutine(key):
+            key.close()
+            raise BadRequestError("an async api_key function needs AsyncHoldfast")
+        return key_of("the result of the api_key function", key)
+
+
+def _result_of(key: Awaitable[str], loop: asyncio.AbstractEventLoop) -> str:
+    async def awaited() -> str:
+        return await key
+
+    # A lock can outlive the loop that acquired it.
+    if loop.is_closed():
+        return asyncio.run(awaited())
+    future = asyncio.run_coroutine_threadsafe(awaited(), loop)
+    try:
+        return future.result(limits.KEY_FUNCTION_MAX)
+    finally:
+        future.cancel()

@@ -1,0 +1,123 @@
+"""A session, which is trusted and renewed like a lock, and the claims that are bound to it."""
+
+from __future__ import annotations
+
+from itertools import islice
+
+from . import _limits as limits
+from ._call import Call, Outcome
+from ._claim import Claim, Grant
+from ._connection import Connection
+from ._dialer import backoff
+from ._errors import HoldfastError, error_of
+from ._loop import now
+from ._values import Message
+
+# Responses to a release that no retry would change.
+_FINAL = (None, "not_held", "session_ended", "bad_request", "forbidden")
+
+
+class SessionClaim(Claim):
+    def __init__(self, connection: Connection, held: dict[str, Claim], grant: Grant) -> None:
+        self.claims: set[BoundClaim] = set()
+        # Claims whose `lost` events go to an earlier socket, in the order in which they are verified.
+        self.unwatched: dict[BoundClaim, None] = {}
+        # Open acquires, which fail when the session ends.
+        self.acquires: set[Call] = set()
+        super().__init__(connection, held, grant)
+
+    def linked(self) -> None:
+        super().linked()
+        self.unwatched.update(dict.fromkeys(self.claims))
+
+    def stop(self) -> None:
+        super().stop()
+        for call in list(self.acquires):
+            self._connection.finish(call, session_ended())
+
+    def abandon(self, release: Message, tries: int = 0) -> None:
+        """Retries a release while the session lives, because its keep-alives renew the claim."""
+
+        def done(outcome: Outcome) -> None:
+            is_final = not isinstance(outcome, HoldfastError) and outcome.get("code") in _FINAL
+            if is_final or self.remaining() == 0:
+                return
+            if tries == 0:
+                cause = outcome if isinstance(outcome, HoldfastError) else error_of(outcome)
+                self.runtime.log.warning(f"Still trying to release the lock {call.name!r}: {cause}")
+            self.abandon(release, tries + 1)
+
+        pause = limits.RETRY_MIN + backoff(tries) if tries else 0.0
+        call = Call(release, now() + pause + self._connection.timeout)
+        call.done = done
+        self._connection.submit(call, pause)
+
+    def _request(self, op: str) -> Message:
+        return {"op": {"renew": "session.keepalive", "release": "session.end"}[op], "sessionId": self.token}
+
+    def _signal(self) -> None:
+        super()._signal()
+        for claim in self.claims.copy():
+            claim.remaining()
+
+    def _prolong(self, call: Call, response: Message) -> None:
+        super()._prolong(call, response)
+        for claim in self.claims:
+            claim.kept_alive(call, response)
+        for claim in list(islice(self.unwatched, limits.VERIFIES_PER_KEEP_ALIVE)):
+            self.unwatched[claim] = self.unwatched.pop(claim)
+            claim.verify()
+
+
+class BoundClaim(Claim):
+    def __init__(self, session: SessionClaim, grant: Grant) -> None:
+        super().__init__(session._connection, session._held, grant)
+        self.session = session
+        self._granted_at = now()
+
+    def keep(self) -> None:
+        super().keep()
+        self.session.claims.add(self)
+
+    def stop(self) -> None:
+        super().stop()
+        self.session.claims.discard(self)
+        self.session.unwatched.pop(self, None)
+
+    def lose(self, reason: str) -> None:
+        super().lose(reason)
+        if reason in ("expired", "session_ended"):
+            self.session.lose(reason)
+
+    def kept_alive(self, call: Call, response: Message) -> None:
+        # A keep-alive that was sent before the grant may not have renewed this claim.
+        if call.sent_at >= self._granted_at and self._time_to_keep() > 0:
+            self._prolong(call, response)
+
+    def verify(self) -> None:
+        def verified(outcome: Outcome) -> None:
+            # After an error, a later keep-alive asks again.
+            if not isinstance(outcome, HoldfastError) and outcome.get("current") is False:
+                self.lose("not_held")
+
+        call = Call(self._request("verify"), now() + self._connection.timeout)
+        call.done = verified
+        self._connection.submit(call)
+
+    def _abandon(self, failure: HoldfastError | None = None) -> None:
+        self.session.abandon(self._request("release"))
+
+    def _reason_to_end(self, left: float) -> str | None:
+        session = self.session
+        if session.remaining() > 0 or (left <= 0 and self._deadline < session._deadline):
+            return super()._reason_to_end(left)
+        return "closed" if session.ended == "closed" else "session_ended"
+
+    def _renew(self, give_up_at: float) -> None:
+        """The session's keep-alive renews the claim."""
+
+
+def session_ended() -> HoldfastError:
+    error = HoldfastError("The session has ended")
+    error.code = "session_ended"
+    return error
