@@ -36,6 +36,8 @@ export const SOCKET_OPS: ReadonlyMap<string, number> = new Map([
   ['session.open', Kind.sessionOpen],
   ['session.keepalive', Kind.sessionRenew],
   ['session.end', Kind.sessionEnd],
+  ['session.get', Kind.sessionGet],
+  ['force', Kind.force],
 ]);
 
 const ACQUIRE = 1 << Kind.acquire;
@@ -46,7 +48,8 @@ const GET = 1 << Kind.get;
 const VERIFY = 1 << Kind.verify;
 const WATCH = (1 << Kind.watch) | (1 << Kind.cancel);
 const OPEN = 1 << Kind.sessionOpen;
-const SESSION = (1 << Kind.sessionRenew) | (1 << Kind.sessionEnd);
+const SESSION = (1 << Kind.sessionRenew) | (1 << Kind.sessionEnd) | (1 << Kind.sessionGet);
+const FORCE = 1 << Kind.force;
 
 /** For each field, a bit set of the op kinds that accept it. */
 const BODY: Readonly<Record<string, number>> = {
@@ -64,10 +67,12 @@ const BODY: Readonly<Record<string, number>> = {
 /** Batch items have these fields too. */
 const SOCKET: Readonly<Record<string, number>> = {
   ...BODY,
-  name: ACQUIRE | RENEW | RELEASE | DOWNGRADE | GET | VERIFY | WATCH,
+  name: ACQUIRE | RENEW | RELEASE | DOWNGRADE | GET | VERIFY | WATCH | FORCE,
   lockToken: ACQUIRE | RENEW | RELEASE | DOWNGRADE | VERIFY,
   sessionId: ACQUIRE | OPEN | SESSION,
   idempotencyKey: ACQUIRE,
+  fencingToken: VERIFY | FORCE,
+  reason: FORCE,
 };
 
 /** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */

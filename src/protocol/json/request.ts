@@ -157,13 +157,7 @@ export class OpBuilder {
   /** Sets the query parameters of a forced release; at least one of them is given. */
   force(given: ReadonlyMap<string, string>): void {
     if (given.get('force') !== 'true') this.problem('query/force', 'must be true');
-    const at = this.scratch.length;
-    const length = this.scratch.put(given.get('reason'), LIMITS.reasonBytesMax);
-    const error = checkReason(this.scratch.bytes, at, length);
-    if (error === '') {
-      this.op.metadataAt = at;
-      this.op.metadataLength = length;
-    } else this.problem('query/reason', error);
+    this.reason(given.get('reason'), 'query/reason');
     const fencingToken = given.get('fencingToken');
     if (fencingToken !== undefined) {
       const isNumber = /^[0-9]{1,16}$/.test(fencingToken);
@@ -219,6 +213,8 @@ export class OpBuilder {
       if ((op.fencingToken !== 0) === (op.tokenLength !== 0)) {
         this.problem(this.at('fencingToken'), 'give either fencingToken or lockToken, not both');
       }
+    } else if (op.kind === Kind.force && op.metadataLength === 0) {
+      this.problem(this.at('reason'), 'missing: why the lock is released by force');
     } else if (op.isCachedRead && (op.flags & OpFlag.waiters) !== 0) {
       // The cache does not store waiters, and a strong read always satisfies a cached one.
       op.flags &= ~OpFlag.cached;
@@ -314,6 +310,8 @@ export class OpBuilder {
         return this.owner(value, pointer);
       case 'metadata':
         return this.metadata(value, pointer);
+      case 'reason':
+        return this.reason(value, pointer);
       case 'fencingToken':
         return this.fencingToken(value, pointer);
       case 'consistency':
@@ -392,6 +390,15 @@ export class OpBuilder {
     const at = this.scratch.length;
     const length = this.scratch.put(objectJson(value), LIMITS.metadataBytesMax);
     const error = checkMetadata(this.scratch.bytes, at, length < 0 ? LIMITS.metadataBytesMax + 1 : length);
+    if (error !== '') return this.problem(pointer, error);
+    this.op.metadataAt = at;
+    this.op.metadataLength = length;
+  }
+
+  private reason(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.put(value, LIMITS.reasonBytesMax);
+    const error = checkReason(this.scratch.bytes, at, length);
     if (error !== '') return this.problem(pointer, error);
     this.op.metadataAt = at;
     this.op.metadataLength = length;

@@ -84,6 +84,7 @@ export const sessions: Suite = (stage) => {
       status: 200,
       sessionId,
     });
+    expect(await socket.ask({ op: 'session.get', sessionId })).toMatchObject({ status: 200, sessionId });
     expect((await socket.ask({ op: 'session.end', sessionId })).status).toBe(204);
     expect((await stage.http.get(name)).body.held).toBe(false);
     expect((await socket.ask({ op: 'session.keepalive', sessionId })).code).toBe('session_ended');

@@ -6,6 +6,16 @@ import type { Suite } from '../stores.ts';
 
 export const webSockets: Suite = (stage) => {
   describe('holdfast.v1.json', () => {
+    test('releases a claim by force', async () => {
+      const socket = await JsonSocket.open(stage.server.wsUrl);
+      const force = { op: 'force', name: 'ws/forced', reason: 'stuck' };
+      const { fencingToken } = await socket.ask({ op: 'acquire', name: force.name });
+      expect(await socket.ask({ ...force, fencingToken: fencingToken + 1 })).toMatchObject({ status: 410 });
+      expect(await socket.ask({ ...force, fencingToken })).toMatchObject({ status: 200, released: 1 });
+      expect(await socket.ask(force)).toMatchObject({ status: 200, released: 0 });
+      socket.close();
+    });
+
     test('runs the lifecycle of a lock, one request per frame', async () => {
       const socket = await JsonSocket.open(stage.server.wsUrl);
       expect(socket.socket.protocol).toBe('holdfast.v1.json');

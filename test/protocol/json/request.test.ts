@@ -83,6 +83,8 @@ const ofSockets: Readonly<Record<string, Fields>> = {
   'session.open': {},
   'session.keepalive': { sessionId: TOKEN },
   'session.end': { sessionId: TOKEN },
+  'session.get': { sessionId: TOKEN },
+  force: { name: 'a', reason: 'stuck' },
 };
 
 describe.each(Object.entries(ofSockets))('%s', (name, fields) => {
