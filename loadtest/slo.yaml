@@ -28,7 +28,7 @@ quick:
   names: 4096
   clients: 256
 
-# On two cores Holdfast starts one worker by default. The profiles with the highest rates ask for two, which
+# On two cores Holdfast starts one worker by default. Some profiles with high rates ask for two, which
 # trades latency at low rates for throughput.
 profiles:
   steady:
@@ -62,7 +62,6 @@ profiles:
     workload: acquire-release
     rate: 600000
     sockets: 8
-    workers: 2
     opsPerFrame: 64
     ceiling: true
     targets:
