@@ -12,7 +12,7 @@
  * A claim is no orphan if the client chose its token or sent an Idempotency-Key: the
  * client finds it again by retrying the request.
  */
-import { BatchBytes, readRecord, recordBytes, writeRecord } from '../worker/channel/op-record.ts';
+import { type BatchBytes, readRecord, recordOf } from '../worker/channel/op-record.ts';
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, Op } from '../platform/op.ts';
@@ -64,8 +64,7 @@ export class Orphans {
     builder.end();
     const { bytes, keyAt, keyLength, namespaceLength } = builder.op;
     const slot = this.calls.slots.slotOfKey(bytes, keyAt, keyLength, namespaceLength);
-    const record = new BatchBytes(new ArrayBuffer(recordBytes(builder.op)));
-    writeRecord(record, builder.op);
+    const record = recordOf(builder.op);
     this.send(record, slot, LIMITS.resumeMs);
   }
 

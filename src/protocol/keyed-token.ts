@@ -23,8 +23,8 @@ export class KeyedTokens {
 
   /** @param lockKey namespace and name, as in an op */
   token(principal: Uint8Array, lockKey: Uint8Array, idempotencyKey: Uint8Array): Uint8Array {
-    const hmac = createHmac('sha256', this.secret);
-    for (const part of [principal, ZERO, lockKey, ZERO, idempotencyKey]) hmac.update(part);
-    return hmac.digest().subarray(0, UUID_BYTES);
+    // One update, because each is a call into OpenSSL.
+    const input = Buffer.concat([principal, ZERO, lockKey, ZERO, idempotencyKey]);
+    return createHmac('sha256', this.secret).update(input).digest().subarray(0, UUID_BYTES);
   }
 }

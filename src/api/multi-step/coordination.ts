@@ -5,10 +5,8 @@
  * responses back.
  */
 import type { ErrorCode } from '../../platform/errors.ts';
-import { Kind, type Op } from '../../platform/op.ts';
+import type { Op } from '../../platform/op.ts';
 import type { ResponseBytes } from '../../protocol/binary/response.ts';
-import { isSessionKind } from '../../protocol/field-checks.ts';
-import type { Orphans } from '../orphans.ts';
 
 /**
  * Receives the responses to a request: any number of `interim` calls, then exactly one `final` or `rejected`.
@@ -85,21 +83,4 @@ export interface AtomicBatch {
 export interface AtomicBatches {
   /** Returns undefined if there are too many requests. */
   begin(responder: BatchResponder): AtomicBatch | undefined;
-}
-
-/** The coordinators of a process. */
-export interface Coordinators {
-  readonly waits: Waits;
-  readonly sessions: Coordinator;
-  readonly atomic: AtomicBatches;
-  readonly orphans: Orphans;
-}
-
-/**
- * Returns the coordinator for `op`, or undefined for a single op, which goes directly to routing, or to
- * `Waits.begin` if it has a `waitMs`.
- */
-export function coordinatorOf(op: Op, { waits, sessions }: Coordinators): Coordinator | undefined {
-  if (op.sessionLength !== 0 || isSessionKind(op.kind)) return sessions;
-  return op.kind === Kind.watch ? waits : undefined;
 }

@@ -1,14 +1,33 @@
-/** Creates the coordinators of a process (coordination.ts). */
+/** Creates the coordinators of a process (coordination.ts), and chooses the one for an op. */
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock } from '../../platform/clock.ts';
+import { Kind, type Op } from '../../platform/op.ts';
+import { isSessionKind } from '../../protocol/field-checks.ts';
 import { Atomic } from './atomic.ts';
 import { InternalCalls } from './internal-calls.ts';
 import type { Connections } from '../connections.ts';
-import type { Coordinators } from './coordination.ts';
+import type { AtomicBatches, Coordinator, Waits } from './coordination.ts';
 import { KnownSessions } from './known-sessions.ts';
 import { Orphans } from '../orphans.ts';
 import { Sessions } from './sessions.ts';
 import { WaitsAndWatches } from './waits-and-watches.ts';
+
+/** The coordinators of a process. */
+export interface Coordinators {
+  readonly waits: Waits;
+  readonly sessions: Coordinator;
+  readonly atomic: AtomicBatches;
+  readonly orphans: Orphans;
+}
+
+/**
+ * Returns the coordinator for `op`, or undefined for a single op, which goes directly to routing, or to
+ * `Waits.begin` if it has a `waitMs`.
+ */
+export function coordinatorOf(op: Op, { waits, sessions }: Coordinators): Coordinator | undefined {
+  if (op.sessionLength !== 0 || isSessionKind(op.kind)) return sessions;
+  return op.kind === Kind.watch ? waits : undefined;
+}
 
 export interface CoordinatorsSettings {
   readonly connections: Connections;

@@ -31,7 +31,7 @@
  */
 import type { Clock, Timer } from '../../platform/clock.ts';
 import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
-import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
+import { type BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
@@ -161,8 +161,7 @@ export class InternalCalls implements Connection {
 
   /** Sends `op` to the given slot. */
   callAt(slot: number, op: Op, retryOn: RetryOn, done: Done): void {
-    const record = new BatchBytes(new ArrayBuffer(recordBytes(op)));
-    writeRecord(record, op);
+    const record = recordOf(op);
     const call: Call = {
       record,
       slot,

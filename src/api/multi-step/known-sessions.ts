@@ -27,6 +27,8 @@ export class KnownSessions {
   private readonly sessions = new Map<string, Known>();
   /** Number of sessions plus number of their slots. */
   private count = 0;
+  /** The last entry of `sessions`. An acquire uses its session three times, and reordering a Map is slow. */
+  private newest: Known | undefined;
 
   constructor(slotsMax: number = LIMITS.knownSessionSlotsMax) {
     this.slotsMax = slotsMax;
@@ -81,7 +83,8 @@ export class KnownSessions {
 
   private use(name: SessionName): Known | undefined {
     const known = this.sessions.get(name.text);
-    if (known === undefined) return undefined;
+    if (known === undefined || known === this.newest) return known;
+    this.newest = known;
     this.sessions.delete(name.text);
     this.sessions.set(name.text, known);
     return known;
@@ -92,6 +95,7 @@ export class KnownSessions {
     if (known === undefined) {
       known = { active: new Set(), promisedUntil: 0, full: false };
       this.sessions.set(name.text, known);
+      this.newest = known;
       this.count++;
     }
     return known;

@@ -31,7 +31,7 @@
  *                                             TTL of its stub, which nobody renews
  */
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
-import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
+import { type BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { Kind, Op, OpFlag } from '../../platform/op.ts';
 import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
 import { copyOf } from '../../protocol/bytes.ts';
@@ -89,8 +89,7 @@ export class SessionAcquire implements OpenRequest {
     this.waits = waits;
     this.responder = responder;
     this.name = SessionName.ofClaim(request);
-    this.record = new BatchBytes(new ArrayBuffer(recordBytes(request)));
-    writeRecord(this.record, request);
+    this.record = recordOf(request);
     this.namespaceLength = namespaceLength;
     this.receivedAt = request.receivedAt;
     this.waitMs = request.waitMs;

@@ -6,6 +6,7 @@
  *   stub key := [namespace 00] STUB_KEY id
  */
 import { type Op, SESSION_KEY, STUB_KEY } from '../../platform/op.ts';
+import { copyBytes } from '../../protocol/bytes.ts';
 
 /** Holds both keys and the principal, one after another. */
 export class SessionName {
@@ -16,34 +17,33 @@ export class SessionName {
   private readonly namespaceLength: number;
   private readonly keyLength: number;
 
-  private constructor(prefix: Uint8Array, id: Uint8Array, principal: Uint8Array) {
-    const kinds = [Uint8Array.of(SESSION_KEY), Uint8Array.of(STUB_KEY)];
-    this.bytes = Buffer.concat([prefix, kinds[0], id, prefix, kinds[1], id, principal]);
-    this.namespaceLength = prefix.length;
-    this.idLength = id.length;
-    this.keyLength = prefix.length + 1 + id.length;
-    this.text = `${this.bytes.toString('latin1', 0, this.keyLength)}\0${Buffer.from(principal).toString('latin1')}`;
+  /** The session's id is op.bytes[idAt, +idLength). Runs for every acquire in a session. */
+  private constructor(op: Op, idAt: number, idLength: number) {
+    const { bytes: from, keyAt, namespaceLength, principalAt, principalLength } = op;
+    const keyLength = namespaceLength + 1 + idLength;
+    const bytes = Buffer.allocUnsafe(2 * keyLength + principalLength);
+    copyBytes(from, keyAt, namespaceLength, bytes, 0);
+    copyBytes(from, idAt, idLength, bytes, namespaceLength + 1);
+    copyBytes(bytes, 0, keyLength, bytes, keyLength);
+    bytes[namespaceLength] = SESSION_KEY;
+    bytes[keyLength + namespaceLength] = STUB_KEY;
+    copyBytes(from, principalAt, principalLength, bytes, 2 * keyLength);
+    this.bytes = bytes;
+    this.namespaceLength = namespaceLength;
+    this.idLength = idLength;
+    this.keyLength = keyLength;
+    this.text = `${idLength} ${bytes.toString('latin1', keyLength)}`;
   }
 
   /** The session of an op whose key is a session key. */
   static ofKey(op: Op): SessionName {
-    const { bytes, keyAt, keyLength, namespaceLength } = op;
-    const idAt = keyAt + namespaceLength + 1;
-    return new SessionName(
-      bytes.subarray(keyAt, keyAt + namespaceLength),
-      bytes.subarray(idAt, keyAt + keyLength),
-      principalOf(op),
-    );
+    const before = op.namespaceLength + 1;
+    return new SessionName(op, op.keyAt + before, op.keyLength - before);
   }
 
   /** The session that an acquire names. */
   static ofClaim(op: Op): SessionName {
-    const { bytes, keyAt, namespaceLength, sessionAt, sessionLength } = op;
-    return new SessionName(
-      bytes.subarray(keyAt, keyAt + namespaceLength),
-      bytes.subarray(sessionAt, sessionAt + sessionLength),
-      principalOf(op),
-    );
+    return new SessionName(op, op.sessionAt, op.sessionLength);
   }
 
   /**

@@ -3,7 +3,7 @@
  * (waits-and-watches.ts).
  */
 import type { ErrorCode } from '../../platform/errors.ts';
-import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
+import { BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../../platform/op.ts';
 import type { OpenRequest, Responder } from './coordination.ts';
@@ -96,8 +96,7 @@ export class WaitOrWatch implements OpenRequest {
 
   /** Stores the op, with slot and hash, so that it can be sent again. */
   keep(op: Op): void {
-    this.record = new BatchBytes(new ArrayBuffer(recordBytes(op)));
-    writeRecord(this.record, op);
+    this.record = recordOf(op);
   }
 
   /** Reads the stored op into `op`. */

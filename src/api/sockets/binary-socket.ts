@@ -30,13 +30,8 @@ import type { Identity } from '../auth/identity.ts';
 import { BinaryRequest, type BinaryRequestHost } from './binary-request.ts';
 import type { Connection, Connections } from '../connections.ts';
 import { FAILURE_STATUS_MIN, type Failures } from '../failures.ts';
-import {
-  type Coordinators,
-  type Coordinator,
-  coordinatorOf,
-  type OpenRequest,
-  type Responder,
-} from '../multi-step/coordination.ts';
+import type { Coordinator, OpenRequest, Responder } from '../multi-step/coordination.ts';
+import { type Coordinators, coordinatorOf } from '../multi-step/coordinators.ts';
 import { OpenSpans } from './open-spans.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';

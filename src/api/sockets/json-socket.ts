@@ -29,12 +29,8 @@ import type { Identity } from '../auth/identity.ts';
 import type { SocketContext } from './binary-socket.ts';
 import type { Connection } from '../connections.ts';
 import { describeRequest, FAILURE_STATUS_MIN } from '../failures.ts';
-import {
-  type Coordinator,
-  coordinatorOf,
-  type OpenRequest,
-  type Responder,
-} from '../multi-step/coordination.ts';
+import type { Coordinator, OpenRequest, Responder } from '../multi-step/coordination.ts';
+import { coordinatorOf } from '../multi-step/coordinators.ts';
 import { JsonOutbox } from './json-outbox.ts';
 import {
   type ClientId,

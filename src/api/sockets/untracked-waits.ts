@@ -1,4 +1,4 @@
-/** The waits of one socket that have no Responder yet (Waits in multi-step/coordination.ts), by their op's id. */
+/** The waits of one socket that have no Responder yet (Waits in coordination.ts), by their op's id. */
 import { IntMap } from '../../platform/int-map.ts';
 import type { Op } from '../../platform/op.ts';
 import { RESPONSE_ID_AT, type ResponseBytes } from '../../protocol/binary/response.ts';

@@ -116,6 +116,13 @@ export function writeRecord(batch: BatchBytes, op: Op): void {
   batch.length = to;
 }
 
+/** The record of `op` in a buffer of its own, for an op that may be sent again. */
+export function recordOf(op: Op): BatchBytes {
+  const record = new BatchBytes(new ArrayBuffer(recordBytes(op)));
+  writeRecord(record, op);
+  return record;
+}
+
 function writeMore({ view }: BatchBytes, op: Op, at: number): number {
   const source = viewOf(op.bytes);
   let to = at;

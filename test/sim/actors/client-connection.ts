@@ -6,13 +6,8 @@
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import type { Restriction } from '../../../src/api/admission/admission.ts';
 import type { Connection, Connections } from '../../../src/api/connections.ts';
-import {
-  type Coordinators,
-  type OpenRequest,
-  type Coordinator,
-  coordinatorOf,
-  type Responder,
-} from '../../../src/api/multi-step/coordination.ts';
+import type { OpenRequest, Coordinator, Responder } from '../../../src/api/multi-step/coordination.ts';
+import { type Coordinators, coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op } from '../../../src/platform/op.ts';
 import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';

@@ -15,13 +15,8 @@ import { type JsonRequest, OpBuilder } from '../../../protocol/json/request.ts';
 import { scan } from '../../../protocol/json/scan.ts';
 import type { KeyedTokens } from '../../../protocol/keyed-token.ts';
 import type { Connection, Connections } from '../../connections.ts';
-import {
-  type Coordinators,
-  type OpenRequest,
-  type Coordinator,
-  coordinatorOf,
-  type Responder,
-} from '../../multi-step/coordination.ts';
+import type { OpenRequest, Coordinator, Responder } from '../../multi-step/coordination.ts';
+import { type Coordinators, coordinatorOf } from '../../multi-step/coordinators.ts';
 import type { Exchange } from '../exchange.ts';
 import { mayHoldLock, type Orphans } from '../../orphans.ts';
 import type { Stalls } from '../../admission/stalls.ts';
