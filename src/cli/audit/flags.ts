@@ -102,9 +102,11 @@ holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    
 interface ArchiveFlags {
   readonly postgres?: string;
   readonly namespace?: string;
+  readonly cluster?: string;
 }
 
-function archiveOf({ postgres }: ArchiveFlags): string | undefined {
+function archiveOf({ postgres, cluster }: ArchiveFlags): string | undefined {
+  if (postgres === undefined && cluster !== undefined) throw new ConfigError('--cluster needs --postgres');
   return postgres === undefined ? undefined : checkPostgresUrl(postgres, '--postgres');
 }
 
@@ -208,6 +210,7 @@ function withRange(command: Command): Command {
   return command
     .option('--postgres <url>', 'query the database of holdfast audit sink instead of the service')
     .option('--namespace <name>', 'with --postgres: the namespace of the lock or the principal')
+    .option('--cluster <id>', 'with --postgres: only events of this cluster, if the database has several')
     .option('--from <time>', 'only events from this time on, such as 2026-12-18 or 2026-12-18T03:12:00Z')
     .option('--to <time>', 'only events up to this time')
     .option('--limit <count>', 'number of most recent events to show', integer(1, EVENTS_MAX), EVENTS);

@@ -6,12 +6,16 @@ import {
   eventsOfPrincipal,
   firstCompleteDay,
   isBehind,
+  locate,
   type Range,
+  spansOfClusters,
 } from '../../audit/archive/postgres/queries.ts';
 import { reasonOf } from '../../audit/archive/retries.ts';
 import { type AtFlags, history, type HistoryFlags, showHolders, timeOf, who } from '../client/history.ts';
-import type { ShownEvent, Trail } from '../client/holders-at.ts';
+import { holdersAt, type HoldersAt, type ShownEvent, type Trail } from '../client/holders-at.ts';
+import { quoted } from '../client/text.ts';
 import { CommandError, Exit } from '../exit.ts';
+import { combine, needsSpans } from './clusters.ts';
 
 /** PostgreSQL's code for a table that doesn't exist. */
 const NO_TABLE = '42P01';
@@ -19,23 +23,24 @@ const NO_TABLE = '42P01';
 interface ArchiveFlags {
   readonly postgres: string;
   readonly namespace?: string;
+  readonly cluster?: string;
 }
 
 export async function archivedHistory(name: string, flags: AtFlags & ArchiveFlags): Promise<void> {
   const range = rangeOf(flags);
   const at = flags.at === undefined ? undefined : timeOf(flags.at, '--at');
-  await withDatabase(flags.postgres, async (database) => {
+  await withDatabase(flags, async (database) => {
     if (at === undefined) await history(name, flags, parsed(eventsOfLock(database, name, range)));
-    else await showHolders(await trailAround(at, database, name, range), at, name, flags);
+    else showHolders(await holdersInArchive(at, database, name, range), at, name, flags);
   });
 }
 
-async function trailAround(
+async function holdersInArchive(
   at: string,
   database: Database,
   name: string,
-  { namespace }: Range,
-): Promise<Trail> {
+  range: Range,
+): Promise<HoldersAt> {
   const day = at.slice(0, 10);
   const first = await firstCompleteDay(database, day, Date.now());
   if (first === undefined)
@@ -43,18 +48,24 @@ async function trailAround(
       Exit.unavailable,
       `cannot tell who held the lock at ${at}: PostgreSQL does not have that day; if S3 has it, run holdfast audit restore ${day}`,
     );
-  return {
-    // `--from` and `--to` could hide grants and releases that decide the result.
-    events: parsed(eventsOfLock(database, name, { namespace, from: undefined, to: undefined })),
-    completeSince: first,
-    ...((await isBehind(database, at)) && { holdersNow: 'unknown' }),
-    hasBeginning: () => beginsSince(database, name, namespace, first),
-  };
+  const isLagging = await isBehind(database, at);
+  const found = new Map<string, HoldersAt>();
+  for (const location of await locate(database, name, range)) {
+    const trail: Trail = {
+      // `--from` and `--to` could hide grants and releases that decide the result.
+      events: parsed(eventsOfLock(database, name, { ...range, from: undefined, to: undefined }, [location])),
+      completeSince: first,
+      ...(isLagging && { holdersNow: 'unknown' }),
+      hasBeginning: () => beginsSince(database, location, first),
+    };
+    found.set(location.cluster, await holdersAt(trail, at));
+  }
+  return combine(found, needsSpans(found) ? await spansOfClusters(database) : [], at);
 }
 
 export async function archivedWho(principal: string, flags: HistoryFlags & ArchiveFlags): Promise<void> {
   const range = rangeOf(flags);
-  await withDatabase(flags.postgres, (database) =>
+  await withDatabase(flags, (database) =>
     who(principal, flags, parsed(eventsOfPrincipal(database, principal, range))),
   );
 }
@@ -63,17 +74,32 @@ async function* parsed(rows: AsyncIterable<string>): AsyncIterable<ShownEvent> {
   for await (const text of rows) yield JSON.parse(text) as ShownEvent;
 }
 
-function rangeOf({ namespace, from, to }: HistoryFlags & ArchiveFlags): Range {
+function rangeOf({ namespace, cluster, from, to }: HistoryFlags & ArchiveFlags): Range {
   return {
     namespace: namespace === 'default' ? undefined : namespace,
+    cluster,
     from: from === undefined ? undefined : timeOf(from, '--from'),
     to: to === undefined ? undefined : timeOf(to, '--to'),
   };
 }
 
-async function withDatabase(url: string, work: (database: Database) => Promise<void>): Promise<void> {
-  const database = new Database(url);
+/** A mistyped id would otherwise look like a cluster in which nothing happened. */
+async function checkCluster(database: Database, cluster: string): Promise<void> {
+  const ids = (await spansOfClusters(database)).map((span) => span.cluster);
+  if (ids.includes(cluster)) return;
+  throw new CommandError(
+    Exit.usage,
+    `--cluster is ${quoted(cluster)}; PostgreSQL has events of: ${ids.map(quoted).join(', ') || 'no cluster'}`,
+  );
+}
+
+async function withDatabase(
+  { postgres, cluster }: ArchiveFlags,
+  work: (database: Database) => Promise<void>,
+): Promise<void> {
+  const database = new Database(postgres);
   try {
+    if (cluster !== undefined) await checkCluster(database, cluster);
     await work(database);
   } catch (error) {
     if (error instanceof CommandError) throw error;

@@ -2,10 +2,10 @@
 import type { LockState } from '../../client/protocol/response.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { CommandError, Exit } from '../exit.ts';
-import { type HeldClaim, holdersAt, type ShownEvent, type Trail } from './holders-at.ts';
+import { type HeldClaim, holdersAt, type HoldersAt, type ShownEvent, type Trail } from './holders-at.ts';
 import { isTerminal, type Row, writeJson, writeTable } from './output.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
-import { quoted, showDuration } from './text.ts';
+import { printable, quoted, showDuration } from './text.ts';
 
 interface Page {
   readonly events: readonly ShownEvent[];
@@ -59,12 +59,11 @@ export async function history(
   });
   // `--from` and `--to` could hide grants and releases that decide the result.
   const { from: _from, to: _to, ...unbounded } = flags;
-  await showHolders(
-    { events: eventsOf(`${path}/history`, unbounded), holdersNow: holdersNow ?? 'unknown' },
-    at,
-    name,
-    flags,
-  );
+  const trail: Trail = {
+    events: eventsOf(`${path}/history`, unbounded),
+    holdersNow: holdersNow ?? 'unknown',
+  };
+  showHolders(await holdersAt(trail, at), at, name, flags);
 }
 
 /** @param events the events of this principal, newest first; by default they are read from the service */
@@ -122,25 +121,26 @@ function rowOf(event: ShownEvent): Row {
  *
  * @throws CommandError: the audit trail is not complete enough to decide
  */
-export async function showHolders(trail: Trail, at: string, name: string, flags: AtFlags): Promise<void> {
+export function showHolders(found: HoldersAt, at: string, name: string, flags: AtFlags): void {
   if (Date.parse(at) > Date.now() + CLOCK_SKEW_MS)
     throw new CommandError(
       Exit.unavailable,
       `cannot tell who holds ${quoted(name)} at ${at}: that is in the future`,
     );
-  const { holders, complete, gaps } = await holdersAt(trail, at);
+  const { holders, complete, gaps, ambiguity } = found;
   const rows = [...holders.flatMap((holder) => rowsOf(holder, name)), ...gaps.map(rowOf)];
   if (rows.length > 0 || complete) {
-    if (flags.json) writeJson({ name, at, holders, gaps, complete });
+    if (flags.json) writeJson({ name, at, holders, gaps, complete, ambiguity });
     else if (rows.length > 0 || !isTerminal()) writeTable({ header: HEADER, rows });
     else process.stdout.write(`Nobody held ${quoted(name)} at ${at}.\n`);
   }
   if (complete) return;
   const who = holders.length > 0 ? 'who else' : 'who';
-  throw new CommandError(
-    Exit.unavailable,
-    `cannot tell ${who} held ${quoted(name)} at ${at}: the log has no earlier event for this lock, or events are missing or not stored yet`,
-  );
+  const why =
+    ambiguity === undefined
+      ? 'the log has no earlier event for this lock, or events are missing or not stored yet'
+      : `the result is ambiguous: ${printable(ambiguity)}`;
+  throw new CommandError(Exit.unavailable, `cannot tell ${who} held ${quoted(name)} at ${at}: ${why}`);
 }
 
 function rowsOf({ claim, granted, ended }: HeldClaim, lock: string): Row[] {

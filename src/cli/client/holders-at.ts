@@ -25,6 +25,7 @@ export interface ShownEvent extends Claim {
   readonly number: number;
   readonly lock?: string;
   readonly address?: string;
+  readonly ttlMs?: number;
   readonly heldMs?: number;
   readonly by?: string;
   readonly why?: string;
@@ -61,6 +62,8 @@ export interface HoldersAt {
   /** True if there was no other holder. */
   readonly complete: boolean;
   readonly gaps: readonly ShownEvent[];
+  /** Why the trails of several clusters leave the result open, if they do. */
+  readonly ambiguity?: string;
 }
 
 const ENDS: ReadonlySet<string> = new Set(['released', 'expired', 'forced']);

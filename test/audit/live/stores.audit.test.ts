@@ -23,6 +23,7 @@ import { providePgbouncer, startPgbouncer } from '../../servers/programs/pgbounc
 import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../servers/postgres.ts';
 import { type S3Server, startS3 } from '../../servers/s3.ts';
+import { useCredentials } from './s3-credentials.ts';
 import { S3Proxy } from './s3-proxy.ts';
 
 const WAIT = { timeout: 100_000, interval: 20 };
@@ -61,11 +62,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
     [postgres, s3] = await Promise.all([startPostgres(folder.path, ['fsync=off']), startS3(folder.path)]);
     await s3.createBucket('audit');
     proxy = await S3Proxy.start(s3.client.endpoint);
-    vi.stubEnv('AWS_ACCESS_KEY_ID', s3.client.credentials.accessKeyId);
-    vi.stubEnv('AWS_SECRET_ACCESS_KEY', s3.client.credentials.secretAccessKey);
-    vi.stubEnv('AWS_REGION', s3.client.region);
-    vi.stubEnv('AWS_PROFILE', undefined);
-    vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
+    useCredentials(s3);
   });
   afterAll(async () => {
     vi.unstubAllEnvs();
@@ -317,6 +314,55 @@ describe.skipIf(postgresMissing)('the archive', () => {
     const getting = objectsOf().get('a');
     stop.abort();
     await expect(getting).rejects.toThrow('aborted');
+  });
+
+  it('keeps apart the trails of clusters that used the same names', async () => {
+    let number = 0;
+    const of = (cluster: string, daysAgo: number, lock: string, more: Partial<AuditEvent> = {}) => {
+      // A name can get the same slot in both clusters.
+      const slot = cluster === 'old' || lock === 'lost' ? 7 : 8;
+      const claim = { lock, owner: cluster, principal: 'ci', ttlMs: 30_000 };
+      return eventAt(daysAgo, ++number, { id: `${cluster}/${slot}/${number}/0`, slot, ...claim, ...more });
+    };
+    await database.insert([
+      of('old', 6, 'reused'),
+      of('old', 5, 'reused', { event: 'released', fencingToken: 1 }),
+      of('old', 5, 'lost'),
+      of('old', 5, 'forgotten'),
+    ]);
+    number = 0;
+    await database.insert([
+      of('new', 3, 'reused'),
+      of('new', 3, 'lost'),
+      of('new', 3, 'both'),
+      of('other', 3, 'both'),
+    ]);
+    const audit = (...args: string[]): ReturnType<typeof holdfast> =>
+      holdfast(['audit', ...args, '--postgres', url], folder.path);
+    const at = (lock: string, daysAgo: number): string[] => ['history', lock, '--at', timeOf(daysAgo)];
+    const cases: [args: string[], code: number, owners: string[], message?: RegExp][] = [
+      [at('reused', 2), 0, ['new']],
+      [at('reused', 4), 0, []],
+      [at('reused', 6), 0, ['old', 'old']],
+      [at('lost', 4), 69, [], /ambiguous/],
+      [at('lost', 2), 69, ['new'], /ambiguous: the trail of cluster old stops .* --cluster: new, old/],
+      [[...at('lost', 2), '--cluster', 'new'], 0, ['new']],
+      [at('forgotten', 2), 69, [], /cluster old stops .*fencing token 4/],
+      [at('both', 2), 69, ['new', 'other'], /several clusters had granted/],
+      [['history', 'reused'], 0, ['old', 'old', 'new']],
+      [['who', 'ci', '--cluster', 'other'], 0, ['other']],
+      [['who', 'ci', '--cluster', 'odd'], 64, [], /has events of: .new., .old./],
+    ];
+    await Promise.all(
+      cases.map(async ([args, code, owners, message = /^$/]) => {
+        const result = await audit(...args);
+        const rows = result.stdout.split('\n').filter((line) => line !== '');
+        expect
+          .soft([result.code, rows.map((row) => row.split('\t')[4])], args.join(' '))
+          .toEqual([code, owners]);
+        expect.soft(result.stderr, args.join(' ')).toMatch(message);
+      }),
+    );
   });
 
   it('says when it cannot tell who held a lock', async () => {

@@ -26,8 +26,10 @@ export async function createDay(client: ClientBase, day: string): Promise<void> 
   const table = `${SCHEMA}.${tableOf(day)}`;
   const next = dayOf(Date.parse(day) + DAY_MS);
   // CREATE TABLE … PARTITION OF would wait for every reader, such as pg_dump, and block all others meanwhile.
+  // The index is not on the parent table, because a migration that indexed all stored days would block the sinks.
   await client.query(
     `CREATE TABLE ${table} (LIKE ${EVENTS});
+     CREATE INDEX ON ${table} (cluster, time);
      ALTER TABLE ${EVENTS} ATTACH PARTITION ${table} FOR VALUES FROM ('${day}T00:00:00Z') TO ('${next}T00:00:00Z')`,
   );
 }

@@ -8,9 +8,24 @@ import { EVENTS, SCHEMA } from './schema.ts';
 export interface Range {
   /** Undefined means `default`. */
   readonly namespace: string | undefined;
+  /** Undefined means all clusters. */
+  readonly cluster?: string | undefined;
   /** Inclusive bounds, in the time format of events. */
   readonly from: string | undefined;
   readonly to: string | undefined;
+}
+
+/** Where a cluster keeps a lock. The slot never changes, but each cluster has its own. */
+export interface Location {
+  readonly cluster: string;
+  readonly slot: number;
+}
+
+/** The times of a cluster's first and last stored events. */
+export interface Span {
+  readonly cluster: string;
+  readonly first: string;
+  readonly last: string;
 }
 
 const PAGE = 1_000;
@@ -26,16 +41,52 @@ const OF_LOCK = `
     WHERE lock = '' AND slot = $5 AND cluster = $6 AND kind IN ('gap', 'moved') AND ${IN_RANGE}
   ORDER BY number DESC, place DESC`;
 
+/** Merges the clusters by time. Clocks differ, so an event counts as no earlier than its predecessors. */
+const OF_LOCK_IN_CLUSTERS = `
+  SELECT event FROM ${EVENTS} JOIN unnest($5::integer[], $6::text[]) AS location (slot, cluster) USING (slot, cluster)
+  WHERE (lock = $4 AND ${OF_NAMESPACE} OR lock = '' AND kind IN ('gap', 'moved')) AND ${IN_RANGE}
+  ORDER BY max(time) OVER (PARTITION BY cluster ORDER BY number, place) DESC, cluster, number DESC, place DESC`;
+
+const IN_SCOPE = `${OF_NAMESPACE} AND ${IN_RANGE} AND ($5::text IS NULL OR cluster = $5)`;
 const OF_PRINCIPAL = `
-  SELECT event, time, number, place FROM ${EVENTS} WHERE principal = $4 AND ${OF_NAMESPACE} AND ${IN_RANGE}
+  SELECT event, time, number, place FROM ${EVENTS} WHERE principal = $4 AND ${IN_SCOPE}
   UNION ALL
   SELECT event, time, number, place FROM ${EVENTS}
-    WHERE forced_by = $4 AND principal IS DISTINCT FROM $4 AND ${OF_NAMESPACE} AND ${IN_RANGE}
+    WHERE forced_by = $4 AND principal IS DISTINCT FROM $4 AND ${IN_SCOPE}
   ORDER BY time DESC, number DESC, place DESC`;
 
-export async function* eventsOfLock(database: Database, lock: string, range: Range): AsyncGenerator<string> {
-  const location = await locate(database, lock, range.namespace);
-  if (location !== undefined) yield* read(database, OF_LOCK, range, [lock, location.slot, location.cluster]);
+/** Steps from cluster to cluster in the index, where GROUP BY would read every event. */
+const SPANS = `
+  WITH RECURSIVE clusters (id) AS (
+    SELECT min(cluster) FROM ${EVENTS}
+    UNION ALL
+    SELECT (SELECT min(cluster) FROM ${EVENTS} WHERE cluster > id) FROM clusters WHERE id IS NOT NULL
+  )
+  SELECT id, first, last FROM clusters,
+    LATERAL (SELECT min(time) AS first, max(time) AS last FROM ${EVENTS} WHERE cluster = id) AS span
+  WHERE id IS NOT NULL`;
+
+/** @param known the lock's locations, if the caller has already selected them */
+export async function* eventsOfLock(
+  database: Database,
+  lock: string,
+  range: Range,
+  known?: readonly Location[],
+): AsyncGenerator<string> {
+  const locations = known ?? (await locate(database, lock, range));
+  const slots = locations.map(({ slot }) => slot);
+  const clusters = locations.map(({ cluster }) => cluster);
+  if (locations.length === 1) yield* read(database, OF_LOCK, range, [lock, slots[0], clusters[0]]);
+  else if (locations.length > 1) yield* read(database, OF_LOCK_IN_CLUSTERS, range, [lock, slots, clusters]);
+}
+
+export async function spansOfClusters(database: Database): Promise<Span[]> {
+  const rows = await allRows<{ id: string; first: Date; last: Date }>(database, SPANS, []);
+  return rows.map(({ id, first, last }) => ({
+    cluster: id,
+    first: first.toISOString(),
+    last: last.toISOString(),
+  }));
 }
 
 export function eventsOfPrincipal(
@@ -43,7 +94,7 @@ export function eventsOfPrincipal(
   principal: string,
   range: Range,
 ): AsyncGenerator<string> {
-  return read(database, OF_PRINCIPAL, range, [principal]);
+  return read(database, OF_PRINCIPAL, range, [principal, range.cluster]);
 }
 
 /** An event and the columns that queries select it by. */
@@ -112,28 +163,19 @@ async function tablesOf(database: Database): Promise<Set<string>> {
 }
 
 /** Whether the very first event of the lock's slot is stored, on `day` or later. This scans all events. */
-export async function beginsSince(
-  database: Database,
-  lock: string,
-  namespace: string | undefined,
-  day: string,
-): Promise<boolean> {
-  const location = await locate(database, lock, namespace);
-  if (location === undefined) return false;
+export async function beginsSince(database: Database, location: Location, day: string): Promise<boolean> {
   const query = `SELECT event FROM ${EVENTS} WHERE slot = $1 AND cluster = $2 AND time >= $3::timestamptz
     ORDER BY number, place LIMIT 1`;
   const rows = await allRows<{ event: string }>(database, query, [location.slot, location.cluster, day]);
   return rows.length === 1 && (JSON.parse(rows[0].event) as AuditEvent).previous === undefined;
 }
 
-/** Finds a lock's slot and cluster from any of its events. A lock never changes its slot. */
-async function locate(
-  database: Database,
-  lock: string,
-  namespace: string | undefined,
-): Promise<{ slot: number; cluster: string } | undefined> {
-  const query = `SELECT slot, cluster FROM ${EVENTS} WHERE lock = $2 AND ${OF_NAMESPACE} LIMIT 1`;
-  return (await allRows<{ slot: number; cluster: string }>(database, query, [namespace, lock]))[0];
+/** Finds the clusters that have events of the lock at any time, the most recent one first. */
+export function locate(database: Database, lock: string, { namespace, cluster }: Range): Promise<Location[]> {
+  const query = `SELECT slot, cluster FROM ${EVENTS}
+    WHERE lock = $2 AND ${OF_NAMESPACE} AND ($3::text IS NULL OR cluster = $3)
+    GROUP BY slot, cluster ORDER BY max(time) DESC, cluster`;
+  return allRows<Location>(database, query, [namespace, lock, cluster]);
 }
 
 async function allRows<Row extends object>(
