@@ -57,10 +57,13 @@ function nextEntry(): Uint8Array {
   return out.bytes.slice(0, out.at);
 }
 
-type Deliver = (chained: readonly ChainedEvent[], chain: Chain, round: number) => void;
+type Deliver = (entries: readonly Uint8Array[], chain: Chain) => void;
 
 /** Returns the CPU time of an event, in µs. `end` is called after each second's events. */
-async function measure(deliver: Deliver, end: (round: number) => Promise<void>): Promise<number> {
+async function measure(
+  deliver: Deliver,
+  end: (round: number, chain: Chain) => Promise<void>,
+): Promise<number> {
   const chain = new Chain(IDENTITY, new Map());
   numbers.fill(0);
   count = 0;
@@ -70,14 +73,9 @@ async function measure(deliver: Deliver, end: (round: number) => Promise<void>):
     const entries = Array.from({ length: Math.ceil(EVENTS_PER_SECOND / EVENTS_PER_ENTRY) }, nextEntry);
     const from = process.cpuUsage();
     for (let at = 0; at < entries.length; at += ENTRIES_AT_ONCE) {
-      const some = entries.slice(at, at + ENTRIES_AT_ONCE);
-      deliver(
-        some.flatMap((entry) => chain.add('s0', entry)),
-        chain,
-        round,
-      );
+      deliver(entries.slice(at, at + ENTRIES_AT_ONCE), chain);
     }
-    await end(round);
+    await end(round, chain);
     const { user, system } = process.cpuUsage(from);
     // The first rounds run in the interpreter.
     if (round <= SECONDS_PER_GROUP) continue;
@@ -90,16 +88,21 @@ async function measure(deliver: Deliver, end: (round: number) => Promise<void>):
 const folder = await mkdtemp(join(tmpdir(), 'holdfast-bench-trail-'));
 const log = AuditLog.open(folder, IDENTITY.cluster, { days: 30, bytesMax: 2 ** 30 });
 const ofLog = await measure(
-  (events, chain, round) => log.take(events, chain.takeChanged(), { s0: round }),
-  async (round) => {
-    if (round % SECONDS_PER_GROUP === 0) await log.write(Date.now());
+  (entries, chain) => {
+    for (const entry of entries) chain.stream('s0', entry, log);
+  },
+  async (round, chain) => {
+    if (round % SECONDS_PER_GROUP === 0 || log.isBufferFull)
+      await log.write({ heads: chain.takeChanged(), positions: { s0: round } }, Date.now());
   },
 );
 await log.close();
 await rm(folder, { recursive: true });
 
 const ofKafka = await measure(
-  (events, chain) => {
+  (entries, chain) => {
+    const events: ChainedEvent[] = [];
+    for (const entry of entries) chain.add('s0', entry, events);
     chain.takeChanged();
     void createRecordsBatch(events.map(messageOf), { compression: 'lz4' }).buffer;
   },

@@ -6,6 +6,7 @@
  * The exact serialization is part of the format, because events are chained by the hashes of their JSON.
  * Members appear in schema order, without spaces.
  */
+import { Buffer } from 'node:buffer';
 import { hash } from 'node:crypto';
 import * as z from 'zod';
 
@@ -31,8 +32,12 @@ export const EVENT_KINDS = [
  * Hashes are truncated to 16 bytes, enough to make finding a second event with the same hash infeasible. In
  * base64url the last character then holds two bits.
  */
-const HASH_CHARACTERS = 22;
+export const HASH_CHARACTERS = 22;
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+/** By character code: the code of the character that keeps only its first two bits. */
+const TRUNCATED = Uint8Array.from({ length: 128 }, (_, code) =>
+  ALPHABET.charCodeAt(ALPHABET.indexOf(String.fromCharCode(code)) & 0b110000),
+);
 const HASH = /^[\w-]{22}$/;
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 
@@ -129,8 +134,16 @@ export function parseEvent(text: string): AuditEvent {
 
 /** Returns the hash that the slot's next event carries in `previous`. */
 export function hashOfEvent(text: string | Uint8Array): string {
-  // Truncating the string is several times faster than truncating the bytes, and every event is hashed.
+  const bytes = Buffer.allocUnsafe(HASH_CHARACTERS);
+  writeHashOfEvent(text, bytes, 0);
+  return bytes.toString('latin1');
+}
+
+/** Writes the characters of `hashOfEvent(text)` to `to`. */
+export function writeHashOfEvent(text: string | Uint8Array, to: Uint8Array, at: number): void {
+  // Node returns a digest several times faster as a string than as a buffer.
   const whole = hash('sha256', text, 'base64url');
-  const last = ALPHABET.indexOf(whole[HASH_CHARACTERS - 1]);
-  return whole.slice(0, HASH_CHARACTERS - 1) + ALPHABET[last & 0b110000];
+  const last = HASH_CHARACTERS - 1;
+  for (let i = 0; i < last; i++) to[at + i] = whole.charCodeAt(i);
+  to[at + last] = TRUNCATED[whole.charCodeAt(last)];
 }

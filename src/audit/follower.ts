@@ -17,23 +17,37 @@ import { LIMITS } from '../platform/limits.ts';
 import { nextBackoffMs } from '../platform/backoff.ts';
 import { type KeyValue, ShardError, type ShardStore } from '../storage/store.ts';
 import { JournalError } from '../lock/journal/codec.ts';
-import { Chain, type ChainedEvent, type ChainIdentity, type Head } from './chain.ts';
+import { Chain, type ChainedEvent, type ChainIdentity, type EventConsumer } from './chain.ts';
+import type { Head } from './heads.ts';
 import { Outbox } from './outbox.ts';
 import type { Stage } from './stage.ts';
 
 export type Positions = Readonly<Record<string, number>>;
 
-export interface Sink {
+interface Reader {
   /** Identifies this reader among the readers of all processes. */
   readonly reader: string;
+  /** Returns the positions up to which delivery is durable, so that the shards can delete those entries. */
+  settle(): Promise<Positions>;
+}
+
+/** A sink that receives groups of events. */
+export interface Sink extends Reader {
   /** Receives events in order. After a failure it may be called again with the same events. */
   deliver(
     events: readonly ChainedEvent[],
     heads: ReadonlyMap<number, Head>,
     positions: Positions,
   ): Promise<void>;
-  /** Returns the positions up to which delivery is durable, so that the shards can delete those entries. */
-  settle(): Promise<Positions>;
+}
+
+/**
+ * A sink that copies each event into a buffer of its own, which saves an object per event. It calls
+ * `takeProgress` whenever it stores that buffer.
+ */
+export interface StreamSink extends Reader, EventConsumer {
+  /** Called after each group. While it fails, it is retried and no further event is appended. */
+  flush(): Promise<void>;
 }
 
 /** Thrown by a sink that another process has taken over from. */
@@ -41,13 +55,15 @@ export class SinkClosed extends Error {
   override readonly name = 'SinkClosed';
 }
 
-export interface FollowerStart {
-  readonly heads: Map<number, Head>;
+/** How far the trail has been turned into events. */
+export interface Progress {
+  readonly heads: ReadonlyMap<number, Head>;
   readonly positions: Positions;
 }
 
 /** Events that are read and delivered together. */
 interface Group {
+  /** Empty for a StreamSink. */
   readonly events: ChainedEvent[];
   /** Size of the entries that were read. */
   bytes: number;
@@ -55,6 +71,8 @@ interface Group {
 
 interface Source {
   readonly outbox: Outbox;
+  /** The entries up to this revision, and no others, have been added to the chain. */
+  position: number;
   /** An entry whose predecessors may still be in another shard, and all entries after it. */
   waiting: KeyValue[];
   /** The revisions up to which the other shards must be read before the first waiting entry is processed. */
@@ -71,7 +89,7 @@ export class Follower {
   private sources: readonly Source[] = [];
   private readonly start: Positions;
   private readonly chain: Chain;
-  private readonly sink: Sink;
+  private readonly sink: Sink | StreamSink;
   private readonly clock: Clock;
   private readonly stage: Stage;
   private stopped = false;
@@ -83,8 +101,8 @@ export class Follower {
   constructor(
     stores: readonly ShardStore[],
     identity: ChainIdentity,
-    { heads, positions }: FollowerStart,
-    sink: Sink,
+    { heads, positions }: Progress,
+    sink: Sink | StreamSink,
     clock: Clock,
     stage: Stage,
   ) {
@@ -104,6 +122,7 @@ export class Follower {
       ...this.sources,
       ...added.map((store) => ({
         outbox: new Outbox(store, this.start[store.name] ?? 0),
+        position: this.start[store.name] ?? 0,
         waiting: [],
         targets: undefined,
         isLeaving: false,
@@ -164,8 +183,7 @@ export class Follower {
     for (let hasMore = true; hasMore && !this.stopped;) {
       const group: Group = { events: [], bytes: 0 };
       while (hasMore && group.bytes < LIMITS.trailGroupBytes) hasMore = await this.readShards(group, goals);
-      const heads = this.chain.takeChanged();
-      if (heads.size > 0) await this.deliver(group.events, heads);
+      await this.deliver(group);
       await this.recordPositions(this.sources.map(({ outbox }) => outbox));
     }
   }
@@ -231,19 +249,23 @@ export class Follower {
     const { outbox, waiting } = source;
     let done = 0;
     for (; done < waiting.length; done++) {
-      const { value, key } = waiting[done];
+      const { value, key, modRevision } = waiting[done];
       try {
         if (this.sources.length > 1 && this.chain.isEarly(value) && !(await this.areOthersRead(source)))
           break;
         source.targets = undefined;
-        events.push(...this.chain.add(outbox.store.name, value));
+        if ('append' in this.sink) this.chain.stream(outbox.store.name, value, this.sink);
+        else this.chain.add(outbox.store.name, value, events);
       } catch (error) {
         if (!(error instanceof JournalError)) throw error;
         // The entry's slots will show a gap.
         this.stage.report('error', 'an entry of the audit trail cannot be read', { key, err: error });
       }
+      source.position = modRevision;
     }
     source.waiting = waiting.slice(done);
+    // The revisions of a restored shard go backwards.
+    source.position = source.waiting.length > 0 ? source.waiting[0].modRevision - 1 : outbox.position;
     return done > 0;
   }
 
@@ -261,22 +283,30 @@ export class Follower {
     return others.every((other) => other.complete >= (source.targets!.get(other) ?? 0));
   }
 
-  private get positions(): Positions {
-    return Object.fromEntries(
-      this.sources.map(({ outbox, waiting }) => {
-        const position = waiting.length > 0 ? waiting[0].modRevision - 1 : outbox.position;
-        return [outbox.store.name, position];
-      }),
+  /** Returns the heads that have changed since the last call, and the positions that match them. */
+  takeProgress(): Progress {
+    const positions = Object.fromEntries(
+      this.sources.map(({ outbox, position }) => [outbox.store.name, position]),
     );
+    return { heads: this.chain.takeChanged(), positions };
+  }
+
+  private async deliver({ events, bytes }: Group): Promise<void> {
+    const { sink } = this;
+    if ('append' in sink) {
+      if (bytes > 0) await this.retry(() => sink.flush());
+      return;
+    }
+    const { heads, positions } = this.takeProgress();
+    if (heads.size > 0) await this.retry(() => sink.deliver(events, heads, positions));
   }
 
   /** Retries until delivery succeeds. Meanwhile it keeps the shards' backlog within its limit. */
-  private async deliver(events: readonly ChainedEvent[], heads: ReadonlyMap<number, Head>): Promise<void> {
-    const { positions } = this;
+  private async retry(deliver: () => Promise<void>): Promise<void> {
     let scouts: readonly Outbox[] | undefined;
     for (let waitMs = 100; ; waitMs = nextBackoffMs(waitMs, RETRY_MS_MAX)) {
       try {
-        await this.sink.deliver(events, heads, positions);
+        await deliver();
         this.stage.succeeded('deliver');
         return;
       } catch (error) {

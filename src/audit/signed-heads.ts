@@ -8,7 +8,8 @@
  */
 import { createPrivateKey, createPublicKey, hkdfSync, type KeyObject, sign, verify } from 'node:crypto';
 import * as z from 'zod';
-import type { ChainIdentity, Head } from './chain.ts';
+import type { ChainIdentity } from './chain.ts';
+import type { Head } from './heads.ts';
 
 export const HEADS_TOPIC = 'holdfast.heads';
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Chain, type Head } from '../../src/audit/chain.ts';
+import { Chain } from '../../src/audit/chain.ts';
+import type { Head } from '../../src/audit/heads.ts';
 import { type AuditEvent, parseEvent } from '../../src/audit/event.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
 import { heldLocks, holdersOf } from '../../src/lock/lock-view.ts';

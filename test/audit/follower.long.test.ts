@@ -113,9 +113,9 @@ describe('a follower', () => {
   let positions: Positions = {};
   const logged: string[] = [];
   const stuck: boolean[] = [];
-  const follow = (): Follower =>
+  const follow = (shards = stores): Follower =>
     new Follower(
-      stores,
+      shards,
       { cluster: 'c', secret: 's' },
       { heads: new Map(), positions: {} },
       {
@@ -191,6 +191,43 @@ describe('a follower', () => {
       'info: the audit trail is delivered again',
     ]);
     expect(stuck).toEqual([false, true, true, true, false]);
+  });
+
+  it('keeps the chain whole when an entry is damaged after its first record', async () => {
+    const entries = new Entries();
+    const [first, second] = [1, 2].map((n) =>
+      entries.run({ kind: 'acquire', name: `${n}`, token: `uuid:${n}` }),
+    );
+    await put(stores[0], 'a', 1, Uint8Array.of(...first, 0xff));
+    await put(stores[0], 'a', 2, second);
+    const follower = follow(stores.slice(0, 1));
+    await follower.catchUp();
+    expect(verifySlot(delivered.map(textOf))).toMatchObject({ events: 2, problems: [] });
+    expect(logged).toEqual(['error: an entry of the audit trail cannot be read']);
+  });
+
+  it('never reports a position beyond the events that a stream sink has received', async () => {
+    const [s0, s1] = stores;
+    await put(s0, 'a', 1, new Entries().run({ kind: 'acquire', name: 'a', token: 'uuid:1' }));
+    let appended = 0;
+    const sink = {
+      reader: 'test',
+      append: () => appended++,
+      flush: async () => {},
+      settle: async () => ({}),
+    };
+    const stage = new Stage('log', vi.fn(), vi.fn());
+    const start = { heads: new Map(), positions: {} };
+    const follower = new Follower(stores, { cluster: 'c', secret: 's' }, start, sink, systemClock, stage);
+    const states = new Set<string>();
+    const range = s1.range.bind(s1);
+    // A query can make the log store its buffer during any read.
+    s1.range = (...args) => {
+      states.add(`${appended} ${follower.takeProgress().positions['s0'] > 0}`);
+      return range(...args);
+    };
+    await follower.catchUp();
+    expect([...states]).toEqual(['0 false', '1 true']);
   });
 
   it('is stuck while a shard cannot be read, and logs that once', async () => {

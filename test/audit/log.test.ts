@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
 import { open as openLmdb } from 'lmdb';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Chain, type Head } from '../../src/audit/chain.ts';
+import { Chain } from '../../src/audit/chain.ts';
+import type { Head } from '../../src/audit/heads.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
 import { AuditLog, type Retention } from '../../src/audit/log/log.ts';
 import type { Found, Query } from '../../src/audit/query.ts';
@@ -39,11 +40,8 @@ afterEach(async () => {
 /** Acquires and releases the lock, which makes two events in one group. */
 async function hold(lock: string, principal: string, at = WALL): Promise<void> {
   const op = { name: lock, token: `uuid:${entries.rig.slot.counter}`, principal };
-  const events = [entries.run({ kind: 'acquire', ...op }), entries.run({ kind: 'release', ...op })].flatMap(
-    (entry) => chain.add('s0', entry),
-  );
-  log.take(events, chain.takeChanged(), { s0: entries.rig.slot.counter });
-  await log.write(at);
+  for (const kind of ['acquire', 'release'] as const) chain.stream('s0', entries.run({ kind, ...op }), log);
+  await log.write({ heads: chain.takeChanged(), positions: { s0: entries.rig.slot.counter } }, at);
 }
 
 function ask(about: Query['about'], more: Partial<Query> = {}): Found {
@@ -118,19 +116,22 @@ describe('the audit log', () => {
       skip('this user can make no file system');
     const small = AuditLog.open(join(disk, 'audit'), 'c', PLENTY);
     try {
-      const events = Array.from({ length: 50 }, (_, i) => `uuid:${i}`).flatMap((token) =>
-        chain.add('s0', entries.run({ kind: 'acquire', name: token, token, owner: token.repeat(9) })),
-      );
+      for (const token of Array.from({ length: 50 }, (_, i) => `uuid:${i}`))
+        chain.stream(
+          's0',
+          entries.run({ kind: 'acquire', name: token, token, owner: token.repeat(9) }),
+          small,
+        );
       const heads = chain.takeChanged();
-      small.take(events, heads, { s0: 1 });
+      const positions = { s0: 1 };
       const other = join(disk, 'other');
       expect(() => writeFileSync(other, new Uint8Array(4 * 1024 * 1024))).toThrow('ENOSPC');
-      await expect(small.write(WALL)).rejects.toThrow(
+      await expect(small.write({ heads, positions }, WALL)).rejects.toThrow(
         'the audit log cannot be written: No space left on device',
       );
       expect(small.positions).toEqual({});
       rmSync(other);
-      await small.write(WALL);
+      await small.write({ heads: chain.takeChanged(), positions }, WALL);
       expect(verifySlot(small.eventsOfSlot(SLOT), heads.get(SLOT)!.hash)).toMatchObject({
         events: 50,
         problems: [],

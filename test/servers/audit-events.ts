@@ -3,14 +3,12 @@ import type { ChainedEvent } from '../../src/audit/chain.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
 
 export function chained(event: AuditEvent, text = JSON.stringify(event)): ChainedEvent {
-  const { slot, namespace, lock, principal, by, previous } = event;
+  const { slot, namespace, lock } = event;
   const bytes = Buffer.from(text);
   const entry = Buffer.from(
     lock === undefined ? '' : namespace === undefined ? lock : `${namespace}\0${lock}`,
   );
-  const [membersFrom, membersTo] = [text.indexOf('"time"'), bytes.length - 1];
-  const position = { slot, bytes, from: 0, to: bytes.length, membersFrom, membersTo, previous };
-  return { ...position, entry, keyAt: 0, keyLength: entry.length, principal, by };
+  return { slot, bytes, from: 0, to: bytes.length, entry, keyAt: 0, keyLength: entry.length };
 }
 
 export function textOf({ bytes, from, to }: ChainedEvent): string {

@@ -12,7 +12,8 @@ import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Change, eachEntry, type KeyValue, type ShardStore } from '../../storage/store.ts';
 import { PUBLISHER_KEY, publisherHeadsKey, PUBLISHER_HEADS_PREFIX } from '../../storage/slots/records.ts';
-import type { ChainedEvent, ChainIdentity, Head } from '../chain.ts';
+import type { ChainedEvent, ChainIdentity } from '../chain.ts';
+import type { Head } from '../heads.ts';
 import { Follower, type Positions, type Sink, SinkClosed } from '../follower.ts';
 import { signHeads } from '../signed-heads.ts';
 import type { Stage } from '../stage.ts';
@@ -151,7 +152,7 @@ export class Publisher implements Sink {
     stage.succeeded('elect');
     stage.report('info', 'this process publishes the audit trail', { to: 'kafka' });
     const { heads, record } = this;
-    const start = { heads: new Map(heads), positions: record.positions };
+    const start = { heads, positions: record.positions };
     const follower = new Follower(this.stores, this.identity, start, this, this.clock, stage);
     this.follower = follower;
     // No other process can publish the trail of embedded shards, so heartbeats are hardly needed.

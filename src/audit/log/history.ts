@@ -3,7 +3,7 @@ import { systemClock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { ChainIdentity } from '../chain.ts';
-import { Follower, type Sink, UNDELIVERED } from '../follower.ts';
+import { Follower, type StreamSink, UNDELIVERED } from '../follower.ts';
 import type { AuditLog } from './log.ts';
 import { AuditUnavailable, type Found, type Query } from '../query.ts';
 import type { Stage } from '../stage.ts';
@@ -22,13 +22,10 @@ export class History {
   constructor(stores: readonly ShardStore[], identity: ChainIdentity, log: AuditLog, stage: Stage) {
     this.log = log;
     this.stage = stage;
-    const sink: Sink = {
+    const sink: StreamSink = {
       reader: log.reader,
-      // Write before buffering, because after a failure the same events are delivered again.
-      deliver: async (events, heads, positions) => {
-        await this.writeIfDue();
-        log.take(events, heads, positions);
-      },
+      append: (event) => log.append(event),
+      flush: () => this.writeIfDue(),
       settle: async () => {
         // `write` has already reported the failure, and the positions stay unchanged.
         await this.writeIfDue().catch(() => undefined);
@@ -63,12 +60,12 @@ export class History {
   private async writeIfDue(): Promise<void> {
     const isOld = systemClock.now() - this.writtenAt >= LIMITS.auditGroupMs;
     const isUrgent = this.isStopping || this.failure !== undefined;
-    if (isUrgent || isOld || this.log.pendingBytes >= LIMITS.auditGroupBytes) await this.write();
+    if (isUrgent || isOld || this.log.isBufferFull) await this.write();
   }
 
   private async write(): Promise<void> {
     try {
-      await this.log.write(systemClock.wallMs());
+      await this.log.write(this.follower.takeProgress(), systemClock.wallMs());
     } catch (error) {
       this.failure = new AuditUnavailable((error as Error).message);
       this.stage.failed('deliver', UNDELIVERED, this.failure);

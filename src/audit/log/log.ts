@@ -15,17 +15,19 @@ import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { checkDataFile } from '../../storage/embedded/data-file.ts';
 import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
-import type { ChainedEvent, Head } from '../chain.ts';
 import { type AuditEvent, eventText, hashOfEvent } from '../event.ts';
-import type { Positions } from '../follower.ts';
-import { PendingEvents } from './pending-events.ts';
+import type { CurrentEvent } from '../event-writer.ts';
+import type { Positions, Progress } from '../follower.ts';
+import type { Head } from '../heads.ts';
+import { DICTIONARY } from './deflater.ts';
+import { type CompressedEvents, PendingEvents } from './pending-events.ts';
 import { type Found, matches, type Query } from '../query.ts';
 
 /** Lock names, owners and addresses must not be readable by other users of the machine. */
@@ -40,25 +42,6 @@ const MAP_BYTES = 1024 * 1024 * 1024;
 const DAY_MS = 86_400_000;
 /** Estimated size of the keys and records that accompany a slot's events. */
 const OVERHEAD_BYTES = 64;
-
-/**
- * Compression dictionary of common strings, which makes short values several times smaller. It is part of the
- * stored format and must never change.
- */
-const DICTIONARY = Buffer.from(
-  '"why":"before","from":1"why":"cancelled""why":"timeout""why":"ended""why":"expired""why":"waited""why":"session"' +
-    '"mode":"shared""mode":"semaphore","limit":"by":"session":""address":"127.0.0.1"' +
-    '"event":"gap""event":"moved""event":"session_ended""event":"session_opened""event":"withdrawn""event":"queued"' +
-    '"event":"forced""event":"renewed""event":"expired""event":"granted","ttlMs":30000,"principal":","owner":"' +
-    '\n{"version":1,"id":"","time":"2026-12-18T12:00:00.000Z","event":"released","slot":1,"number":1,"place":0,' +
-    '"lock":"","fencingToken":1,"heldMs":0,"previous":""}',
-);
-
-/**
- * A slot has few events per group, so allocating zlib's default memory would cost more than the compression
- * itself.
- */
-const COMPRESSION = { level: 1, windowBits: 12, memLevel: 5, chunkSize: 4_096, dictionary: DICTIONARY };
 
 const POSITION = /"slot":(\d+),"number":(\d+),"place":(\d+)/;
 
@@ -81,6 +64,9 @@ interface Group {
   readonly principals: readonly string[];
 }
 
+/** A group that is ready to be written. */
+type SealedGroup = Progress & CompressedEvents;
+
 export interface Retention {
   readonly days: number;
   readonly bytesMax: number;
@@ -91,9 +77,9 @@ export class AuditLog {
   private readonly db: RootDatabase<Buffer, Buffer>;
   private state: State;
   private readonly retention: Retention;
-  private pending = new PendingEvents();
+  private readonly pending = new PendingEvents();
   /** Groups queued for writing. There is more than one only after a failure. */
-  private readonly unwritten: PendingEvents[] = [];
+  private readonly unwritten: SealedGroup[] = [];
   private writing: Promise<void> = Promise.resolve();
 
   private constructor(folder: string, db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
@@ -152,38 +138,37 @@ export class AuditLog {
     return heads;
   }
 
-  /** Buffers events until `write` makes them durable. */
-  take(events: readonly ChainedEvent[], heads: ReadonlyMap<number, Head>, positions: Positions): void {
-    this.pending.add(events, heads, positions);
+  /** Buffers an event until `write` makes it durable. */
+  append(event: CurrentEvent): void {
+    this.pending.add(event);
   }
 
-  /** Size of the events buffered since the last `write`. */
-  get pendingBytes(): number {
-    return this.pending.bytes;
+  /** Whether so many events are buffered that `write` should be called now. */
+  get isBufferFull(): boolean {
+    return this.pending.isFull;
   }
 
-  /** Writes the buffered events and applies the retention limits. Resolves when the result is durable. */
-  write(now: number): Promise<void> {
+  /**
+   * Writes the buffered events and applies the retention limits. Resolves when the result is durable.
+   *
+   * @param progress must cover exactly the events that were appended so far
+   */
+  write(progress: Progress, now: number): Promise<void> {
+    if (progress.heads.size > 0) this.unwritten.push({ ...progress, ...this.pending.take(now) });
     const write = async (): Promise<void> => {
-      if (this.pending.positions !== undefined) this.unwritten.push(this.pending);
-      this.pending = new PendingEvents();
       for (; this.unwritten.length > 0; this.unwritten.shift()) await this.writeGroup(this.unwritten[0], now);
     };
     this.writing = this.writing.then(write, write);
     return this.writing;
   }
 
-  private async writeGroup(
-    { slots, principals, heads, positions }: PendingEvents,
-    now: number,
-  ): Promise<void> {
+  private async writeGroup({ slots, principals, heads, positions }: SealedGroup, now: number): Promise<void> {
     // LMDB prints each failed commit to standard error, bypassing the process's log.
     if (isFull(this.folder)) throw new Error(`${UNWRITABLE}: No space left on device`);
     const number = this.state.group + 1;
     let bytes = 0;
     const values: [Buffer, Buffer][] = [];
-    for (const [slot, lines] of slots) {
-      const value = deflateRawSync(lines.bytes, COMPRESSION);
+    for (const [slot, value] of slots) {
       bytes += value.length + OVERHEAD_BYTES;
       values.push([slotKey(slot, number), value]);
     }
@@ -193,7 +178,7 @@ export class AuditLog {
     const group: Group = { at: now, bytes, slots: [...slots.keys()], principals: [...principals.keys()] };
     this.state = await this.commit(() => {
       for (const [at, value] of values) void this.db.put(at, value);
-      let next: State = { ...this.state, positions: positions! };
+      let next: State = { ...this.state, positions };
       if (slots.size > 0) {
         void this.db.put(groupKey(number), Buffer.from(JSON.stringify(group)));
         next = { ...next, group: number, bytes: this.deleteOld(this.state.bytes + bytes, now) };
@@ -340,7 +325,7 @@ function key(kind: string): Buffer {
 }
 
 function slotKey(slot: number, group: number): Buffer {
-  const at = Buffer.alloc(3 + GROUP_BYTES);
+  const at = Buffer.allocUnsafe(3 + GROUP_BYTES);
   at.write('e', 'latin1');
   at.writeUInt16BE(slot, 1);
   at.writeUIntBE(group, 3, GROUP_BYTES);
@@ -355,7 +340,7 @@ function groupKey(group: number): Buffer {
 }
 
 function headKey(slot: number): Buffer {
-  const at = Buffer.alloc(3);
+  const at = Buffer.allocUnsafe(3);
   at.write('h', 'latin1');
   at.writeUInt16BE(slot, 1);
   return at;

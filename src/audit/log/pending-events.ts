@@ -1,61 +1,99 @@
 /**
- * Events that the audit log has buffered but not yet written, by slot. Only their bytes are kept. As objects
- * they would live for seconds, and garbage collection would cost more than compressing them.
+ * Events that the audit log has buffered but not yet written, by slot. A quiet log is compressed for size, which
+ * decides how far it reaches back. A busy log is compressed for speed, which decides whether it keeps up.
  */
-import { Buffer } from 'node:buffer';
-import type { ChainedEvent, Head } from '../chain.ts';
+import type { Buffer } from 'node:buffer';
+import { LIMITS } from '../../platform/limits.ts';
 import { EVENT_VERSION } from '../event.ts';
-import type { Positions } from '../follower.ts';
+import type { CurrentEvent } from '../event-writer.ts';
+import { SLOTS } from '../heads.ts';
+import { Buckets } from './buckets.ts';
+import { Deflater, type Line } from './deflater.ts';
+import { ZlibLines } from './zlib-lines.ts';
 
-const FIRST_BYTES = 1_024;
-
-/** Lines of text. */
-class Lines {
-  private all = Buffer.allocUnsafe(FIRST_BYTES);
-  private length = 0;
-
-  get bytes(): Buffer {
-    return this.all.subarray(0, this.length);
-  }
-
-  /** Adds `from[at, to)`. */
-  add(from: Buffer, at: number, to: number): void {
-    const needed = this.length + 1 + to - at;
-    if (needed > this.all.length) {
-      const larger = Buffer.allocUnsafe(Math.max(needed, 2 * this.all.length));
-      larger.set(this.bytes);
-      this.all = larger;
-    }
-    if (this.length > 0) this.all[this.length++] = 0x0a;
-    this.length += from.copy(this.all, this.length, at, to);
-  }
+export interface CompressedEvents {
+  /** Per slot: a line with the schema version and the preceding hash, then one line of members per event. */
+  readonly slots: ReadonlyMap<number, Buffer>;
+  /** For each principal, the slots that have its events. */
+  readonly principals: ReadonlyMap<string, ReadonlySet<number>>;
 }
 
 export class PendingEvents {
-  /** Per slot: a line with the schema version and the preceding hash, then one line of members per event. */
-  readonly slots = new Map<number, Lines>();
-  /** For each principal, the slots that have its events. */
-  readonly principals = new Map<string, Set<number>>();
-  readonly heads = new Map<number, Head>();
-  positions: Positions | undefined;
-  bytes = 0;
+  private bytes = 0;
+  private events = 0;
+  /** Undefined while the log is quiet. */
+  private buckets: Buckets | undefined;
+  private takenAt = -Infinity;
+  private principals = new Map<string, Set<number>>();
+  // ---- by slot
+  private readonly buffers = Array.from<Deflater | ZlibLines | undefined>({ length: SLOTS });
+  private readonly hasEvents = new Uint8Array(SLOTS);
+  private readonly lastPrincipals = Array.from<string | undefined>({ length: SLOTS });
+  /** The slots that have a buffer. */
+  private readonly allocated = new Set<number>();
 
-  add(events: readonly ChainedEvent[], heads: ReadonlyMap<number, Head>, positions: Positions): void {
-    for (const { slot, bytes, membersFrom, membersTo, previous = '', principal, by } of events) {
-      let lines = this.slots.get(slot);
-      if (lines === undefined) {
-        lines = new Lines();
-        const first = Buffer.from(`${EVENT_VERSION} ${previous}`);
-        lines.add(first, 0, first.length);
-        this.slots.set(slot, lines);
-      }
-      lines.add(bytes, membersFrom, membersTo);
-      this.bytes += membersTo - membersFrom;
-      if (principal !== undefined) this.addPrincipal(principal, slot);
-      if (by !== undefined) this.addPrincipal(by, slot);
+  private readonly addLine = (slot: number, line: Line): void => {
+    const buffer = this.buffers[slot]!;
+    const before = buffer.used;
+    buffer.add(line);
+    this.bytes += buffer.used - before;
+  };
+
+  private get isBusy(): boolean {
+    return this.buckets !== undefined;
+  }
+
+  /** Whether the group should be written before it is due. */
+  get isFull(): boolean {
+    return this.bytes >= LIMITS.auditGroupBytes || (!this.isBusy && this.events >= LIMITS.auditBusyEvents);
+  }
+
+  add(event: CurrentEvent): void {
+    const { slot, principal, by } = event;
+    if (this.hasEvents[slot] === 0) this.begin(slot, event.previous);
+    if (this.buckets === undefined) this.addLine(slot, event);
+    else this.buckets.add(event);
+    this.events++;
+    if (principal !== undefined && principal !== this.lastPrincipals[slot]) {
+      this.lastPrincipals[slot] = principal;
+      this.addPrincipal(principal, slot);
     }
-    for (const [slot, head] of heads) this.heads.set(slot, head);
-    this.positions = positions;
+    if (by !== undefined) this.addPrincipal(by, slot);
+  }
+
+  /** Returns the events, and starts a new group. Only buffers whose memory was well used are kept for it. */
+  take(now: number): CompressedEvents {
+    this.buckets?.flush();
+    // A query can end a group early.
+    const share = Math.min(1, (now - this.takenAt) / LIMITS.auditGroupMs);
+    if (this.events < share * LIMITS.auditBusyEvents) this.buckets = undefined;
+    else this.buckets ??= new Buckets(this.addLine);
+    this.takenAt = now;
+    const { principals } = this;
+    const slots = new Map<number, Buffer>();
+    // LMDB inserts sorted keys faster.
+    for (const slot of Uint16Array.from(this.allocated).sort()) {
+      const buffer = this.buffers[slot]!;
+      if (this.hasEvents[slot] === 1) slots.set(slot, buffer.end());
+      const isReusable = this.isBusy && buffer instanceof Deflater && buffer.used >= buffer.capacity / 8;
+      if (this.hasEvents[slot] === 0 || !isReusable) {
+        this.buffers[slot] = undefined;
+        this.allocated.delete(slot);
+      }
+      this.hasEvents[slot] = 0;
+    }
+    this.principals = new Map();
+    this.bytes = 0;
+    this.events = 0;
+    return { slots, principals };
+  }
+
+  private begin(slot: number, previous = ''): void {
+    const buffer = (this.buffers[slot] ??= this.isBusy ? new Deflater() : new ZlibLines());
+    buffer.begin(`${EVENT_VERSION} ${previous}`);
+    this.allocated.add(slot);
+    this.hasEvents[slot] = 1;
+    this.lastPrincipals[slot] = undefined;
   }
 
   private addPrincipal(principal: string, slot: number): void {

@@ -107,6 +107,8 @@ export class TrailRecord {
 const SLOT_MAX = 0xffff;
 const KEY_BYTES_MAX = 1_024;
 const VALUE_MAX = 0xffff_ffff;
+/** The latest time that a Date can hold. */
+const TIME_MS_MAX = 8.64e15;
 const record = new TrailRecord();
 const reader = new ByteReader(record.bytes, 0, 0);
 
@@ -125,6 +127,7 @@ export function readTrail(bytes: Uint8Array, visit: (record: TrailRecord) => voi
     throw new JournalError(`trail version ${version} is not supported, only ${TRAIL_VERSION}`, 0);
   record.bytes = bytes;
   record.timeMs = reader.u32() + reader.u32() * 2 ** 32;
+  if (record.timeMs > TIME_MS_MAX) reader.fail('the time is out of range', 1);
   const clock = reader.u32();
   while (!reader.done) {
     readRecord(clock);
@@ -164,7 +167,7 @@ function readBody(head: number, clock: number): void {
   record.sessionLength = has(TrailMore.session) ? reader.u8() : 0;
   record.reasonLength = has(TrailMore.reason) ? reader.varint('reasonLength', 1, LIMITS.reasonBytesMax) : 0;
   record.byLength = has(TrailMore.by) ? reader.u8() : 0;
-  record.addressLength = has(TrailMore.address) ? reader.u8() : 0;
+  record.addressLength = has(TrailMore.address) ? readAddressLength() : 0;
   record.keyAt = reader.skip(
     record.keyLength +
       record.ownerLength +
@@ -174,6 +177,12 @@ function readBody(head: number, clock: number): void {
       record.byLength +
       record.addressLength,
   );
+}
+
+function readAddressLength(): number {
+  const length = reader.u8();
+  if (length !== 4 && length !== 16) reader.fail(`an IP address has ${length} bytes`, reader.at - 1);
+  return length;
 }
 
 function readWhy(): TrailWhy {

@@ -1,0 +1,81 @@
+/**
+ * Where the chain of each slot ends. Heads change in place: an object or a string per event would live until
+ * the slot's next event, which is long enough for the garbage collector to copy it.
+ */
+import { Buffer } from 'node:buffer';
+import { HASH_CHARACTERS } from './event.ts';
+
+export interface Head {
+  /** The number of the last record. */
+  readonly number: number;
+  /** The `place` of the last event with this number, or −1 if there is none. */
+  readonly place: number;
+  /** Whether more events with this number will follow. */
+  readonly unfinished: boolean;
+  /** Hash of the last event, if there has been one. */
+  readonly hash?: string | undefined;
+  readonly shard: string;
+}
+
+/** A record can name any slot of 16 bits. */
+export const SLOTS = 0x1_0000;
+
+export class Heads {
+  // ---- the fields of `Head`, by slot. A slot without a record has the number 0
+  readonly numbers = new Float64Array(SLOTS);
+  readonly places = new Int32Array(SLOTS);
+  readonly unfinished = new Uint8Array(SLOTS);
+  readonly shards: string[] = Array.from({ length: SLOTS }, () => '');
+  /** HASH_CHARACTERS bytes per slot; zeros if it has no event. */
+  readonly hashes = Buffer.alloc(SLOTS * HASH_CHARACTERS);
+  readonly hashesView = new DataView(this.hashes.buffer);
+  private readonly isChanged = new Uint8Array(SLOTS);
+  private readonly changed: number[] = [];
+
+  constructor(stored: ReadonlyMap<number, Head>) {
+    for (const [slot, { number, place, unfinished, hash = '', shard }] of stored) {
+      this.set(slot, number, place, unfinished, shard);
+      this.hashes.write(hash, slot * HASH_CHARACTERS, HASH_CHARACTERS, 'latin1');
+    }
+    this.forgetChanges();
+  }
+
+  set(slot: number, number: number, place: number, unfinished: boolean, shard: string): void {
+    this.numbers[slot] = number;
+    this.places[slot] = place;
+    this.unfinished[slot] = unfinished ? 1 : 0;
+    this.shards[slot] = shard;
+    if (this.isChanged[slot] === 1) return;
+    this.isChanged[slot] = 1;
+    this.changed.push(slot);
+  }
+
+  hasHash(slot: number): boolean {
+    return this.hashes[slot * HASH_CHARACTERS] !== 0;
+  }
+
+  hashOf(slot: number): string | undefined {
+    const at = slot * HASH_CHARACTERS;
+    return this.hasHash(slot) ? this.hashes.toString('latin1', at, at + HASH_CHARACTERS) : undefined;
+  }
+
+  /** Returns copies of the heads that have changed since the last call. */
+  takeChanged(): Map<number, Head> {
+    const heads = new Map<number, Head>();
+    for (const slot of this.changed)
+      heads.set(slot, {
+        number: this.numbers[slot],
+        place: this.places[slot],
+        unfinished: this.unfinished[slot] === 1,
+        hash: this.hashOf(slot),
+        shard: this.shards[slot],
+      });
+    this.forgetChanges();
+    return heads;
+  }
+
+  private forgetChanges(): void {
+    for (const slot of this.changed) this.isChanged[slot] = 0;
+    this.changed.length = 0;
+  }
+}
