@@ -14,7 +14,7 @@ import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 
 /** The released commits, oldest first. */
-export const RELEASES = ['97bb1a7', '97d1ec6'];
+export const RELEASES = ['97bb1a7', '97d1ec6', 'b1265511'];
 /** The release that benchmarks compare with. */
 export const [RELEASE] = RELEASES;
 

@@ -30,14 +30,14 @@ test.skipIf(etcdMissing || releaseMissing)(
         await startHoldfast({ etcd: [etcd.endpoints], folder: own, program, args: ['--workers', '1'] }),
       );
     }
-    const http = new HttpClient(servers[2].url);
+    const http = new HttpClient(servers.at(-1)!.url);
     const get = async <T>(path: string): Promise<T> => (await http.call('GET', path)).body as T;
     await vi.waitFor(
       async () => {
         const cluster = await get<Cluster>('/v1/cluster');
         const idsOf = ({ port }: HoldfastServer): string[] =>
           cluster.processes.filter(({ address }) => address.endsWith(`:${port}`)).map(({ id }) => id);
-        expect(cluster.processes).toHaveLength(3);
+        expect(cluster.processes).toHaveLength(servers.length);
         const history = await get<ActivityHistory>('/v1/activity/history');
         expect(history).toMatchObject({ missing: idsOf(servers[0]), withoutHistory: idsOf(servers[1]) });
         expect(history.steps).not.toEqual([]);

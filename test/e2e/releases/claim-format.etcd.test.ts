@@ -12,6 +12,8 @@ import { type ManagedProcess, Processes } from '../../servers/processes.ts';
 import { provideRelease, RELEASES } from '../../servers/release.ts';
 import { type Claim, HttpClient } from '../http.ts';
 
+/** Later releases read both. */
+const OLDER = RELEASES.slice(0, 2);
 /** Enough locks that each process owns some of them. */
 const NAMES = Array.from({ length: 24 }, (_, i) => `lock-${i}`);
 const OF_THREE = { mode: 'semaphore', limit: 3, ttlMs: 600_000 };
@@ -28,7 +30,7 @@ function acquireFullLocks(client: HttpClient): Promise<(number | 'no response')[
   return Promise.all(attempts);
 }
 
-describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('beside %s', (release) => {
+describe.skipIf(etcdMissing || releaseMissing).concurrent.each(OLDER)('beside %s', (release) => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
   let processes: Processes;

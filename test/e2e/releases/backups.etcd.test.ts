@@ -1,0 +1,62 @@
+/** Tests that this version restores the backups of released versions, and that those serve the result. */
+import { execFile } from 'node:child_process';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, it, onTestFinished } from 'vitest';
+import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
+import { holdfast } from '../../cli/command.ts';
+import { acquireAll, expectRestored } from '../../cli/maintenance/locks.ts';
+import { PROVISION_MS, shardOn } from '../../servers/etcd.ts';
+import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { releaseMissing } from '../../servers/missing/release.ts';
+import { provideTool } from '../../servers/programs/table.ts';
+import { provideRelease, RELEASES } from '../../servers/release.ts';
+
+/** The first two releases have no `shards backup`. */
+const WITH_BACKUPS = RELEASES.slice(2);
+
+it.skipIf(etcdMissing || releaseMissing).each(WITH_BACKUPS)(
+  'restores a backup of %s with an etcd shard and an embedded one',
+  async (release) => {
+    const [{ path: program }, { path: etcdutl }] = await Promise.all([
+      provideRelease(release),
+      provideTool('etcdutl'),
+    ]);
+    const { path: folder, remove } = await temporaryFolder();
+    const run = (file: string, ...args: string[]) => promisify(execFile)(file, args, { cwd: folder });
+    const ports = await freePorts(2);
+    const etcd = await startEtcd({ dataFolder: join(folder, 'etcd'), ports });
+    let server: HoldfastServer | undefined;
+    onTestFinished(async () => {
+      await server?.kill();
+      await etcd.stop();
+      await remove();
+    });
+    const shards = [shardOn(etcd), { name: 's1', engine: 'embedded' }];
+    await writeFile(join(folder, 'mixed.yaml'), JSON.stringify({ shards }));
+    const settings = ['--shards', 'mixed.yaml'];
+    const options = { folder, args: ['--workers', '1', ...settings] };
+    server = await startHoldfast({ ...options, program });
+    await acquireAll(server, 'kept');
+    await run(process.execPath, join(program, 'dist/cli/main.js'), 'shards', 'backup', 'saved', ...settings);
+    let lost = await acquireAll(server, 'lost');
+
+    for (const version of [{ program }, {}]) {
+      await server.kill();
+      await etcd.members[0].kill();
+      for (const name of ['data', 'etcd/m0/data']) await rm(join(folder, name), { recursive: true });
+      const peer = `http://127.0.0.1:${ports[1]}`;
+      const member = ['--name=m0', `--initial-cluster=m0=${peer}`, `--initial-advertise-peer-urls=${peer}`];
+      await run(etcdutl, 'snapshot', 'restore', 'saved/s0.db', '--data-dir=etcd/m0/data', ...member);
+      await etcd.members[0].start();
+      const ran = await holdfast(['shards', 'restore', 'saved', ...settings, '--longest-ttl', '1s'], folder);
+      expect(ran).toMatchObject({ code: 0, stderr: '' });
+      server = await startHoldfast({ ...options, ...version });
+      lost = await expectRestored(server, lost);
+    }
+  },
+  PROVISION_MS,
+);
