@@ -117,7 +117,7 @@ async function inFolders(shards: readonly ShardSettings[], { data, audit }: Sour
   const used = await readUsed(data);
   // The name counts too, because an empty etcd at a new address may be a typo, or a replacement machine.
   const here = used.filter((one) => overlaps(one, shards, (a, b) => a.name === b.name || isSameStore(a, b)));
-  if (here.length > 0 || (used.length === 0 && (await hasOldPositions(shards, data))))
+  if (here.length > 0 || (await hasUnknownPositions(shards, used, data)))
     evidence.push(inPositions(data, here));
   if (audit !== undefined && existsSync(dataFileOf(audit)))
     evidence.push({
@@ -134,12 +134,16 @@ function inPositions(data: string, clusters: readonly UsedCluster[]): Evidence {
 }
 
 /**
- * Older versions record only positions, which don't name their shards. They count unless they may all be
- * those of embedded shards that are still in the folder, but not in use.
+ * Shards that an older version served, or that were added since the last start, have left only positions,
+ * which don't name them. Those count unless other recorded shards or unused embedded ones explain them all.
  */
-async function hasOldPositions(shards: readonly ShardSettings[], data: string): Promise<boolean> {
+async function hasUnknownPositions(
+  shards: readonly ShardSettings[],
+  used: readonly UsedCluster[],
+  data: string,
+): Promise<boolean> {
   const { length } = await new PositionFiles(data).ids();
-  if (length === 0) return false;
+  if (length <= used.flatMap((one) => one.shards ?? []).length) return false;
   const local = shards.filter((shard) => !isSharedShard(shard)).map(({ name }) => name);
   const unused = (await readdir(data)).filter((name) => !local.includes(name) && hasDataFile(data, name));
   return length > unused.length;

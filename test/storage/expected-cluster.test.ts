@@ -56,12 +56,15 @@ it('with a configured id, rejects empty shards and waits for unreachable ones', 
   await expect(check(ID)).rejects.toThrow(ClusterUnreachable);
 });
 
-it('allows a first start on etcd with a folder that had embedded shards', async () => {
+it('allows a first start on etcd with a folder that has had only embedded shards', async () => {
   await writePosition();
   touch('s0', 'data.mdb');
   await expect(check()).resolves.toBeUndefined();
   await recordCluster(ID, [{ ...SHARD, engine: 'embedded', endpoints: [] }], data);
   await expect(check()).resolves.toBeUndefined();
+  // The running process was given another shard.
+  await new PositionFiles(data).write({ id: OTHER, restores: 0, revision: 9 });
+  await expect(check()).rejects.toThrow('an earlier cluster');
 });
 
 it('rejects another cluster on the same shards, until a restore has recorded it', async () => {

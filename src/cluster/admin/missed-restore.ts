@@ -3,7 +3,7 @@
  * shard's slots again, so each of them would be served twice.
  */
 import { ClusterMismatch, respondsSoon } from '../../storage/slots/bootstrap.ts';
-import { memberNames, type Membership, newestPlan, readMembership } from '../../storage/slots/membership.ts';
+import { type Membership, newestPlan, placeMembers, readMembership } from '../../storage/slots/membership.ts';
 import { SLOT_PREFIX } from '../../storage/slots/records.ts';
 import { compareMarks, readMark, replaceMark, type RestoreMark } from '../../storage/slots/restore-mark.ts';
 import { prefixEnd, ShardError, type ShardStore } from '../../storage/store.ts';
@@ -45,9 +45,9 @@ function check(all: readonly Seen[]): void {
     const { name } = one.store;
     // Older versions don't pass their marks on to new shards.
     const restored = restoredLater(one, all).filter(({ mark }) => mark.floor !== undefined);
-    const isFirst = one.cluster?.birth.some((shard) => shard.name === name);
-    if (restored.length === 0 || isFirst || memberNames(restored).includes(name)) continue;
-    if (one.hasSlots || (one.plan?.version ?? 0) > (newestPlan(restored)?.version ?? 0))
+    const plan = newestPlan(restored);
+    if (restored.length === 0 || !one.cluster || placeMembers(one.cluster, plan).includes(name)) continue;
+    if (one.hasSlots || (one.plan?.version ?? 0) > (plan?.version ?? 0))
       throw new ClusterMismatch(
         `shard ${name} has outdated data, because the cluster was restored without it: ` +
           'delete its lines from the shards file, or empty its folder or etcd',

@@ -110,8 +110,8 @@ export async function raiseShard(
     for (const location of await (isLost ? locateLostSlots : locateSlots)(store, others, some)) {
       if (location.home === store.name) here.push(location);
       // A lost shard needs a move record for every slot that is elsewhere. Otherwise an older, unfinished
-      // move into the shard could still be finished.
-      else if (isLost || location.record !== undefined)
+      // move into the shard could still be finished. A restored shard needs one where such a move is known.
+      else if (isLost || location.isArriving || location.record !== undefined)
         await writer.add(leaving(location), {
           key: slotKey(location.slot),
           modRevision: location.modRevision,

@@ -18,6 +18,8 @@ export interface SlotLocation {
   readonly epoch: number;
   /** The home has the slot's record, or will get it from a pending move. */
   readonly isThere: boolean;
+  /** Another shard has a pending move into the shard under recovery, which has no record of that move. */
+  readonly isArriving: boolean;
   /** The slot's record in the shard under recovery, if it has one. */
   readonly record: SlotRecord | undefined;
   readonly modRevision: number;
@@ -43,12 +45,16 @@ export async function locateSlots(
   );
   return slots.map((slot) => {
     let newest = { home: '', epoch: 0, isThere: false };
+    const left = found[0].get(movedKey(slot));
+    const leftEpoch = left === undefined ? 0 : decodeMovedRecord(left.value).epoch;
+    let isArriving = false;
     for (const [i, entries] of found.entries()) {
       if (i === 0 && !isTrusted) continue;
       const here = entries.get(slotKey(slot));
       const gone = entries.get(movedKey(slot));
       const record = here && decodeSlotRecord(here.value);
       const moved = gone && decodeMovedRecord(gone.value);
+      if (moved?.pending && moved.shard === store.name && moved.epoch >= leftEpoch) isArriving = true;
       if (record !== undefined && record.epoch >= newest.epoch)
         newest = { home: stores[i].name, epoch: record.epoch, isThere: true };
       if (moved !== undefined && moved.epoch > newest.epoch)
@@ -57,7 +63,7 @@ export async function locateSlots(
     }
     const own = found[0].get(slotKey(slot));
     const record = own && decodeSlotRecord(own.value);
-    return { slot, ...newest, record, modRevision: own?.modRevision ?? 0 };
+    return { slot, ...newest, isArriving, record, modRevision: own?.modRevision ?? 0 };
   });
 }
 

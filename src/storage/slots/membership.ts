@@ -1,4 +1,5 @@
 /** Reads which cluster a shard belongs to, and which shards that cluster has. */
+import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { ShardStore } from '../store.ts';
 import { CLUSTER_KEY, type ClusterRecord, decodeClusterRecord, PLAN_KEY } from './records.ts';
 import { decodePlan, firstShards, type ShardsPlan } from './shards-plan.ts';
@@ -25,4 +26,14 @@ export function memberNames(found: readonly Membership[]): string[] {
   const first = found.flatMap(({ cluster }) => (cluster?.born ? firstShards(cluster) : []));
   const members = newestPlan(found)?.shards ?? first.filter(({ weight }) => weight > 0);
   return [...new Set(members.map(({ name }) => name))];
+}
+
+/** Returns the shards that may have slots in the place of `cluster`, which may be newer than the plan. */
+export function placeMembers(
+  { place, places, birth }: ClusterRecord,
+  plan: ShardsPlan | undefined,
+): string[] {
+  const placeOf = (shard: ShardSettings): string | undefined => shard.place?.name ?? places?.[0].name;
+  const planned = plan?.shards.filter((shard) => placeOf(shard) === place) ?? [];
+  return (planned.length > 0 ? planned : birth.filter(({ weight }) => weight > 0)).map(({ name }) => name);
 }

@@ -10,6 +10,7 @@ import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
+import { haltShard } from '../../../src/storage/slots/halt.ts';
 import {
   encodeRecord,
   encodeTermRecord,
@@ -75,6 +76,11 @@ it('is the maximum TTL minus the time for which TTLs have been recorded', async 
   await changeTtlRecord(others[1], (record) => ({ ...record, keptMs: HOUR_MS }));
   const waitMs = keptMsMax() - HOUR_MS;
   expect(await waitForLocks(lost, others, undefined)).toEqual({ waitMs, waitFrom: 'unnoted' });
+});
+
+it('distrusts the records of a shard that is halted as an older copy', async () => {
+  await haltShard(others[0], 'test');
+  expect(await waitForLocks(lost, others, undefined)).toEqual(UNNOTED);
 });
 
 it('distrusts the records while a process that does not record TTLs is alive', async () => {

@@ -8,7 +8,7 @@ import { acceptCluster } from '../../../src/cluster/admin/restored-cluster.ts';
 import { acceptRestored } from '../../../src/cluster/admin/restored-shard.ts';
 import { untilFreeMs } from '../../../src/cluster/longest-ttl/records.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
-import { haltShard } from '../../../src/storage/slots/halt.ts';
+import { haltRestored, haltShard } from '../../../src/storage/slots/halt.ts';
 import { slotKey } from '../../../src/storage/slots/records.ts';
 import { RecoveryRig, SHARDS, SLOTS, TTL_MS } from './recovery-rig.ts';
 
@@ -85,6 +85,22 @@ async function restore(rig: RecoveryRig, backups: Backup[]): Promise<void> {
   await rig.untilAllGranted();
 }
 
+/** All shards go back, and are accepted one by one with `shards restored`. */
+async function restoreByHand(rig: RecoveryRig, backups: Backup[]): Promise<void> {
+  rig.kill();
+  await rig.run(100);
+  for (const goBack of rig.random.pick(backups)) goBack();
+  const { clock, connections } = rig.connect();
+  for (const store of connections) await rig.finish(haltRestored(store));
+  rig.start();
+  for (const [i, store] of connections.entries()) {
+    const options = { waitMs: untilFreeMs(TTL_MS), id: rig.random.hex(8), clock };
+    await rig.finish(acceptRestored(store, connections.toSpliced(i, 1), options));
+    await traffic(rig);
+  }
+  await rig.untilAllGranted();
+}
+
 it.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
   'one holder and rising tokens, seed %i',
   async (seed) => {
@@ -94,7 +110,7 @@ it.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
     rig.start();
     await rig.untilAllGranted();
     const backups: Backup[] = [];
-    const choices = [traffic, rebalance, rebalance, backup, repair, loss, restore];
+    const choices = [traffic, rebalance, rebalance, backup, repair, loss, restore, restoreByHand];
     const done: string[] = [];
     for (const step of [backup, ...Array.from({ length: STEPS }, () => rig.random.pick(choices)), restore]) {
       done.push(step.name);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Term, type TermObserver } from '../../../src/worker/ownership/term.ts';
 import { acceptRestored, hasData } from '../../../src/cluster/admin/restored-shard.ts';
-import type { ShardStore } from '../../../src/storage/store.ts';
+import type { Change, ShardStore } from '../../../src/storage/store.ts';
 import {
   CLUSTER_KEY,
   decodeMovedRecord,
@@ -30,9 +30,9 @@ const HALTED_MS = LIMITS.termPollAloneMs + SOON_MS;
 const SERVED_MS = 2 * LIMITS.rebalanceDelayMs + SOON_MS;
 
 /** Another shard of the cluster. It has no workers. */
-function otherShard(rig: WorkerRig): { store: ModelStore; connection: ShardStore } {
+function otherShard(rig: WorkerRig, name = 's1'): { store: ModelStore; connection: ShardStore } {
   const random = new Random(7);
-  const store = new ModelStore(rig.scheduler, random.fork('store'), 's1');
+  const store = new ModelStore(rig.scheduler, random.fork('store'), name);
   const domain = new Domain('other');
   const clock = new SimClock(rig.scheduler, random.fork('clock'), 1);
   const host = { domain, clock: clock.for(domain) };
@@ -156,6 +156,18 @@ it('follows slots that have moved between the shards since the copy', async () =
   expect(later.served.size).toBe(SLOTS - 1);
   for (const slot of [came, cameBack]) expect(await take([later], slot, 'lock')).toBe(RAISE + 1);
   end(rig);
+});
+
+it('blocks an outdated pending move into the shard, if the slot has since moved on', async () => {
+  const rig = await WorkerRig.begin();
+  const [source, home] = [otherShard(rig), otherShard(rig, 's2')];
+  const pending: MovedRecord = { epoch: 2, shard: 's0', term: 'dead', checkpoint: null, pending: true };
+  const write = (store: ModelStore, ...changes: Change[]) => store.txn({ compares: [], changes }, 'test');
+  write(rig.store, { put: HALTED_KEY, value: encodeRecord({ reason: 'test' }) }, { delete: slotKey(1) });
+  write(source.store, { put: movedKey(1), value: encodeRecord(pending) });
+  write(home.store, { put: slotKey(1), value: encodeRecord({ ...NEW_SLOT, epoch: 3 }) });
+  await accept(rig, [source.connection, home.connection]);
+  expect(decodeMovedRecord(rig.store.get(movedKey(1))!.value)).toMatchObject({ epoch: 3, shard: 's2' });
 });
 
 it('writes nothing if another writer changes the shard in the meantime', async () => {

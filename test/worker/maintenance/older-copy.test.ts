@@ -1,7 +1,12 @@
 /** A store is replaced by an older copy of itself while processes use it. */
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { HALTED_KEY } from '../../../src/storage/slots/records.ts';
+import {
+  CLUSTER_KEY,
+  decodeClusterRecord,
+  encodeRecord,
+  HALTED_KEY,
+} from '../../../src/storage/slots/records.ts';
 import { acquire, WorkerRig, SLOTS, SOON_MS, type RigWorker } from '../rig.ts';
 
 /** Time in which a worker that is alone and idle notices the older copy by its regular reads. */
@@ -50,6 +55,15 @@ it('halts the shard for all processes, including one that starts later, even wit
   await rig.run(2 * LIMITS.rebalanceDelayMs);
   expect(later.served.size).toBe(0);
   expect(errorsOf(later)).toHaveLength(1);
+  end(rig);
+});
+
+it('halts a shard in which another cluster was created, whatever its revision', async () => {
+  const { rig, workers } = await begin();
+  const value = encodeRecord({ ...decodeClusterRecord(rig.store.get(CLUSTER_KEY)!.value), id: 'other' });
+  rig.store.txn({ compares: [], changes: [{ put: CLUSTER_KEY, value }] }, 'test');
+  for (const worker of workers) worker.endLeases();
+  await expectHalted(rig, workers);
   end(rig);
 });
 

@@ -19,7 +19,13 @@ import { recordCluster } from '../../../storage/expected-cluster.ts';
 import { openStore } from '../../../storage/open.ts';
 import { causeOf } from '../../../storage/outage.ts';
 import { PositionFiles } from '../../../storage/position-files.ts';
-import { memberNames, type Membership, readMembership } from '../../../storage/slots/membership.ts';
+import {
+  memberNames,
+  type Membership,
+  newestPlan,
+  placeMembers,
+  readMembership,
+} from '../../../storage/slots/membership.ts';
 import { checkClock, ClockTooFarAhead } from '../../../storage/slots/restore-mark.ts';
 import { ShardError, type ShardStore } from '../../../storage/store.ts';
 import { writeJson } from '../../client/output.ts';
@@ -273,10 +279,8 @@ class Restorer {
 }
 
 function checkNoneMissing(found: readonly Inspected[]): void {
-  // A plan does not list the shards of places that were added after it, but their siblings' records do.
-  const unplanned = found.filter(({ shard }) => !memberNames(found).includes(shard.name) && shard.place);
-  const siblings = unplanned.flatMap(({ cluster }) => cluster!.birth.filter(({ weight }) => weight > 0));
-  const members = new Set([...memberNames(found), ...siblings.map(({ name }) => name)]);
+  const siblings = found.flatMap(({ cluster }) => placeMembers(cluster!, newestPlan(found)));
+  const members = new Set([...memberNames(found), ...siblings]);
   const missing = [...members].filter((name) => !found.some(({ shard }) => shard.name === name));
   if (missing.length === 0) return;
   throw new CommandError(
