@@ -1,9 +1,11 @@
 /** The linters, type checkers and unit tests of the Python and Go clients, and the examples of their pages. */
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { cacheFolder } from '../../src/cli/dev/programs/provide.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { startPostgres } from '../servers/postgres.ts';
 import {
   DRIVERS,
   GO_CLIENT,
@@ -88,6 +90,8 @@ describe.skipIf(pythonMissing).concurrent('Python', SUITE, () => {
 
 describe.skipIf(goMissing).concurrent('Go', SUITE, () => {
   const MODULES = [GO_CLIENT, join(DRIVERS, 'go')];
+  const FENCING_TEST = join(import.meta.dirname, 'fencing_test.go');
+  const isBilling = (code: string): boolean => code.startsWith('package billing');
 
   // Without HOLDFAST_URL, the examples get a server of their own.
   test('go test -race, with the examples', async () => {
@@ -96,7 +100,7 @@ describe.skipIf(goMissing).concurrent('Go', SUITE, () => {
   });
 
   test('gofmt and go vet', async () => {
-    expect(await run(ROOT, ['gofmt', '-l', ...MODULES, BENCH])).toBe('');
+    expect(await run(ROOT, ['gofmt', '-l', ...MODULES, BENCH, FENCING_TEST])).toBe('');
     for (const module of MODULES) await run(module, ['go', 'vet', './...']);
   });
 
@@ -107,16 +111,41 @@ describe.skipIf(goMissing).concurrent('Go', SUITE, () => {
   test('a module of its own runs the examples of the guide and of the README', async () => {
     const module = join(folder.path, 'module');
     const [install] = await codeBlocks('docs/guides/go.md', 'sh');
-    const [program, ...fragments] = await codeBlocks('docs/guides/go.md', 'go');
+    const [program, ...fragments] = (await codeBlocks('docs/guides/go.md', 'go')).filter(
+      (code) => !isBilling(code),
+    );
     await mkdir(join(module, 'fragments'), { recursive: true });
     // The Python examples run at the same time, with the same names.
     const rest = goProgramOf([...fragments, ...(await codeBlocks('README.md', 'go'))]);
     await writeFile(join(module, 'main.go'), program);
-    await writeFile(join(module, 'fragments/main.go'), rest.replaceAll(/"(export|order-2)"/g, '"go-$1"'));
+    await writeFile(
+      join(module, 'fragments/main.go'),
+      rest.replaceAll(/"(export|order-2|machine-7?)"/g, '"go-$1"'),
+    );
     await run(module, ['sh', '-ec', `go mod init example\n${install}`], { CHECKOUT: ROOT });
     expect(await run(module, ['go', 'run', '.'])).toMatch(/^saving with fencing token \d+\n$/);
     expect(await run(module, ['go', 'run', './fragments'])).toMatch(
-      /^there is no leader\ncontinuing go-export\nheld by billing true\norder-3 \d+\n$/,
+      /^there is no leader\ncontinuing go-export\nworker-7 holds go-machine-7\nheld by billing true\norder-3 \d+\n$/,
     );
+  });
+
+  test("the guide's unit test passes, and its SQL rejects a late writer", async ({
+    skip,
+    onTestFinished,
+  }) => {
+    if (process.env['CI'] !== 'true')
+      await provideProgram('postgres').catch((error: Error) => skip(error.message));
+    const postgres = await startPostgres(folder.path);
+    onTestFinished(() => postgres.stop());
+    const module = join(folder.path, 'billing');
+    await mkdir(module);
+    await copyFile(FENCING_TEST, join(module, 'fencing_test.go'));
+    for (const [i, code] of (await codeBlocks('docs/guides/go.md', 'go')).filter(isBilling).entries()) {
+      await writeFile(join(module, `example${i}_test.go`), code);
+    }
+    const [install] = await codeBlocks('docs/guides/go.md', 'sh');
+    const script = `go mod init billing; go mod edit -require github.com/lib/pq@v1.10.9\n${install}go vet; go test -v`;
+    const env = { CHECKOUT: ROOT, DATABASE_URL: postgres.url, PGSSLMODE: 'disable' };
+    expect((await run(module, ['sh', '-ec', script], env)).match(/--- PASS/g)).toHaveLength(2);
   });
 });
