@@ -67,7 +67,7 @@ it('is used only while the log is busy, and shrinks regular events to less than 
   ]);
   const pending = new PendingEvents();
   // The rate of one group selects the compression of the next.
-  const [quiet, , busy, quietAgain] = [0, 1, LIMITS.auditGroupMs, 2 * LIMITS.auditGroupMs].map((now) => {
+  const [quiet, , busy, quietAgain] = [0, 1, 2 * LIMITS.auditGroupMs, 3 * LIMITS.auditGroupMs].map((now) => {
     const chain = new Chain({ cluster: 'c', secret: 's' }, new Map());
     for (const entry of trail) chain.stream('s0', entry, { append: (event) => pending.add(event) });
     return pending.take(now).slots.get(SLOT)!;

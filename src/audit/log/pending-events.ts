@@ -24,6 +24,7 @@ export class PendingEvents {
   /** Undefined while the log is quiet. */
   private buckets: Buckets | undefined;
   private takenAt = -Infinity;
+  private busyAt = -Infinity;
   private principals = new Map<string, Set<number>>();
   // ---- by slot
   private readonly buffers = Array.from<Deflater | ZlibLines | undefined>({ length: SLOTS });
@@ -64,9 +65,10 @@ export class PendingEvents {
   /** Returns the events, and starts a new group. Only buffers whose memory was well used are kept for it. */
   take(now: number): CompressedEvents {
     this.buckets?.flush();
-    // A query can end a group early.
-    const share = Math.min(1, (now - this.takenAt) / LIMITS.auditGroupMs);
-    if (this.events < share * LIMITS.auditBusyEvents) this.buckets = undefined;
+    // A query can end a group early. One short quiet group is no reason to drop the buffers.
+    const share = Math.min(1, Math.abs(now - this.takenAt) / LIMITS.auditGroupMs);
+    if (this.events >= share * LIMITS.auditBusyEvents) this.busyAt = now;
+    if (now - this.busyAt > LIMITS.auditGroupMs) this.buckets = undefined;
     else this.buckets ??= new Buckets(this.addLine);
     this.takenAt = now;
     const { principals } = this;
