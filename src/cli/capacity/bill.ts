@@ -1,5 +1,5 @@
 /** Machines, disks and the monthly bill for a load, from the model of plan.ts and a list of prices. Pure. */
-import { COSTS, EVENT_BYTES, MEMORY } from './measured.ts';
+import { AUDIT_EVENTS_PER_SECOND, COSTS, EVENT_BYTES, MEMORY } from './measured.ts';
 import { DEFAULT_LIMITS, planFor, type Plan } from './plan.ts';
 import type { MachinePrice, Prices } from './prices.ts';
 
@@ -50,6 +50,8 @@ const MEMORY_SHARE = 0.7;
  * Cores that a process needs in addition to its workers: one for the front, and one for all other threads.
  */
 const OTHER_THREADS = 2;
+/** The share of its core that the audit thread may use. It needs the rest to catch up after an outage. */
+const AUDIT_SHARE = 0.8;
 /** Kafka's replication factor. */
 const COPIES = 3;
 /** The most locks per shard that have been tested. */
@@ -57,7 +59,8 @@ const LOCKS_OF_SHARD_MAX = 10_000_000;
 
 export function billFor(load: Load, prices: Prices): Bill {
   const { regions } = load;
-  const plan = planFor(COSTS, load.opsPerSecond / regions);
+  const auditedOpsPerSecond = AUDIT_SHARE * AUDIT_EVENTS_PER_SECOND.kafka;
+  const plan = planFor(COSTS, load.opsPerSecond / regions, { ...DEFAULT_LIMITS, auditedOpsPerSecond });
   const lines = [...machines(load, plan, prices)];
   const count = lines.reduce((sum, line) => sum + line.count, 0);
   const eventsGib = (load.opsPerSecond * 3_600 * prices.kafkaHours * EVENT_BYTES * COPIES) / GIB;

@@ -29,3 +29,9 @@ export const MEMORY = {
 
 /** The size of an audit event in Kafka, for names of 21 bytes. Each acquire and each release is one event. */
 export const EVENT_BYTES = 245;
+
+/**
+ * The events per second that an audit thread handles with a whole core, from the slowest runs of
+ * `npm run bench:trail`. One thread follows all shards, so these are limits of a cluster.
+ */
+export const AUDIT_EVENTS_PER_SECOND = { log: 200_000, kafka: 100_000 } as const;

@@ -7,7 +7,12 @@ import { modelPoints } from '../../../bench/scale/measure/observe.ts';
 import type { Measured } from '../../../bench/scale/report.ts';
 import { Chain } from '../../../src/audit/chain.ts';
 import { billFor } from '../../../src/cli/capacity/bill.ts';
-import { COSTS, EVENT_BYTES, MEASURED_AT } from '../../../src/cli/capacity/measured.ts';
+import {
+  AUDIT_EVENTS_PER_SECOND,
+  COSTS,
+  EVENT_BYTES,
+  MEASURED_AT,
+} from '../../../src/cli/capacity/measured.ts';
 import { predict } from '../../../src/cli/capacity/model.ts';
 import { readPrices } from '../../../src/cli/capacity/prices.ts';
 import { Entries } from '../../audit/entries.ts';
@@ -52,6 +57,11 @@ describe('the measurements', () => {
 });
 
 describe('the bill', () => {
+  it('gives no cluster more ops than its audit thread can follow', () => {
+    const { plan } = billFor({ ...LOAD, opsPerSecond: 10_000_000 }, readPrices(PRICES));
+    expect(plan.cellOpsPerSecond).toBeLessThan(AUDIT_EVENTS_PER_SECOND.kafka);
+  });
+
   it('is the sum of its lines, each a count times a price, and grows with the load', () => {
     const prices = readPrices(PRICES);
     const bill = billFor(LOAD, prices);
@@ -108,6 +118,7 @@ describe('holdfast capacity', () => {
     const { stdout } = await holdfast(args, folder.path);
     expect(stdout).toMatch(/^total +[\d,]+$/m);
     expect(stdout).toContain('10,500 USD per month');
+    expect(stdout).toContain('More processes do not raise this');
     const { monthly } = billFor(LOAD, readPrices(PRICES));
     const response = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
     expect(response).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });
