@@ -53,6 +53,7 @@ import { KeyedTokens } from './protocol/keyed-token.ts';
 import { engineOf, isSharedShard } from './storage/engines.ts';
 import { DataFolderLock, sizeThreadPool } from './storage/local-shards.ts';
 import type { KeeperThread } from './storage/keeper/keeper.ts';
+import { checkProcessLimits } from './storage/process-limits.ts';
 import { parseHashKey } from './storage/slots/hash.ts';
 import { Places, slotsInUse } from './storage/slots/places.ts';
 import type { ClusterRecord } from './storage/slots/records.ts';
@@ -87,6 +88,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
   const peersWarning = openPeersWarning(settings, shardsFile.shards.some(isSharedShard));
   if (peersWarning !== undefined) log.warn({}, peersWarning);
   if (settings.tracesProblem !== undefined) log.warn({}, `no traces are sent: ${settings.tracesProblem}`);
+  checkProcessLimits(settings, shardsFile.shards, log);
   sizeThreadPool(settings.workers, shardsFile.shards);
   const outages = new Outages(log, systemClock);
   const names = shardsFile.shards.map(({ name }) => name);

@@ -194,7 +194,7 @@ monitoring:
     holdfastUid: holdfast-service
 
 workers: 1
-# debug, info, warn or error. Default: info.
+# debug, info, warn, error or fatal. Default: info.
 logLevel: ''
 # Origins that may use the API from a browser, such as the console's public address.
 allowOrigins: []

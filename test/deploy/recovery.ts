@@ -83,8 +83,9 @@ class LocalPods {
   async startMember(pod: string): Promise<void> {
     const { initContainers = [], containers } = etcdPodOf(this.manifests);
     for (const container of initContainers) expect(await this.run(pod, container)).toMatch(/^0 /);
-    const isReady = async (): Promise<void> =>
+    const isReady = async (): Promise<void> => {
       expect((await fetch(`${this.urlOf(pod)}/readyz`)).ok).toBe(true);
+    };
     expect(await Promise.race([this.run(pod, containers[0]), vi.waitFor(isReady)])).toBeUndefined();
   }
 }
@@ -161,6 +162,8 @@ async function replaceMember(pods: LocalPods): Promise<void> {
     });
   const { ID } = (await member('list', {})).members.find(({ name }: any) => name === lost);
   await pods.kill([lost]);
+  // etcd never responds to a change that it has forwarded to a dead leader.
+  await vi.waitUntil(async () => (await fetch(`${pods.urlOf(healthy)}/readyz`)).ok);
   await member('remove', { ID });
   rmSync(join(pods.folder, lost), { recursive: true });
   // The new pod may start before it has been added.

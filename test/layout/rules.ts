@@ -111,12 +111,16 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'cli/doctor': [
     'api/cache/entries',
     'api/cache/redis-link',
+    'api/server/listener',
     'api/server/load-uws',
     'audit',
     'cli',
+    'cluster/admin/open-shards',
     'cluster/peers/own-identity',
     'platform',
     'storage',
+    'worker/maintenance',
+    'worker/takeover',
   ],
   // Accepts shards with the server's code, while no server runs.
   'cli/maintenance/restore': ['cli', 'cluster/admin', 'platform', 'storage'],

@@ -103,7 +103,15 @@ export class AuditLog {
     };
     if (state.cluster === cluster) return new AuditLog(folder, db, state, retention);
     void db.close();
-    throw new ConfigError(`the audit folder ${folder} has the log of another cluster`);
+    throw otherCluster(folder);
+  }
+
+  /** Fails as `open` would on an existing log, but only reads. @throws ConfigError */
+  static async check(folder: string, cluster: string): Promise<void> {
+    const db = openFolder(folder, true);
+    const state = stateIn(db, folder);
+    await db.close();
+    if (state !== undefined && state.cluster !== cluster) throw otherCluster(folder);
   }
 
   /** Opens a log read-only, even while a server is writing it. @throws ConfigError if there is no log */
@@ -271,6 +279,10 @@ export class AuditLog {
   async close(): Promise<void> {
     await this.db.close();
   }
+}
+
+function otherCluster(folder: string): ConfigError {
+  return new ConfigError(`the audit folder ${folder} has the log of another cluster`);
 }
 
 function isFull(folder: string): boolean {

@@ -70,12 +70,11 @@ async function checkFolder(folder: string, neededBytes: number): Promise<Finding
   const hasStore = neededBytes > 0;
   let scratch: string | undefined;
   const findings = await writable.run(fix, async () => {
-    const existing = await nearestExisting(folder);
-    scratch = await mkdtemp(join(existing, '.holdfast-doctor-'));
+    scratch = await scratchFolder(folder);
     if (hasStore) lockFolder(scratch).release();
-    const { type } = await statfs(existing);
+    const { type } = await statfs(scratch);
     return [
-      checkSpace(writable, diskSpaceOf(existing)?.free ?? Infinity, neededBytes),
+      checkSpace(writable, diskSpaceOf(scratch)?.free ?? Infinity, neededBytes),
       checkFileSystem(named('file-system'), process.platform === 'linux' ? type : 0, hasStore),
       await checkSync(named('fsync'), join(scratch, 'probe'), hasStore),
     ];
@@ -85,6 +84,11 @@ async function checkFolder(folder: string, neededBytes: number): Promise<Finding
   return [
     writable.warn(`${findings[0].message}; without this folder, a restored etcd may go unnoticed`, fix),
   ];
+}
+
+/** Creates a temporary folder on the file system of `folder`. A container may have no other writable one. */
+export async function scratchFolder(folder: string): Promise<string> {
+  return mkdtemp(join(await nearestExisting(folder), '.holdfast-doctor-'));
 }
 
 async function nearestExisting(folder: string): Promise<string> {

@@ -1,19 +1,20 @@
 /**
  * `holdfast doctor` checks a setup before or while it runs, and changes nothing.
  *
- *   settings ─► files ─► this machine ─► etcd, Redis, Kafka, PostgreSQL and S3
+ *   settings ─► files ─► this machine ─► shards and a dry run of the start, Redis, Kafka, PostgreSQL and S3
  *
  * The library of each system is loaded only if the settings name that system.
  */
 import { redact } from '../../platform/config/redact.ts';
 import type { Flags } from '../../platform/config/settings.ts';
-import type { ShardSettings } from '../../platform/config/shards.ts';
-import type { Finding } from '../../platform/finding.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
+import { isSharedShard } from '../../storage/engines.ts';
+import { findShortages } from '../../storage/process-limits.ts';
 import { exitWith, writeJson } from '../client/output.ts';
 import { printable } from '../client/text.ts';
 import { checkFiles } from './files.ts';
+import { checkRunning } from './running.ts';
 import { readSetup, type Setup } from './setup.ts';
-import { loadShardChecks } from './shared-shards.ts';
 
 interface Switches {
   readonly offline: boolean | undefined;
@@ -47,23 +48,33 @@ async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly
   const files = await checkFiles(setup, Date.now());
   yield files.findings;
   if (offline) return;
+  const checks: (() => Promise<Finding[]>)[] = [];
   if (setup.isServer) {
+    const { settings } = setup;
+    const shortages = findShortages(settings, files.shards);
+    yield shortages.map(({ message, fix }) => new Check('machine.limits').fail(message, fix));
+    // The remaining checks could crash as the server would.
+    if (shortages.length > 0) return;
     const { checkFront, checkResources, readResources } = await import('./machine.ts');
-    yield [checkFront(setup.settings.front), ...checkResources(readResources(), setup.settings.workers)];
-    yield (await import('./disk.ts')).checkDisks(setup.settings, files.shards);
+    yield [checkFront(settings.front), ...checkResources(readResources(), settings.workers)];
+    const { findings: occupied, isFolderFree } = await checkRunning(
+      settings,
+      !files.shards.every(isSharedShard),
+    );
+    const disks = await (await import('./disk.ts')).checkDisks(settings, files.shards);
+    yield [...occupied, ...disks];
+    const mayOpenFolders = isFolderFree && !disks.some(({ status }) => status === 'fail');
+    checks.push(await (await import('./shards.ts')).loadShardChecks(files, settings, mayOpenFolders));
   }
-  const checks = await loadChecks(setup, files.shards);
+  checks.push(...(await loadChecks(setup)));
   for (const running of checks.map((check) => check())) yield running;
 }
 
 /** Loads all code first, because loading would distort the round trips of checks that have begun. */
-async function loadChecks(
-  setup: Setup,
-  shards: readonly ShardSettings[],
-): Promise<(() => Promise<Finding[]>)[]> {
+async function loadChecks(setup: Setup): Promise<(() => Promise<Finding[]>)[]> {
   const { settings, postgres, s3 } = setup;
   const { redis, kafka } = settings;
-  const checks: (() => Promise<Finding[]>)[] = [await loadShardChecks(shards, settings)];
+  const checks: (() => Promise<Finding[]>)[] = [];
   if (redis !== undefined) checks.push((await import('./redis.ts')).checkRedis.bind(null, redis));
   if (kafka !== undefined) checks.push((await import('./kafka.ts')).checkKafka.bind(null, kafka, setup));
   if (postgres !== undefined) checks.push((await import('./postgres.ts')).checkPostgres.bind(null, postgres));

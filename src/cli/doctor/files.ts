@@ -5,7 +5,12 @@ import { readCertificate } from '../../platform/config/certificate.ts';
 import { checkRegion } from '../../platform/config/places.ts';
 import { hasByteOrderMark } from '../../platform/config/secret.ts';
 import type { Settings } from '../../platform/config/settings.ts';
-import { defaultShards, readShardsFile, type ShardSettings } from '../../platform/config/shards.ts';
+import {
+  defaultShards,
+  readShardsFile,
+  type ShardSettings,
+  type ShardsFile,
+} from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
 import { validityOf } from '../../platform/secrets/validity.ts';
 import { isSharedShard } from '../../storage/engines.ts';
@@ -22,12 +27,15 @@ export interface CheckedFiles {
   readonly findings: Finding[];
   /** The shards whose settings and files are usable. */
   readonly shards: readonly ShardSettings[];
+  /** Undefined if it is unusable. */
+  readonly file: ShardsFile | undefined;
 }
 
 /** @param now ms since the epoch */
 export async function checkFiles({ settings, isServer }: Setup, now: number): Promise<CheckedFiles> {
   const findings: Finding[] = [];
-  const shards = isServer ? checkShards(settings, now, findings) : [];
+  const file = isServer ? checkShardsFile(settings, findings) : undefined;
+  const shards = checkCredentials(file?.shards ?? [], now, findings);
   const { keys, tls, kafka, clusterKey, tracesProblem } = settings;
   let callers: Callers | undefined;
   if (keys !== undefined) {
@@ -54,21 +62,27 @@ export async function checkFiles({ settings, isServer }: Setup, now: number): Pr
       new Check('files.traces').warn(tracesProblem, 'correct the OTEL_ variable, or set --traces'),
     );
   if (isServer) findings.push(...checkLimits(settings, shards, callers));
-  return { findings, shards };
+  return { findings, shards, file };
 }
 
-function checkShards({ shards: path, region }: Settings, now: number, findings: Finding[]): ShardSettings[] {
+function checkShardsFile({ shards: path, region }: Settings, findings: Finding[]): ShardsFile | undefined {
   const check = new Check('files.shards', path);
-  let shards: readonly ShardSettings[];
   try {
     const file = path === undefined ? defaultShards() : readShardsFile(path, region);
     checkRegion(region, file.places);
-    shards = file.shards;
+    findings.push(check.ok(file.shards.map(({ name, engine }) => `${name} (${engine})`).join(', ')));
+    return file;
   } catch (error) {
     findings.push(check.failed(error, 'correct --shards or the file'));
-    return [];
+    return undefined;
   }
-  findings.push(check.ok(shards.map(({ name, engine }) => `${name} (${engine})`).join(', ')));
+}
+
+function checkCredentials(
+  shards: readonly ShardSettings[],
+  now: number,
+  findings: Finding[],
+): ShardSettings[] {
   return shards.filter((shard) => {
     try {
       const { ca, cert } = maintenanceOf(shard).readCredentials?.(shard) ?? {};

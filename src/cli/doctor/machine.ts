@@ -14,6 +14,8 @@ import { MEMORY } from '../capacity/measured.ts';
 const OTHER_FILES = 1_000;
 /** An allowance for the heap and buffers of each worker after the first. */
 const WORKER_BYTES = 64 * 1024 ** 2;
+/** With less memory per thread, the process is killed before it holds many locks. */
+const IDLE_THREAD_BYTES = 48 * 1024 ** 2;
 
 export interface Resources {
   readonly openFiles: number;
@@ -114,5 +116,6 @@ function checkMemory(bytes: number, workers: number): Finding {
   const needed = MEMORY.processBytes + (workers - 1) * WORKER_BYTES;
   const message = `${formatMib(bytes)}; about ${formatMib(needed)} are needed for ${MEMORY.locks.toLocaleString('en-US')} locks with --workers ${workers}`;
   if (bytes >= needed) return check.ok(message);
-  return check.warn(message, `raise the memory limit${workers > 1 ? ', or lower --workers' : ''}`);
+  const status = bytes < (workers + 1) * IDLE_THREAD_BYTES ? 'fail' : 'warn';
+  return check[status](message, `raise the memory limit${workers > 1 ? ', or lower --workers' : ''}`);
 }

@@ -46,19 +46,10 @@ export async function openShards(
   lock: DataFolderLock,
 ): Promise<OpenedShards> {
   const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
-  const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
   try {
     for (;;) {
       try {
-        for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
-        await checkExpectedCluster(stores, shardsFile.shards, settings);
-        const cluster = await open(stores, shardsFile, settings.region);
-        await checkClusterId(cluster.id, shardsFile.shards, settings);
-        await checkNoneMissedRestore(own);
-        await checkVersions(own, log);
-        const applied = await readPlan(own);
-        const plan = planFor(shardsFile, cluster, applied, settings.region, log);
-        await checkNoneMissing(stores, cluster, applied, plan.shards, log);
+        const { cluster, plan } = await joinCluster(stores, shardsFile, settings, log);
         for (const shard of plan.shards)
           if (!stores.some(({ name }) => name === shard.name)) await openUnlisted(shard, settings.data, lock);
         await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
@@ -75,6 +66,30 @@ export async function openShards(
   } finally {
     await Promise.all(stores.map((store) => store.close()));
   }
+}
+
+/**
+ * Creates the cluster, or checks that this process fits it. `holdfast doctor` runs this as a dry run, so it
+ * must write only through `stores`.
+ * @throws ClusterMismatch, ClusterUnreachable
+ */
+export async function joinCluster(
+  stores: readonly ShardStore[],
+  shardsFile: ShardsFile,
+  settings: Settings,
+  log: Log,
+): Promise<OpenedShards> {
+  const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
+  for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
+  await checkExpectedCluster(stores, shardsFile.shards, settings);
+  const cluster = await open(stores, shardsFile, settings.region);
+  await checkClusterId(cluster.id, shardsFile.shards, settings);
+  await checkNoneMissedRestore(own);
+  await checkVersions(own, log);
+  const applied = await readPlan(own);
+  const plan = planFor(shardsFile, cluster, applied, settings.region, log);
+  await checkNoneMissing(stores, cluster, applied, plan.shards, log);
+  return { cluster, plan };
 }
 
 async function open(

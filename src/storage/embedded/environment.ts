@@ -45,7 +45,7 @@ const FORMAT = Buffer.from('holdfast 1');
 const KEY_BYTES_MAX = 1_024;
 
 /** Address space, not memory or disk. LMDB grows beyond it automatically, but remaps the file each time. */
-const MAP_BYTES = 1024 * 1024 * 1024;
+export const MAP_BYTES = 1024 * 1024 * 1024;
 
 function reserved(name: string): Buffer {
   return Buffer.concat([Buffer.of(0xff), Buffer.from(name)]);
@@ -87,19 +87,19 @@ export class Environment {
   private measuredBytes = 0;
 
   /** Opens the folder, and creates it if needed. Reuses the environment that this thread has open. */
-  static open(folder: string): Environment {
+  static open(folder: string, readOnly = false): Environment {
     const path = resolve(folder);
     const present = opened.get(path);
     if (present !== undefined) {
       present.users++;
       return present;
     }
-    const environment = new Environment(path);
+    const environment = new Environment(path, readOnly);
     opened.set(path, environment);
     return environment;
   }
 
-  private constructor(folder: string) {
+  private constructor(folder: string, readOnly: boolean) {
     this.folder = folder;
     this.disk = new DiskGuard(folder);
     const isNew = !existsSync(dataFileOf(folder));
@@ -111,6 +111,7 @@ export class Environment {
       encoding: 'binary',
       keyEncoding: 'binary',
       useVersions: true,
+      readOnly,
       maxDbs: 1,
       mapSize: MAP_BYTES,
       overlappingSync: false,

@@ -23,6 +23,7 @@ import { spawnSync } from 'node:child_process';
 import {
   closeSync,
   constants,
+  existsSync,
   fsyncSync,
   ftruncateSync,
   mkdirSync,
@@ -91,6 +92,18 @@ export function lockFolder(folder: string): FolderLock {
     throw error;
   }
   return { release: () => closeSync(descriptor) };
+}
+
+/** Fails as `lockFolder` would on an existing lock file, but writes nothing. @throws FolderLockError */
+export function checkUnlocked(folder: string): void {
+  const path = join(folder, FILE);
+  if (!existsSync(path)) return;
+  const descriptor = open(folder, path);
+  try {
+    if (!hasExlock && !flock(descriptor, path)) throw heldError(folder, path);
+  } finally {
+    closeSync(descriptor);
+  }
 }
 
 /** Returns a value that changes whenever a process locks the folder. */

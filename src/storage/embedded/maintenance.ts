@@ -1,5 +1,5 @@
 /** Backups and checks of embedded shards. */
-import { constants, existsSync } from 'node:fs';
+import { constants, existsSync, statSync, symlinkSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Copier, Maintenance } from '../maintenance/maintenance.ts';
@@ -13,6 +13,12 @@ export const EMBEDDED_MAINTENANCE: Maintenance = {
   defragment: async (_shard, _result, say) =>
     say('embedded, so it reuses its free space and needs no defragmentation. For etcd, pass --shards'),
   checkFolder: checkLmdbFolder,
+  openToRead: (name, folder, scratch) => {
+    // Even a reader creates LMDB's lock file, and the server's user might not be able to open this user's.
+    const hasData = Boolean(statSync(dataFileOf(folder), { throwIfNoEntry: false })?.size);
+    if (hasData) symlinkSync(dataFileOf(folder), dataFileOf(scratch));
+    return openEmbeddedStore({ name, folder: scratch, readOnly: hasData });
+  },
 };
 
 function openCopier(dataFolder: string, backupFolder: string): Copier {
@@ -43,8 +49,12 @@ function openCopier(dataFolder: string, backupFolder: string): Copier {
 /** Describes the data file of a shard or of the audit log. Throws if LMDB could not open it. */
 export async function checkLmdbFolder(folder: string): Promise<string> {
   lmdb();
+  if (existsSync(folder)) {
+    if (!statSync(folder).isDirectory()) throw new Error(`${folder} is not a folder`);
+    for (const path of [dataFileOf(folder), join(folder, 'lock.mdb')])
+      await access(existsSync(path) ? path : folder, constants.R_OK | constants.W_OK);
+  }
   if (!existsSync(dataFileOf(folder))) return 'none yet; the first start creates it';
-  await access(dataFileOf(folder), constants.R_OK | constants.W_OK);
   checkDataFile(folder);
   return 'its structure is intact';
 }

@@ -59,8 +59,12 @@ const CAREFUL_COMMITS = 32;
  * @throws ConfigError if the folder is damaged or contains other data; ShardError or an error of
  * `node:fs` if it cannot be used
  */
-export function openEmbeddedStore(shard: { readonly name: string; readonly folder: string }): ShardStore {
-  return new EmbeddedStore(shard.name, Environment.open(shard.folder));
+export function openEmbeddedStore(shard: {
+  readonly name: string;
+  readonly folder: string;
+  readonly readOnly?: boolean;
+}): ShardStore {
+  return new EmbeddedStore(shard.name, Environment.open(shard.folder, shard.readOnly));
 }
 
 /** A change with its keys encoded for LMDB. */

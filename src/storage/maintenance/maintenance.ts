@@ -14,6 +14,11 @@ export interface Maintenance {
   readCredentials?(shard: ShardSettings): Certificates;
   /** For an engine that is not shared: checks a shard's folder, and describes its state. Throws if it is unusable. */
   checkFolder?(folder: string): Promise<string>;
+  /**
+   * For an engine that is not shared: opens a shard that no process serves, and leaves its folder unchanged.
+   * @param scratch an empty folder, which the caller deletes after closing the store
+   */
+  openToRead?(name: string, folder: string, scratch: string): ShardStore;
   /** For a shared engine: loads the code that checks a shard's servers. */
   loadServerCheck?(): Promise<ServerCheck>;
 }

@@ -32,6 +32,8 @@ import type { Term } from '../ownership/term.ts';
 import type { ShardPositions } from './shard-positions.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
 
+type SeenSlots = Pick<SlotView, 'records' | 'moved' | 'forget'>;
+
 /** No term may begin, because the shard is halted. */
 export class ShardHalted extends ShardError {
   /** The time until the shard is served again. Undefined if an operator has to accept its data first. */
@@ -46,7 +48,7 @@ export class ShardHalted extends ShardError {
 
 export class OlderCopyDetector {
   private readonly store: ShardStore;
-  private readonly view: SlotView;
+  private readonly view: SeenSlots;
   /** The highest revision that the store is known to have had. */
   private revision = 0;
   /** Seq of the last journal entry of each living term. */
@@ -73,7 +75,7 @@ export class OlderCopyDetector {
   /** The mod revision of WAITING_KEY, and when this worker first saw it. */
   private waiting = { modRevision: 0, since: -Infinity };
 
-  constructor(store: ShardStore, view: SlotView, clock: Clock, positions: ShardPositions | undefined) {
+  constructor(store: ShardStore, view: SeenSlots, clock: Clock, positions: ShardPositions | undefined) {
     this.store = store;
     this.view = view;
     this.clock = clock;

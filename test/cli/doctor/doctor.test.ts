@@ -34,7 +34,7 @@ function keyOf(principal: string, more: object = {}): object {
 describe.concurrent('holdfast doctor', () => {
   it('passes with the defaults, prints one line per check, and leaves no file', async (context) => {
     const folder = await folderWith(context, {});
-    const { code, stdout } = await holdfast(['doctor'], folder);
+    const { code, stdout } = await holdfast(['doctor', '--port', '0'], folder);
     const [checks, summary] = stdout.split('\n\n');
     for (const line of checks.split('\n')) expect(line).toMatch(/^(ok {4}\S.*: |warn {2}\S.*: .*\. Fix: )\S/);
     for (const name of ['front', 'open-files', 'cpu', 'memory', 'folder', 'file-system', 'fsync'])

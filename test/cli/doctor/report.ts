@@ -18,7 +18,10 @@ export async function doctor(
   folder: string,
   env: Readonly<Record<string, string>> = {},
 ): Promise<Report> {
-  const { code, stdout, stderr } = await holdfast(['doctor', '--json', ...args], folder, env);
+  const { code, stdout, stderr } = await holdfast(['doctor', '--json', ...args], folder, {
+    HOLDFAST_PORT: '0',
+    ...env,
+  });
   expect(stderr).toBe('');
   const { ok, checks } = JSON.parse(stdout) as { ok: boolean; checks: Finding[] };
   expect(code).toBe(ok ? 0 : 1);

@@ -15,6 +15,9 @@ import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { saveSnapshot } from '../../../src/storage/etcd/maintenance/snapshot.ts';
 import { readSnapshot } from '../../../src/storage/etcd/maintenance/snapshot-file.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
+import { readShardsFile } from '../../../src/platform/config/shards.ts';
+import { openStore } from '../../../src/storage/open.ts';
+import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { type EtcdCluster, leaderOf, PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
 import {
   type HoldfastServer,
@@ -310,9 +313,9 @@ describe.skipIf(etcdMissing)('a shard with TLS and users', () => {
       credentials: { rootCertificate: certChain, certChain, privateKey },
       grpcOptions: { 'grpc.ssl_target_name_override': 'localhost' },
     });
-    await client
-      .put('holdfast/cluster')
-      .value(JSON.stringify({ id: '1', shard: 's0', birth: [], born: true }));
+    const file = readShardsFile(at(shardsFile('open.yaml', { endpoints: etcd.endpoints, tls })));
+    const store = openStore(file.shards[0], folder.path);
+    await openCluster([store], file, (bytes) => 'ab'.repeat(bytes)).finally(() => store.close());
     for (const [name, permission] of [['root'], ['writer', 'Readwrite'], ['reader', 'Read']] as const) {
       const role = await client.role(name).create();
       if (permission !== undefined)

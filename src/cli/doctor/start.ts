@@ -1,0 +1,121 @@
+/**
+ * Runs the code with which `holdfast serve` starts on its data, as a dry run:
+ *
+ *   join the cluster ─► open the audit log ─► look for older copies ─► load the slots
+ */
+import { statSync } from 'node:fs';
+import { AuditLog } from '../../audit/log/log.ts';
+import { joinCluster } from '../../cluster/admin/open-shards.ts';
+import { systemClock } from '../../platform/clock.ts';
+import type { Settings } from '../../platform/config/settings.ts';
+import type { ShardsFile } from '../../platform/config/shards.ts';
+import { Check, type Finding } from '../../platform/finding.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { dataFileOf } from '../../storage/embedded/data-file.ts';
+import { engineOf } from '../../storage/engines.ts';
+import { PositionFiles } from '../../storage/position-files.ts';
+import { ClusterUnreachable } from '../../storage/slots/bootstrap.ts';
+import { isServedIn, slotsInUse } from '../../storage/slots/places.ts';
+import {
+  decodeSlotRecord,
+  HALTED_KEY,
+  MOVED_PREFIX,
+  SLOT_PREFIX,
+  TERM_PREFIX,
+} from '../../storage/slots/records.ts';
+import { eachEntry, newestReader, prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { OlderCopyDetector } from '../../worker/maintenance/older-copy.ts';
+import { ShardPositions } from '../../worker/maintenance/shard-positions.ts';
+import { recover } from '../../worker/takeover/recovery.ts';
+import type { Claimed } from '../../worker/takeover/takeover.ts';
+import { DryRunStore } from './dry-run-store.ts';
+
+/** How many slots are in memory at a time. */
+const SLOTS_PER_STEP = 1_024;
+const SEE_RECOVERY = 'see the message, and docs/operating/recovery.md';
+
+const ignore = (): void => {};
+/** Other checks report what a start would warn of. */
+const NO_LOG = { debug: ignore, info: ignore, warn: ignore, error: ignore, fatal: ignore };
+
+/** @param real the stores of all shards in the file, in its order */
+export async function checkStart(
+  real: readonly ShardStore[],
+  file: ShardsFile,
+  settings: Settings,
+): Promise<Finding[]> {
+  const check = new Check('start.cluster');
+  const stores = real.map((store) => new DryRunStore(store));
+  try {
+    const { cluster, plan } = await joinCluster(stores, file, settings, NO_LOG);
+    for (const shard of plan.shards) engineOf(shard).checkSettings?.(shard);
+    await checkAuditLog(settings.audit, cluster.id);
+    const isListed = plan.shards.every(({ name }) => stores.some((store) => store.name === name));
+    if (isListed && file.places === undefined) await checkSlotRecords(stores, slotsInUse(cluster));
+  } catch (error) {
+    const causes = error instanceof ClusterUnreachable ? [...error.failures.values()] : [error];
+    return causes.map((cause) => check.failed(cause, SEE_RECOVERY));
+  }
+  const served = stores.filter((_, i) => isServedIn(file.shards[i], settings.region));
+  const positions = new ShardPositions(served, new PositionFiles(settings.data), systemClock, () => 'new');
+  const findings = [check.ok('the settings fit the data')];
+  for (const store of served) findings.push(...(await checkTakeover(store, positions)));
+  return findings;
+}
+
+async function checkAuditLog(folder: string | undefined, cluster: string): Promise<void> {
+  if (folder === undefined || !statSync(dataFileOf(folder), { throwIfNoEntry: false })?.size) return;
+  await AuditLog.check(folder, cluster);
+}
+
+async function checkSlotRecords(stores: readonly ShardStore[], expected: number): Promise<void> {
+  const slots = new Set<number>();
+  // A slot that moves can escape one pass.
+  for (let pass = 0; pass < 2 && slots.size < expected; pass++) {
+    for (const store of stores) {
+      if (await isHalted(store)) return;
+      for (const prefix of [SLOT_PREFIX, MOVED_PREFIX])
+        await eachEntry(
+          store,
+          prefix,
+          { keysOnly: true },
+          ({ key }) => void slots.add(Number(key.slice(prefix.length))),
+        );
+    }
+  }
+  if (slots.size < expected) throw new Error(`${expected - slots.size} of ${expected} slots are in no shard`);
+}
+
+async function checkTakeover(store: ShardStore, positions: ShardPositions): Promise<Finding[]> {
+  const check = new Check('start.shard', store.name);
+  try {
+    // The check of the shard's data has reported it.
+    if (await isHalted(store)) return [];
+    const view = { records: new Map(), moved: new Map(), forget: ignore };
+    await new OlderCopyDetector(store, view, systemClock, positions).checkBeforeTerm();
+    // Owners delete journals while they are being read.
+    const terms = await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 });
+    if (terms.entries.length > 0) return [check.ok('not an older copy, and in use')];
+    await loadSlots(store);
+    return [check.ok('not an older copy, and its locks can be loaded')];
+  } catch (error) {
+    return [check.fail(`would not be served: ${(error as Error).message}`, SEE_RECOVERY)];
+  }
+}
+
+async function isHalted(store: ShardStore): Promise<boolean> {
+  return (await store.get(HALTED_KEY)) !== undefined;
+}
+
+async function loadSlots(store: ShardStore): Promise<void> {
+  const slots: Claimed[] = [];
+  await eachEntry(store, SLOT_PREFIX, {}, ({ key, value }) => {
+    slots.push({
+      slot: Number(key.slice(SLOT_PREFIX.length)),
+      record: decodeSlotRecord(value),
+      direct: false,
+    });
+  });
+  const successor = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => systemClock.now() };
+  while (slots.length > 0) await recover(newestReader(store), slots.splice(0, SLOTS_PER_STEP), successor);
+}
