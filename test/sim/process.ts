@@ -282,6 +282,8 @@ export class SimProcess implements Station {
       counters,
       requestTimeoutMs,
       hasTrail: true,
+      // No connection has this number, so updates for the cache are dropped. Cached reads come from memory.
+      cacheConnection: 2 ** 30,
       randomHex: (bytes) => random.hex(bytes),
       emit: (message) => this.emit(index, message),
       onProgress: () => void this.workers[index].progress++,

@@ -4,7 +4,7 @@
  */
 import type { BatchResponder, OpenRequest } from '../../../src/api/multi-step/coordination.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
-import { type Claim, SIDE_PREFIX } from '../checks/history.ts';
+import { type Claim, PLAIN, SIDE_PREFIX } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 import type { SimProcess } from '../process.ts';
 import type { Client, Submission } from './client.ts';
@@ -12,6 +12,8 @@ import { fillOp, readReply, type Reply } from './request.ts';
 
 const NAMES = Array.from({ length: 8 }, (_, i) => `${SIDE_PREFIX}${i}`);
 const TTL_MS = 2_000;
+/** Half of the locks have one, so that checkpoints and handovers meet delays. */
+const LOCK_DELAY_MS = 1_000;
 const EVERY_MS = 250;
 /** This long after the last request, every claim has ended. */
 const REST_MS = 4 * TTL_MS;
@@ -135,5 +137,6 @@ export class SideLoad {
 }
 
 function acquireOf(claim: Claim): Submission {
-  return { op: 'acquire', name: claim.name, claim, ttlMs: TTL_MS };
+  const target = { ...PLAIN, lockDelayMs: NAMES.indexOf(claim.name) % 2 === 0 ? 0 : LOCK_DELAY_MS };
+  return { op: 'acquire', name: claim.name, claim, ttlMs: TTL_MS, target };
 }

@@ -98,6 +98,8 @@ export class JournalState {
   private readonly rows = new Map<string, Row>();
   /** The open entries of `stubs`, by slot and number. */
   private readonly openStubs = new Map<string, JournalState['stubs'][number]>();
+  /** The stubs of confirmed batches, by slot and number. */
+  private readonly confirmed = new Set<string>();
 
   constructor(complain: (rule: Rule, text: string) => void) {
     this.complain = complain;
@@ -149,6 +151,7 @@ export class JournalState {
       case 'closed':
         return this.closed(effect, by);
       case 'confirmed':
+        this.confirmed.add(key);
         return this.endStub(effect, by);
       case 'joined':
         if (!this.openStubs.has(key)) this.lacks(effect);
@@ -300,6 +303,8 @@ export class JournalState {
     row.grant!.reason = reason;
     lock.holders.delete(row);
     this.rows.delete(`${lock.slot} ${number}`);
+    // Nobody has relied on a claim whose batch was never confirmed.
+    if (row.batch !== 0 && !this.confirmed.has(`${lock.slot} ${row.batch}`)) return;
     if (lockDelayMs > 0 && reason !== 'released') lock.delay = { number, ms: lockDelayMs, since: at };
   }
 
