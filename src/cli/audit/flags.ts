@@ -3,6 +3,7 @@ import { type Command, Option } from 'commander';
 import { parseAddress } from '../../platform/config/urls/address.ts';
 import { absolutePath } from '../../platform/config/path.ts';
 import { ConfigError, shown } from '../../platform/config/error.ts';
+import { LOG_LEVELS } from '../../platform/config/log-level.ts';
 import { BROKERS, parseBrokers } from '../../platform/config/kafka.ts';
 import { checkPostgresUrl, POSTGRES_URL } from '../../platform/config/urls/postgres-url.ts';
 import { parseS3Location, S3_URL, type S3Location } from '../../platform/config/urls/s3-url.ts';
@@ -118,7 +119,9 @@ interface StoreOptions {
 }
 
 interface SinkOptions
-  extends StoreOptions, Pick<SinkFlags, 'kafkaCa' | 'kafkaLogin' | 'kafkaCert' | 'kafkaKey' | 'log'> {
+  extends
+    StoreOptions,
+    Pick<SinkFlags, 'kafkaCa' | 'kafkaLogin' | 'kafkaCert' | 'kafkaKey' | 'log' | 'logLevel'> {
   readonly kafka?: string;
   readonly metrics?: string;
 }
@@ -153,6 +156,12 @@ function addSink(audit: Command): void {
       )
       .addOption(
         new Option('--log <form>', 'log format').choices(['pretty', 'json', 'ecs']).default('pretty'),
+      )
+      .addOption(
+        new Option('--log-level <level>', 'lowest level to log')
+          .choices(LOG_LEVELS)
+          .env(environmentName('log-level'))
+          .default('info'),
       ),
   ).action(async (options: SinkOptions) => {
     const kafka = parseBrokers(options.kafka ?? '');

@@ -11,6 +11,7 @@ import type { Report } from '../../audit/stage.ts';
 import { runSink } from '../../audit/archive/sink.ts';
 import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import type { LogLevel } from '../../platform/config/log-level.ts';
 import { type LogFormat, openLog } from '../../platform/log.ts';
 import { CommandError, Exit } from '../exit.ts';
 
@@ -24,11 +25,12 @@ export interface SinkFlags {
   readonly s3: S3Location | undefined;
   readonly metrics: HostAndPort | undefined;
   readonly log: LogFormat;
+  readonly logLevel: LogLevel;
 }
 
 /** @throws ConfigError, CommandError */
 export async function sink(flags: SinkFlags): Promise<void> {
-  const log = openLog(flags.log);
+  const log = openLog(flags.log, flags.logLevel);
   const report: Report = (level, message, fields) => log[level](fields, message);
   const stop = new AbortController();
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
