@@ -198,13 +198,45 @@ def test_async_blocks_of_one_task_release_their_own_claims(service: Service) -> 
     asyncio.run(main())
 
 
-def test_direct_calls_work_but_must_not_overlap(client: Holdfast, service: Service) -> None:
+def test_blocks_of_a_wrapper_class_overlap_and_release_their_own_claims(client: Holdfast) -> None:
+    context = client.lock("a", limit=2)
+
+    class Wrapper:
+        def __enter__(self) -> Lock:
+            return context.__enter__()
+
+        def __exit__(self, *_details: object) -> None:
+            context.__exit__(None, None, None)
+
+    def block() -> Iterator[Lock]:
+        with Wrapper() as lock:
+            yield lock
+
+    blocks = [block(), block()]
+    first, second = map(next, blocks)
+    next(blocks[0], None)
+    assert first.remaining() == 0 < second.remaining()
+    next(blocks[1], None)
+    assert second.remaining() == 0
+
+
+def test_calls_that_cannot_be_paired_release_with_the_last_exit(client: Holdfast) -> None:
+    context = client.lock("a", limit=2)
+    leave = partial(context.__exit__, None, None, None)
+    jobs: list[Any] = [context.__enter__, context.__enter__, leave]
+    first, second, _ = (job() for job in jobs)
+    assert min(first.remaining(), second.remaining()) > 0
+    leave()
+    assert first.remaining() == second.remaining() == 0
+
+
+def test_direct_calls_nest(client: Holdfast) -> None:
     context = client.lock("a", limit=2)
     assert hasattr(context, "__exit__")
     first = context.__enter__()
-    with pytest.raises(RuntimeError, match="for each use"):
-        context.__enter__()
-    assert service.next("release")["lockToken"] != first.lock_token
+    second = context.__enter__()
+    context.__exit__(None, None, None)
+    assert second.remaining() == 0
     with context:
         pass
     first.assert_held()

@@ -146,7 +146,8 @@ async def _leave(
     entry: Entry, context: Blocks[H], kind: object, error: BaseException | None, traceback: object
 ) -> None:
     entry.is_left = True
-    await context._take(entry).__aexit__(kind, error, traceback)
+    for held in context._take(entry):
+        await held.__aexit__(kind, error, traceback)
 
 
 class AsyncLockContext(Blocks[H]):
@@ -162,7 +163,7 @@ class AsyncLockContext(Blocks[H]):
             held: H = await self._acquire_for(entry)
             entry.held = await held.__aenter__()
             if looked_up is None:
-                self._enter_directly(entry)
+                self._direct.enter(entry)
         except BaseException:
             entry.is_left = True
             raise

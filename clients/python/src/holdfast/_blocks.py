@@ -17,6 +17,8 @@ from functools import partial
 from types import FrameType
 from typing import Any, Generic, TypeVar
 
+from ._direct_calls import DirectCalls
+
 H = TypeVar("H")
 
 
@@ -69,8 +71,7 @@ class Blocks(Generic[H]):
     def __init__(self, acquire: Callable[..., Any], *, takes_entry: bool = False) -> None:
         self._acquire = acquire
         self._takes_entry = takes_entry
-        # The one block that was entered by a direct call of `__enter__`. A dict has an atomic insert.
-        self._direct: dict[None, Entry] = {}
+        self._direct: DirectCalls[Entry] = DirectCalls()
 
     def _looked_up(self, frame: FrameType | None) -> Entry | None:
         """Returns the entry of the statement that called `frame`."""
@@ -80,20 +81,12 @@ class Blocks(Generic[H]):
     def _acquire_for(self, entry: Entry) -> Any:
         return self._acquire(_entry=entry) if self._takes_entry else self._acquire()
 
-    def _enter_directly(self, entry: Entry) -> None:
-        if self._direct.setdefault(None, entry) is not entry:
-            raise RuntimeError(
-                "This lock object is in use, and a direct call of __exit__ could not tell which claim to "
-                "release. Use a with statement or ExitStack, or call client.lock() for each use"
-            )
-
-    def _take(self, entry: Entry) -> H:
-        if entry.held is None:
-            entry = self._direct.pop(None, entry)
-        if entry.held is None:
-            raise RuntimeError("This lock object was left without being entered")
-        entry.is_left = True
-        held: H = entry.held
-        # The claims refer to the entry, and a cycle would wait for the garbage collector.
-        entry.held = None
+    def _take(self, entry: Entry) -> list[H]:
+        """Returns what the block that ends must release."""
+        held: list[H] = []
+        for ended in self._direct.exit() if entry.held is None else [entry]:
+            ended.is_left = True
+            held.append(ended.held)
+            # The claims refer to the entry, and a cycle would wait for the garbage collector.
+            ended.held = None
         return held

@@ -109,7 +109,8 @@ def _leave(
     entry: Entry, context: Blocks[H], kind: object, error: BaseException | None, traceback: object
 ) -> None:
     entry.is_left = True
-    context._take(entry).__exit__(kind, error, traceback)
+    for held in context._take(entry):
+        held.__exit__(kind, error, traceback)
 
 
 class LockContext(Blocks[H]):
@@ -125,7 +126,7 @@ class LockContext(Blocks[H]):
             held: H = self._acquire_for(entry)
             entry.held = held
             if looked_up is None:
-                self._enter_directly(entry)
+                self._direct.enter(entry)
         except BaseException:
             entry.is_left = True
             raise
