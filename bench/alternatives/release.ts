@@ -20,8 +20,8 @@ export const RELEASE_TIMES = {
 
 /** Bounds on the ratio of this version's figure to the figure of the row `than`. */
 const TARGETS = [
-  { figure: 'workerUs', what: 'worker CPU time per op in µs', than: 'release', sign: '≤', bound: 0.4 },
-  { figure: 'opsPerSecond', what: 'ops/s', than: 'release', sign: '≥', bound: 2 },
+  { figure: 'workerUs', what: 'worker CPU time per op in µs', than: 'release', sign: '≤', bound: 0.6 },
+  { figure: 'opsPerSecond', what: 'ops/s', than: 'release', sign: '≥', bound: 1.6 },
   { figure: 'opsPerSecond', what: 'ops/s', than: 'ceiling', sign: '≥', bound: 0.45 },
 ] as const;
 

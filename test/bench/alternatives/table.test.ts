@@ -115,10 +115,10 @@ test("this version is compared with the release by rate and by the worker's CPU 
     ...runs('holdfast', [rate], { saturated: [measured(rate, { workerCores })] }),
     peer: AGAINST_RELEASE.find((one) => one.key === key)!,
   });
-  const all = [of('holdfast', 500_000, 0.5), of('release', 300_000, 0.9), of('ceiling', 1_000_000)];
+  const all = [of('holdfast', 500_000, 0.5), of('release', 400_000, 1.2), of('ceiling', 1_000_000)];
   expect(releaseVerdicts(figuresOf(all, REFERENCE))).toEqual([
-    'met     worker CPU time per op in µs ≤ 0.4 × release: 0.33 × (1.00 and 3.00)',
-    'MISSED  ops/s ≥ 2 × release: 1.67 × (500000 and 300000)',
+    'met     worker CPU time per op in µs ≤ 0.6 × release: 0.33 × (1.00 and 3.00)',
+    'MISSED  ops/s ≥ 1.6 × release: 1.25 × (500000 and 400000)',
     'met     ops/s ≥ 0.45 × ceiling: 0.50 × (500000 and 1000000)',
   ]);
   expect(releaseVerdicts(figuresOf(all.slice(0, 2), REFERENCE))[2]).toMatch(/^not judged/);
