@@ -17,7 +17,6 @@ import { isFree } from './servers/ports.ts';
 import { MAIN, runProcesses, shellLine, tlsFlags } from './processes.ts';
 import { startLocalObservers } from './observe/local-observers.ts';
 import type { Say } from './programs/provide.ts';
-import { runService } from '../serve.ts';
 
 export interface UpOptions {
   /** By default the number that the folder already has, or 2 for a new folder. */
@@ -54,6 +53,8 @@ export async function runUp(options: UpOptions): Promise<void> {
   };
   const tls = options.tls ? await localTls(resolve(options.data, 'tls'), Date.now()) : undefined;
   if (options.processes !== undefined) return runUpWithProcesses(options, options.processes, own, tls);
+  // A static import would split the bundle of `holdfast serve` into more files.
+  const { runService } = await import('../serve.ts');
   const { port } = readSettings(own);
   const local = await observed(options, await startServers(options), [port], tls);
   const certificate = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key };

@@ -12,7 +12,9 @@ import { isSharedShard } from '../../storage/engines.ts';
 import { findShortages } from '../../storage/process-limits.ts';
 import { exitWith, writeJson } from '../client/output.ts';
 import { printable } from '../client/text.ts';
+import { checkDisks } from './disk.ts';
 import { checkFiles } from './files.ts';
+import { checkFront, checkResources, readResources } from './machine.ts';
 import { checkRunning } from './running.ts';
 import { readSetup, type Setup } from './setup.ts';
 
@@ -55,13 +57,12 @@ async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly
     yield shortages.map(({ message, fix }) => new Check('machine.limits').fail(message, fix));
     // The remaining checks could crash as the server would.
     if (shortages.length > 0) return;
-    const { checkFront, checkResources, readResources } = await import('./machine.ts');
     yield [checkFront(settings.front), ...checkResources(readResources(), settings.workers)];
     const { findings: occupied, isFolderFree } = await checkRunning(
       settings,
       !files.shards.every(isSharedShard),
     );
-    const disks = await (await import('./disk.ts')).checkDisks(settings, files.shards);
+    const disks = await checkDisks(settings, files.shards);
     yield [...occupied, ...disks];
     const mayOpenFolders = isFolderFree && !disks.some(({ status }) => status === 'fail');
     checks.push(await (await import('./shards.ts')).loadShardChecks(files, settings, mayOpenFolders));

@@ -19,6 +19,8 @@ export interface Maintenance {
    * @param scratch an empty folder, which the caller deletes after closing the store
    */
   openToRead?(name: string, folder: string, scratch: string): ShardStore;
+  /** For a shared engine: the keys in a backup's file, with their mod revisions. Throws if it is damaged. */
+  readCopyKeys?(path: string): ReadonlyMap<string, number>;
   /** For a shared engine: loads the code that checks a shard's servers. */
   loadServerCheck?(): Promise<ServerCheck>;
 }

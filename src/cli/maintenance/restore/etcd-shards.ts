@@ -1,7 +1,7 @@
 /** Checks the etcd shards before a restore. Only `etcdutl`, on each member's machine, can load a snapshot. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { LIMITS } from '../../../platform/limits.ts';
-import { readSnapshot } from '../../../storage/etcd/maintenance/snapshot-file.ts';
+import { maintenanceOf } from '../../../storage/maintenance/engines.ts';
 import { WAITING_KEY } from '../../../storage/slots/halt.ts';
 import {
   decodeHalted,
@@ -14,6 +14,7 @@ import {
 import { eachEntry, type KeyValue, type ShardStore } from '../../../storage/store.ts';
 import { shellLine } from '../../dev/processes.ts';
 import { CommandError, Exit } from '../../exit.ts';
+import type { SavedShard } from '../manifest.ts';
 
 /** The data folder in deploy/systemd/holdfast-etcd.service. */
 const ETCD_FOLDER = '/var/lib/holdfast-etcd';
@@ -46,11 +47,11 @@ export async function checkUnused(store: ShardStore): Promise<void> {
  * the command halted it. Its revision can't tell, because expiring leases and `--bump-revision` raise it.
  * @throws CommandError, ShardError
  */
-export async function hasSnapshot(store: ShardStore, path: string, sha256: string): Promise<boolean> {
+export async function hasSnapshot(store: ShardStore, path: string, shard: SavedShard): Promise<boolean> {
   const halted = await store.get(HALTED_KEY);
-  if (halted !== undefined && decodeHalted(halted.value).backup === sha256) return true;
+  if (halted !== undefined && decodeHalted(halted.value).backup === shard.sha256) return true;
   const prefixes = [SLOT_PREFIX, JOURNAL_PREFIX];
-  const saved = keysOf(path).filter(([key]) => prefixes.some((prefix) => key.startsWith(prefix)));
+  const saved = keysOf(shard, path).filter(([key]) => prefixes.some((prefix) => key.startsWith(prefix)));
   const found = new Map<string, number>();
   for (const prefix of prefixes)
     await eachEntry(
@@ -62,9 +63,9 @@ export async function hasSnapshot(store: ShardStore, path: string, sha256: strin
   return found.size === saved.length && saved.every(([key, modRevision]) => found.get(key) === modRevision);
 }
 
-function keysOf(path: string): [string, number][] {
+function keysOf(shard: SavedShard, path: string): [string, number][] {
   try {
-    return [...readSnapshot(path).keys];
+    return [...maintenanceOf(shard).readCopyKeys!(path)];
   } catch (error) {
     throw new CommandError(Exit.dataError, (error as Error).message, { cause: error });
   }

@@ -167,7 +167,7 @@ class Restorer {
     const shards = [...targets.shards];
     for (const { name, engine } of manifest.shards) {
       const listed = shards.find((shard) => shard.name === name);
-      if (listed === undefined && engine === 'embedded')
+      if (listed === undefined && !isSharedShard({ engine }))
         shards.push({ name, engine, endpoints: [], weight: 0 });
       else if (listed !== undefined && listed.engine !== engine)
         throw new CommandError(
@@ -207,7 +207,7 @@ class Restorer {
       await checkUnused(store);
       const found = await this.identify(shard, store);
       if (saved === undefined || found.problem !== undefined) return found;
-      if (await hasSnapshot(store, join(this.backup, saved.file), saved.sha256)) return found;
+      if (await hasSnapshot(store, join(this.backup, saved.file), saved)) return found;
       return { ...found, problem: 'has older or newer data than this backup' };
     } catch (error) {
       if (!(error instanceof ShardError)) throw error;

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
 import type { Maintenance } from '../../maintenance/maintenance.ts';
 import { readAccess } from '../grpc/credentials.ts';
+import { readSnapshot } from './snapshot-file.ts';
 
 /** A snapshot, as `etcdutl snapshot restore` reads it. */
 const fileOf = ({ name }: ShardSettings): string => `${name}.db`;
@@ -26,6 +27,8 @@ export const ETCD_MAINTENANCE: Maintenance = {
     const { ca, cert } = access.certificates();
     return { ca: ca?.toString(), cert: cert?.toString() };
   },
+
+  readCopyKeys: (path) => readSnapshot(path).keys,
 
   loadServerCheck: async () => (await import('./check-shard.ts')).checkShard,
 };
