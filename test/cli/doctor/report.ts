@@ -18,8 +18,10 @@ export async function doctor(
   folder: string,
   env: Readonly<Record<string, string>> = {},
 ): Promise<Report> {
+  // A port would turn the settings of a sink into those of a server.
+  const isSink = (args.includes('--postgres') || args.includes('--s3')) && !args.includes('--data');
   const { code, stdout, stderr } = await holdfast(['doctor', '--json', ...args], folder, {
-    HOLDFAST_PORT: '0',
+    ...(!isSink && { HOLDFAST_PORT: '0' }),
     ...env,
   });
   expect(stderr).toBe('');
