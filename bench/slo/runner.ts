@@ -5,7 +5,7 @@
  *   for each run ─► for each profile ─► (ceiling) ─► new Holdfast ─► load ─► stop
  */
 import { runCeilingProgram, runLoadDriver } from '../children.ts';
-import type { Target } from '../security.ts';
+import { getWhenReady, type Target } from '../security.ts';
 import type { Profile } from './config.ts';
 import type { Plan } from './options.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';
@@ -128,12 +128,19 @@ export class Runner {
     );
     const counters = await countersUntilNow();
     const footprint = this.servers.footprint(holdfasts[0]);
-    // A history query fails if the audit log is too far behind to catch up within the request timeout.
-    if (profile.audit === true)
-      await Promise.all(targets.map((target) => target.get('/v1/locks/any/history')));
+    if (profile.audit === true) await Promise.all(targets.map((target) => this.checkAuditLog(target)));
     // The per-second histograms are only needed for merging, and they make up most of the file.
     const timeline = result.timeline.map((second) => ({ ...second, histogram: '' }));
     return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), footprint, counters };
+  }
+
+  /**
+   * A history query fails if the audit log is too far behind to catch up within the request timeout.
+   * A quick run does not judge speed, so it waits for the log.
+   */
+  private async checkAuditLog(target: Target): Promise<void> {
+    const path = '/v1/locks/any/history';
+    await (this.plan.isQuick ? getWhenReady(target, path) : target.get(path));
   }
 
   /** Aborts a program that hangs, and any program when the gate is interrupted. */

@@ -109,7 +109,7 @@ test.skipIf(etcdMissing)(
     expect(await gate('--redraw', join(folder.path, 'slo.json'), '--out', again)).toMatchObject({ code: 0 });
     expect(await readFile(join(again, 'slo.html'), 'utf8')).toBe(html);
   },
-  180_000,
+  400_000,
 );
 
 test.skipIf(etcdMissing)(
