@@ -12,7 +12,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { command, oneAtATime, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
+import { aptInstall } from '../../src/cli/dev/programs/apt.ts';
+import { oneAtATime, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
 import { Unavailable } from './alternative.ts';
 
 const READY_MS = 60_000;
@@ -98,9 +99,9 @@ export async function providePackage(name: string, isThere: () => Promise<boolea
     async () => {
       if (await isThere()) return undefined;
       printToStderr(`installing the package ${name}`);
-      return (
-        (await command('apt-get', ['update'])) ??
-        command('apt-get', ['install', '-y', '--no-install-recommends', name])
+      return aptInstall(name).then(
+        () => undefined,
+        (error: Error) => error.message,
       );
     },
   );

@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { Redis } from 'ioredis';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { command, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
+import { aptInstall } from '../../src/cli/dev/programs/apt.ts';
+import { printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
 
 const PROGRAM = 'redis-server';
 
@@ -37,9 +38,7 @@ export async function startRedis(folder: string, appendfsync: 'always' | 'everys
 async function provideRedis(): Promise<void> {
   if (await works(PROGRAM, ['--version'])) return;
   printToStderr('installing the package redis-server');
-  const failed =
-    (await command('apt-get', ['update'])) ?? (await command('apt-get', ['install', '-y', PROGRAM]));
-  if (failed !== undefined) throw new Error(`redis-server could not be installed: ${failed}`);
+  await aptInstall(PROGRAM);
 }
 
 async function untilReady(port: number, child: ChildProcess): Promise<void> {

@@ -4,7 +4,8 @@ import { cp, readdir, readFile } from 'node:fs/promises';
 import { delimiter, dirname, join, relative, sep } from 'node:path';
 import { mustRun, works } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, printsVersion, provide } from '../../../src/cli/dev/programs/provisioner.ts';
-import { aptInstall, cachedInPlace, installed, requireJava } from '../../../src/cli/dev/programs/sources.ts';
+import { aptInstall } from '../../../src/cli/dev/programs/apt.ts';
+import { cachedInPlace, installed, requireJava } from '../../../src/cli/dev/programs/sources.ts';
 import { ROOT } from '../holdfast.ts';
 
 export const JAVA_DRIVER = 'test/clients/drivers/java';

@@ -8,7 +8,8 @@ import {
   type Program,
   type Source,
 } from '../../../src/cli/dev/programs/provisioner.ts';
-import { aptInstall, condaForge, debian, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
+import { aptInstall } from '../../../src/cli/dev/programs/apt.ts';
+import { condaForge, debian, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
 import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
 
 /** For programs whose version does not matter, as long as `--version` succeeds. */

@@ -8,6 +8,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { aptGet } from './apt.ts';
 import { mustRun, oneAtATime, works, type Say } from './provide.ts';
 
 const run = promisify(execFile);
@@ -28,12 +29,12 @@ export async function unpackPackage({ name, program, target }: PackageRequest, s
   await oneAtATime(`${target}.lock`, `unpacking the package ${name}`, say, async () => {
     if (existsSync(target)) return;
     // A new machine has no package lists, and only root can fetch them.
-    if (process.getuid?.() === 0) await mustRun('apt-get', ['update']);
+    if (process.getuid?.() === 0) await aptGet(['update']);
     const packages = await missingPackages(name);
     say(`unpacking the packages ${packages.join(', ')} into ${folder}: nothing is installed`);
     const work = await mkdtemp(join(folder, 'unpack-'));
     try {
-      await mustRun('apt-get', ['download', ...packages], work);
+      await aptGet(['download', ...packages], work);
       for (const file of await readdir(work)) {
         if (file.endsWith('.deb')) await mustRun('dpkg', ['-x', file, 'root'], work);
       }

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { aptInstall } from './apt.ts';
 import { unpackPackage } from './debian-package.ts';
 import { cacheFolder, mustRun, works, type Say } from './provide.ts';
 import type { Source } from './provisioner.ts';
@@ -168,12 +169,6 @@ export async function requireJava(tool: 'java' | 'mvn', flag: string): Promise<v
   if (await works(tool, [flag])) return;
   if (process.env['CI'] === 'true') return aptInstall('default-jre-headless', 'maven');
   throw new Error(`${tool} is not in PATH: install default-jre-headless and maven`);
-}
-
-/** Installs packages on the system. */
-export async function aptInstall(...packages: string[]): Promise<void> {
-  await mustRun('apt-get', ['update']);
-  await mustRun('apt-get', ['install', '-y', '--no-install-recommends', ...packages]);
 }
 
 async function requireTool(tool: string, flag: string): Promise<void> {
