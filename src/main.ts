@@ -27,7 +27,7 @@ import { Authenticator } from './api/auth/auth.ts';
 import { SlotDemand } from './api/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontNetwork } from './api/front.ts';
 import { HostCheck } from './api/auth/host-check.ts';
-import { Outages } from './api/health/outages.ts';
+import { Outages } from './cluster/routing/outages.ts';
 import { Overload } from './api/admission/overload.ts';
 import { ServerSecrets } from './api/reload.ts';
 import { chooseListener } from './api/server/choose-listener.ts';

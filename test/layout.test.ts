@@ -7,6 +7,7 @@ import {
   FORBIDDEN_FOLDERS,
   FORBIDDEN_TEXT,
   FUNCTION_LINES_MAX,
+  LAYERS,
   MAY_IMPORT,
   PROGRAM_COMMAND,
   PROGRAMS_MAY_IMPORT,
@@ -38,6 +39,14 @@ function rowsOf(path: string): string[] {
 
 function moduleOf(path: string): string | undefined {
   return rowsOf(path).find((name) => name in MAY_IMPORT);
+}
+
+/** Returns the entries of `table` that point to a higher layer, or name a part that has no layer. */
+function upwardRules(table: typeof MAY_IMPORT): string[] {
+  const depthOf = (module: string): number => LAYERS.indexOf(module.split('/')[0]);
+  return Object.entries(table).flatMap(([from, allowed]) =>
+    allowed.filter((to) => depthOf(from) < 0 || depthOf(to) < depthOf(from)).map((to) => `${from} → ${to}`),
+  );
 }
 
 /** Imports that the table does not allow, as "file → file". */
@@ -177,6 +186,7 @@ describe('the tree', () => {
   });
 
   it('imports in one direction', () => {
+    expect(upwardRules(MAY_IMPORT)).toEqual([]);
     expect(wrongImports(OURS)).toEqual([]);
   });
 
@@ -261,6 +271,11 @@ describe('its rules can fail', () => {
     ['src/unlisted/file.ts', "import { LIMITS } from '../platform/limits.ts';", 1],
   ])('direction: %s %s', (path, text, wrong) => {
     expect(wrongImports([source(path, text)])).toHaveLength(wrong);
+  });
+
+  it('a rule that allows an upward import', () => {
+    const table = { 'storage/slots': ['platform', 'storage', 'worker/channel'], unlisted: ['api'] };
+    expect(upwardRules(table)).toEqual(['storage/slots → worker/channel', 'unlisted → api']);
   });
 
   it('cycles', () => {

@@ -39,7 +39,7 @@ import type { HostCheck } from './auth/host-check.ts';
 import { dispatchWorkerMessage, type WorkerMessageReceivers } from './worker-messages.ts';
 import type { Listener } from './server/listener.ts';
 import { InboundPeers, PeerSocket } from './sockets/peer-socket.ts';
-import type { Outages } from './health/outages.ts';
+import type { Outages } from '../cluster/routing/outages.ts';
 import type { Overload } from './admission/overload.ts';
 import { type OtherProcess, otherProcesses, ReachabilityByPlace } from './health/reachability.ts';
 import { SilentProcesses } from './health/silent-processes.ts';

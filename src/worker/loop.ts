@@ -37,7 +37,7 @@ import { NOT_SERVED, ServedSlots } from './fast-path/served-slots.ts';
 import type { WorkerHost } from './worker-host.ts';
 import { Quotas } from './quotas.ts';
 import { ShardWorker } from './shard-worker.ts';
-import { WorkerTtls } from '../cluster/longest-ttl/worker-tracker.ts';
+import { WorkerTtls } from './maintenance/worker-ttls.ts';
 import type { ShardPositions } from './maintenance/shard-positions.ts';
 import { UsageExchange } from './maintenance/usage-exchange.ts';
 

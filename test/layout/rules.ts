@@ -1,17 +1,27 @@
-/**
- * The rules that test/layout.test.ts checks. To make an exception, change the
- * rule here and give the reason in docs/internals/decisions.md.
- */
+/** The rules that test/layout.test.ts checks. */
+
+/** The parts of src/, from top to bottom. No file imports from a part above its own, not even a type. */
+export const LAYERS: readonly string[] = [
+  'cli',
+  'main',
+  'api',
+  'audit',
+  'cluster',
+  'worker',
+  'storage',
+  'lock',
+  'protocol',
+  'platform',
+  'console',
+  'client',
+];
 
 /** These modules do no I/O and read no clock, so pure code may import them. */
 const PURE_PLATFORM = ['platform/byte-ranges', 'platform/errors', 'platform/limits', 'platform/op'];
 
 /**
- * What each module of src/ may import besides its own files. A module is a folder or a file that
- * has a row here, and a file belongs to the most specific module that contains it.
- *
- * api → cluster → worker/pool → worker/channel ← worker → lock and storage.
- * Everything else is connected by main.ts and by the entry points of the threads.
+ * Narrows LAYERS: what each module of src/ may import besides its own files. A module is a folder or a
+ * file that has a row here, and a file belongs to the most specific module that contains it.
  */
 export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   platform: PURE_PLATFORM,
@@ -25,21 +35,12 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 
   // The interface, the key schema that is built on it, and the engines behind it.
   'storage/store': [],
-  'storage/slots': ['cluster/longest-ttl/records', 'platform', 'storage/store'],
-  // Compares the records in the shards with the files in the data folder.
-  'storage/expected-cluster': ['platform', 'storage'],
-  storage: [
-    'platform',
-    'storage/slots/positions',
-    'storage/slots/restore-mark',
-    'storage/store',
-    'worker/channel/messages',
-  ],
+  'storage/slots': ['platform', 'storage/store'],
+  storage: ['platform', 'storage'],
 
   // A worker uses storage only through its interface. The thread's entry point opens the engines.
   'worker/thread': ['platform', 'storage', 'worker'],
   worker: [
-    'cluster/longest-ttl',
     'lock',
     'platform',
     'protocol',
@@ -52,31 +53,9 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'worker/channel': ['platform', 'protocol', 'storage/outage', 'storage/slots'],
   'worker/pool': ['platform', 'worker/channel'],
 
-  'cluster/routing': [
-    'cluster/longest-ttl/gate',
-    'platform',
-    'storage/slots',
-    'worker/channel',
-    'worker/pool',
-  ],
+  'cluster/routing': ['platform', 'storage/outage', 'storage/slots', 'worker/channel', 'worker/pool'],
   'cluster/peers': ['cluster/routing/forwarding/forwarder', 'platform', 'protocol', 'worker/channel'],
-  'cluster/longest-ttl': [
-    'platform',
-    'storage/slots',
-    'storage/store',
-    'worker/channel',
-    'worker/shard-report',
-  ],
-  'cluster/admin': [
-    'api/health/outages',
-    'cluster',
-    'platform',
-    'storage',
-    'worker/channel',
-    // A restored shard has no workers that could rewrite its slots.
-    'lock/journal/checkpoint',
-    'worker/takeover/recovery',
-  ],
+  'cluster/admin': ['cluster', 'lock/journal', 'platform', 'storage', 'worker/channel', 'worker/takeover'],
 
   api: [
     'audit/query',
@@ -108,20 +87,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   // Loaded only for `holdfast shards`, which must read a shards file as the server does.
   'cli/client/shards': ['cli', 'client', 'platform/config/error', 'platform/config/shards'],
   // Checks each system with the code that the server uses for it.
-  'cli/doctor': [
-    'api/cache/entries',
-    'api/cache/redis-link',
-    'api/server/listener',
-    'api/server/load-uws',
-    'audit',
-    'cli',
-    'cluster/admin/open-shards',
-    'cluster/peers/own-identity',
-    'platform',
-    'storage',
-    'worker/maintenance',
-    'worker/takeover',
-  ],
+  'cli/doctor': ['api', 'audit', 'cli', 'cluster', 'platform', 'storage', 'worker'],
   // Accepts shards with the server's code, while no server runs.
   'cli/maintenance/restore': ['cli', 'cluster/admin', 'platform', 'storage'],
   cli: ['audit', 'cli', 'client', 'lock/journal/codec', 'lock/journal/dump', 'main', 'platform', 'storage'],

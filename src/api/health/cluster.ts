@@ -6,7 +6,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
-import type { Outages } from './outages.ts';
+import type { Outages } from '../../cluster/routing/outages.ts';
 import { readinessBody, startingDetail } from './starting.ts';
 
 interface OwnerReport {

@@ -8,7 +8,7 @@ import type { UnownedGroup } from '../../cluster/routing/unowned-slots.ts';
 import { Exchange } from '../http/exchange.ts';
 import type { RequestHandler } from '../server/listener.ts';
 import type { HostCheck } from '../auth/host-check.ts';
-import type { Outages } from './outages.ts';
+import type { Outages } from '../../cluster/routing/outages.ts';
 
 const CONTEXT = { newRequestId: randomUUID, isDraining: () => false };
 

@@ -1,6 +1,6 @@
 /**
  * Determines how long clients may still rely on the locks that a shard has lost, from the operator's
- * input or from the TTL records of the other shards (cluster/longest-ttl/records.ts).
+ * input or from the TTL records of the other shards (storage/slots/longest-ttl.ts).
  */
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
 import {
@@ -20,7 +20,7 @@ import {
   readTtlRecord,
   untilFreeMs,
   withTtls,
-} from '../longest-ttl/records.ts';
+} from '../../storage/slots/longest-ttl.ts';
 
 export interface Wait {
   readonly waitMs: number;

@@ -30,7 +30,7 @@ import {
   TERM_PREFIX,
 } from '../../storage/slots/records.ts';
 import { encodePlan } from '../../storage/slots/shards-plan.ts';
-import { untilFreeMs } from '../longest-ttl/records.ts';
+import { untilFreeMs } from '../../storage/slots/longest-ttl.ts';
 import { type Wait, waitForLocks } from './lost-locks.ts';
 import { readPlan } from './plan-copies.ts';
 import { acceptRestored, hasData, type RestoreOptions } from './restored-shard.ts';

@@ -8,7 +8,7 @@ import { ConfigError } from '../../platform/config/error.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { nearFirst, type ShardSettings, type ShardsFile } from '../../platform/config/shards.ts';
 import type { Log } from '../../platform/log.ts';
-import type { Outages } from '../../api/health/outages.ts';
+import type { Outages } from '../routing/outages.ts';
 import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';

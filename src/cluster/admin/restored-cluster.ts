@@ -29,7 +29,12 @@ import {
 import type { NextMark } from '../../storage/slots/restore-mark.ts';
 import { encodePlan } from '../../storage/slots/shards-plan.ts';
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
-import { changeTtlRecord, mergeTtlRecords, readTtlRecord, untilFreeMs } from '../longest-ttl/records.ts';
+import {
+  changeTtlRecord,
+  mergeTtlRecords,
+  readTtlRecord,
+  untilFreeMs,
+} from '../../storage/slots/longest-ttl.ts';
 import { PackedWriter } from './packed-writer.ts';
 import { leaving, markRestore, raiseShard, type RestoreOptions } from './restored-shard.ts';
 

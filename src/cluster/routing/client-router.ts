@@ -15,7 +15,7 @@ import type { TermInfo } from '../../worker/channel/messages.ts';
 import { ForwardCleanup } from './forwarding/forward-cleanup.ts';
 import { NO_FORWARDER } from './forwarding/forwarder.ts';
 import { NOBODY } from './local-ownership.ts';
-import { TtlGate } from '../longest-ttl/gate.ts';
+import { TtlGate } from './ttl-gate.ts';
 import { OpenForwards } from './forwarding/open-forwards.ts';
 import { ReturnOrder } from './forwarding/return-order.ts';
 import type { Term } from './owner-map.ts';

@@ -8,7 +8,7 @@
  *   ops are waiting (`overloaded`).
  * - A cached read is first offered to the cache, if there is one.
  * - An op with a longer TTL than the shards have recorded waits until they have recorded it
- *   (cluster/longest-ttl/gate.ts).
+ *   (cluster/routing/ttl-gate.ts).
  * - An op with permits, or a downgrade, is rejected while an older process lives (`mixed_versions`).
  *
  * The work is divided between three parts, which this file connects:
@@ -34,7 +34,7 @@ import { ClientRouter } from './client-router.ts';
 import { ForwardAdmission } from './forwarding/forward-admission.ts';
 import type { Forwarder } from './forwarding/forwarder.ts';
 import { NOBODY } from './local-ownership.ts';
-import type { TtlGate } from '../longest-ttl/gate.ts';
+import type { TtlGate } from './ttl-gate.ts';
 import type { OwnerMap } from './owner-map.ts';
 import type { OwnerShare } from './owner-shares.ts';
 import { NO_READ_CACHE, type ReadCache, type ReadChecker } from './read-cache.ts';

@@ -8,8 +8,8 @@ import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import type { KeeperMessage } from '../../worker/channel/messages.ts';
 import type { LeaseKeeper } from '../store.ts';
+import type { KeeperMessage } from './loop.ts';
 import type { KeeperEvent, KeeperReport, KeeperTask, KeeperThreadData } from './thread.ts';
 
 const STOP_MS = 1_000;

@@ -16,7 +16,6 @@
  * delay the others, and if one member is frozen, another is tried long before the lease ends.
  */
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import type { KeeperMessage } from '../../worker/channel/messages.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { engineOf } from '../engines.ts';
 import type { LeaseRenewer } from '../store.ts';
@@ -27,6 +26,14 @@ const hangMsMax = (ttlMs: number) => ttlMs / 2;
 const DEADLINE_MS = LIMITS.leaseTtlMs / 4;
 const RETRY_MS = 100;
 const TICK_MS = 200;
+
+/** A message from a worker to the keeper thread. */
+export interface KeeperMessage {
+  readonly kind: 'keep' | 'drop';
+  readonly worker: number;
+  readonly shard: string;
+  readonly lease: string;
+}
 
 export type KeeperLog = (
   level: 'info' | 'warn',

@@ -2,8 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import type { KeeperMessage } from '../../worker/channel/messages.ts';
-import { KeeperLoop } from './loop.ts';
+import { KeeperLoop, type KeeperMessage } from './loop.ts';
 
 export interface KeeperThreadData {
   readonly shards: readonly ShardSettings[];

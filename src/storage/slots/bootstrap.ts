@@ -5,7 +5,7 @@
  *   no records ──► `cluster` record in the first shard (a transaction decides which process wins)
  *     ──► `cluster` records of the other shards and all slot records, by the plan
  *         in that first record, not by this process's own file
- *     ──► a TTL record in each shard: no lock has been granted yet (cluster/longest-ttl/records.ts)
+ *     ──► a TTL record in each shard: no lock has been granted yet (storage/slots/longest-ttl.ts)
  *     ──► every cluster record gets `born: true`
  *
  * If a process dies halfway, the next one continues. Once any shard is marked `born`, a shard without a
@@ -31,7 +31,7 @@ import {
 import { slotsOf } from './places.ts';
 import { shardOf } from './rendezvous.ts';
 import { decodePlan } from './shards-plan.ts';
-import { recordBootstrap } from '../../cluster/longest-ttl/records.ts';
+import { recordBootstrap } from './longest-ttl.ts';
 
 /**
  * In format 1, slots stay in their initial shard. In format 2, they may move to other shards. Versions

@@ -21,7 +21,7 @@ export interface Formats {
   /** Queries about lost shards. If missing or 0, the process doesn't respond to them. */
   readonly lost?: number;
   /**
-   * Records of the longest TTLs (cluster/longest-ttl/records.ts). If missing or 0, the process doesn't
+   * Records of the longest TTLs (storage/slots/longest-ttl.ts). If missing or 0, the process doesn't
    * write them.
    */
   readonly ttls?: number;

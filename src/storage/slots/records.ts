@@ -176,7 +176,7 @@ export interface SlotRecord {
   readonly segments: readonly Segment[];
   /**
    * Names the term that the slot was given to, if that term records TTLs
-   * (cluster/longest-ttl/records.ts). The giver writes this, because by the time it is needed, the term
+   * (storage/slots/longest-ttl.ts). The giver writes this, because by the time it is needed, the term
    * may be over and its journal deleted.
    */
   readonly notesTtls?: string | undefined;
@@ -196,7 +196,7 @@ export interface MovedRecord {
   /** The slot's state, kept in this shard while the move is pending. Null if the slot has no state. */
   readonly checkpoint: CheckpointRef | null;
   readonly pending: boolean;
-  /** Present if `term` records TTLs (cluster/longest-ttl/records.ts). */
+  /** Present if `term` records TTLs (storage/slots/longest-ttl.ts). */
   readonly ttls?: 1;
 }
 

@@ -1,13 +1,11 @@
 /**
- * All messages between the main thread, the worker threads and the thread
- * that keeps leases alive.
+ * All messages between the main thread and the worker threads.
  *
  *   main → worker     on the worker's channel: batches, disconnected
  *                     piscina tasks: start, wanted, reachable, silent, suspects, shards, quotas, sockets,
  *                     note, leave, stop
  *   worker → main     on the worker's channel: responses, ownership, the map of owners, shard state,
  *                     changed shards, sockets elsewhere, logs
- *   worker → keeper   on the worker's keeper port: keep, drop
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { Quota } from '../../platform/config/access/allowances.ts';
@@ -316,10 +314,3 @@ export type WorkerMessage =
   | WorkerSocketsElsewhere
   | WorkerTtlRecorded
   | WorkerLog;
-
-export interface KeeperMessage {
-  readonly kind: 'keep' | 'drop';
-  readonly worker: number;
-  readonly shard: string;
-  readonly lease: string;
-}

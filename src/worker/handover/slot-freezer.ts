@@ -9,7 +9,7 @@
  * `moving` once the round has succeeded.
  */
 import type { TermRecord } from '../../storage/slots/records.ts';
-import { recordsTtls } from '../../cluster/longest-ttl/records.ts';
+import { recordsTtls } from '../../storage/slots/longest-ttl.ts';
 import type { Leaving } from '../maintenance/checkpoints.ts';
 import type { Handovers } from './handovers.ts';
 import type { ShardMoves } from './shard-moves.ts';

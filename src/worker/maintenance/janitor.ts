@@ -19,7 +19,7 @@ import {
   SLOT_PREFIX,
   termKey,
 } from '../../storage/slots/records.ts';
-import { ownerToLookUp } from '../../cluster/longest-ttl/records.ts';
+import { ownerToLookUp } from '../../storage/slots/longest-ttl.ts';
 import type { BackgroundTasks } from './background-tasks.ts';
 import { Compactor } from './compactor.ts';
 import { StorageSpace } from './storage-space.ts';

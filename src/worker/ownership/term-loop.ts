@@ -27,7 +27,7 @@ import { LeaderRegion, regionOfOwners } from '../maintenance/leader-region.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
 import type { ShardPositions } from '../maintenance/shard-positions.ts';
 import type { StorageSpace } from '../maintenance/storage-space.ts';
-import { ShardTtls, type ShardTtlsHost } from '../../cluster/longest-ttl/shard-tracker.ts';
+import { ShardTtls, type ShardTtlsHost } from '../maintenance/shard-ttls.ts';
 import { endAbandonedTerms } from './abandoned-terms.ts';
 import { EvictionDefence } from './eviction-defence.ts';
 import { Evictor, type EvictorHost } from '../takeover/evictor.ts';

@@ -40,7 +40,7 @@ import {
   type TermRecord,
   type TermState,
 } from '../../storage/slots/records.ts';
-import { putTtlMarker } from '../../cluster/longest-ttl/records.ts';
+import { putTtlMarker } from '../../storage/slots/longest-ttl.ts';
 import type { ProcessIdentity } from '../channel/messages.ts';
 import { FailureStreak } from './failure-streak.ts';
 

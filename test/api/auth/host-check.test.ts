@@ -3,7 +3,7 @@ import { request } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { HostCheck } from '../../../src/api/auth/host-check.ts';
-import { Outages } from '../../../src/api/health/outages.ts';
+import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { respondWhileStarting } from '../../../src/api/health/starting.ts';
 import { newListener } from '../rig/listener.ts';
 import { type Rig, startRig } from '../rig/rig.ts';

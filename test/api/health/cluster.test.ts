@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { ShardSettings } from '../../../src/platform/config/shards.ts';
 import { ClusterView } from '../../../src/api/health/cluster.ts';
-import { Outages } from '../../../src/api/health/outages.ts';
+import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Routing } from '../../../src/cluster/routing/routing.ts';
 

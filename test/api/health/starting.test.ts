@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Listener } from '../../../src/api/server/listener.ts';
-import { Outages } from '../../../src/api/health/outages.ts';
+import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { respondWhileStarting } from '../../../src/api/health/starting.ts';
 import { newListener } from '../rig/listener.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';

@@ -9,7 +9,7 @@ import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { SlotDemand } from '../../../src/api/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontSettings } from '../../../src/api/front.ts';
 import type { Listener } from '../../../src/api/server/listener.ts';
-import { Outages } from '../../../src/api/health/outages.ts';
+import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { NO_TERM, type TermInfo } from '../../../src/worker/channel/messages.ts';
 import type { PeerIdentity, RandomBytes } from '../../../src/cluster/peers/handshake.ts';

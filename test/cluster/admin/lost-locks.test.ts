@@ -27,7 +27,7 @@ import {
   putTtlMarker,
   readTtlRecord,
   untilFreeMs,
-} from '../../../src/cluster/longest-ttl/records.ts';
+} from '../../../src/storage/slots/longest-ttl.ts';
 
 const HOUR_MS = 3_600_000;
 const UNNOTED = { waitMs: keptMsMax(), waitFrom: 'unnoted' };

@@ -27,7 +27,7 @@ import {
   RESTORES_KEY,
   SLOT_PREFIX,
 } from '../../../src/storage/slots/records.ts';
-import { untilFreeMs } from '../../../src/cluster/longest-ttl/records.ts';
+import { untilFreeMs } from '../../../src/storage/slots/longest-ttl.ts';
 import { beginCalm, type Cluster } from '../../sim/cluster.ts';
 import { History } from '../../sim/checks/history.ts';
 import type { ModelConnection } from '../../sim/world/model-connection.ts';

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { declareLost } from '../../../src/cluster/admin/lost-shard.ts';
 import { acceptCluster } from '../../../src/cluster/admin/restored-cluster.ts';
 import { acceptRestored } from '../../../src/cluster/admin/restored-shard.ts';
-import { untilFreeMs } from '../../../src/cluster/longest-ttl/records.ts';
+import { untilFreeMs } from '../../../src/storage/slots/longest-ttl.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { haltRestored, haltShard } from '../../../src/storage/slots/halt.ts';
 import { slotKey } from '../../../src/storage/slots/records.ts';

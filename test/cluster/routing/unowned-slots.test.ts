@@ -7,7 +7,7 @@ import { Collector } from '../../../src/worker/pool/collector.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { problemsOf } from '../../../src/console/state/problems.ts';
 import { ClusterView } from '../../../src/api/health/cluster.ts';
-import { Outages } from '../../../src/api/health/outages.ts';
+import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';

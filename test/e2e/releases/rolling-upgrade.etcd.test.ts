@@ -5,7 +5,7 @@ import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { eachEntry } from '../../../src/storage/store.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../../../src/storage/slots/records.ts';
-import { changeTtlRecord, keptMsMax, readTtlRecord } from '../../../src/cluster/longest-ttl/records.ts';
+import { changeTtlRecord, keptMsMax, readTtlRecord } from '../../../src/storage/slots/longest-ttl.ts';
 import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';

@@ -13,7 +13,7 @@ import {
   encodeTermRecord,
   type SlotRecord,
 } from '../../../src/storage/slots/records.ts';
-import { classOf, keptMsMax } from '../../../src/cluster/longest-ttl/records.ts';
+import { classOf, keptMsMax } from '../../../src/storage/slots/longest-ttl.ts';
 import {
   type EffectRead,
   fingerprint,

@@ -134,16 +134,16 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a long TTL is allowed before two shards have recorded it',
-    file: 'src/cluster/longest-ttl/records.ts',
+    file: 'src/storage/slots/longest-ttl.ts',
     find: 'const needed = Math.min(SHARDS_THAT_KNOW, stores.length);',
     replace: 'const needed = 1;',
-    tests: 'test/cluster/longest-ttl/records.test.ts',
+    tests: 'test/storage/slots/longest-ttl.test.ts',
   },
   {
     name: 'recorded TTLs are trusted after claiming slots from an older version',
-    file: 'src/cluster/longest-ttl/shard-tracker.ts',
+    file: 'src/worker/maintenance/shard-ttls.ts',
     find: 'if (found.length > 0 && ',
     replace: 'if (found.length < 0 && ',
-    tests: 'test/cluster/longest-ttl/shard-tracker.test.ts',
+    tests: 'test/worker/maintenance/shard-ttls.test.ts',
   },
 ];

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
-import { ALL, FOREIGN, ids, opOf, Rig, termOf } from '../routing/rig.ts';
+import { ALL, FOREIGN, ids, opOf, Rig, termOf } from './rig.ts';
 
 const SHORT_MS = LIMITS.ttlUnrecordedMs;
 const HOUR_MS = 3_600_000;

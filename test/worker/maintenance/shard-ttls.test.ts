@@ -3,11 +3,11 @@ import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { encodeTermRecord, journalKey, SLOT_PREFIX, termKey } from '../../../src/storage/slots/records.ts';
-import { classOf, keptMsMax, type TtlRecord } from '../../../src/cluster/longest-ttl/records.ts';
+import { classOf, keptMsMax, type TtlRecord } from '../../../src/storage/slots/longest-ttl.ts';
 import { beginCalm } from '../../sim/cluster.ts';
 import type { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../sim/world/random.ts';
-import { acquire, allSlots, WorkerRig, SOON_MS } from '../../worker/rig.ts';
+import { acquire, allSlots, WorkerRig, SOON_MS } from '../rig.ts';
 
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 const HOUR_MS = 3_600_000;

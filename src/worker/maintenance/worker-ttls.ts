@@ -1,14 +1,14 @@
 /**
  * Tracks the longest TTLs across all shards of a worker, and records new ones in those shards
- * (records.ts).
+ * (storage/slots/longest-ttl.ts).
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import type { PlaceRegions } from '../../storage/slots/places.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
-import { classOfDelays, recordTtl } from './records.ts';
-import type { WorkerMessage } from '../../worker/channel/messages.ts';
+import { classOfDelays, recordTtl } from '../../storage/slots/longest-ttl.ts';
+import type { WorkerMessage } from '../channel/messages.ts';
 
 /** The part of the worker that serves one shard. */
 interface TrackedShard {

@@ -6,11 +6,9 @@
  *   up ─ lost ─► down ─ back ─► up
  */
 import type { Clock } from '../../platform/clock.ts';
-import type { WorkerShardState } from '../../worker/channel/messages.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Log } from '../../platform/log.ts';
-
-export type Outage = Pick<WorkerShardState, 'reason' | 'detail'>;
+import type { Outage } from '../../storage/outage.ts';
 
 export class Outages {
   private readonly log: Log<'info' | 'warn'>;

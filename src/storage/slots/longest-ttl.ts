@@ -12,15 +12,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
-import { eachEntry, type ShardStore } from '../../storage/store.ts';
-import { writableFormats } from '../../storage/slots/formats.ts';
-import {
-  decodeSlotRecord,
-  journalKey,
-  SLOT_PREFIX,
-  type SlotRecord,
-  type TermRecord,
-} from '../../storage/slots/records.ts';
+import { eachEntry, type ShardStore } from '../store.ts';
+import { writableFormats } from './formats.ts';
+import { decodeSlotRecord, journalKey, SLOT_PREFIX, type SlotRecord, type TermRecord } from './records.ts';
 
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 /**

@@ -1,6 +1,7 @@
 /**
  * Holds back ops whose TTL is longer than the longest one recorded in the shards. If a shard is lost, the
- * remaining shards must show how long clients may still rely on its locks (records.ts).
+ * remaining shards must show how long clients may still rely on its locks
+ * (storage/slots/longest-ttl.ts).
  *
  *   held back ──► a worker records the TTL ──► success: the op is routed
  *                                          └─► failure: `shard_unavailable`
@@ -10,7 +11,7 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
-import { classOfDelays } from './records.ts';
+import { classOfDelays } from '../../storage/slots/longest-ttl.ts';
 
 export class TtlGate {
   private ttlMsMax = Infinity;

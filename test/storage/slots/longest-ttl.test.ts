@@ -11,7 +11,7 @@ import {
   promisedMs,
   readTtlRecord,
   type TtlRecord,
-} from '../../../src/cluster/longest-ttl/records.ts';
+} from '../../../src/storage/slots/longest-ttl.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../sim/world/random.ts';

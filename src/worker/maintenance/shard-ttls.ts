@@ -1,5 +1,5 @@
 /**
- * Keeps the TTL record of one shard (records.ts) up to date:
+ * Keeps the TTL record of one shard (storage/slots/longest-ttl.ts) up to date:
  *
  * - It copies TTLs that other shards have recorded, or that older versions have granted.
  * - While all processes on all shards record TTLs, one worker adds the elapsed time to `keptMs`.
@@ -23,9 +23,9 @@ import {
   type SeenTtlRecord,
   withoutTtlRecords,
   withTtls,
-} from './records.ts';
-import type { ShardReport } from '../../worker/shard-report.ts';
-import type { WorkerTtls } from './worker-tracker.ts';
+} from '../../storage/slots/longest-ttl.ts';
+import type { ShardReport } from '../shard-report.ts';
+import type { WorkerTtls } from './worker-ttls.ts';
 
 export interface ShardTtlsHost {
   readonly clock: Clock;
