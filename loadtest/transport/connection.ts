@@ -105,10 +105,11 @@ export class Connection {
       .digest('base64');
     this.restEnd = 0;
     const onread = { buffer: CHUNK, callback: (length: number) => this.read(length) };
-    const options = { host: hostname, port: Number(port), noDelay: true, onread };
+    const options = { host: hostname, port: Number(port), onread };
     const isSecure = this.url.protocol === 'wss:';
     const socket = isSecure ? connectWithTls(options as object) : connect(options);
-    this.socket = socket;
+    // tls.connect ignores the option `noDelay`.
+    this.socket = socket.setNoDelay(true);
     socket.on(isSecure ? 'secureConnect' : 'connect', () =>
       socket.write(handshake(this.url, key, this.offered)),
     );
