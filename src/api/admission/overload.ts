@@ -8,8 +8,8 @@
  * (main-thread-lag.ts), and in a worker's queue.
  *
  * A worker's expected wait is the number of ops in its queue divided by its rate. The rate equals the
- * worker's capacity only while the queue never runs empty, so it is measured only then. Bursts are
- * admitted:
+ * worker's capacity only while the queue never runs empty, so it is measured only then. At other times the
+ * throughput is a lower bound. Bursts are admitted:
  *
  *   free ─ a long queue for `overloadPatienceMs` ─► full ─ it has caught up ─► free
  *
@@ -116,6 +116,9 @@ class WorkerQueue {
   private waitingThen = 0;
   /** The longest queue during the current measurement. */
   private longest = 0;
+  /** When the throughput was last compared with the rate, and how many ops were decided by then. */
+  private comparedAt = -Infinity;
+  private compared = 0;
 
   constructor(load: WorkerLoad) {
     this.load = load;
@@ -130,6 +133,7 @@ class WorkerQueue {
       this.decided = decided;
       this.movedAt = now;
     }
+    if (now - this.comparedAt >= LIMITS.overloadMeasureMs) this.raiseToThroughput(now);
     if (waiting < LIMITS.overloadOpsMin) {
       if (now - this.shedAt > LIMITS.overloadMeasureMs) this.rate = 0;
       this.measureFrom(now, waiting);
@@ -144,6 +148,14 @@ class WorkerQueue {
     const waitMs = this.rate === 0 ? 0 : waiting / this.rate;
     if (waitMs > LIMITS.overloadAcquiresMs) this.shedAt = now;
     return waitMs;
+  }
+
+  /** A rate that is too low sheds so much that the queue keeps running empty, so no measurement corrects it. */
+  private raiseToThroughput(now: number): void {
+    const throughput = (this.decided - this.compared) / (now - this.comparedAt);
+    if (this.rate !== 0) this.rate = Math.max(this.rate, throughput);
+    this.comparedAt = now;
+    this.compared = this.decided;
   }
 
   /** Whether a measurement that has run for `ms` gives the rate of a full worker. */

@@ -153,6 +153,21 @@ describe('a front whose worker keeps up', () => {
     expect(service.rejected).toBe(rejected);
   });
 
+  it('forgets the rate of a slow start, although each pause is too long for that rate', () => {
+    const service = new Service();
+    const runWithPauses = (pauses: number) => {
+      for (let i = 0; i < pauses; i++) {
+        service.run(10, 0, { rate: 600 });
+        service.run(40, 1_200, { rate: 600 });
+      }
+    };
+    service.run(1_500, 150, { rate: 600 });
+    runWithPauses(10);
+    const { rejected } = service;
+    runWithPauses(40);
+    expect(service.rejected).toBe(rejected);
+  });
+
   it('rejects nothing when a busy worker falls a little further behind after a pause', () => {
     const service = new Service();
     service.run(200, 0, { rate: 600 });
