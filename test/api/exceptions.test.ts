@@ -7,6 +7,7 @@ import { ResponseBytes } from '../../src/protocol/binary/response.ts';
 import { call, expectProblem, fresh } from './rig/calls.ts';
 import { type Rig, startRig } from './rig/rig.ts';
 import { Client } from './rig/sockets.ts';
+import { until } from '../patience.ts';
 
 function fail(): never {
   throw new Error('broken');
@@ -47,5 +48,5 @@ test('in a connection that gets a response, is flushed, or is swept', async () =
   connections.deliver(number, new ResponseBytes(), 0, 0);
   connections.reject(number, 0, 'overloaded');
   connections.flushLater(broken);
-  await expect.poll(() => rig.logged.length, { timeout: 15_000 }).toBeGreaterThanOrEqual(4);
+  await until(() => expect(rig.logged.length).toBeGreaterThanOrEqual(4), { timeout: 15_000 });
 });

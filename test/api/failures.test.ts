@@ -7,6 +7,7 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { call } from './rig/calls.ts';
 import { type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
+import { until } from '../patience.ts';
 
 let rig: Rig;
 
@@ -42,7 +43,7 @@ async function open(protocol: string): Promise<{ client: Client; id: string }> {
   const id = new Promise<string>((resolve) =>
     client.ws.once('upgrade', ({ headers }) => resolve(String(headers['x-request-id']))),
   );
-  await client.until(() => client.ws.readyState === client.ws.OPEN);
+  await until(() => client.ws.readyState === client.ws.OPEN);
   return { client, id: await id };
 }
 

@@ -15,6 +15,7 @@ import { eachEntry, ShardError, type ShardStore } from '../../src/storage/store.
 import { TRAIL_PREFIX, trailKey } from '../../src/storage/slots/records.ts';
 import { eventOf, textOf } from '../servers/audit-events.ts';
 import { Entries, numbersIn } from './entries.ts';
+import { until } from '../patience.ts';
 
 let folder: string;
 let stores: ShardStore[];
@@ -241,10 +242,13 @@ describe('a follower', () => {
       1,
     );
     stores[1].range = range;
-    await vi.waitFor(async () => {
-      await follower.catchUp();
-      expect(stuck.at(-1)).toBe(false);
-    }, 20_000);
+    await until(
+      async () => {
+        await follower.catchUp();
+        expect(stuck.at(-1)).toBe(false);
+      },
+      { timeout: 20_000 },
+    );
   });
 
   it('reports a gap, and nothing else, when a shard had to drop its oldest entries', async () => {

@@ -2,7 +2,7 @@
  * Evictions between real processes, also of the released versions. The log shows that an eviction ended
  * the terms, so no test measures time. fencing.etcd.test.ts has the faults that only a lease can end.
  */
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { TERM_PREFIX } from '../../src/storage/slots/records.ts';
 import { type Change, eachEntry } from '../../src/storage/store.ts';
@@ -16,6 +16,7 @@ import { provideRelease, RELEASES } from '../servers/release.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { HeldLocks } from './held-locks.ts';
+import { until } from '../patience.ts';
 
 const SOON = { timeout: 30_000, interval: 50 };
 /** etcd extends leases to 1.5 election timeouts: 12 s, so that an eviction does not race the lease. */
@@ -31,7 +32,7 @@ function evictions(evictor: ManagedProcess, victim: ManagedProcess): string[] {
 
 /** Waits until `evictor` has a link to the peer, so that it would notice its failure. */
 function linked(evictor: ManagedProcess): Promise<void> {
-  return vi.waitFor(async () => {
+  return until(async () => {
     const { processes } = (await (await fetch(`${evictor.url}/v1/cluster`)).json()) as {
       processes: object[];
     };
@@ -102,7 +103,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
         ttlMs: 10_000,
       });
       contenders.start();
-      await vi.waitUntil(() => contenders.held.length > 20, SOON);
+      await until(() => contenders.held.length > 20, SOON);
       victim.freeze();
       await held.renew(evictor.wsUrl, names);
       victim.wake();
@@ -123,10 +124,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
     await linked(evictor);
     await victim.kill();
     await held.renew(evictor.wsUrl, names);
-    await vi.waitFor(
-      () => expect(evictions(evictor, victim)).toEqual(['silent', 'connection_refused']),
-      SOON,
-    );
+    await until(() => expect(evictions(evictor, victim)).toEqual(['silent', 'connection_refused']), SOON);
   });
 
   test.sequential('evicts it as its predecessor after a restart on the same port', async () => {
@@ -138,6 +136,6 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
     victim.program = undefined;
     await victim.start();
     await held.renew(victim.wsUrl, names);
-    await vi.waitFor(() => expect(evictions(victim, victim)).toEqual(['restarted']), SOON);
+    await until(() => expect(evictions(victim, victim)).toEqual(['restarted']), SOON);
   });
 });

@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { BinarySocket, CutError, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
@@ -22,6 +22,7 @@ import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { Steady } from './steady.ts';
+import { until } from '../patience.ts';
 
 const HOUR_MS = 3_600_000;
 /** TTL of the locks acquired before a clock jumps, and how much later they may be free. */
@@ -205,7 +206,7 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
   }
 
   function logged(place: ManagedProcess, words: string): Promise<void> {
-    return vi.waitFor(() => expect(place.server.output).toContain(words), { interval: 10 });
+    return until(() => expect(place.server.output).toContain(words), { interval: 10 });
   }
 
   function evictions(): number {
@@ -286,7 +287,7 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
 
   /** Checks that the contenders saw no violation and had at least this many claims. */
   async function expectSound(claims: number): Promise<void> {
-    await vi.waitUntil(() => (contenders?.held.length ?? 0) >= claims);
+    await until(() => (contenders?.held.length ?? 0) >= claims);
     await contenders?.stop();
     const { wrong, held } = contenders ?? { wrong: [], held: [] };
     expect([...wrong, ...checkClaims(held)].slice(0, 5)).toEqual([]);
@@ -343,7 +344,7 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
 
   function loggedTimes(place: ManagedProcess, words: string, times: number): Promise<void> {
     const count = (): number => place.server.output.split(words).length - 1;
-    return vi.waitFor(() => expect(count()).toBeGreaterThanOrEqual(times), { interval: 10 });
+    return until(() => expect(count()).toBeGreaterThanOrEqual(times), { interval: 10 });
   }
 });
 

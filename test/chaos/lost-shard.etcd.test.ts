@@ -18,11 +18,12 @@ import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { PROVISION_MS, shardOn, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { pause, temporaryFolder } from '../servers/holdfast.ts';
+import { temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
+import { until } from '../patience.ts';
 
 const LOCKS = 16;
 /** The clients' TTL. After this time every lost lock has expired. */
@@ -73,7 +74,7 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     const removeBystander = await addBystander(shards[0]);
     second.freeze();
     const cut = command(first.url, ...confirmed);
-    while (!(await hasKey(shards[0], LOST_KEY))) await pause(20);
+    await until(async () => await hasKey(shards[0], LOST_KEY));
     await first.kill();
     second.wake();
     await removeBystander();

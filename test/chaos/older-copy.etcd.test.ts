@@ -7,8 +7,9 @@ import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { pause, temporaryFolder } from '../servers/holdfast.ts';
+import { temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
+import { until } from '../patience.ts';
 
 const LOCKS = 12;
 const TTL = { ttlMs: 600_000 };
@@ -53,7 +54,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     });
     await member.start();
     for (const { server } of processes.places)
-      while (!/ERROR.*halted: .*operating\/recovery\.md/.test(server.output)) await pause(50);
+      await until(() => /ERROR.*halted: .*operating\/recovery\.md/.test(server.output));
     isOver = true;
     await Promise.all(traffic);
     expect(statuses).not.toContain(201);

@@ -159,7 +159,7 @@ test.skipIf(etcdMissing)(
 test.skipIf(etcdMissing)('a stopping process lets its peer close their link', async () => {
   first = await stage.start(PATIENT);
   second = await stage.start(PATIENT);
-  await expect.poll(() => second.output).toContain('connected to a peer');
+  await until(() => expect(second.output).toContain('connected to a peer'));
   const before = second.output.length;
   let isStopped = false;
   const ended = first.stop().finally(() => (isStopped = true));

@@ -12,6 +12,7 @@ import { dig, DNS_ADDRESS, provideDns, startGdnsd, type DnsPrograms } from '../s
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { providePython } from '../servers/programs/python.ts';
 import { holdfast } from './command.ts';
+import { until } from '../patience.ts';
 
 const EXAMPLE = join(ROOT, 'deploy/dns');
 const SHARDS = join(EXAMPLE, 'shards.yaml');
@@ -71,9 +72,9 @@ test('known networks get the nearest region, and other clients are spread by sha
 test('a failed region is removed from the responses, and one DNS server is enough', async () => {
   regions[2].close();
   regions[2].closeAllConnections();
-  await expect
-    .poll(async () => (await dig(programs, ports[1], NAME, [NETWORKS[2]]))[0])
-    .not.toBe(ADDRESSES[2]);
+  await until(async () =>
+    expect((await dig(programs, ports[1], NAME, [NETWORKS[2]]))[0]).not.toBe(ADDRESSES[2]),
+  );
   await servers[0].stop();
   const resolver = new Resolver({ timeout: 500 });
   resolver.setServers(ports.map((port) => `${DNS_ADDRESS}:${port}`));

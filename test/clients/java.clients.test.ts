@@ -5,12 +5,13 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, describe, expect, test, type TestContext, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { type HoldfastServer, pause, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { classPathOf, copyJavaSources, MAVEN_FLAGS, QUICK_JAVA } from '../servers/programs/java.ts';
 import { javaMissing, run } from './toolchains.ts';
+import { until } from '../patience.ts';
 
 const GUIDE_IMPORTS = [
   'static org.junit.jupiter.api.Assertions',
@@ -133,21 +134,21 @@ describe.skipIf(javaMissing).concurrent('Java', { timeout: 300_000 }, () => {
     const applications = [1, 2].map(() => startApplication(own.url, context));
     const count = (line: string) =>
       applications.flatMap(({ lines }) => lines).filter((one) => one === line).length;
-    await vi.waitUntil(() => count('started') === 2, PATIENTLY);
+    await until(() => count('started') === 2, PATIENTLY);
     await gate.release();
-    await vi.waitUntil(() => count('kept') > 0 && count('until-shutdown') > 0, PATIENTLY);
+    await until(() => count('kept') > 0 && count('until-shutdown') > 0, PATIENTLY);
     await pause(5_000);
     expect([count('kept'), count('until-shutdown')]).toEqual([1, 1]);
 
     // The restart gives the kept lock its 8 s again, but it must end 8 s after it was acquired.
     await own.kill();
     own = await startHoldfast({ folder: data.path, port: own.port });
-    await vi.waitUntil(() => count('kept') === 2, { ...PATIENTLY, timeout: 7_000 });
+    await until(() => count('kept') === 2, { ...PATIENTLY, timeout: 7_000 });
 
     const { child } = applications.find(({ lines }) => lines.includes('until-shutdown'))!;
     const stoppedAt = performance.now();
     child.kill('SIGTERM');
-    await vi.waitUntil(() => count('until-shutdown') === 2, PATIENTLY);
+    await until(() => count('until-shutdown') === 2, PATIENTLY);
     expect(performance.now() - stoppedAt).toBeGreaterThan(1_000);
   });
 });

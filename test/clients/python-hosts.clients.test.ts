@@ -1,12 +1,13 @@
 /** The Python client inside the real servers and pools that run Python programs. */
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, type TestContext, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
 import { Child } from '../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { ENV, PYTHON_CLIENT } from './toolchains.ts';
+import { until } from '../patience.ts';
 
 const BIN = dirname(process.env['HOLDFAST_PYTHON_HOSTS'] ?? '');
 const APPS = join(ROOT, 'test/clients/python-hosts');
@@ -53,12 +54,12 @@ async function start(line: string, { task, onTestFinished, onTestFailed }: TestC
     expect(output).not.toContain('Traceback');
   });
   const get = async (path: string) => (await fetch(`http://127.0.0.1:${port}/${path}`)).text();
-  if (line.includes('PORT')) expect(await vi.waitFor(() => get('ready'), PATIENCE)).toBe('ready');
-  return { get, prints: (text) => vi.waitFor(() => expect(output).toContain(text), PATIENCE) };
+  if (line.includes('PORT')) expect(await until(() => get('ready'), PATIENCE)).toBe('ready');
+  return { get, prints: (text) => until(() => expect(output).toContain(text), PATIENCE) };
 }
 
 async function untilState(name: string, state: object): Promise<void> {
-  await vi.waitFor(async () => expect(await witness.get(name)).toMatchObject(state), PATIENCE);
+  await until(async () => expect(await witness.get(name)).toMatchObject(state), PATIENCE);
 }
 
 describe

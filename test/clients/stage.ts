@@ -1,12 +1,13 @@
 /** What the scenarios share: one real server, one driver per language, and a certificate authority. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, type TestContext, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
 import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { Relay } from '../client/live/relay.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { buildDrivers, type Client, Driver, type Held, type Language, LANGUAGES } from './driver.ts';
+import { until } from '../patience.ts';
 
 /** A wait that ends only with its grant. */
 export const WAIT = { waitMs: 3_600_000 };
@@ -77,16 +78,14 @@ export function scenario(title: string, play: (scene: Scene) => Promise<void>): 
   });
 }
 
-export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  await vi.waitUntil(condition, { timeout: 120_000, interval: 50 });
+export const EVENTUALLY = { timeout: 120_000, interval: 50, failFast: true };
+
+export async function untilQueued(name: string, count: number): Promise<void> {
+  await until(async () => (await stage.witness.get(name)).queueLength === count, EVENTUALLY);
 }
 
-export function untilQueued(name: string, count: number): Promise<void> {
-  return until(async () => (await stage.witness.get(name)).queueLength === count);
-}
-
-export function untilFree(name: string): Promise<void> {
-  return until(async () => !(await stage.witness.get(name)).held);
+export async function untilFree(name: string): Promise<void> {
+  await until(async () => !(await stage.witness.get(name)).held, EVENTUALLY);
 }
 
 /** The server is asked first, so its time can only be the longer one. No renewal may succeed meanwhile. */

@@ -6,13 +6,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { ROOT, startHoldfast } from '../servers/holdfast.ts';
 import { provideTool } from '../servers/programs/table.ts';
 import { environmentOf, find } from './manifests.ts';
+import { until } from '../patience.ts';
 
 const SHARD = 'holdfast-etcd-s0';
 const MEMBERS = [0, 1, 2].map((i) => `${SHARD}-${i}`);
@@ -86,7 +87,7 @@ class LocalPods {
     const isReady = async (): Promise<void> => {
       expect((await fetch(`${this.urlOf(pod)}/readyz`)).ok).toBe(true);
     };
-    expect(await Promise.race([this.run(pod, containers[0]), vi.waitFor(isReady)])).toBeUndefined();
+    expect(await Promise.race([this.run(pod, containers[0]), until(isReady)])).toBeUndefined();
   }
 }
 
@@ -152,7 +153,7 @@ async function makeBackup(pods: LocalPods): Promise<string> {
 async function replaceMember(pods: LocalPods): Promise<void> {
   const [healthy, , lost] = MEMBERS;
   const member = (verb: string, body: object): Promise<any> =>
-    vi.waitFor(async () => {
+    until(async () => {
       const response = await fetch(`${pods.urlOf(healthy)}/v3/cluster/member/${verb}`, {
         method: 'POST',
         body: JSON.stringify(body),
@@ -163,7 +164,7 @@ async function replaceMember(pods: LocalPods): Promise<void> {
   const { ID } = (await member('list', {})).members.find(({ name }: any) => name === lost);
   await pods.kill([lost]);
   // etcd never responds to a change that it has forwarded to a dead leader.
-  await vi.waitUntil(async () => (await fetch(`${pods.urlOf(healthy)}/readyz`)).ok);
+  await until(async () => (await fetch(`${pods.urlOf(healthy)}/readyz`)).ok);
   await member('remove', { ID });
   rmSync(join(pods.folder, lost), { recursive: true });
   // The new pod may start before it has been added.

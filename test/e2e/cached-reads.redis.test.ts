@@ -1,6 +1,6 @@
 /** Cached reads over two processes and a real Redis, as clients see them. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { localTls } from '../../src/cli/dev/local-authority.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
@@ -12,6 +12,7 @@ import { redisMissing } from '../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../servers/redis.ts';
 import { HttpClient, lockPath, type HttpResponse } from './http.ts';
 import { JsonSocket } from './sockets.ts';
+import { until } from '../patience.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let shards: EtcdCluster[] = [];
@@ -39,7 +40,7 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
       args: ['--redis', `redis://127.0.0.1:${redis.port}`, '--cache-check', '1'],
     });
     https = processes.places.map((place) => new HttpClient(place.url));
-    await vi.waitFor(() => {
+    await until(() => {
       for (const { server } of processes.places) expect(server.output).toContain('cached reads are kept');
     });
   }, PROVISION_MS);
@@ -84,7 +85,7 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
       const readAt = performance.now();
       for (const http of [...https, ...https]) expect((await cached(http, name)).body.held).toBe(true);
       await https[1].release(name, lockToken);
-      await vi.waitFor(
+      await until(
         async () => {
           for (const http of https) expect((await cached(http, name)).body.held).toBe(false);
         },
@@ -99,13 +100,13 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
     const socket = await JsonSocket.open(processes.places[1].wsUrl);
     const get = { op: 'get', name: 'by-socket', consistency: 'cached' };
     const { fencingToken } = body;
-    await expect
-      .poll(() => socket.ask(get))
-      .toMatchObject({
+    await until(async () =>
+      expect(await socket.ask(get)).toMatchObject({
         status: 200,
         source: 'cache',
         holders: [{ owner: 'me', fencingToken }],
-      });
+      }),
+    );
     socket.socket.close();
   });
 
@@ -120,9 +121,9 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
       expect((await cached(http, name)).body.held).toBe(true);
       expect((await http.release(name, body.lockToken)).status).toBe(204);
     }
-    await vi.waitFor(async () => expect(await metric(http, 'holdfast_cache_up')).toBe(0));
+    await until(async () => expect(await metric(http, 'holdfast_cache_up')).toBe(0));
     redis.resume();
-    await vi.waitFor(async () => expect(await metric(http, 'holdfast_cache_up')).toBe(1));
+    await until(async () => expect(await metric(http, 'holdfast_cache_up')).toBe(1));
   });
 
   test("every cached response was compared with the owner's", async () => {
@@ -157,7 +158,7 @@ test.skipIf(redisMissing)('one process with a Redis that requires TLS and a pass
     env: { NODE_EXTRA_CA_CERTS: ca },
   });
   try {
-    await vi.waitFor(() => expect(holdfast.output).toContain('cached reads are kept in Redis'));
+    await until(() => expect(holdfast.output).toContain('cached reads are kept in Redis'));
     expect(holdfast.output).not.toContain('geheim');
   } finally {
     await holdfast.kill();

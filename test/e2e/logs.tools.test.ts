@@ -7,10 +7,11 @@ import { appendFile, mkdir, readFile, truncate, writeFile } from 'node:fs/promis
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { provideRsyslog, type Rsyslog, startRsyslog } from '../servers/programs/rsyslog.ts';
+import { until } from '../patience.ts';
 
 const SOON = { timeout: 60_000, interval: 20 };
 
@@ -101,7 +102,7 @@ test('a line arrives intact, and the index template covers all its fields', asyn
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as Line);
-  await vi.waitFor(() => expect(stored.length, shipperOutput).toBeGreaterThan(written.length), SOON);
+  await until(() => expect(stored.length, shipperOutput).toBeGreaterThan(written.length), SOON);
   const lines = stored.map(([, line]) => line);
   expect(lines.slice(0, -1)).toEqual(written);
   expect(written.map(({ message }) => message)).toContain('listening');
@@ -114,7 +115,7 @@ test('a line arrives intact, and the index template covers all its fields', asyn
   // Truncate the file as logrotate does.
   await truncate(log);
   await appendFile(log, 'after the rotation\n');
-  await vi.waitFor(() => expect(stored.at(-1)![1]).toMatchObject({ message: 'after the rotation' }), SOON);
+  await until(() => expect(stored.at(-1)![1]).toMatchObject({ message: 'after the rotation' }), SOON);
 
   const template = JSON.parse(await readFile(join(ROOT, 'deploy/elk/index-template.json'), 'utf8'));
   const types = typesOf(template.template.mappings.properties);

@@ -5,12 +5,13 @@
  */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { leaderOf, PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { spawnHoldfast, startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
 import { HttpClient } from './http.ts';
+import { until } from '../patience.ts';
 
 const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 type Region = (typeof REGIONS)[number];
@@ -112,14 +113,14 @@ describe.skipIf(etcdMissing)('three regions', () => {
       e0: [4_096, addressOf(sites['eu-west'])],
     };
     for (const region of REGIONS)
-      await vi.waitFor(async () => expect(await owners(sites[region])).toEqual(expected), HOME_MS);
+      await until(async () => expect(await owners(sites[region])).toEqual(expected), { timeout: HOME_MS });
   });
 
   test('the leader of etcd is moved to the home, and a metric says so', async () => {
     const { http } = sites['us-east'];
     const metrics = async (): Promise<unknown> => (await http.call('GET', '/metrics')).body;
     const line = 'holdfast_shard_leader_away{shard="s0",region="us-east"} 0';
-    await vi.waitFor(async () => expect(await metrics()).toContain(line), HOME_MS);
+    await until(async () => expect(await metrics()).toContain(line), { timeout: HOME_MS });
     expect((await leaderOf(etcds[0])).url).toBe(home);
   });
 
@@ -164,10 +165,13 @@ describe.skipIf(etcdMissing)('three regions', () => {
     const applied = await http.call('POST', '/v1/shards/apply', { body });
     expect(applied.status, JSON.stringify(applied.body)).toBe(200);
     const eu = addressOf(sites['eu-west']);
-    await vi.waitFor(async () => {
-      const expected = { s0: [4_096, addressOf(sites['us-east'])], e0: [4_096 - slotsToMove, eu] };
-      expect(await owners(sites['us-east'])).toEqual({ ...expected, e1: [slotsToMove, eu] });
-    }, HOME_MS);
+    await until(
+      async () => {
+        const expected = { s0: [4_096, addressOf(sites['us-east'])], e0: [4_096 - slotsToMove, eu] };
+        expect(await owners(sites['us-east'])).toEqual({ ...expected, e1: [slotsToMove, eu] });
+      },
+      { timeout: HOME_MS },
+    );
     expect((await http.acquire('@eu-west:list-1')).status).toBe(409);
     // Each place is balanced separately, so a shard that is alone in its place keeps its slots.
     const balanced = (await http.call('POST', '/v1/shards/plan', { body: { balance: true } })).body;
@@ -192,9 +196,9 @@ describe.skipIf(etcdMissing)('three regions', () => {
       expect((await sites['us-west'].http.acquire(name)).body.fencingToken).toBeGreaterThan(fencingToken);
     }
     // Slots that requests wait for are taken over first.
-    await expect
-      .poll(async () => (await owners(sites['eu-west'])).s0)
-      .toEqual([4_096, addressOf(sites['us-west'])]);
+    await until(async () =>
+      expect((await owners(sites['eu-west'])).s0).toEqual([4_096, addressOf(sites['us-west'])]),
+    );
   });
 
   test('a region serves its own place while all others are gone, also after a restart', async () => {
@@ -210,10 +214,13 @@ describe.skipIf(etcdMissing)('three regions', () => {
     expect((await http.call('PUT', `/v1/sessions/${sessionId}`)).status).toBe(200);
     await server.kill();
     const again = await start('eu-west', '--request-timeout-ms', '1000');
-    await vi.waitFor(async () => {
-      const { status, body } = await again.http.acquire('@eu-west:alone');
-      expect([status, body.holder?.fencingToken]).toEqual([409, token]);
-    }, 20_000);
+    await until(
+      async () => {
+        const { status, body } = await again.http.acquire('@eu-west:alone');
+        expect([status, body.holder?.fencingToken]).toEqual([409, token]);
+      },
+      { timeout: 20_000 },
+    );
     expect((await again.http.acquire('order-7')).status).toBe(503);
   });
 });

@@ -2,6 +2,7 @@ import { pino } from 'pino';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LOG_LEVELS } from '../../src/platform/config/log-level.ts';
 import { openLog } from '../../src/platform/log.ts';
+import { until } from '../patience.ts';
 
 it.each(['pretty', 'json', 'ecs'] as const)('a %s log has the lines from its level up', async (format) => {
   let text = '';
@@ -13,6 +14,6 @@ it.each(['pretty', 'json', 'ecs'] as const)('a %s log has the lines from its lev
     text = '';
     const log = openLog(format, lowest);
     for (const level of LOG_LEVELS) log[level]({}, `<${level}>`);
-    await expect.poll(() => text.match(/(?<=<)\w+(?=>)/g)).toEqual(LOG_LEVELS.slice(i));
+    await until(() => expect(text.match(/(?<=<)\w+(?=>)/g)).toEqual(LOG_LEVELS.slice(i)));
   }
 });

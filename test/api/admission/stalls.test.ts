@@ -9,6 +9,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { until } from '../../patience.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 const LONG_MS = REQUEST_TIMEOUT_MS + 200;
@@ -77,12 +78,10 @@ describe('requests from before the end of a stall', () => {
     binary.ws.send(frameOf({ id: 6, name: 'b' }));
     expect(await jsonResponses(json, 1)).toMatchObject([{ id: 5, status: 201 }]);
     expect(await binaryResponses(binary, 1)).toMatchObject([{ id: 6, status: 201 }]);
-    await expect
-      .poll(() => {
-        post('c');
-        return respond();
-      })
-      .toMatch(/^HTTP\/1\.1 201 /);
+    await until(async () => {
+      post('c');
+      expect(await respond()).toMatch(/^HTTP\/1\.1 201 /);
+    });
   });
 
   test('are executed if they release a lock', async () => {

@@ -9,6 +9,7 @@ import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { call as callRig, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { Client, jsonResponses } from '../rig/sockets.ts';
+import { until } from '../../patience.ts';
 
 const ISSUER = 'https://id.example.com';
 const NOW = Date.UTC(2027, 0, 1);
@@ -215,7 +216,7 @@ describe('access tokens', () => {
     expect(await statusOf('get')).toBe(403);
     rig.front.replaceCallers(callers([{ rights: ['read'] }]));
     expectProblem(await acquire(token), 'forbidden');
-    await expect.poll(() => statusOf('get'), { timeout: 15_000 }).toBe(200);
+    await until(async () => expect(await statusOf('get')).toBe(200), { timeout: 15_000 });
     expect(await statusOf('acquire')).toBe(403);
     rig.front.replaceCallers(callers([{ claims: { sub: 'bob' }, rights: ['read'] }]));
     expect((await client.end()).code).toBe(1008);
@@ -283,7 +284,7 @@ describe('the keys of an issuer', () => {
   ])('%s: nothing is done, and the log says why', async (why, bad) => {
     reply = bad;
     const changed = callers([{ rights: ['lock'] }]);
-    await vi.waitFor(() => expect(asked).toBe(1));
+    await until(() => expect(asked).toBe(1));
     rig.front.replaceCallers(changed);
     expectProblem(await acquire(await tokenOf()), 'overloaded');
     expect(warnings.at(-1)).toContain(why);

@@ -11,6 +11,7 @@ import { Kind } from '../../../src/platform/op.ts';
 import { call as callRig, expectProblem, expectQuiet, type Reply, TOKEN } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { until } from '../../patience.ts';
 
 const ENTRIES = {
   team: { principal: 'team', prefixes: ['team/', '{x}'], rights: ['lock'] },
@@ -115,7 +116,7 @@ describe('an unauthenticated caller', () => {
         client.ws.once('open', () => resolve(undefined));
       });
       client.ws.terminate();
-      await client.until(() => client.ws.readyState === client.ws.CLOSED && rig.front.sockets === 0);
+      await until(() => client.ws.readyState === client.ws.CLOSED && rig.front.sockets === 0);
       return status;
     };
     expect(await rejected({})).toBe(401);
@@ -455,7 +456,7 @@ describe('sockets', () => {
     rig.worker.silent = true;
     const client = await open('team', 'holdfast.v1.bin');
     client.ws.send(frameOf({ name: 'team/a' }));
-    await client.until(() => rig.front.connections.open === 1);
+    await until(() => rig.front.connections.open === 1);
     rig.front.replaceCallers({ keys: [], issuers: [], allowances: { rates: [], quotas: [] } });
     client.ws.send(frameOf({ id: 2, name: 'team/b' }));
     expect((await client.end()).code).toBe(1008);

@@ -1,5 +1,5 @@
 /** Which entries a read uses, and what happens when Redis fails, with a link that the test controls. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { entryOf, sinceOf } from '../../../src/api/cache/entries.ts';
 import { RedisReadCache } from '../../../src/api/cache/read-cache.ts';
 import type { RedisLink } from '../../../src/api/cache/redis-link.ts';
@@ -16,6 +16,7 @@ import {
   Section,
   writeResponse,
 } from '../../../src/protocol/binary/response.ts';
+import { until } from '../../patience.ts';
 
 const CLIENT = 7;
 
@@ -90,7 +91,7 @@ class Started {
 
   static async up(isCluster = false): Promise<Started> {
     const started = new Started(isCluster);
-    await vi.waitFor(() => expect(started.cache.isUp).toBe(true));
+    await until(() => expect(started.cache.isUp).toBe(true));
     return started;
   }
 
@@ -152,12 +153,12 @@ function entryFrom(sinceMs: number): Buffer {
 test('the first change is written at once, and those of the next milliseconds are batched', async () => {
   const started = await Started.up();
   started.change('one');
-  await vi.waitFor(() => expect(started.written).toEqual([['one']]), { interval: 1 });
+  await until(() => expect(started.written).toEqual([['one']]), { interval: 1 });
   for (const key of ['two', 'three']) {
     started.change(key);
     await new Promise((resolve) => setImmediate(resolve));
   }
-  await vi.waitFor(() => expect(started.written).toHaveLength(2), { interval: 1 });
+  await until(() => expect(started.written).toHaveLength(2), { interval: 1 });
   expect(started.written[1]).toEqual(['two', 'three']);
   started.cache.shutDown();
 });
@@ -165,9 +166,9 @@ test('the first change is written at once, and those of the next milliseconds ar
 test('a state that an owner serves from memory is backdated to before the query', async () => {
   const started = await Started.up();
   started.take('one');
-  await vi.waitFor(() => expect(started.asked).toHaveLength(1));
+  await until(() => expect(started.asked).toHaveLength(1));
   started.ownerRemembers(70);
-  await vi.waitFor(() => expect(started.entries.map(sinceOf)).toEqual([1_000_000 - 70]));
+  await until(() => expect(started.entries.map(sinceOf)).toEqual([1_000_000 - 70]));
   started.cache.shutDown();
 });
 
@@ -183,7 +184,7 @@ test("Redis's time is briefly extrapolated, counting from before it was requeste
     const responses = started.agesMs.length;
     // Another name each time, because the first response is remembered.
     started.take(`name-${responses}`);
-    await vi.waitFor(() => expect(started.agesMs).toHaveLength(responses + 1), { interval: 1 });
+    await until(() => expect(started.agesMs).toHaveLength(responses + 1), { interval: 1 });
   };
   await read();
   started.now += 50;
@@ -207,7 +208,7 @@ test('a recent state from Redis is served again without a call, with a greater a
   const entry = entryFrom(started.redisMs - 100);
   started.read = async (keys) => keys.map(() => entry);
   started.take('one');
-  await vi.waitFor(() => expect(started.agesMs).toHaveLength(1), { interval: 1 });
+  await until(() => expect(started.agesMs).toHaveLength(1), { interval: 1 });
   started.now += LIMITS.cacheRecentMs - 1;
   expect(started.take('one')).toBe(true);
   // An owner's responses in the same turn are in a different buffer.
@@ -217,7 +218,7 @@ test('a recent state from Redis is served again without a call, with a greater a
   expect(started.calls).toHaveLength(1);
   started.now++;
   started.take('one');
-  await vi.waitFor(() => expect(started.calls).toHaveLength(2), { interval: 1 });
+  await until(() => expect(started.calls).toHaveLength(2), { interval: 1 });
   expect(started.cache.hits).toBe(2);
   expect(started.cache.recentHits).toBe(1);
   started.cache.shutDown();
@@ -229,7 +230,7 @@ test('a state that is due for a refresh is not served from memory', async () => 
   started.read = async (keys) => keys.map(() => entry);
   for (const calls of [1, 2]) {
     started.take('one');
-    await vi.waitFor(() => expect(started.agesMs).toHaveLength(calls), { interval: 1 });
+    await until(() => expect(started.agesMs).toHaveLength(calls), { interval: 1 });
     expect(started.calls).toHaveLength(calls);
   }
   started.cache.shutDown();
@@ -243,7 +244,7 @@ test("a local worker's state is served until the worker reports a change, and th
   const read = async (): Promise<void> => {
     const responses = started.agesMs.length;
     expect(started.take('one', 0, true)).toBe(true);
-    await vi.waitFor(() => expect(started.agesMs).toHaveLength(responses + 1), { interval: 1 });
+    await until(() => expect(started.agesMs).toHaveLength(responses + 1), { interval: 1 });
   };
   await read();
   started.change('one', 12);
@@ -263,7 +264,7 @@ test('locks of the same name in two namespaces have two entries, read with one c
   const started = await Started.up();
   started.take('name');
   started.take('billing\0name');
-  await vi.waitFor(() => expect(started.asked).toHaveLength(2));
+  await until(() => expect(started.asked).toHaveLength(2));
   expect(started.calls).toEqual([['holdfast1:c1:{0}:name', 'holdfast1:c1:{0}:billing\0name']]);
   started.cache.shutDown();
 });
@@ -271,7 +272,7 @@ test('locks of the same name in two namespaces have two entries, read with one c
 test('in a Redis cluster each call has keys of one tag', async () => {
   const started = await Started.up(true);
   for (const hash of [1, 2, 65]) started.take(`name-${hash}`, hash);
-  await vi.waitFor(() => expect(started.asked).toHaveLength(3));
+  await until(() => expect(started.asked).toHaveLength(3));
   expect(started.calls).toEqual([
     ['holdfast1:c1:{1}:name-1', 'holdfast1:c1:{1}:name-65'],
     ['holdfast1:c1:{2}:name-2'],
@@ -284,12 +285,12 @@ test('an unresponsive Redis gets no more calls, and reads go to the owners as st
   started.read = () => new Promise(() => {});
   const from = performance.now();
   started.take('one');
-  await vi.waitFor(() => expect(started.asked).toEqual([0]));
+  await until(() => expect(started.asked).toEqual([0]));
   expect(performance.now() - from).toBeGreaterThanOrEqual(LIMITS.cacheCallMsMax - 1);
   expect(started.take('two')).toBe(false);
   expect(started.cache.failedReads).toBe(1);
   expect(started.log.at(-1)).toContain('no response in 100 ms');
   // A probe succeeds, so Redis is used again.
-  await vi.waitFor(() => expect(started.take('three')).toBe(true));
+  await until(() => expect(started.take('three')).toBe(true));
   started.cache.shutDown();
 });

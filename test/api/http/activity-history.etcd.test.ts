@@ -1,7 +1,7 @@
 /** Tests the console's data in a cluster that runs every released version. */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { alertsOf, EarlierCounters, sizeOf } from '../../../src/console/state/alerts.ts';
 import type { ActivityHistory, Cluster, ClusterActivity } from '../../../src/console/state/responses.ts';
 import { HttpClient } from '../../e2e/http.ts';
@@ -10,6 +10,7 @@ import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../..
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { provideRelease, RELEASES } from '../../servers/release.ts';
+import { until } from '../../patience.ts';
 
 test.skipIf(etcdMissing || releaseMissing)(
   'history, health and sizes work beside older versions',
@@ -32,7 +33,7 @@ test.skipIf(etcdMissing || releaseMissing)(
     }
     const http = new HttpClient(servers.at(-1)!.url);
     const get = async <T>(path: string): Promise<T> => (await http.call('GET', path)).body as T;
-    await vi.waitFor(
+    await until(
       async () => {
         const cluster = await get<Cluster>('/v1/cluster');
         const idsOf = ({ port }: HoldfastServer): string[] =>

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { batchResults, claim, lockState, verdict } from '../../../src/protocol/openapi/schemas.ts';
 import {
   call as callRig,
@@ -10,6 +10,7 @@ import {
   withToken,
 } from '../rig/calls.ts';
 import { raw, type Rig, startRig } from '../rig/rig.ts';
+import { until } from '../../patience.ts';
 
 const SOON = { timeout: 5_000, interval: 5 };
 
@@ -239,10 +240,10 @@ describe('other routes', () => {
       const asked = fetch(rig.url + fresh(), { method: 'POST', signal: abort.signal }).catch(() => 'aborted');
       return { abort, asked };
     });
-    await vi.waitFor(() => expect(rig.front.connections.open).toBe(20), SOON);
+    await until(() => expect(rig.front.connections.open).toBe(20), SOON);
     for (const { abort } of aborts) abort.abort();
     await Promise.all(aborts.map(({ asked }) => asked));
     rig.worker.speak();
-    await vi.waitFor(() => expect(rig.front.connections.open).toBe(0), SOON);
+    await until(() => expect(rig.front.connections.open).toBe(0), SOON);
   });
 });

@@ -5,6 +5,7 @@ import { Kind } from '../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { until } from '../../patience.ts';
 
 const ID = '99112233-4455-4677-8899-aabbccddeeff';
 const UNKNOWN = '00000000-4455-4677-8899-aabbccddeeff';
@@ -20,7 +21,7 @@ afterEach(async () => {
     client.ws.close();
     await client.end();
   }
-  await expect.poll(() => rig.front.connections.open + rig.front.sockets).toBe(0);
+  await until(() => expect(rig.front.connections.open + rig.front.sockets).toBe(0));
   expectQuiet(rig);
 });
 

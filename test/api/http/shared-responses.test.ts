@@ -1,9 +1,10 @@
 /** Responses that console viewers share, and that other callers must not get. */
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { checkKeysFile, type KeyInput, makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
+import { until } from '../../patience.ts';
 
 const GRANTS = {
   admin: { principal: 'admin', rights: ['admin'] },
@@ -75,12 +76,12 @@ test('if the first caller disconnects, the others still get their responses', as
   rig.worker.silent = true;
   const leaving = new AbortController();
   const first = list('admin', 10, leaving.signal).catch(() => 'left');
-  await vi.waitFor(() => expect(rig.front.connections.open).toBe(OPS));
+  await until(() => expect(rig.front.connections.open).toBe(OPS));
   const others = [list('admin', 10), list('admin', 10)];
   await fetch(`${rig.url}/healthz`);
   leaving.abort();
   expect(await first).toBe('left');
-  await vi.waitFor(() => expect(rig.front.connections.open).toBe(2 * OPS));
+  await until(() => expect(rig.front.connections.open).toBe(2 * OPS));
   rig.worker.speak();
   expect(await Promise.all(others)).toEqual([['a'], ['a']]);
 });

@@ -13,6 +13,7 @@ import { addressBytes } from '../../../src/api/server/node-http.ts';
 import { NodeListener } from '../../../src/api/server/node-listener.ts';
 import { newListener } from '../rig/listener.ts';
 import { raw } from '../rig/rig.ts';
+import { until } from '../../patience.ts';
 
 const UNSENT_BYTES_MAX = 1024 * 1024;
 const HANDSHAKE =
@@ -81,7 +82,7 @@ describe('a listener', () => {
 
   test('reports a client that leaves before its response', async () => {
     connect(port, '127.0.0.1').end(post('wait'));
-    await expect.poll(() => events).toEqual(['aborted']);
+    await until(() => expect(events).toEqual(['aborted']));
   });
 
   test('keeps an idle connection when it rejects new ones', async () => {
@@ -105,7 +106,7 @@ describe('a listener', () => {
       socket.send(bytes.fill('two'), false);
       bytes.fill(0);
     });
-    await expect.poll(() => received).toEqual(['one true', 'two false']);
+    await until(() => expect(received).toEqual(['one true', 'two false']));
     expect([...new Uint8Array(socket.getRemoteAddress())]).toEqual([127, 0, 0, 1]);
   });
 
@@ -116,7 +117,7 @@ describe('a listener', () => {
     while (socket.send(message, true) === SendResult.sent);
     expect(socket.getBufferedAmount()).toBeGreaterThan(0);
     client.resume();
-    await expect.poll(() => events.includes('drain') && socket.getBufferedAmount()).toBe(0);
+    await until(() => expect(events.includes('drain') && socket.getBufferedAmount()).toBe(0));
     client.pause();
     while (socket.send(message, true) !== SendResult.dropped)
       expect(socket.getBufferedAmount()).toBeLessThan(UNSENT_BYTES_MAX + 2 * message.length);
@@ -140,7 +141,7 @@ describe("Node's listener", () => {
     await start(node());
     expect((await raw(port, `${HANDSHAKE}Sec-WebSocket-Version: 7\r\n\r\n`)).text).toMatch(/^HTTP\/1.1 400/);
     expect([events, sockets]).toEqual([['close'], []]);
-    await expect.poll(() => listener.httpSockets).toBe(0);
+    await until(() => expect(listener.httpSockets).toBe(0));
   });
 
   test('pings an idle client, and disconnects one that does not respond', async () => {
@@ -163,16 +164,16 @@ describe("Node's listener", () => {
     await open();
     listener.admitsConnection = () => listener.httpSockets <= 1;
     const first = connect(port, '127.0.0.1');
-    await expect.poll(() => listener.httpSockets).toBe(1);
+    await until(() => expect(listener.httpSockets).toBe(1));
     expect(await raw(port, post('second'))).toEqual({ text: '', closed: true });
     first.destroy();
-    await expect.poll(() => listener.httpSockets).toBe(0);
+    await until(() => expect(listener.httpSockets).toBe(0));
   });
 
   test('closes a connection that pipelines a request behind an open one', async () => {
     await start(node());
     expect(await raw(port, post('wait') + post('next'))).toEqual({ text: '', closed: true });
-    await expect.poll(() => events).toEqual(['aborted']);
+    await until(() => expect(events).toEqual(['aborted']));
   });
 
   test('does not cut a character of a close reason in two', async () => {

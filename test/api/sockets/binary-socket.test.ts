@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, OpFlag, PING } from '../../../src/platform/op.ts';
@@ -8,6 +8,7 @@ import { Section } from '../../../src/protocol/binary/response.ts';
 import { expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf } from '../rig/sockets.ts';
+import { until } from '../../patience.ts';
 
 const SOON = { interval: 5 };
 
@@ -28,7 +29,7 @@ beforeEach(async () => {
 afterEach(async () => {
   client.ws.close();
   await client.end();
-  await vi.waitFor(() => expectQuiet(rig), SOON);
+  await until(() => expectQuiet(rig), SOON);
 });
 
 afterAll(() => rig.stop());
@@ -84,7 +85,7 @@ test('the requests of one turn form one batch, and the responses of one round fo
   client.ws.send(
     frameOf(...Array.from({ length: 64 }, (_, id) => ({ id, name: `turn-${names}-${id}`, token: TOKEN }))),
   );
-  await client.until(() => client.frames.length > 0);
+  await until(() => client.frames.length > 0);
   expect(rig.worker.batches - before).toBe(1);
   expect((await binaryResponses(client, 64)).map(({ status }) => status)).toEqual(new Array(64).fill(201));
   expect(client.frames.length).toBe(0);
@@ -162,7 +163,7 @@ test('arbitrary frames get responses or close the socket, and never affect the n
     const other = await Client.open(rig.url, 'holdfast.v1.bin');
     other.ws.send(bytes);
     other.ws.send(frameOf({ kind: PING, id: 4_242 }));
-    await other.until(() => other.closed !== undefined || other.frames.length >= 1);
+    await until(() => other.closed !== undefined || other.frames.length >= 1);
     other.ws.close();
     await other.end();
   }
@@ -176,7 +177,7 @@ test('requests over the limit are rejected by id, and the socket stays open', as
   const frame = frameOf(...Array.from({ length: count }, (_, id) => ({ kind: Kind.get, id, name: 'a' })));
   for (let open = count; open <= LIMITS.socketRequestsMax; open += count) {
     client.ws.send(frame);
-    await expect.poll(() => rig.front.connections.open).toBe(open);
+    await until(() => expect(rig.front.connections.open).toBe(open));
   }
   client.ws.send(frameOf({ kind: Kind.get, id: 99, name: 'a' }, { kind: Kind.get, id: 100, name: 'a' }));
   const responses = await binaryResponses(client, 2);
@@ -202,7 +203,7 @@ test('a reader that does not read is closed and costs a bounded amount of memory
     ws.send(frame);
     await sleep(10);
   }
-  await expect.poll(() => rig.front.sockets).toBe(0);
+  await until(() => expect(rig.front.sockets).toBe(0));
   ws.resume();
   ws.terminate();
 });

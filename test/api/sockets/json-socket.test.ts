@@ -1,8 +1,9 @@
 import { WebSocket } from 'ws';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { Client, jsonResponses } from '../rig/sockets.ts';
+import { until } from '../../patience.ts';
 
 const SOON = { interval: 5 };
 
@@ -22,7 +23,7 @@ beforeEach(async () => {
 afterEach(async () => {
   client.ws.close();
   await client.end();
-  await vi.waitFor(() => expectQuiet(rig), SOON);
+  await until(() => expectQuiet(rig), SOON);
 });
 
 afterAll(() => rig.stop());
@@ -66,7 +67,7 @@ test('a lock from acquire to release', async () => {
 
 test('a single request gets a single response, and an array gets arrays', async () => {
   for (const id of [1, 2, 3]) send({ id, op: 'get', name: `x${id}` });
-  await client.until(() => client.frames.length === 3);
+  await until(() => client.frames.length === 3);
   for (const { data, isBinary } of client.frames)
     expect([isBinary, Array.isArray(JSON.parse(data.toString()))]).toEqual([false, false]);
   client.frames.length = 0;
@@ -202,7 +203,7 @@ test("a worker's error is passed on, with the token if the outcome is unknown", 
 test('a socket that closes leaves nothing open', async () => {
   rig.worker.silent = true;
   send(Array.from({ length: 100 }, (_, id) => ({ id, op: 'get', name: 'a' })));
-  await vi.waitFor(() => expect(rig.front.connections.open).toBe(100), SOON);
+  await until(() => expect(rig.front.connections.open).toBe(100), SOON);
 });
 
 describe('the handshake', () => {
@@ -227,7 +228,7 @@ describe('the handshake', () => {
     expect(await status(url, ['holdfast.v1.json'])).toBe('holdfast.v1.json');
     expect(await status(url, ['holdfast.v9', 'holdfast.v1.bin', 'holdfast.v1.json'])).toBe('holdfast.v1.bin');
     expect(await status(url, ['chat'])).toBe(400);
-    await expect.poll(() => rig.front.sockets).toBe(1);
+    await until(() => expect(rig.front.sockets).toBe(1));
   });
 
   test('origins, queries, other paths', async () => {

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Client } from 'pg';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Database } from '../../../src/audit/archive/postgres/database.ts';
 import { verifySpan } from '../../../src/audit/archive/s3/heads.ts';
 import { Chain, type ChainedEvent } from '../../../src/audit/chain.ts';
@@ -22,6 +22,7 @@ import { type S3Server, startS3 } from '../../servers/s3.ts';
 import { chained, eventOf, textOf } from '../../servers/audit-events.ts';
 import { Entries } from '../entries.ts';
 import { S3Proxy } from './s3-proxy.ts';
+import { until } from '../../patience.ts';
 
 const PASSWORD = 'only-for-tests';
 const WAIT = { timeout: 100_000, interval: 50 };
@@ -127,7 +128,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
   }
 
   const arrives = (least: number): Promise<void> =>
-    vi.waitFor(async () => expect(await count()).toBeGreaterThanOrEqual(least), WAIT);
+    until(async () => expect(await count()).toBeGreaterThanOrEqual(least), WAIT);
 
   it('stores each event once, although the sink and PostgreSQL are killed', async () => {
     const now = Date.now();
@@ -147,7 +148,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     const strange = ['{', '{"id":"a/b"}', textOf(eventAt(now, 99_999, { lock: 'a\0b' }))];
     await producer.send(strange.map((text) => chained(eventOf(events[0]), text)));
     await send(40_000, 49_999);
-    await vi.waitFor(() => expect(sink.output).toContain('PostgreSQL failed'), WAIT);
+    await until(() => expect(sink.output).toContain('PostgreSQL failed'), WAIT);
     await postgres.start();
     await arrives(49_999);
     // A new publisher resends some events.
@@ -210,7 +211,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     const verify = (...args: string[]): ReturnType<typeof holdfast> =>
       holdfast(['audit', 'verify', '--postgres', url, '--json', ...args], folder.path, settings);
     const { key } = first;
-    await vi.waitFor(async () => {
+    await until(async () => {
       const { code, stdout } = await verify('--key', key);
       expect(code).toBe(0);
       expect(JSON.parse(stdout)).toMatchObject({ key, events: 4, problems: [] });
@@ -254,12 +255,12 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     proxy.isDown = true;
     expect(await sink.end('SIGTERM')).toBe(0);
     startSink();
-    await vi.waitFor(() => expect(proxy.rejections).toBeGreaterThan(0), WAIT);
+    await until(() => expect(proxy.rejections).toBeGreaterThan(0), WAIT);
     const tables = (): Promise<object[]> =>
       query(`SELECT relname FROM pg_class WHERE relname = 'events_${day.replaceAll('-', '')}'`);
     expect(await count()).toBe(before + events.length);
     proxy.isDown = false;
-    await vi.waitFor(async () => expect(await tables()).toEqual([]), WAIT);
+    await until(async () => expect(await tables()).toEqual([]), WAIT);
     expect(await count()).toBe(before);
     const stored = [...proxy.classes].filter(([path]) => path.includes(`/${day}/`));
     const classes = stored.map(([path, storageClass]) => [path.split('.').at(-1), storageClass]);

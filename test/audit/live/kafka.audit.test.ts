@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Consumer, MessagesStreamModes, stringDeserializers } from '@platformatic/kafka';
 import { generate } from 'selfsigned';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type AuditEvent, parseEvent } from '../../../src/audit/event.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
 import { REJECTIONS_TOPIC } from '../../../src/audit/kafka/rejections.ts';
@@ -23,6 +23,7 @@ import { temporaryFolder } from '../../servers/holdfast.ts';
 import { kafkaMissing } from '../../servers/missing/kafka.ts';
 import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
 import { Processes } from '../../servers/processes.ts';
+import { until } from '../../patience.ts';
 
 const PASSWORD = 'only for tests';
 const WAIT = { timeout: 100_000, interval: 200 };
@@ -135,7 +136,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
         else if (released === undefined) continue;
       }
     });
-    await vi.waitFor(() => expect(granted).toBeGreaterThan(100), WAIT);
+    await until(() => expect(granted).toBeGreaterThan(100), WAIT);
   }
 
   /** Summed over all processes, because only one of them publishes. */
@@ -174,9 +175,8 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       await producer.sendMessages([{ topic, key: 'a', value }]).finally(() => producer.close());
     };
     /** A busy machine can make a login time out, which the service would retry too. */
-    const eventually = (check: () => Promise<unknown>): Promise<unknown> => vi.waitFor(check, WAIT);
     const rejects = (settings: KafkaSettings, why: string | RegExp, ...more: string[]): Promise<unknown> =>
-      eventually(() => expect(send(settings, ...more)).rejects.toThrow(why));
+      until(() => expect(send(settings, ...more)).rejects.toThrow(why), WAIT);
     const tokenFor = (seconds: number): string => {
       const now = Math.floor(Date.now() / 1_000);
       const parts = [{ alg: 'none' }, { sub: 'holdfast', iat: now - 7_200, exp: now + seconds }];
@@ -185,7 +185,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
 
     it('logs in with a password over TLS, and names the setting that is wrong', async () => {
       const good = await withLogin(`mechanism: plain\nusername: holdfast\npassword: ${PASSWORD}`);
-      await eventually(() => send(good));
+      await until(() => send(good), WAIT);
       await rejects(
         await withLogin('mechanism: plain\nusername: holdfast\npassword: other'),
         'check kafka-login',
@@ -198,7 +198,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       const settings = await withLogin('mechanism: oauthbearer\ntoken-file: token');
       await rejects(settings, /rejected the token.*check kafka-login/);
       await file('token', tokenFor(3_600));
-      await eventually(() => send(settings));
+      await until(() => send(settings), WAIT);
     });
 
     it('gets its token from a provider, and caches it', async ({ onTestFinished }) => {
@@ -219,9 +219,9 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       const login = `mechanism: oauthbearer\ntoken-url: ${url}\nscope: kafka\nclient-id: holdfast\nclient-secret:`;
       await rejects(await withLogin(`${login} wrong`), 'status 401, invalid_client');
       const settings = await withLogin(`${login} a b`);
-      await eventually(() => send(settings));
+      await until(() => send(settings), WAIT);
       const before = issued;
-      await eventually(() => send(settings));
+      await until(() => send(settings), WAIT);
       expect(issued).toBe(before);
     });
 
@@ -236,7 +236,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
         undefined,
         paths,
       );
-      await eventually(() => send(settings));
+      await until(() => send(settings), WAIT);
       await rejects({ ...settings, client: undefined }, 'kafka-cert');
     });
 
@@ -245,7 +245,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       onTestFinished(() => void hung.close());
       await once(hung, 'listening');
       const brokers = [`127.0.0.1:${(hung.address() as AddressInfo).port}`, kafka.address];
-      await eventually(() => send(plain({ brokers })));
+      await until(() => send(plain({ brokers })), WAIT);
     });
 
     it('names a missing permission, and a size limit that one message exceeds', async () => {
@@ -280,11 +280,11 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     // The first signature precedes the first event only if Kafka is up at that time.
     await firstOf(HEADS_TOPIC, 1);
     await kafka.kill();
-    await vi.waitFor(async () => expect(await stuckSeconds()).toBeGreaterThan(0), WAIT);
+    await until(async () => expect(await stuckSeconds()).toBeGreaterThan(0), WAIT);
     await first.kill();
     const before = granted;
     await first.start();
-    await vi.waitFor(() => expect(granted).toBeGreaterThan(before + 50), WAIT);
+    await until(() => expect(granted).toBeGreaterThan(before + 50), WAIT);
     await kafka.restart();
     reader = new Reader(kafka.address);
     await reader.read();
@@ -292,11 +292,11 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     isOver = true;
     await Promise.all(load);
     const all = [...kept.keys()];
-    await vi.waitFor(() => {
+    await until(() => {
       const arrived = new Set(reader.events.map(({ event }) => event.lock));
       expect(all.filter((lock) => !arrived.has(lock))).toEqual([]);
     }, WAIT);
-    await vi.waitFor(async () => expect(await stuckSeconds()).toBe(0), WAIT);
+    await until(async () => expect(await stuckSeconds()).toBe(0), WAIT);
     const held = reader.verify();
     for (const [lock, fencingToken] of kept) expect(held.get(lock)).toBe(fencingToken);
     // Half of the slots belong to the process that the requests did not go to.

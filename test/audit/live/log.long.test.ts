@@ -2,10 +2,11 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../patience.ts';
 
 const ARGS = ['--audit', 'audit'];
 
@@ -156,14 +157,14 @@ describe.concurrent('a process with an audit log', () => {
     // The second event makes the follower retry, which a query must not wait for.
     for (const name of ['first', 'second']) {
       await http.acquire(name, {});
-      await vi.waitFor(async () => {
+      await until(async () => {
         const { status, body } = await http.call('GET', `/v1/locks/${name}/history`);
         expect([status, body.detail]).toEqual([503, expect.stringContaining('No space left on device')]);
       }, WAIT);
     }
     expect(await stuckSeconds()).toBeGreaterThan(0);
     rmSync(join(disk, 'other'));
-    await vi.waitFor(async () => {
+    await until(async () => {
       const { body } = await http.call('GET', '/v1/locks/second/history');
       expect(body.events).toMatchObject([{ event: 'granted' }]);
       expect(await stuckSeconds()).toBe(0);

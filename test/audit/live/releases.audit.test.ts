@@ -21,6 +21,7 @@ import { provideRelease } from '../../servers/release.ts';
 import { type S3Server, startS3 } from '../../servers/s3.ts';
 import { randomTrail, TRAIL_SLOTS } from '../random-trail.ts';
 import { useCredentials } from './s3-credentials.ts';
+import { until } from '../../patience.ts';
 
 const IDENTITY = { cluster: '0123456789abcdef', secret: '00ff' };
 const RETENTION = { days: 30, bytesMax: 1e9 };
@@ -147,7 +148,11 @@ describe.each(RELEASES)(
       const objects = new old.Objects(location);
       const run = { report: () => {}, stop: new AbortController().signal, health: new SinkHealth() };
       if (old.OldDays === undefined) await old.archiveOldDays(oldDatabase, objects, run.report);
-      else await vi.waitUntil(() => new old.OldDays(oldDatabase, objects, run).archive(), 100_000);
+      else
+        await until(() => new old.OldDays(oldDatabase, objects, run).archive(), {
+          failFast: true,
+          timeout: 100_000,
+        });
       expect(await stored()).toEqual([]);
       await restoreDay(database, new Objects(location), OLD_DAY);
       expect(await stored()).toEqual(texts);

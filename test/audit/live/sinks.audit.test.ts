@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { ConfigResourceTypes, deleteRecordsV2 } from '@platformatic/kafka';
 import { Client } from 'pg';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ChainedEvent } from '../../../src/audit/chain.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
@@ -16,6 +16,7 @@ import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../servers/postgres.ts';
 import { chained } from '../../servers/audit-events.ts';
+import { until } from '../../patience.ts';
 
 const PARTITIONS = 6;
 const WAIT = { timeout: 100_000, interval: 100 };
@@ -101,7 +102,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
 
   /** Resolves once every sink in `some` reads a partition, and together they read all partitions. */
   const expectShared = (some: typeof sinks): Promise<void> =>
-    vi.waitFor(async () => {
+    until(async () => {
       const partitions = (await Promise.all(some.map(lagsOf))).map((lags) => lags.map(([name]) => name));
       expect(Math.min(...partitions.map(({ length }) => length))).toBeGreaterThan(0);
       expect(partitions.flat().toSorted()).toEqual(Array.from({ length: PARTITIONS }, (_, i) => String(i)));
@@ -117,9 +118,9 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
       }
     })();
     await startSink();
-    await vi.waitFor(async () => expect(await count()).toBeGreaterThan(0), WAIT);
+    await until(async () => expect(await count()).toBeGreaterThan(0), WAIT);
     const second = await startSink();
-    await vi.waitFor(() => expect(second.output).toContain('reading'), WAIT);
+    await until(() => expect(second.output).toContain('reading'), WAIT);
     await startSink();
     await expectShared(sinks);
     second.process.kill('SIGKILL');
@@ -129,8 +130,8 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     isOver = true;
     await load;
     await producer.close();
-    await vi.waitFor(async () => expect(await count()).toBe(sent), WAIT);
-    await vi.waitFor(async () => {
+    await until(async () => expect(await count()).toBe(sent), WAIT);
+    await until(async () => {
       const lags = (await Promise.all(left.map(lagsOf))).flat();
       expect(lags.toSorted()).toEqual(Array.from({ length: PARTITIONS }, (_, i) => [String(i), 0]));
     }, WAIT);
@@ -149,7 +150,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     const metricsText = async (): Promise<string> => (await fetch(`http://${sink.metrics}/metrics`)).text();
     const stuckSeconds = async (): Promise<number> =>
       Number(/^holdfast_sink_stuck_seconds\{what="Kafka"\} (.*)$/m.exec(await metricsText())![1]);
-    const arrived = (): Promise<void> => vi.waitFor(async () => expect(await count()).toBe(sent), WAIT);
+    const arrived = (): Promise<void> => until(async () => expect(await count()).toBe(sent), WAIT);
 
     async function send(events: readonly ChainedEvent[], more: Partial<KafkaSettings> = {}): Promise<void> {
       const producer = new KafkaProducer({
@@ -159,7 +160,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
         ...more,
       });
       // The service retries too.
-      await vi.waitFor(() => producer.send(events), WAIT).finally(() => producer.close());
+      await until(() => producer.send(events), WAIT).finally(() => producer.close());
     }
     const next = (length: number): ChainedEvent[] => Array.from({ length }, () => eventAt(sent++));
 
@@ -167,7 +168,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
       const allow = await kafka.deny('READ', 'GROUP', GROUP);
       sink = await startSink();
       const missing = `the permission Read on the consumer group ${GROUP} is missing`;
-      await vi.waitFor(() => expect(sink.output).toContain(missing), WAIT);
+      await until(() => expect(sink.output).toContain(missing), WAIT);
       expect(await stuckSeconds()).toBeGreaterThan(0);
       // Kafka deletes these before the sink can read them, as its retention would.
       await send(Array.from({ length: 5 }, (_, i) => eventAt(24 * (1_000_000 + i))));
@@ -184,13 +185,13 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
       await arrived();
       expect(await metricsText()).toContain(`holdfast_sink_lost_messages_total{topic="${AUDIT_TOPIC}"} 5\n`);
       expect(sink.output).toContain('Kafka deleted messages before the sink had read them');
-      await vi.waitFor(async () => expect(await stuckSeconds()).toBe(0), WAIT);
+      await until(async () => expect(await stuckSeconds()).toBe(0), WAIT);
     });
 
     it('reads partitions that are added', async () => {
       const topics = [{ name: AUDIT_TOPIC, count: 2 * PARTITIONS, assignments: null }];
       await kafka.administer((admin) => admin.createPartitions({ topics }));
-      await vi.waitFor(async () => expect(await lagsOf(sink)).toHaveLength(2 * PARTITIONS), WAIT);
+      await until(async () => expect(await lagsOf(sink)).toHaveLength(2 * PARTITIONS), WAIT);
       await send(next(24));
       await arrived();
     });
@@ -198,10 +199,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     it('records its progress, even while idle', async () => {
       const query = 'SELECT FROM holdfast_audit.progress WHERE until > $1';
       const now = new Date();
-      await vi.waitFor(
-        async () => expect((await client.query(query, [now])).rowCount).toBe(2 * PARTITIONS),
-        WAIT,
-      );
+      await until(async () => expect((await client.query(query, [now])).rowCount).toBe(2 * PARTITIONS), WAIT);
     });
 
     it('reads every compression', async () => {

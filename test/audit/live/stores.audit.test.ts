@@ -25,6 +25,7 @@ import { startPostgres } from '../../servers/postgres.ts';
 import { type S3Server, startS3 } from '../../servers/s3.ts';
 import { useCredentials } from './s3-credentials.ts';
 import { S3Proxy } from './s3-proxy.ts';
+import { until } from '../../patience.ts';
 
 const WAIT = { timeout: 100_000, interval: 20 };
 const NOW = Date.now();
@@ -116,7 +117,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
 
   async function archive(oldDays: OldDays): Promise<void> {
     // On a busy machine the lock for the drop can time out. A sink retries too.
-    await vi.waitUntil(() => oldDays.archive(), WAIT);
+    await until(() => oldDays.archive(), { ...WAIT, failFast: true });
   }
 
   /** Inserts both ways, archives more than one page, restores and queries. */

@@ -13,6 +13,7 @@ import {
   type AlternativeRuns,
 } from '../../../bench/alternatives/session.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../patience.ts';
 
 const TIMES = { seconds: 1, sweepSeconds: 1, rateSeconds: 1, warmupSeconds: 0, rate: 10 };
 
@@ -64,7 +65,7 @@ test('the CPU time of child processes counts towards their server', async () => 
   const from = performance.timeOrigin + performance.now();
   await once(shell.stdout, 'data');
   const cores = () => sampler.between(from, performance.timeOrigin + performance.now())['shell'];
-  await expect.poll(cores).toBeGreaterThan(0);
+  await until(async () => expect(await cores()).toBeGreaterThan(0));
   expect(cores()).toBeLessThan(1.5);
   sampler.stop();
   shell.stdin.end();

@@ -89,7 +89,7 @@ describe('the shell examples', () => {
     const held = await Promise.all(Array.from({ length: limit || 1 }, () => client.acquire(name, options)));
     let shell = start(workspace, name, example);
     const waits = !/--wait|--keep/.test(example);
-    if (waits) await until(async () => (await client.get(name)).queueLength > 0, 20);
+    if (waits) await until(async () => (await client.get(name)).queueLength > 0, { interval: 20 });
     else expect(await shell.exited).toMatchObject({ code: 75 });
     expect(workspace.read('log')).toBe('');
 

@@ -101,7 +101,7 @@ describe('holdfast run', () => {
     const lock = await live.client().acquire('turn');
     const waiting = start('turn', '--', 'cat');
     waiting.process.stdin!.end('from the pipe');
-    while ((await live.client().get('turn')).queueLength === 0) await pause(20);
+    await until(async () => (await live.client().get('turn')).queueLength !== 0);
     expect(waiting.stdout).toBe('');
     await lock.release();
     expect(await waiting.exited).toEqual({ code: 0, signal: null });
@@ -140,7 +140,7 @@ describe('holdfast run', () => {
     const running = start('signals', '--', 'sh', '-c', 'trap "exit 5" HUP; echo ready; sleep 60 & wait');
     await running.waitForOutput(/ready/);
     const waiting = start('signals', '--', 'echo', 'never');
-    while ((await live.client().get('signals')).queueLength === 0) await pause(20);
+    await until(async () => (await live.client().get('signals')).queueLength !== 0);
     waiting.signal('SIGINT');
     expect(await waiting.exited).toEqual({ code: 130, signal: null });
     expect((await live.client().get('signals')).queueLength).toBe(0);

@@ -46,7 +46,7 @@ class Terminal {
   }
 
   /** Waits until a file has this text. */
-  wrote(file: string, text: string): Promise<void> {
+  wrote(file: string, text: string): Promise<unknown> {
     return until(() => this.workspace.read(file).includes(text));
   }
 }

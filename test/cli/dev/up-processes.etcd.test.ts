@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { haproxyConfig } from '../../../src/cli/dev/servers/haproxy.ts';
 import { BinarySocket, JsonSocket } from '../../e2e/sockets.ts';
 import { type HttpResponse, HttpClient, lockPath } from '../../e2e/http.ts';
@@ -15,6 +15,7 @@ import { haproxyMissing } from '../../servers/missing/haproxy.ts';
 import { pause, ROOT, temporaryFolder } from '../../servers/holdfast.ts';
 import { holdfast } from '../command.ts';
 import { planPorts, Up } from './up.ts';
+import { until } from '../../patience.ts';
 
 const run = promisify(execFile);
 const PROCESSES = 2;
@@ -96,7 +97,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
 
   /** Resolves once each process has its part of the slots. */
   const allServe = () =>
-    vi.waitFor(
+    until(
       async () => {
         const owned = await slotsOwned();
         expect(Math.min(...owned)).toBeGreaterThan(500);
@@ -155,7 +156,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
     /** Resolves once this many more locks were taken. */
     const taken = (more: number) => {
       const enough = (statuses.get(201) ?? 0) + more;
-      return vi.waitUntil(() => statuses.size > 1 || (statuses.get(201) ?? 0) >= enough, 100_000);
+      return until(() => statuses.size > 1 || (statuses.get(201) ?? 0) >= enough, { timeout: 100_000 });
     };
     await taken(50);
     process.kill(second.pid, 'SIGTERM');

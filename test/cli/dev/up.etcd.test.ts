@@ -2,13 +2,14 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isFree } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { redisMissing } from '../../servers/missing/redis.ts';
 import { holdfast } from '../command.ts';
 import { planPorts, Up } from './up.ts';
+import { until } from '../../patience.ts';
 
 describe.skipIf(etcdMissing)('holdfast up', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -55,10 +56,13 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     if (redisMissing) return void expect(await run.stop()).toBe(0);
     const port = Number(/Redis \S+ for cached reads: redis:\/\/127\.0\.0\.1:(\d+)\n/.exec(run.output)![1]);
     await run.says('cached reads are kept in Redis');
-    await vi.waitFor(async () => {
-      const response = await fetch(`${url}/v1/locks/kept?consistency=cached`);
-      expect(await response.json()).toMatchObject({ held: true, source: 'cache' });
-    }, 100_000);
+    await until(
+      async () => {
+        const response = await fetch(`${url}/v1/locks/kept?consistency=cached`);
+        expect(await response.json()).toMatchObject({ held: true, source: 'cache' });
+      },
+      { timeout: 100_000 },
+    );
     expect(await run.stop()).toBe(0);
     expect(await isFree(port)).toBe(true);
   });

@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { ROOT } from '../../servers/holdfast.ts';
+import { until } from '../../patience.ts';
+import { expect } from 'vitest';
 
 /** The port of `up` itself, and those of its processes, which follow it. */
 const NEIGHBOURS = 6;
@@ -53,12 +55,10 @@ export class Up {
   }
 
   async says(words: string): Promise<void> {
-    const until = Date.now() + 100_000;
-    while (!this.output.includes(words)) {
-      if (this.child.exitCode !== null || Date.now() > until)
-        throw new Error(`no "${words}" in: ${this.output}`);
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
+    await until(() => this.child.exitCode !== null || expect(this.output).toContain(words), {
+      timeout: 100_000,
+    });
+    expect(this.output).toContain(words);
   }
 
   /** Returns the pid of the child whose command line contains `text`. */

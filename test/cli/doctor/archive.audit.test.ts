@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import pg from 'pg';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
@@ -14,6 +14,7 @@ import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../servers/postgres.ts';
 import { type S3Server, startS3 } from '../../servers/s3.ts';
 import { doctor, matching, type Report } from './report.ts';
+import { until } from '../../patience.ts';
 
 describe.skipIf(kafkaMissing || postgresMissing)(
   'holdfast doctor with the systems of the audit trail',
@@ -96,7 +97,7 @@ describe.skipIf(kafkaMissing || postgresMissing)(
       await kafka.deny('WRITE', 'TOPIC', 'holdfast.refusals');
       await kafka.deny('READ', 'GROUP', 'holdfast-audit-sink');
       // A broker applies new ACLs a moment after it has acknowledged them.
-      await vi.waitFor(async () => {
+      await until(async () => {
         expect((await run([...sink(), '--data', 'data'])).lines('kafka')).toEqual(
           matching(
             /^ok /,

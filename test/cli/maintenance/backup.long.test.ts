@@ -10,6 +10,7 @@ import {
 } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
+import { until } from '../../patience.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
@@ -61,7 +62,7 @@ it('copies a serving folder; the copy grants nothing until it is accepted, and t
   rmSync(at('data'), { recursive: true });
   for (const name of ['s0', 's1']) cpSync(at('live', name), at('data', name), { recursive: true });
   server = await spawnHoldfast(options());
-  await expect.poll(() => server.output).toContain('run: holdfast shards restored s1');
+  await until(() => expect(server.output).toContain('run: holdfast shards restored s1'));
   expect(statusesOf(await acquireAll(server, 'lost'))).toEqual([503]);
   for (const name of ['s0', 's1'])
     expect((await shards(`restored ${name} --longest-ttl 1s --url ${server.url}`)).code).toBe(0);

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { type HoldfastServer, pause } from '../../servers/holdfast.ts';
+import { until } from '../../patience.ts';
 
 export interface Result {
   readonly status: number;
@@ -62,7 +63,7 @@ export function verifiedFiles(backup: string): string[] {
 
 /** Checks that the locks "kept" are held, and that the locks "lost" get higher tokens than in `lost`. */
 export async function expectRestored(server: HoldfastServer, lost: readonly Result[]): Promise<Result[]> {
-  await expect.poll(async () => statusesOf(await acquireAll(server, 'kept'))).toEqual([409]);
+  await until(async () => expect(await statusesOf(await acquireAll(server, 'kept'))).toEqual([409]));
   await server.serving();
   const again = await acquireAll(server, 'lost');
   expect(again).toHaveLength(lost.length);

@@ -31,6 +31,7 @@ import { provideTool } from '../../servers/programs/table.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { doctor, matching } from '../doctor/report.ts';
 import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
+import { until } from '../../patience.ts';
 
 const MIB = 1024 ** 2;
 const QUOTA_BYTES = 32 * MIB;
@@ -160,7 +161,9 @@ describe.skipIf(etcdMissing)('a shard of three members and a small one', () => {
     expect(alarmCleared).toBe(true);
     expect(members[0].bytesAfter).toBeLessThan(members[0].bytesBefore / 4);
     let attempt = 0;
-    await expect.poll(async () => statusesOf(await acquireAll(server, `free-${attempt++}`))).toEqual([201]);
+    await until(async () =>
+      expect(await statusesOf(await acquireAll(server, `free-${attempt++}`))).toEqual([201]),
+    );
     expect(statusesOf(await acquireAll(server, 'kept'))).toEqual([409]);
   });
 
@@ -230,7 +233,7 @@ describe.skipIf(etcdMissing)('a shard of three members and a small one', () => {
       expect(await shards('restore saved --shards both.yaml --longest-ttl 1h')).toMatchObject({ code: 0 });
       // A process that waits for the old locks to expire has no term.
       server = await spawnHoldfast(options());
-      await expect.poll(() => server.output).toContain('will be served in');
+      await until(() => expect(server.output).toContain('will be served in'));
       expect(await restore()).toMatchObject(running);
       await server.kill();
       expect(await restore()).toMatchObject({ code: 0, stderr: '' });

@@ -22,6 +22,7 @@ import {
 } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, type Result } from './locks.ts';
+import { until } from '../../patience.ts';
 
 /** Only root can give files away. */
 const OWNER = process.geteuid!() || 65_534;
@@ -101,7 +102,9 @@ it('carries 16-digit tokens through the protocols, the commands and the audit lo
       current: false,
     });
     expect(await run(`verify large --fencing-token ${fencingToken}`)).toMatchObject({ code: 0 });
-    await expect.poll(async () => (await run('audit history large')).stdout).toContain(String(fencingToken));
+    await until(async () =>
+      expect((await run('audit history large')).stdout).toContain(String(fencingToken)),
+    );
   });
   await client.close();
 });

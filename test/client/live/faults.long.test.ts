@@ -2,16 +2,17 @@
  * Two programs contend for one lock while a program, its network or the servers fail. Both report on a
  * shared clock when they believed they held the lock, and these intervals must never overlap.
  */
-import { describe, test, vi } from 'vitest';
+import { describe, test } from 'vitest';
 import type { Contender } from './contenders.ts';
 import { Pair, TTL_MS, WAIT } from './pair.ts';
 import { Relay } from './relay.ts';
 import { useServer } from './server.ts';
+import { until } from '../../patience.ts';
 
 /** The tests mostly wait for TTLs, so they run concurrently, each with its own lock. */
 const TOGETHER = { concurrent: true };
 
-const holds = (one: Contender) => vi.waitUntil(() => one.isHolding, WAIT);
+const holds = (one: Contender) => until(() => one.isHolding, WAIT);
 
 describe('two programs never hold a lock at once, and both acquire it again, when', TOGETHER, () => {
   const live = useServer();
@@ -24,7 +25,7 @@ describe('two programs never hold a lock at once, and both acquire it again, whe
     const { first } = pair;
     await holds(first);
     first.block(TTL_MS + 1_000);
-    await vi.waitUntil(() => first.beliefs.some(({ lost }) => lost === 'expired'), WAIT);
+    await until(() => first.beliefs.some(({ lost }) => lost === 'expired'), WAIT);
     await pair.expectWell();
   });
 
@@ -36,7 +37,7 @@ describe('two programs never hold a lock at once, and both acquire it again, whe
     first.signal('SIGSTOP');
     await pair.passesOn();
     first.signal('SIGCONT');
-    await vi.waitUntil(() => first.beliefs.some(({ lost }) => lost !== undefined), WAIT);
+    await until(() => first.beliefs.some(({ lost }) => lost !== undefined), WAIT);
     await pair.expectWell();
   });
 
@@ -47,7 +48,7 @@ describe('two programs never hold a lock at once, and both acquire it again, whe
     const { first } = pair;
     await holds(first);
     relay.isCut = true;
-    await vi.waitUntil(() => first.beliefs.some(({ lost }) => lost === 'expired'), WAIT);
+    await until(() => first.beliefs.some(({ lost }) => lost === 'expired'), WAIT);
     await pair.passesOn();
     relay.isCut = false;
     await pair.expectWell();

@@ -7,6 +7,7 @@ import { http } from '../../../src/client/http-link.ts';
 import { Holdfast } from '../../../src/client/index.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { type HoldfastServer, pause, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../patience.ts';
 
 const ISSUER = { issuer: 'https://issuer.example', audience: 'holdfast' };
 const TRANSPORTS = [undefined, http];
@@ -35,7 +36,7 @@ async function reload(workerRights: string[]): Promise<void> {
   const before = reloads();
   await writeKeys(workerRights);
   server.signal('SIGHUP');
-  await expect.poll(reloads, { timeout: 30_000 }).toBeGreaterThan(before);
+  await until(async () => expect(await reloads()).toBeGreaterThan(before), { timeout: 30_000 });
 }
 
 beforeAll(async () => {

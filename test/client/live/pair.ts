@@ -1,6 +1,7 @@
 /** Two programs that contend for one lock, and report on a shared clock when they held it. */
-import { expect, vi } from 'vitest';
+import { expect } from 'vitest';
 import { Contender, overlapsOf } from './contenders.ts';
+import { until } from '../../patience.ts';
 
 export const TTL_MS = 1_000;
 export const WAIT = { timeout: 60_000, interval: 10 };
@@ -20,13 +21,13 @@ export class Pair {
 
   /** The second program got the lock after the first one's last grant. */
   async passesOn(): Promise<void> {
-    await vi.waitUntil(() => this.second.fencingToken > this.first.fencingToken, WAIT);
+    await until(() => this.second.fencingToken > this.first.fencingToken, WAIT);
   }
 
   /** Each program acquired the lock twice more, and they never held it at the same time. */
   async expectWell(): Promise<void> {
     const before = this.both.map(({ beliefs }) => beliefs.length);
-    await vi.waitUntil(() => this.both.every(({ beliefs }, i) => beliefs.length >= before[i] + 2), WAIT);
+    await until(() => this.both.every(({ beliefs }, i) => beliefs.length >= before[i] + 2), WAIT);
     expect(overlapsOf(this.both)).toEqual([]);
     expect(this.both.every(({ isRunning }) => isRunning)).toBe(true);
   }

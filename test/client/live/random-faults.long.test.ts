@@ -7,12 +7,13 @@
  *
  *   HOLDFAST_FAULTS=1000 HOLDFAST_SEED=7 npx vitest run test/client/live/random-faults.long.test.ts
  */
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pause } from '../../servers/holdfast.ts';
 import { Chance } from '../chance.ts';
 import { Contender, overlapsOf } from './contenders.ts';
 import { Relay } from './relay.ts';
 import { useServer } from './server.ts';
+import { until } from '../../patience.ts';
 
 const FAULTS = Number(process.env['HOLDFAST_FAULTS'] ?? 5);
 const SEED = Number(process.env['HOLDFAST_SEED'] ?? 1);
@@ -72,7 +73,7 @@ test(
     const log: string[] = [];
     let kinds: string[] = [];
     for (let i = 0; i < FAULTS; i++) {
-      const holder = await vi.waitUntil(() => programs.find(({ contender }) => contender.isHolding), WAIT);
+      const holder = await until(() => programs.find(({ contender }) => contender.isHolding) ?? false, WAIT);
       await pause(chance.between(0, TTL_MS / 2));
       // Each kind once, in random order, then all of them again.
       if (kinds.length === 0) kinds = Object.keys(faults);
@@ -84,7 +85,7 @@ test(
       expect(overlapsOf(contenders), log.join('\n')).toEqual([]);
     }
     const before = contenders.map(({ beliefs }) => beliefs.length);
-    await vi.waitUntil(() => contenders.every(({ beliefs }, i) => beliefs.length > before[i]), WAIT);
+    await until(() => contenders.every(({ beliefs }, i) => beliefs.length > before[i]), WAIT);
     expect(overlapsOf(contenders), log.join('\n')).toEqual([]);
     expect(contenders.every(({ isRunning }) => isRunning)).toBe(true);
     // Otherwise the faults did not exercise what they are meant to.

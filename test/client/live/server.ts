@@ -2,7 +2,7 @@
  * One real server on the embedded store, and its clients, shared by a test file and the suites it
  * imports.
  */
-import { afterAll, beforeAll, vi } from 'vitest';
+import { afterAll, beforeAll } from 'vitest';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
 import { FakeService } from '../../../src/client/testing/fake-service.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
@@ -65,7 +65,4 @@ export function aborted(signal: AbortSignal): Promise<unknown> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(signal.reason)));
 }
 
-/** Waits for a condition. Unlike `expect.poll`, it also works in tests that run concurrently. */
-export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  await vi.waitUntil(condition, { timeout: 60_000, interval: 20 });
-}
+export const EVENTUALLY = { timeout: 60_000, interval: 20, failFast: true };

@@ -9,9 +9,10 @@ import Redlock, {
   ResourceLockedError,
   type Settings,
 } from '../../../src/client/redlock/redlock.ts';
-import { aborted, until, useServer } from '../live/server.ts';
+import { aborted, EVENTUALLY, useServer } from '../live/server.ts';
 import { ROOT } from '../../servers/holdfast.ts';
 import { describeScenarios } from './scenarios.ts';
+import { until } from '../../patience.ts';
 
 const live = useServer();
 const redlockOf = (settings?: Partial<Settings>) => new Redlock(live.client(), settings);
@@ -67,7 +68,7 @@ test('a caller that allows retries waits for the lock', async () => {
   const redlock = redlockOf({ retryCount: -1 });
   const first = await redlock.acquire(['queue'], 60_000);
   const second = redlock.acquire(['queue'], 60_000);
-  await until(async () => (await live.client().get('queue')).queueLength === 1);
+  await until(async () => (await live.client().get('queue')).queueLength === 1, EVENTUALLY);
   await first.release();
   const lock = await second;
   expect(lock.locks[0].fencingToken).toBeGreaterThan(first.locks[0].fencingToken);

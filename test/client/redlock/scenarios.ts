@@ -1,7 +1,8 @@
 /** Behaviour that programs can rely on with both the package redlock on Redis and holdfast/redlock. */
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type * as Wrapper from '../../../src/client/redlock/redlock.ts';
 import { pause } from '../../servers/holdfast.ts';
+import { until } from '../../patience.ts';
 
 export interface Subject {
   readonly module: Pick<typeof Wrapper, 'Lock' | 'ExecutionError' | 'ResourceLockedError'>;
@@ -128,7 +129,7 @@ function holding({ create, module }: Subject, isFree: IsFree): void {
     const redlock = create(ONCE);
     const extended = await (await redlock.acquire(['long-1', 'long-2'], 3_000)).extend(LONG_MS);
     const locks = [await redlock.acquire(['end-1'], 300), await redlock.acquire(['end-2', 'end-3'], 3_000)];
-    for (const name of ['end-1', 'end-2', 'end-3']) await vi.waitUntil(() => isFree(name), WAIT);
+    for (const name of ['end-1', 'end-2', 'end-3']) await until(() => isFree(name), WAIT);
     expect(await isFree('long-2')).toBe(false);
     await extended.release();
     for (const lock of locks) {
@@ -162,7 +163,7 @@ function using({ create, module, takeAway }: Subject, isFree: IsFree): void {
     let error: unknown;
     const work = create(ONCE).using(['lost'], 2_000, async (signal) => {
       await takeAway('lost');
-      await vi.waitUntil(() => signal.aborted, WAIT);
+      await until(() => signal.aborted, WAIT);
       ({ error } = signal);
     });
     await expect(work).rejects.toBeInstanceOf(module.ExecutionError);

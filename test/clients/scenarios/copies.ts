@@ -1,8 +1,9 @@
 /** Requests that are sent twice, and whose first copy arrives late. */
 import { expect } from 'vitest';
 import type { Client, Held } from '../driver.ts';
-import { expectEndsFirst, scenario, type Scene, stage, until, untilQueued, WAIT } from '../stage.ts';
+import { expectEndsFirst, scenario, type Scene, stage, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';
+import { until } from '../../patience.ts';
 
 const SHORT_MS = 300_000;
 const LONG_MS = 3_600_000;
@@ -26,7 +27,7 @@ scenario("a late renewal can't shorten a lock unnoticed, even after handovers", 
   const isShort = async () => (await witness.get(name)).holders[0].expiresInMs <= SHORT_MS;
   expect(await isShort()).toBe(false);
   (await withheld)();
-  await until(isShort);
+  await until(isShort, EVENTUALLY);
   await expectEndsFirst(lock, name);
   expect(await lock.detach()).toEqual(handle);
 });
@@ -39,7 +40,7 @@ scenario('a lock is renewed in time for the shortest pending TTL', async ({ clie
   await until(async () => {
     expect(await lock.remainingMs()).toBeLessThan(3_000);
     return performance.now() > endAt;
-  });
+  }, EVENTUALLY);
   await lock.release();
 });
 

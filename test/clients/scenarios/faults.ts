@@ -3,7 +3,8 @@ import { expect } from 'vitest';
 import { Relay } from '../../client/live/relay.ts';
 import { pause } from '../../servers/holdfast.ts';
 import { Driver } from '../driver.ts';
-import { expectEndsFirst, scenario, stage, until, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { expectEndsFirst, scenario, stage, EVENTUALLY, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { until } from '../../patience.ts';
 
 /** What a proxy responds when it can't, or won't, pass a request on. */
 function proxyResponse(status: string, body = ''): string {
@@ -124,7 +125,7 @@ for (const [status, body] of [
     await untilQueued(name, 1);
     relay.ownResponse = proxyResponse(status, body);
     relay.reset();
-    await until(() => relay.ownResponses > 1);
+    await until(() => relay.ownResponses > 1, EVENTUALLY);
     relay.ownResponse = undefined;
     await lock.release();
     await waiting;
@@ -140,7 +141,7 @@ scenario("a timeout reports the proxy's status", async ({ driver, relay, name, o
     const error = await client.acquire(name).catch((reason) => reason);
     expect(error.code).toBe('unavailable');
     return error.message.includes('status 404');
-  });
+  }, EVENTUALLY);
 });
 
 for (const call of ['elect', 'watch'] as const) {
@@ -151,7 +152,7 @@ for (const call of ['elect', 'watch'] as const) {
     onTestFinished(() => client.close());
     const before = driver.stderr.length;
     const result = call === 'elect' ? client.elect(name) : (await client.watch(name))(() => true);
-    await until(() => driver.stderr.includes(new URL(relay.url).host, before));
+    await until(() => driver.stderr.includes(new URL(relay.url).host, before), EVENTUALLY);
     relay.ownResponse = undefined;
     await result;
   });

@@ -10,7 +10,8 @@ import { spawnHoldfast, startHoldfast, temporaryFolder } from '../../servers/hol
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { Processes } from '../../servers/processes.ts';
 import type { Client, Held } from '../driver.ts';
-import { stage, until, WAIT } from '../stage.ts';
+import { stage, EVENTUALLY, WAIT } from '../stage.ts';
+import { until } from '../../patience.ts';
 
 async function folderFor({ onTestFinished }: TestContext): Promise<string> {
   const folder = await temporaryFolder();
@@ -130,7 +131,7 @@ describe.concurrent('in all languages', () => {
         const error = await client.get('a').catch((reason) => reason);
         expect(error.code).toBe('unavailable');
         return error.message.includes('certificate');
-      });
+      }, EVENTUALLY);
     }
   });
 });

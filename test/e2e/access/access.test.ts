@@ -9,7 +9,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import type { Right } from '../../../src/platform/config/access/rights.ts';
 import { PROVISION_MS } from '../../servers/etcd.ts';
@@ -17,6 +17,7 @@ import { startHoldfast, temporaryFolder, type HoldfastServer } from '../../serve
 import { OPERATIONS } from '../api-document.ts';
 import { HttpClient, lockPath } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { until } from '../../patience.ts';
 
 const NAMESPACES = ['default', 'n', 'nn'] as const;
 const BEGINNINGS = ['', 'a', 'a/', 'ab', 'A', 'b/', '{a}', '{a', 'é', 'n'] as const;
@@ -129,7 +130,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     for (const { namespace, name } of locks) await adminOf(namespace).acquire(name);
     const events = async () =>
       (await adminOf('nn').call('GET', `/v1/audit?principal=${principalOf('nn')}`)).body.events;
-    await vi.waitFor(async () => expect(await events()).toHaveLength(BEGINNINGS.length), 60_000);
+    await until(async () => expect(await events()).toHaveLength(BEGINNINGS.length), { timeout: 60_000 });
   }, PROVISION_MS);
 
   afterAll(async () => {

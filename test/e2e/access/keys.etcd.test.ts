@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
 import { pause, type HoldfastServer } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
@@ -12,6 +12,7 @@ import { PROVISION_MS } from '../../servers/etcd.ts';
 import { HttpClient } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import { Stage } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const START_MS = 60_000;
 const bearer = (key: string) => ({ authorization: `Bearer ${key}` });
@@ -40,7 +41,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     const count = (): number => stage.server.output.split(words).length;
     const before = count();
     stage.server.signal('SIGHUP');
-    await vi.waitFor(() => expect(count()).toBe(before + 1), { timeout: 10_000, interval: 20 });
+    await until(() => expect(count()).toBe(before + 1), { timeout: 10_000, interval: 20 });
   }
 
   beforeAll(async () => {
@@ -241,7 +242,7 @@ async function another(stage: Stage, options: object): Promise<HoldfastServer> {
     const counts = [...String(body).matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
     return counts.reduce((sum, [, count]) => sum + Number(count), 0);
   };
-  await vi.waitFor(async () => expect(await owned()).toBeGreaterThan(1_000), {
+  await until(async () => expect(await owned()).toBeGreaterThan(1_000), {
     timeout: 30_000,
     interval: 100,
   });

@@ -1,7 +1,7 @@
 /** Tests quotas. They are exact within one worker; usage elsewhere is reported every half second. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import type { HoldfastServer } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
@@ -9,6 +9,7 @@ import { PROVISION_MS } from '../../servers/etcd.ts';
 import { HttpClient } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import { Stage } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const START_MS = 90_000;
 /** Polling options for waiting until other workers have learned of a claim. */
@@ -75,7 +76,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
     const small = as('small');
     const { lockToken } = (await as('other').acquire('w')).body;
     const waits = [small.acquire('w', { waitMs: 20_000 }), small.acquire('w', { waitMs: 20_000 })];
-    await vi.waitFor(async () => expect((await small.get('w')).body.queueLength).toBe(2), POLLED);
+    await until(async () => expect((await small.get('w')).body.queueLength).toBe(2), POLLED);
     const third = await small.acquire('w', { waitMs: 20_000 });
     expect([third.status, third.body.detail]).toEqual([429, expect.stringContaining('quota of waiters (2)')]);
     expect((await small.acquire('w')).body.code).toBe('lock_held');
@@ -110,7 +111,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
     await expect(open()).rejects.toThrow('refused with 429');
     sockets[0].close();
     await sockets[0].closed;
-    const third = await vi.waitFor(open, POLLED);
+    const third = await until(open, POLLED);
     for (const socket of [third, sockets[1]]) socket.close();
   });
 
@@ -122,12 +123,12 @@ describe.skipIf(etcdMissing)('quotas', () => {
       expect((await as('tenant').acquire('n9')).status).toBe(429);
       save([{ namespace: '*', locks: 6 }]);
       stage.server.signal('SIGHUP');
-      await vi.waitFor(async () => expect((await as('tenant').acquire('n9')).status).toBe(201), POLLED);
+      await until(async () => expect((await as('tenant').acquire('n9')).status).toBe(201), POLLED);
       expect((await as('tenant').acquire('n10')).status).toBe(201);
       expect((await as('tenant').acquire('n11')).status).toBe(429);
       save(limits);
       stage.server.signal('SIGHUP');
-      await vi.waitFor(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), POLLED);
+      await until(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), POLLED);
     },
     START_MS,
   );
@@ -140,7 +141,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
       // Names with the same {tag} belong to one worker. With many tags, some belong to the other process.
       for (let i = 0; i < 5; i++)
         expect((await small.acquire(`{a}${i}`, { ttlMs: 60_000 })).status).toBe(201);
-      await vi.waitFor(async () => {
+      await until(async () => {
         for (let i = 0; i < 16; i++) {
           const { status, body } = await small.acquire(`{b${i}}`);
           if (status === 201) await small.release(`{b${i}}`, body.lockToken);
@@ -151,7 +152,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
         await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
         await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
       ];
-      await vi.waitFor(async () => {
+      await until(async () => {
         const socket = JsonSocket.open(stage.server.wsUrl, { headers: bearer('small') });
         await expect(socket.then((one) => one.close())).rejects.toThrow('refused with 429');
       }, POLLED);
@@ -165,7 +166,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
 async function another(stage: Stage, options: { args: string[]; apiKey: string }): Promise<HoldfastServer> {
   const server = await stage.spawn(options);
   await server.listening();
-  await vi.waitFor(
+  await until(
     async () => {
       const { body } = await new HttpClient(server.url, options.apiKey).call('GET', '/metrics');
       const owned = [...String(body).matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];

@@ -1,10 +1,11 @@
 /** Tests links with TLS between a process with Node's HTTP server and one with the default. */
 import { writeFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../../servers/etcd.ts';
 import { spawnHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
 import { call, fileOf, flags, folder, saveCertificate, servers } from '../certificates.ts';
+import { until } from '../../patience.ts';
 
 describe.skipIf(etcdMissing)('two processes with certificates', () => {
   let shards: EtcdCluster[] = [];
@@ -28,7 +29,7 @@ describe.skipIf(etcdMissing)('two processes with certificates', () => {
       // Reload, so that the peer's proof must be bound to the new certificate.
       await saveCertificate();
       server.signal('SIGHUP');
-      await vi.waitFor(() => expect(server.output).toContain('certificate reloaded'));
+      await until(() => expect(server.output).toContain('certificate reloaded'));
     }
   }, PROVISION_MS);
   afterAll(async () => {
@@ -39,7 +40,7 @@ describe.skipIf(etcdMissing)('two processes with certificates', () => {
   test('connect to each other with TLS, and forward requests', async () => {
     const owners = async (port: number): Promise<number> =>
       (await call(port, 'GET', '/v1/cluster')).body.shards[0].owners.length;
-    await vi.waitFor(async () => expect(await owners(own[0].port)).toBe(2), {
+    await until(async () => expect(await owners(own[0].port)).toBe(2), {
       timeout: 30_000,
       interval: 100,
     });

@@ -4,10 +4,11 @@
  */
 import { randomUUID } from 'node:crypto';
 import { request } from 'node:http';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import type { HoldfastServer } from '../../servers/holdfast.ts';
 import { lockPath, type HttpClient } from '../http.ts';
 import type { Suite } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const keyed = (http: HttpClient, name: string, key: string, body: object = {}) =>
   http.call('POST', lockPath(name), { body, headers: { 'idempotency-key': key } });
@@ -45,7 +46,7 @@ export const retries: Suite = (stage) => {
     for (const [form, [path, body]] of Object.entries(forms)) {
       const { revision } = (await http.get(lock(form))).body;
       await giveUp(server, path, body);
-      await vi.waitFor(
+      await until(
         async () => {
           const now = (await http.get(lock(form))).body;
           expect([form, now.held, now.revision >= revision + 2]).toEqual([form, false, true]);
@@ -55,7 +56,7 @@ export const retries: Suite = (stage) => {
     }
     const lockToken = randomUUID();
     await giveUp(server, lockPath(lock('own')), { lockToken });
-    await vi.waitFor(async () => expect((await http.get(lock('own'))).body.held).toBe(true));
+    await until(async () => expect((await http.get(lock('own'))).body.held).toBe(true));
     expect((await http.acquire(lock('own'), { lockToken })).status).toBe(200);
   });
 

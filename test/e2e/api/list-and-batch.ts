@@ -1,6 +1,7 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { topHistory, topLocks } from '../../../src/protocol/openapi/schemas.ts';
 import type { Suite } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 export const listAndBatch: Suite = (stage) => {
   describe('the busiest locks', () => {
@@ -17,7 +18,7 @@ export const listAndBatch: Suite = (stage) => {
         const { body } = await http.acquire('top/fast');
         await http.release('top/fast', body.lockToken);
       }
-      await vi.waitFor(async () => expect((await http.get('top/wanted')).body.queueLength).toBe(2));
+      await until(async () => expect((await http.get('top/wanted')).body.queueLength).toBe(2));
       await http.release('top/wanted', wanted.body.lockToken);
       await Promise.race(waits);
 

@@ -2,11 +2,12 @@
  * Tests which claims can be held at the same time: shared locks, semaphores,
  * lock delay, forced release.
  */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { Holdfast, type LockHeldError } from '../../../src/client/index.ts';
 import { lockPath } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const SOON = { interval: 10 };
 
@@ -63,7 +64,7 @@ export const modes: Suite = (stage) => {
     expect((await http.get(name)).body).toMatchObject({ mode: 'semaphore', limit: 3 });
     expect((await http.get(name)).body.holders).toHaveLength(3);
     const wait = http.acquire(name, { ...target, waitMs: 20_000 });
-    await vi.waitFor(async () => expect((await http.get(name)).body.queueLength).toBe(1), SOON);
+    await until(async () => expect((await http.get(name)).body.queueLength).toBe(1), SOON);
     expect((await http.release(name, claims[1].lockToken)).status).toBe(204);
     const { status, body } = await wait;
     expect(status).toBe(201);
@@ -141,7 +142,7 @@ export const modes: Suite = (stage) => {
     await http.release(name, released.lockToken);
     const started = performance.now();
     expect((await http.acquire(name, { ttlMs: 1_000, lockDelayMs: 1_500 })).status).toBe(201);
-    const { delayEndsInMs } = await vi.waitUntil(async () => {
+    const { delayEndsInMs } = await until(async () => {
       const { body } = await http.get(name);
       return !body.held && body;
     }, SOON);
@@ -175,7 +176,7 @@ export const modes: Suite = (stage) => {
     expectDelay(body.delayEndsInMs);
     const socket = await JsonSocket.open(stage.server.wsUrl);
     socket.begin({ op: 'watch', name });
-    await vi.waitFor(() => expect(socket.others).toHaveLength(1), SOON);
+    await until(() => expect(socket.others).toHaveLength(1), SOON);
     expectDelay(socket.others[0].delayEndsInMs);
     socket.close();
     const other = `${name}/free`;

@@ -1,10 +1,11 @@
 /** Tests what a process reports about itself, and what it does after it was frozen. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { pause } from '../../servers/holdfast.ts';
 import { lockPath } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 export const process: Suite = (stage) => {
   test('reports that it is alive and ready, and what it serves', async () => {
@@ -34,7 +35,7 @@ export const process: Suite = (stage) => {
     await http.acquire('measured');
     await http.release('measured', lockToken);
     // Workers update their gauges only at intervals.
-    await vi.waitFor(
+    await until(
       async () => {
         const { body } = await http.call('GET', '/metrics');
         expect(body).toMatch(/^holdfast_held [1-9]/m);
@@ -78,7 +79,7 @@ export const process: Suite = (stage) => {
     expect(await pending).toMatchObject({ status: 503, code: 'overloaded', retryable: true });
     expect(await packed).toMatchObject([{ status: 503 }]);
     expect((await json.ask({ op: 'acquire', name: 'thawed/json' })).status).toBe(201);
-    await vi.waitFor(async () => expect((await http.acquire('thawed/http')).status).toBe(201));
+    await until(async () => expect((await http.acquire('thawed/http')).status).toBe(201));
     for (const way of ['json', 'binary', 'http']) {
       expect((await http.get(`frozen/${way}`)).body).toMatchObject({ held: false });
     }

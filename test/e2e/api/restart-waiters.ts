@@ -3,9 +3,10 @@
  * this server has no other locks to recover first.
  */
 import { randomUUID } from 'node:crypto';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const SOON = { interval: 10 };
 
@@ -33,10 +34,7 @@ export const waitersOverRestart: Suite = (stage) => {
           return claim.status;
         }),
     );
-    await vi.waitFor(
-      () => expect(after.others.filter(({ event }) => event === 'queued')).toHaveLength(3),
-      SOON,
-    );
+    await until(() => expect(after.others.filter(({ event }) => event === 'queued')).toHaveLength(3), SOON);
     expect((await stage.http.release(name, holder.lockToken)).status).toBe(204);
     expect(await Promise.all(waits)).toEqual([201, 201, 201]);
     expect(order).toEqual([0, 1, 2]);

@@ -2,12 +2,13 @@
  * Tests what remains of locks and sockets when the server is stopped or killed and then restarted. These
  * tests run last on a server, because each restart takes a few seconds.
  */
-import { beforeAll, describe, expect, test, vi } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { checkClaims } from '../../chaos/checker.ts';
 import { Contenders } from '../../chaos/contenders.ts';
 import type { Claim } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Stage, Suite } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const NAMES = 20;
 const LOADED = { timeout: 60_000, interval: 100 };
@@ -85,10 +86,10 @@ export const restarts: Suite = (stage) => {
     };
     const isWrong = (): boolean => contenders.wrong.length > 0;
     contenders.start();
-    await vi.waitUntil(() => isWrong() || isFoughtOver(0), LOADED);
+    await until(() => isWrong() || isFoughtOver(0), LOADED);
     const before = contenders.held.length;
     await killAndStart(stage);
-    await vi.waitUntil(() => isWrong() || isFoughtOver(before), LOADED);
+    await until(() => isWrong() || isFoughtOver(before), LOADED);
     await contenders.stop();
     console.log(
       `${stage.store}: ${contenders.held.length} claims on ${NAMES} locks, acquires by status ` +

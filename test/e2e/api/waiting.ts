@@ -1,9 +1,10 @@
 /** Tests waiting for a lock: the order, and all ways in which a wait ends. */
 import { randomUUID } from 'node:crypto';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { lockPath } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Stage, Suite } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const SOON = { interval: 10 };
 
@@ -13,7 +14,7 @@ async function queueLength(stage: Stage, name: string): Promise<number> {
 
 /** Resolves once this many clients wait. */
 function queued(stage: Stage, name: string, count: number): Promise<void> {
-  return vi.waitFor(async () => expect(await queueLength(stage, name)).toBe(count), SOON);
+  return until(async () => expect(await queueLength(stage, name)).toBe(count), SOON);
 }
 
 export const waiting: Suite = (stage) => {

@@ -1,7 +1,7 @@
 /** Tests permits and downgrades beside a released version, which can read neither. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type * as Client from '../../../src/client/index.ts';
 import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
@@ -11,6 +11,7 @@ import { Owners } from '../../servers/owners.ts';
 import { type ManagedProcess, Processes } from '../../servers/processes.ts';
 import { provideRelease, RELEASES } from '../../servers/release.ts';
 import { type Claim, HttpClient } from '../http.ts';
+import { until } from '../../patience.ts';
 
 /** Later releases read both. */
 const OLDER = RELEASES.slice(0, 2);
@@ -98,10 +99,7 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(OLDER)('beside %s
   it.sequential('both are accepted once the older process has stopped', async () => {
     await older.stop();
     const [first] = exclusive;
-    await vi.waitUntil(
-      async () => (await http.downgrade(first.name, first.lockToken)).status === 200,
-      PATIENT,
-    );
+    await until(async () => (await http.downgrade(first.name, first.lockToken)).status === 200, PATIENT);
     for (const { name, lockToken } of exclusive) {
       expect((await http.downgrade(name, lockToken)).status).toBe(200);
       const { status, body } = await http.acquire(`full-${name}`, { ...OF_THREE, permits: 3 });
@@ -129,7 +127,7 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(OLDER)('beside %s
   it.sequential('an older process that joins later grants no taken permit, and loses no claim', async () => {
     await older.start('--request-timeout-ms', '2000');
     // The slot of one of these locks has gone to the older process.
-    await vi.waitUntil(async () => {
+    await until(async () => {
       const owners = await Owners.read([etcd.endpoints]);
       return NAMES.some((name) => owners.addressOf(`full-${name}`) === older.address);
     }, PATIENT);
@@ -139,7 +137,7 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(OLDER)('beside %s
     await older.kill();
     expect(await throughCurrent).not.toContain(201);
     for (const name of NAMES) {
-      await vi.waitUntil(async () => (await http.get(`full-${name}`)).status === 200, PATIENT);
+      await until(async () => (await http.get(`full-${name}`)).status === 200, PATIENT);
       expect((await http.get(`full-${name}`)).body.holders).toMatchObject([{ permits: 3 }]);
     }
   });
@@ -162,7 +160,7 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(OLDER)('beside %s
     const claims: Claim[] = [];
     for (const name of NAMES.map((one) => `again-${one}`)) {
       const claim = (await http.acquire(name, { ttlMs: 600_000 })).body as Claim;
-      await vi.waitUntil(async () => (await http.downgrade(name, claim.lockToken)).status === 200, PATIENT);
+      await until(async () => (await http.downgrade(name, claim.lockToken)).status === 200, PATIENT);
       claims.push(claim);
     }
     await older.start();
@@ -171,7 +169,7 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(OLDER)('beside %s
     const kept = claims.filter(({ name }) => before.addressOf(name) === current.address);
     // Like a handover that times out, this leaves slots that can be loaded only from the journal.
     await current.kill();
-    await vi.waitUntil(async () => {
+    await until(async () => {
       const owners = await Owners.read([etcd.endpoints]);
       return kept.some(({ name }) => owners.addressOf(name) === older.address);
     }, PATIENT);

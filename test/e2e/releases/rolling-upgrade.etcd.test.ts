@@ -14,6 +14,7 @@ import { Processes, type ManagedProcess } from '../../servers/processes.ts';
 import { provideRelease, RELEASES } from '../../servers/release.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { HttpClient } from '../http.ts';
+import { until } from '../../patience.ts';
 
 interface Held {
   readonly name: string;
@@ -137,7 +138,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
     const [first, second] = processes.places;
     await first.kill();
     // Until it notices the closed link, a forwarded request has an unknown outcome.
-    await expect.poll(() => second.slotsOwned(), { timeout: 90_000 }).toBe(LIMITS.slots);
+    await until(async () => expect(await second.slotsOwned()).toBe(LIMITS.slots), { timeout: 90_000 });
     await expectAllHeld([second]);
     await first.start();
     await processes.settled();

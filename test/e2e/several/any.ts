@@ -1,7 +1,8 @@
 /** Tests that any of several processes serves any request, whichever process owns the slot. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import type { Several } from './several.ts';
+import { until } from '../../patience.ts';
 
 export const anyProcess = (several: Several): void => {
   const names = (tag: string, count = 60) => Array.from({ length: count }, (_, i) => `${tag}/${i}`);
@@ -118,7 +119,7 @@ export const anyProcess = (several: Several): void => {
 
   test('each reports the other processes, its links to them, and the owners of the slots', async () => {
     for (const [i, http] of several.https.entries()) {
-      await vi.waitFor(
+      await until(
         async () => {
           const { body } = await http.call('GET', '/v1/cluster');
           const others = body.processes.filter(({ self }: { self: boolean }) => !self);

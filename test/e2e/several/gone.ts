@@ -3,12 +3,13 @@
  * atomic batches, watches and waiters must continue at the remaining two. All state that the kill affects is
  * set up before it.
  */
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { pause } from '../../servers/holdfast.ts';
 import type { ManagedProcess } from '../../servers/processes.ts';
 import { type Claim, HttpClient, type HttpResponse } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Several } from './several.ts';
+import { until } from '../../patience.ts';
 
 /** Longer than each test takes, also on a busy machine. */
 const TTL_MS = 180_000;
@@ -61,7 +62,7 @@ export const goneProcesses = (several: Several): void => {
 
   /** The six waiters get the lock in their order, after the process that had the queue is gone. */
   async function expectOrder({ name, holder, order, statuses }: Queue, http: HttpClient): Promise<void> {
-    await vi.waitFor(async () => {
+    await until(async () => {
       expect((await http.get(name)).body).toMatchObject({ held: true, queueLength: 6 });
     }, SOON);
     // All waiters must be in the queue again before the lock becomes free.
@@ -167,7 +168,7 @@ export const goneProcesses = (several: Several): void => {
       let sent = 0;
       const running = runBatches(victim, () => sent++);
       running.catch(() => undefined);
-      await vi.waitUntil(() => sent > 10, SOON);
+      await until(() => sent > 10, SOON);
       await victim.kill();
       await expect(running).rejects.toThrow();
     }, 90_000);
@@ -178,14 +179,14 @@ export const goneProcesses = (several: Several): void => {
       expect((await other.release(name, holder.lockToken)).status).toBe(204);
       expect(await statuses[2]).toBe(201);
       expect(order).toEqual([2]);
-      await vi.waitFor(async () => {
+      await until(async () => {
         expect((await other.get(name)).body).toMatchObject({ held: false, queueLength: 0 });
       }, SOON);
     }, 90_000);
 
     test('a session with locks in all of them keeps every lock, and its end releases all', async () => {
       const responses: HttpResponse[] = [];
-      await vi.waitFor(async () => {
+      await until(async () => {
         const response = await other.call('PUT', `/v1/sessions/${sessionId}`);
         responses.push(response);
         expect(response.status).toBe(200);
@@ -197,19 +198,19 @@ export const goneProcesses = (several: Several): void => {
       for (const { name, fencingToken } of ofSession)
         expect((await other.get(name)).body.holders).toMatchObject([{ fencingToken }]);
       expect((await other.call('DELETE', `/v1/sessions/${sessionId}`)).status).toBe(204);
-      await vi.waitFor(async () => {
+      await until(async () => {
         const page = await http.call('GET', '/v1/locks?prefix=session%2F&limit=1000');
         expect(page.body.locks).toEqual([]);
       }, SOON);
     }, 90_000);
 
     test('a watch continues at the next owner, starting with the full state', async () => {
-      await vi.waitFor(async () => {
+      await until(async () => {
         // After an unknown outcome, 410 means that the release took effect.
         expect([204, 410]).toContain((await other.release(watched, ofWatched.lockToken)).status);
       }, SOON);
       expect((await other.acquire(watched, { owner: 'after' })).status).toBe(201);
-      await vi.waitFor(() => {
+      await until(() => {
         const changes = watcher.others.filter(({ event }) => event === 'changed');
         expect(changes.at(-1)).toMatchObject({ held: true, holders: [{ owner: 'after' }] });
         const revisions = changes.map(({ revision }) => revision as number);
@@ -220,7 +221,7 @@ export const goneProcesses = (several: Several): void => {
     test('waiters in its queue keep their order', () => expectOrder(queue, http), 90_000);
 
     test('an atomic batch that it was running leaves only claims that expire', async () => {
-      await vi.waitFor(async () => {
+      await until(async () => {
         const ops = batch.map((name) => ({ op: 'acquire', name }));
         const { status, body } = await other.batch(ops, { atomic: true });
         expect([status, body.code]).toEqual([200, undefined]);

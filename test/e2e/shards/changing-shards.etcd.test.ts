@@ -1,7 +1,7 @@
 /** A cluster grows from an embedded shard to etcd, and things go wrong on the way. The tests build on each other. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { holdfast } from '../../cli/command.ts';
@@ -9,6 +9,7 @@ import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { type EtcdCluster, PROVISION_MS } from '../../servers/etcd.ts';
 import { type HoldfastServer, spawnHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 import { HttpClient } from '../http.ts';
+import { until } from '../../patience.ts';
 
 const EVENTUALLY = { timeout: 100_000, interval: 100 };
 const EMBEDDED = { name: 's0', engine: 'embedded', weight: 9 };
@@ -37,7 +38,7 @@ describe.skipIf(etcdMissing)('an etcd shard that was added', () => {
   }
 
   async function allSlotsServed(): Promise<void> {
-    await vi.waitFor(async () => {
+    await until(async () => {
       const all: { slots: number }[] = (await new HttpClient(server.url).call('GET', '/v1/cluster')).body
         .shards;
       expect(all.reduce((sum, { slots }) => sum + slots, 0)).toBe(LIMITS.slots);
@@ -68,7 +69,7 @@ describe.skipIf(etcdMissing)('an etcd shard that was added', () => {
     const note = /shard s1 has new settings \(endpoints\).*restart is required/;
     expect((await shards('plan')).stderr).toMatch(note);
     expect(JSON.parse((await shards('apply', '--json')).stdout).notes).toEqual([expect.stringMatching(note)]);
-    await vi.waitFor(() => expect(server.output).toMatch(note), EVENTUALLY);
+    await until(() => expect(server.output).toMatch(note), EVENTUALLY);
   });
 
   test('leads a process to the embedded shard that its file omits, and locks the data folder', async () => {
@@ -77,7 +78,7 @@ describe.skipIf(etcdMissing)('an etcd shard that was added', () => {
     await start();
     await allSlotsServed();
     const second = await spawn();
-    await vi.waitUntil(() => !second.isRunning || second.output.includes('listening'), EVENTUALLY);
+    await until(() => !second.isRunning || second.output.includes('listening'), EVENTUALLY);
     expect(second.isRunning).toBe(false);
     expect((await second.ended).code).toBe(69);
   });
@@ -90,7 +91,7 @@ describe.skipIf(etcdMissing)('an etcd shard that was added', () => {
     await member.start();
     await write(EMBEDDED, added);
     const rejected = await spawn();
-    await vi.waitUntil(() => !rejected.isRunning || rejected.output.includes('listening'), EVENTUALLY);
+    await until(() => !rejected.isRunning || rejected.output.includes('listening'), EVENTUALLY);
     expect(rejected.output).toMatch(/shard s1 .* is empty.*stop that etcd, start Holdfast.*apply --lost s1/);
     expect((await rejected.ended).code).toBe(78);
     await member.kill();

@@ -1,7 +1,7 @@
 /** Tests operators who change embedded shards, make mistakes, and restart the process in between. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, test, type TestContext, vi } from 'vitest';
+import { describe, test, type TestContext } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { slotKey } from '../../../src/storage/slots/records.ts';
@@ -13,6 +13,7 @@ import {
   temporaryFolder,
 } from '../../servers/holdfast.ts';
 import { HttpClient } from '../http.ts';
+import { until } from '../../patience.ts';
 
 type Weights = Readonly<Record<string, number>>;
 
@@ -50,7 +51,7 @@ async function setUp({ onTestFinished }: TestContext) {
     /** Returns the exit code and the output of a start that must fail. */
     async failToStart(weights: Weights): Promise<[number | null, string]> {
       const failing = await launch(spawnHoldfast, weights);
-      await vi.waitUntil(() => !failing.isRunning || failing.output.includes('listening'), EVENTUALLY);
+      await until(() => !failing.isRunning || failing.output.includes('listening'), EVENTUALLY);
       return [failing.isRunning ? null : (await failing.ended).code, failing.output];
     },
     async apply(weights: Weights, flags = SLOW) {
@@ -77,7 +78,7 @@ describe.concurrent('a start', () => {
     expect((await cluster.apply({ s0: 1, s1: 0, s2: 1 })).code).toBe(0);
     // The process is killed during the move, so its terms are still in the shards that the file lacks.
     await cluster.start({ s0: 1 });
-    await vi.waitFor(async () => {
+    await until(async () => {
       const shards: { slots: number }[] = (await cluster.get('/v1/cluster')).body.shards;
       expect(shards.reduce((sum, { slots }) => sum + slots, 0)).toBe(LIMITS.slots);
     }, EVENTUALLY);
@@ -98,10 +99,7 @@ describe.concurrent('a start', () => {
     await store.txn({ compares: [], changes: [{ delete: slotKey(7) }, { delete: slotKey(8) }] });
     await store.close();
     const server = await cluster.start({ s0: 1 });
-    await vi.waitFor(
-      () => expect(server.output).toMatch(/ERROR.*2 of 4096 slots have had no owner/),
-      EVENTUALLY,
-    );
+    await until(() => expect(server.output).toMatch(/ERROR.*2 of 4096 slots have had no owner/), EVENTUALLY);
     expect(await cluster.get('/readyz')).toMatchObject({ status: 200, body: { unowned: [{ slots: 2 }] } });
     expect((await cluster.get('/metrics')).body).toMatch(/^holdfast_slots_unowned 2$/m);
     expect((await cluster.shards('status')).stderr).toMatch(/2 slots have had no owner for .*shards file/);
@@ -155,7 +153,7 @@ describe.concurrent('an operator', () => {
     expect((await cluster.shards('pause')).code).toBe(0);
     expect((await mine('apply', ...SLOW)).code).toBe(75);
     const waiting = mine('apply', '--rate', '1', '--if-version', '2');
-    await vi.waitFor(async () => expect(await cluster.weights()).toEqual({ s0: 1, s1: 3 }), EVENTUALLY);
+    await until(async () => expect(await cluster.weights()).toEqual({ s0: 1, s1: 3 }), EVENTUALLY);
     expect((await cluster.shards('undo', ...SLOW)).code).toBe(0);
     expect(await waiting).toMatchObject({
       code: 75,

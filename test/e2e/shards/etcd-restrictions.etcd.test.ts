@@ -5,6 +5,7 @@ import { describe, it, type TestContext } from 'vitest';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { startGrpcProxy, startTestEtcd } from '../../servers/etcd.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../patience.ts';
 
 const PATIENT = { timeout: 60_000, interval: 200 };
 
@@ -54,8 +55,8 @@ describe.skipIf(etcdMissing).concurrent('the service', () => {
     const ops = Array.from({ length: 200 }, (_, i) => ({ op: 'acquire', name: `large-${i}`, metadata }));
     await post(`${server.url}/v1/batch`, { ops });
     let tries = 0;
-    await expect.poll(() => acquire(server, `after-${tries++}`), PATIENT).toBe(201);
-    await expect.poll(() => acquire(server, 'before'), PATIENT).toBe(409);
+    await until(async () => expect(await acquire(server, `after-${tries++}`)).toBe(201), PATIENT);
+    await until(async () => expect(await acquire(server, 'before')).toBe(409), PATIENT);
     expect(server.output).toMatch(/ERROR.*a commit of \d+ bytes was rejected for its size.*larger than max/s);
     expect(await metrics(server)).toMatch(/^holdfast_commits_too_large_total\{shard="s0"\} [1-9]/m);
     expect(server.output).not.toMatch(/cannot renew a lease.*(context canceled|ended without)/);
@@ -81,10 +82,10 @@ describe.skipIf(etcdMissing).concurrent('the service', () => {
     const login = await etcd('authenticate', { name: 'root', password: 'secret' });
     const { token } = (await login.json()) as { token: string };
     const failing = 'holdfast_background_task_failing{shard="s0",task="compaction"}';
-    await expect.poll(() => metrics(server), PATIENT).toContain(`${failing} 1`);
-    await expect.poll(() => server.output, PATIENT).toContain('the history of this etcd is not compacted');
+    await until(async () => expect(await metrics(server)).toContain(`${failing} 1`), PATIENT);
+    await until(() => expect(server.output).toContain('the history of this etcd is not compacted'), PATIENT);
     const compaction = { method: 'POST', headers: { authorization: token }, body: '{"revision":2}' };
     await fetch(`${cluster.endpoints[0]}/v3/kv/compaction`, compaction);
-    await expect.poll(() => metrics(server), PATIENT).toContain(`${failing} 0`);
+    await until(async () => expect(await metrics(server)).toContain(`${failing} 0`), PATIENT);
   });
 });

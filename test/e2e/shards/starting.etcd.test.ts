@@ -3,13 +3,14 @@ import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../../servers/etcd.ts';
 import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
 import { HttpClient } from '../http.ts';
 import { Stage } from '../stores.ts';
+import { until } from '../../patience.ts';
 
 const TEST_MS = 60_000;
 
@@ -52,7 +53,7 @@ describe.skipIf(etcdMissing)('a start', () => {
       const server = await startOn([nobody, 'http://nowhere.invalid:2379']);
       const http = new HttpClient(server.url);
       const reason = 'connection refused, host name not found';
-      await vi.waitFor(
+      await until(
         async () => {
           expect(await http.call('GET', '/readyz')).toMatchObject({
             status: 503,
@@ -91,7 +92,7 @@ test.each(['pretty', 'json'])(
         expect(child.exitCode, 'its exit code').toBeNull();
         expect(await http.call('GET', '/v1/locks/unread')).toMatchObject({ status: 200 });
       };
-      await vi.waitFor(isServing, { interval: 100 });
+      await until(isServing, { interval: 100 });
       // The "listening" line is written shortly after the first response.
       for (let i = 0; i < 10; i++) {
         await sleep(100);

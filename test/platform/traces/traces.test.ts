@@ -11,6 +11,7 @@ import { call } from '../../api/rig/calls.ts';
 import { type Rig, startRig } from '../../api/rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../../api/rig/sockets.ts';
 import { Collector } from './collector.ts';
+import { until } from '../../patience.ts';
 
 const SOON = { interval: 10 };
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
@@ -46,7 +47,7 @@ test("a request joins its client's trace, with the id that its error and the log
   rig.worker.failWith = 'shard_unavailable';
   const { status } = await call(rig, 'POST', '/v1/locks/order%2F1', {}, SAMPLED);
   await call(rig, 'GET', '/healthz', undefined, SAMPLED);
-  await vi.waitFor(() => expect(collector.spans).toHaveLength(1), SOON);
+  await until(() => expect(collector.spans).toHaveLength(1), SOON);
   expect(collector.spans[0]).toMatchObject({
     traceId: TRACE,
     parentSpanId: 'b7ad6b7169203331',
@@ -88,7 +89,7 @@ test('WebSocket requests have their own spans, which contain no secrets', async 
   binary.ws.send(frameOf({ id: 7, name: 'b' }, { id: 8, name: 'b' }));
   await jsonResponses(json, 2);
   await binaryResponses(binary, 2);
-  await vi.waitFor(() => expect(collector.spans).toHaveLength(4), SOON);
+  await until(() => expect(collector.spans).toHaveLength(4), SOON);
   const spans = collector.spans.map(({ name, attributes }) => [
     name,
     attributes['holdfast.lock'],
@@ -142,15 +143,15 @@ test('a collector that does not respond loses spans, and no request waits for it
   for (const span of open) span.end('x', { status: 200, attributes: {} });
   expect(traces.begin('')).toBeUndefined();
   expect(traces.begin(SAMPLED.traceparent)).toBeUndefined();
-  await vi.waitFor(() => expect(collector.messages).toBeGreaterThan(0), SOON);
+  await until(() => expect(collector.messages).toBeGreaterThan(0), SOON);
   expect((await call(rig, 'POST', '/v1/locks/a', {})).status).toBe(201);
-  await vi.waitFor(
+  await until(
     () => expect(lines).toEqual([expect.stringMatching(/^traces can't be sent and are dropped: /)]),
     SOON,
   );
   collector.status = 200;
   // The dropped spans have freed space in the queue.
-  await vi.waitFor(async () => {
+  await until(async () => {
     await call(rig, 'GET', '/v1/locks/a');
     expect(collector.spans.map(({ name }) => name)).toContain('GET /v1/locks/{name}');
   }, SOON);
@@ -160,7 +161,7 @@ test('a collector that does not respond loses spans, and no request waits for it
 test('spans that the collector rejects are counted, and its status is logged', async () => {
   collector.status = 401;
   for (let i = 0; i < 3; i++) traces.begin('')!.end('x', { status: 200, attributes: {} });
-  await vi.waitFor(() => expect(traces.dropped).toBe(3), SOON);
+  await until(() => expect(traces.dropped).toBe(3), SOON);
   expect(lines).toEqual(["traces can't be sent and are dropped: status 401"]);
 });
 
@@ -170,7 +171,7 @@ test('closing exports every queued span, and long attributes are cut to valid st
   for (let i = 0; i < count; i++)
     traces.begin('')!.end('x', { status: 0, attributes: { long: `${kept}😀` } });
   await traces.close();
-  await vi.waitFor(() => expect(collector.spans).toHaveLength(count), SOON);
+  await until(() => expect(collector.spans).toHaveLength(count), SOON);
   expect(collector.spans[0].attributes).toEqual({ long: `${kept}\ufffd` });
 });
 

@@ -12,6 +12,7 @@ import type {
   ShardStore,
   WatchEvent,
 } from '../../../src/storage/store.ts';
+import { until } from '../../patience.ts';
 
 export interface StoreFacts {
   /** The store has real leases: revoking one deletes its keys. */
@@ -131,9 +132,10 @@ export class Seen {
   }
 
   async count(count: number): Promise<void> {
-    await expect
-      .poll(() => this.events.length, { timeout: 25_000, interval: 5 })
-      .toBeGreaterThanOrEqual(count);
+    await until(() => expect(this.events.length).toBeGreaterThanOrEqual(count), {
+      timeout: 25_000,
+      interval: 5,
+    });
   }
 }
 

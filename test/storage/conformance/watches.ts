@@ -4,6 +4,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Change } from '../../../src/storage/store.ts';
 import { failureOf, Seen, string, text } from './scene.ts';
 import type { Scene, StoreFacts } from './scene.ts';
+import { until } from '../../patience.ts';
 
 export function describeWatches(scene: () => Scene, facts: StoreFacts): void {
   if (facts.everyChange)
@@ -37,7 +38,7 @@ export function describeWatches(scene: () => Scene, facts: StoreFacts): void {
     await s.store.txn({ compares: [], changes: [{ delete: s.key('a') }, { delete: s.key('k1') }] });
     await s.put('last');
     const isReported = () => ['last=last', 'a gone'].every((line) => seen.lines.includes(line));
-    await expect.poll(isReported, { timeout: 25_000 }).toBe(true);
+    await until(async () => expect(await isReported()).toBe(true), { timeout: 25_000 });
     watch.close();
     const state = new Map<string, string | undefined>();
     for (const [i, event] of seen.events.entries()) {
@@ -62,7 +63,7 @@ export function describeMoreWatches(scene: () => Scene, facts: StoreFacts): void
     await Promise.all([one.count(1), two.count(1)]);
     first.close();
     await s.put('a2', 'b2');
-    await expect.poll(() => two.lines.includes('b2=b2'), { timeout: 25_000, interval: 5 }).toBe(true);
+    await until(() => expect(two.lines.includes('b2=b2')).toBe(true), { timeout: 25_000, interval: 5 });
     second.close();
     // A store that does not report every change may report one twice.
     const reported = (lines: string[]) => (facts.everyChange ? lines : [...new Set(lines)]);
@@ -79,7 +80,7 @@ export function describeMoreWatches(scene: () => Scene, facts: StoreFacts): void
       await s.store.compact(now);
       const seen = new Seen(s);
       s.store.watch(s.folder, s.end, old, seen.onEvents, seen.onReset);
-      await expect.poll(() => seen.resets.length, { timeout: 25_000 }).toBe(1);
+      await until(() => expect(seen.resets.length).toBe(1), { timeout: 25_000 });
       expect(seen.events).toEqual([]);
       const again = new Seen(s);
       const watch = s.store.watch(s.folder, s.end, now, again.onEvents, again.onReset);

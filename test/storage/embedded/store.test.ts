@@ -12,6 +12,7 @@ import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { ShardError, type Change, type ShardStore, type WatchEvent } from '../../../src/storage/store.ts';
 import { compileScript, type Script } from './compile.ts';
 import type { ThreadTask } from './thread.ts';
+import { until } from '../../patience.ts';
 
 let folder: string;
 let store: ShardStore;
@@ -285,9 +286,10 @@ describe('threads', () => {
     );
     await run('a', 5);
     await store.txn({ compares: [], changes: [{ delete: 'gone' }] });
-    await expect
-      .poll(() => events.some(({ key, value }) => key === 'gone' && value === undefined), { timeout: 25_000 })
-      .toBe(true);
+    await until(
+      () => expect(events.some(({ key, value }) => key === 'gone' && value === undefined)).toBe(true),
+      { timeout: 25_000 },
+    );
     watch.close();
     const last = new Map(events.map((event) => [event.key, event.modRevision]));
     for (const { key, modRevision } of (await store.range('', '\uffff', { limit: 100 })).entries) {
@@ -312,12 +314,12 @@ describe('a watch from the past', () => {
         (reason) => resets.push(reason),
       );
     const watch = watchFrom(revision);
-    await expect
-      .poll(() => events.map((event) => event.key), { timeout: 25_000 })
-      .toEqual(['journal/t/000000000001']);
+    await until(() => expect(events.map((event) => event.key)).toEqual(['journal/t/000000000001']), {
+      timeout: 25_000,
+    });
     watch.close();
     await put('other');
     watchFrom(revision);
-    await expect.poll(() => resets.length).toBe(1);
+    await until(() => expect(resets.length).toBe(1));
   });
 });

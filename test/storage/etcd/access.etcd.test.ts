@@ -18,6 +18,7 @@ import { failureOf } from '../conformance/scene.ts';
 import { PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
 import type { EtcdCluster } from '../../servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { until } from '../../patience.ts';
 
 const value = new TextEncoder().encode('v');
 
@@ -113,7 +114,9 @@ describe.skipIf(etcdMissing)('TLS', () => {
     makeCertificates(folder);
     await cluster.members[0].stop();
     await cluster.members[0].start();
-    await expect.poll(() => store.confirm('holdfast/x').catch(String), { timeout: 25_000 }).toBe(0);
+    await until(async () => expect(await store.confirm('holdfast/x').catch(String)).toBe(0), {
+      timeout: 25_000,
+    });
     await use(store);
   }, 40_000);
 
@@ -235,7 +238,9 @@ describe.skipIf(etcdMissing)('users', () => {
     expect(await failureOf(store.confirm('holdfast/x'))).toMatchObject({ reason: 'wrong_password' });
     expect(await failureOf(store.get('holdfast/x'))).toMatchObject({ reason: 'wrong_password' });
     writeFileSync(file, Buffer.from('\ufeffafter\r\n', 'utf16le'));
-    await expect.poll(() => store.confirm('holdfast/x').catch(String), { timeout: 25_000 }).toBe(0);
+    await until(async () => expect(await store.confirm('holdfast/x').catch(String)).toBe(0), {
+      timeout: 25_000,
+    });
     await use(store);
   }, 30_000);
 

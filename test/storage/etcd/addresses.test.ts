@@ -10,6 +10,7 @@ import { outageOf } from '../../../src/storage/outage.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { respond, respondWith, listen, startMember } from './fake-member.ts';
+import { until } from '../../patience.ts';
 
 /** @param result the addresses, the code of an error, or undefined for no response */
 function resolveTo(result: readonly string[] | string | undefined) {
@@ -96,10 +97,10 @@ describe.skipIf(process.platform !== 'linux')('one name for several members', ()
       { port, host: '127.0.0.2' },
     );
     store.watch('a', 'b', 0, vi.fn(), vi.fn());
-    await expect.poll(() => store.confirm('a').catch(String), { timeout: 20_000 }).toBe(0);
-    await expect
-      .poll(() => [...authorities.values()], { timeout: 20_000 })
-      .toEqual(Array(2).fill(`etcd.test:${port}`));
+    await until(async () => expect(await store.confirm('a').catch(String)).toBe(0), { timeout: 20_000 });
+    await until(() => expect([...authorities.values()]).toEqual(Array(2).fill(`etcd.test:${port}`)), {
+      timeout: 20_000,
+    });
   });
 
   it('skips a member without a leader', async () => {

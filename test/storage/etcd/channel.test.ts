@@ -16,6 +16,7 @@ import type { OpenTransport } from '../../../src/storage/etcd/grpc/transport.ts'
 import { setLimits } from '../../worker/rig.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { respond, RESPONSE, respondWith, listen, startMember } from './fake-member.ts';
+import { until } from '../../patience.ts';
 
 /** Both transports must report the same outcome for a call, whatever the member does. */
 const TRANSPORTS = [
@@ -240,7 +241,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     await ask(channel);
     expect([called, channel.member]).toEqual(['far', 1]);
     state.isLearner = false;
-    await expect.poll(() => channel.member).toBe(0);
+    await until(() => expect(channel.member).toBe(0));
     await ask(channel);
     expect(called).toBe('near');
   });
@@ -280,7 +281,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     expect(channel.member).toBe(0);
     state.hasLeader = false;
     await failureOf(ask(channel));
-    await expect.poll(() => ask(channel).catch(() => undefined)).toEqual(RESPONSE);
+    await until(async () => expect(await ask(channel).catch(() => undefined)).toEqual(RESPONSE));
   });
 
   it('of another cluster than before is not used', async () => {
@@ -336,7 +337,9 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     const channel = channelTo([port], 300, { username: 'holdfast', passwordFile });
     const early = await Promise.all([1, 2, 3].map(() => failureOf(ask(channel))));
     expect(early.map(({ outcome }) => outcome)).toEqual(['rejected', 'rejected', 'rejected']);
-    await expect.poll(() => ask(channel).catch(() => undefined), { timeout: 5_000 }).toEqual(RESPONSE);
+    await until(async () => expect(await ask(channel).catch(() => undefined)).toEqual(RESPONSE), {
+      timeout: 5_000,
+    });
     expect(logins).toBe(1);
   });
 });

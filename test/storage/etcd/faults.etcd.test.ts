@@ -16,6 +16,7 @@ import { PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
 import type { EtcdCluster } from '../../servers/etcd.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { until } from '../../patience.ts';
 
 /** Tolerance for deadlines on a busy machine. */
 const SLACK_MS = 1_000;
@@ -154,12 +155,12 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
       (reason) => resets.push(reason),
     );
     await c.commit();
-    await expect.poll(() => seen.length, { timeout: PATIENCE_MS }).toBe(1);
+    await until(() => expect(seen.length).toBe(1), { timeout: PATIENCE_MS });
     await cluster.members[0].kill();
     await cluster.members[0].start();
     await c.recover();
     await c.commit();
-    await expect.poll(() => seen[seen.length - 1].modRevision, { timeout: PATIENCE_MS }).toBe(c.revision);
+    await until(() => expect(seen[seen.length - 1].modRevision).toBe(c.revision), { timeout: PATIENCE_MS });
     const revisions = seen.map((event) => event.modRevision);
     expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
     expect(resets).toEqual([]);
@@ -242,9 +243,9 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
       () => undefined,
     );
     await c.commit();
-    await expect.poll(() => seen, { timeout: PATIENCE_MS }).toBe(1);
+    await until(() => expect(seen).toBe(1), { timeout: PATIENCE_MS });
     await Promise.all([cluster.members[1].kill(), cluster.members[2].kill()]);
-    await expect.poll(() => store.watchFailure?.reason, { timeout: PATIENCE_MS }).toBe('no_quorum');
+    await until(() => expect(store.watchFailure?.reason).toBe('no_quorum'), { timeout: PATIENCE_MS });
   }, 60_000);
 
   it('a watch on a frozen member moves to another and misses nothing', async ({ expect }) => {
@@ -253,12 +254,12 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     const collect = (events: readonly WatchEvent[]) => seen.push(...events.map((event) => event.modRevision));
     for (let i = 0; i < 3; i++) store.watch(c.termKey, `${c.termKey}~`, c.revision, collect, () => undefined);
     await c.commit();
-    await expect.poll(() => seen.length, { timeout: PATIENCE_MS }).toBe(3);
+    await until(() => expect(seen.length).toBe(3), { timeout: PATIENCE_MS });
     cluster.members[0].pause();
     await c.recover();
     await c.commit();
     const last = () => seen.filter((revision) => revision === c.revision).length;
-    await expect.poll(last, { timeout: PATIENCE_MS }).toBe(3);
+    await until(async () => expect(await last()).toBe(3), { timeout: PATIENCE_MS });
   }, 60_000);
 });
 
@@ -363,7 +364,9 @@ describe.skipIf(etcdMissing)('a connection', () => {
     relay.holdResponses = true;
     const failed = failureOf(c.commit());
     const direct = openEtcdStore(shardOn(cluster));
-    await expect.poll(() => direct.confirm(c.termKey), { timeout: PATIENCE_MS }).toBeGreaterThan(before);
+    await until(async () => expect(await direct.confirm(c.termKey)).toBeGreaterThan(before), {
+      timeout: PATIENCE_MS,
+    });
     await direct.close();
     relay.cut();
     relay.holdResponses = false;

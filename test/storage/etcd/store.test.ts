@@ -11,6 +11,7 @@ import { failureOf } from '../conformance/scene.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { method } from './codec.ts';
 import { respondWith, RESPONSE, type MemberState, rejectWith, startMember } from './fake-member.ts';
+import { until } from '../../patience.ts';
 
 const PATIENT = { timeout: 20_000 };
 
@@ -118,7 +119,7 @@ it.each([429, 502, 503, 504])("a proxy's HTTP status %i means that etcd is unava
     reason: 'unavailable',
   });
   store.watch('a', 'b', 0, vi.fn(), vi.fn());
-  await expect.poll(() => store.watchFailure?.reason, PATIENT).toBe('unavailable');
+  await until(() => expect(store.watchFailure?.reason).toBe('unavailable'), PATIENT);
 });
 
 it('concurrent commits send their own changes, although buffers are reused', async () => {
@@ -200,7 +201,7 @@ it('a keep-alive closes its side of the stream only after the response', async (
   const channel = new Channel(readAccess(shardAt([port])), 20_000);
   onTestFinished(() => channel.close());
   expect([...(await channel.call(Method.leaseKeepAlive, [encodeKeepAlive('1')]))]).toEqual([0x18, 4]);
-  await expect.poll(() => ended.mock.calls.length, PATIENT).toBe(1);
+  await until(() => expect(ended.mock.calls.length).toBe(1), PATIENT);
 });
 
 describe('a watch', () => {
@@ -219,9 +220,9 @@ describe('a watch', () => {
     });
     const store = open(port);
     store.watch('a', 'b', 0, vi.fn(), vi.fn());
-    await expect.poll(() => store.watchFailure?.reason, PATIENT).toBe('no_quorum');
+    await until(() => expect(store.watchFailure?.reason).toBe('no_quorum'), PATIENT);
     hasLeader = true;
-    await expect.poll(() => store.watchFailure, PATIENT).toBeUndefined();
+    await until(() => expect(store.watchFailure).toBeUndefined(), PATIENT);
   });
 
   it('pings half as often after each too_many_pings, and does not count it as a failure', async () => {
@@ -239,7 +240,7 @@ describe('a watch', () => {
     const store = new EtcdStore(access);
     onTestFinished(() => store.close());
     store.watch('a', 'b', 0, vi.fn(), vi.fn());
-    await expect.poll(() => seen, PATIENT).toEqual([20, 40, 80].map((ms) => [ms, undefined]));
+    await until(() => expect(seen).toEqual([20, 40, 80].map((ms) => [ms, undefined])), PATIENT);
   });
 
   it('that etcd cancels counts as failing until another one is created', async () => {
@@ -250,6 +251,6 @@ describe('a watch', () => {
     isAllowed = true;
     store.watch('a', 'b', 0, vi.fn(), vi.fn());
     expect(store.watchFailure?.message).toContain('denied');
-    await expect.poll(() => store.watchFailure, PATIENT).toBeUndefined();
+    await until(() => expect(store.watchFailure).toBeUndefined(), PATIENT);
   });
 });

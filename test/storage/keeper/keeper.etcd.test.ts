@@ -11,6 +11,7 @@ import { PROVISION_MS, shardOn, startTestShards } from '../../servers/etcd.ts';
 import type { EtcdCluster } from '../../servers/etcd.ts';
 import { respondWith, startMember } from '../etcd/fake-member.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { until } from '../../patience.ts';
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 /**
@@ -91,11 +92,11 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     expect(await lives(stores[0], kept.key)).toBe(true);
     expect(await lives(stores[1], other.key)).toBe(true);
     for (const { key } of [still, dropped, gone])
-      await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
+      await until(async () => expect(await lives(stores[0], key)).toBe(false), { timeout: PATIENCE_MS });
     await stores[0].revokeLease(kept.lease);
-    await expect.poll(() => logs, { timeout: PATIENCE_MS }).toContain('a lease has ended s0');
+    await until(() => expect(logs).toContain('a lease has ended s0'), { timeout: PATIENCE_MS });
     stop();
-    await expect.poll(() => lives(stores[1], other.key), { timeout: PATIENCE_MS }).toBe(false);
+    await until(async () => expect(await lives(stores[1], other.key)).toBe(false), { timeout: PATIENCE_MS });
   }, 90_000);
 
   it('renews no lease while the main thread is stalled', async ({ expect }) => {
@@ -104,7 +105,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease });
     await sleep(LIMITS.leaseTtlMs / 2);
     expect(await lives(stores[0], key)).toBe(true);
-    await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
+    await until(async () => expect(await lives(stores[0], key)).toBe(false), { timeout: PATIENCE_MS });
     stop();
   }, 90_000);
 
@@ -138,9 +139,9 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     expect(logs).toContain('cannot renew a lease; trying again s2');
     expect(logs.filter((line) => line.endsWith('s1'))).toEqual([]);
     clusters[2].members[0].resume();
-    await expect
-      .poll(async () => stores[2].confirm('holdfast/x').catch(() => -1), { timeout: PATIENCE_MS })
-      .toBe(0);
+    await until(async () => expect(await stores[2].confirm('holdfast/x').catch(() => -1)).toBe(0), {
+      timeout: PATIENCE_MS,
+    });
     const again = await leased(stores[2]);
     loop.handle({ kind: 'keep', worker: 0, shard: 's2', lease: again.lease });
     await sleep(GONE_MS);
@@ -207,7 +208,7 @@ describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
     }
     expect(await lives(stores[0], key)).toBe(true);
     port2.close();
-    await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
+    await until(async () => expect(await lives(stores[0], key)).toBe(false), { timeout: PATIENCE_MS });
     await thread.stop();
     expect(failures).toEqual([]);
   }, 90_000);

@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { KeeperLoop } from '../../../src/storage/keeper/loop.ts';
 import { rejectWith, startMember } from '../etcd/fake-member.ts';
+import { until } from '../../patience.ts';
 
 it('reports every failed renewal, and logs only the first of a series', async () => {
   const port = await startMember((stream) => rejectWith(stream, 7, 'etcdserver: permission denied'));
@@ -18,6 +19,6 @@ it('reports every failed renewal, and logs only the first of a series', async ()
     progress.fill(progress[0] + 1);
     return failed.slice(0, 3);
   };
-  await expect.poll(failures, { timeout: 20_000 }).toEqual(['s0', 's0', 's0']);
+  await until(async () => expect(await failures()).toEqual(['s0', 's0', 's0']), { timeout: 20_000 });
   expect(log.mock.calls).toEqual([['warn', expect.stringContaining('cannot renew'), expect.anything()]]);
 });

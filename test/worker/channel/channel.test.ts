@@ -6,6 +6,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { WorkerEnd, MainEnd } from '../../../src/worker/channel/channel.ts';
 import { Mailboxes, type Posted } from '../../../src/worker/channel/mailboxes.ts';
+import { until } from '../../patience.ts';
 
 let main: MainEnd | undefined;
 afterEach(() => main?.close());
@@ -64,10 +65,8 @@ it('keeps the order of all kinds of messages in both directions, also when the b
     worker.send({ kind: 'responses', buffer: new ArrayBuffer(i), length: i });
     worker.send({ kind: 'ttlRecorded', ttlMs: i });
   }
-  await vi.waitFor(() => expect(inWorker).toEqual(numbers.flatMap((i) => [[i, i + 1], i])));
-  await vi.waitFor(() =>
-    expect(inMain).toEqual(numbers.flatMap((i) => [i, { kind: 'ttlRecorded', ttlMs: i }])),
-  );
+  await until(() => expect(inWorker).toEqual(numbers.flatMap((i) => [[i, i + 1], i])));
+  await until(() => expect(inMain).toEqual(numbers.flatMap((i) => [i, { kind: 'ttlRecorded', ttlMs: i }])));
 });
 
 it('lets a worker that is behind read its sockets between batches, and keeps their order', async () => {
@@ -91,10 +90,10 @@ it('does not wake the main thread for one processed batch, which it notices with
   const { main, worker, inWorker } = connect();
   const taken = vi.fn();
   main.send(new ArrayBuffer(1), 1, 0, taken);
-  await vi.waitFor(() => expect(inWorker).toHaveLength(1));
+  await until(() => expect(inWorker).toHaveLength(1));
   expect(taken).not.toHaveBeenCalled();
   worker.send({ kind: 'responses', buffer: new ArrayBuffer(0), length: 0 });
-  await vi.waitFor(() => expect(taken).toHaveBeenCalledOnce());
+  await until(() => expect(taken).toHaveBeenCalledOnce());
 });
 
 it('wakes a main thread that holds batches back, even without a response', async () => {
@@ -104,5 +103,5 @@ it('wakes a main thread that holds batches back, even without a response', async
     if (left-- > 0) main.send(new ArrayBuffer(1), 1, 0, sendNext);
   };
   for (let i = 0; i < LIMITS.batchesInFlightMax; i++) sendNext();
-  await vi.waitFor(() => expect(inWorker).toHaveLength(100));
+  await until(() => expect(inWorker).toHaveLength(100));
 });

@@ -10,10 +10,11 @@ import { connectRedis } from '../../../../src/api/cache/redis-link.ts';
 import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
-import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { joinRedisCluster, onRedis, startRedis } from '../../../servers/redis.ts';
 import { World } from './world.ts';
+import { until } from '../../../patience.ts';
 
 const PATIENT = { timeout: 40_000 };
 
@@ -140,13 +141,13 @@ describe.skipIf(redisMissing).concurrent('a Redis', () => {
         const [entry = []] = (await onRedis(port, (redis) => redis.call('ACL', 'LOG'))) as unknown[][];
         return Number(entry[1] ?? 0);
       };
-      while ((await rejections()) < 8) await pause(50);
+      await until(async () => (await rejections()) >= 8);
       // One line from each of the two caches.
       const errors = () => world.log.filter((line) => line.includes('must be allowed to run scripts'));
-      await expect.poll(errors, PATIENT).toHaveLength(2);
+      await until(async () => expect(await errors()).toHaveLength(2), PATIENT);
       expect(world.log).not.toContain('cached reads are kept in Redis');
       await onRedis(port, (redis) => redis.call('ACL', 'SETUSER', 'app', `+${denied.slice(1)}`));
-      await expect.poll(() => world.reader.hits, PATIENT).toBeGreaterThan(0);
+      await until(() => expect(world.reader.hits).toBeGreaterThan(0), PATIENT);
     });
   }
 });

@@ -5,9 +5,10 @@ import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/en
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
-import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../../../servers/redis.ts';
+import { until } from '../../../patience.ts';
 
 interface Write {
   readonly revision: number;
@@ -26,7 +27,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
     server = await startRedis(folder.path, ['--requirepass', 'p@ss/word']);
     const url = `redis://:${encodeURIComponent('p@ss/word')}@127.0.0.1:${server.port}`;
     link = connectRedis(parseRedisUrl(url)!);
-    while ((await link.probe('probe').catch(() => '')) !== 'OK') await pause(10);
+    await until(async () => (await link.probe('probe').catch(() => '')) === 'OK');
   });
 
   afterAll(async () => {
@@ -83,9 +84,11 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
 
   test('a call with a wrong password fails, and the reason has no password', async () => {
     const wrong = connectRedis(parseRedisUrl(`redis://:secret@127.0.0.1:${server.port}`)!);
-    await expect
-      .poll(() => wrong.probe('probe').catch((error: Error) => wrong.reasonOf(error)))
-      .toMatch(/WRONGPASS|NOAUTH/);
+    await until(async () =>
+      expect(await wrong.probe('probe').catch((error: Error) => wrong.reasonOf(error))).toMatch(
+        /WRONGPASS|NOAUTH/,
+      ),
+    );
     expect(await wrong.probe('p').catch((error: Error) => wrong.reasonOf(error))).not.toContain('secret');
     wrong.close();
   });

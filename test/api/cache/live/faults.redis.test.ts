@@ -1,5 +1,5 @@
 /** Cached reads during various Redis failures. All tests run concurrently. */
-import { afterAll, beforeAll, describe, expect, test as base, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test as base } from 'vitest';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
@@ -11,6 +11,7 @@ import {
   startSentinel,
 } from '../../../servers/redis.ts';
 import { World } from './world.ts';
+import { until } from '../../../patience.ts';
 
 const test = base.concurrent;
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -36,7 +37,7 @@ const urlOf = ({ port }: RedisServer): string => `redis://127.0.0.1:${port}`;
 /** Waits until reads are served from Redis. */
 async function hits(world: World): Promise<void> {
   const before = world.reader.hits;
-  await vi.waitFor(() => expect(world.reader.hits).toBeGreaterThan(before + 200), {
+  await until(() => expect(world.reader.hits).toBeGreaterThan(before + 200), {
     timeout: 40_000,
     interval: 20,
   });
@@ -44,9 +45,9 @@ async function hits(world: World): Promise<void> {
 
 /** Waits until Redis is marked as down, and checks that reads are still served. */
 async function isDown(world: World): Promise<void> {
-  await vi.waitFor(() => expect(world.reader.isUp).toBe(false), { timeout: 40_000, interval: 5 });
+  await until(() => expect(world.reader.isUp).toBe(false), { timeout: 40_000, interval: 5 });
   const before = world.responded;
-  await vi.waitFor(() => expect(world.responded).toBeGreaterThan(before + 500), { timeout: 40_000 });
+  await until(() => expect(world.responded).toBeGreaterThan(before + 500), { timeout: 40_000 });
 }
 
 /** Runs `fault` while cached reads continue, and checks all responses. */
@@ -156,7 +157,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
       await isDown(world);
       await hits(world);
       cluster[2].resume();
-      await vi.waitFor(() => expect(world.reader.isUp).toBe(true), { timeout: 40_000 });
+      await until(() => expect(world.reader.isUp).toBe(true), { timeout: 40_000 });
     }).finally(close);
   });
 });

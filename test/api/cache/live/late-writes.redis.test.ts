@@ -17,6 +17,7 @@ import {
 import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { startRedis } from '../../../servers/redis.ts';
+import { until } from '../../../patience.ts';
 
 /** The time limits of the cache and the pauses below are multiplied by this, for slow machines. */
 const SCALE = vi.hoisted(() => 5);
@@ -62,7 +63,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
       log: { info: () => {}, warn: () => {}, error: () => {} },
     });
     cache.connection = CACHE;
-    await vi.waitFor(() => expect(cache.isUp).toBe(true));
+    await until(() => expect(cache.isUp).toBe(true));
   });
 
   beforeEach(() => {
@@ -100,26 +101,26 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
 
   test('is served while it is fresh', async () => {
     read('new');
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await until(() => expect(asked).toHaveLength(1));
     ownerResponses(asked[0]);
     read('new');
-    await vi.waitFor(() => expect(responses).toEqual([undefined, expect.any(Number)]));
+    await until(() => expect(responses).toEqual([undefined, expect.any(Number)]));
   });
 
   test('is refreshed once when it is read close to expiry, so that it never expires', async () => {
     read('popular');
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await until(() => expect(asked).toHaveLength(1));
     ownerResponses(asked[0]);
     await pause(600 * SCALE);
     read('popular');
     read('popular');
-    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    await until(() => expect(asked).toHaveLength(2));
     ownerResponses(asked[1]);
     await pause(600 * SCALE);
     read('popular');
     // The owner's second response was a background refresh. Clients got one response from the owner and three
     // from Redis.
-    await vi.waitFor(() => expect(responses).toHaveLength(4));
+    await until(() => expect(responses).toHaveLength(4));
     expect(responses[0]).toBe(undefined);
     expect(Math.max(...responses.slice(1).map(Number))).toBeLessThan(900 * SCALE);
     expect(asked).toHaveLength(3);
@@ -127,31 +128,31 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
 
   test('because this process stalled between the response and its write', async () => {
     read('stood-still');
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await until(() => expect(asked).toHaveLength(1));
     await pause(1_000 * SCALE);
     ownerResponses(asked[0]);
     read('stood-still');
-    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    await until(() => expect(asked).toHaveLength(2));
     expect(responses).toEqual([undefined]);
   });
 
   test('because Redis stalled', async () => {
     read('frozen');
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await until(() => expect(asked).toHaveLength(1));
     server.pause();
     ownerResponses(asked[0]);
     await pause(1_000 * SCALE);
     server.resume();
-    await vi.waitFor(() => expect(cache.isUp).toBe(true));
+    await until(() => expect(cache.isUp).toBe(true));
     read('frozen');
-    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    await until(() => expect(asked).toHaveLength(2));
     expect(responses).toEqual([undefined]);
   });
 
   test('and a reply from Redis that was in transit for too long', async () => {
     const readAt = performance.now();
     read('slow-reply');
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await until(() => expect(asked).toHaveLength(1));
     ownerResponses(asked[0]);
     await pause(readAt + 850 * SCALE - performance.now());
     server.pause();
@@ -159,9 +160,9 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     await pause(10);
     // Redis replies now, while this process can't read it.
     server.resume();
-    const until = performance.now() + 80 * SCALE;
-    while (performance.now() < until);
-    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    const endAt = performance.now() + 80 * SCALE;
+    while (performance.now() < endAt);
+    await until(() => expect(asked).toHaveLength(2));
     expect(responses).toEqual([undefined]);
   });
 });

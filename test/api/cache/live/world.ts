@@ -18,6 +18,7 @@ import {
   writeResponse,
 } from '../../../../src/protocol/binary/response.ts';
 import { pause } from '../../../servers/holdfast.ts';
+import { until } from '../../../patience.ts';
 
 const NAMES = 24;
 const PROMISED_MS = 1_000;
@@ -140,7 +141,7 @@ export class World {
       }
       await pause(1);
     }
-    while (this.responded < this.asked) await pause(1);
+    await until(() => this.responded >= this.asked, { interval: 1 });
   }
 
   /** Changes locks. Some changes are never reported to the cache. */

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { drawGraph, drawTable, readPanels } from '../../../../bench/panels/draw.ts';
 import { postgresFolder } from '../../../../src/cli/dev/local-archive.ts';
 import { isFree } from '../../../../src/cli/dev/servers/ports.ts';
@@ -19,6 +19,7 @@ import { holdfast } from '../../command.ts';
 import { queryInfinity, type InfinityTarget } from './infinity.ts';
 import { planPorts } from '../up.ts';
 import { Watched } from './watched.ts';
+import { until } from '../../../patience.ts';
 
 const TIMEOUT = { timeout: 60_000, interval: 200 };
 
@@ -94,7 +95,7 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
     const commands = [...output.matchAll(/^  \S*node \S+main\.js (.*)$/gm)].map(([, words]) => words);
     const [take, query] = commands.slice(-2).map((words) => words.split(' '));
     expect(await holdfast(take, folder.path)).toMatchObject({ code: 0 });
-    await vi.waitFor(async () => {
+    await until(async () => {
       const { stdout } = await holdfast(query, folder.path);
       expect(stdout).toMatch(/\tgranted\tdeploy\t[^]*\treleased\tdeploy\t/);
     }, TIMEOUT);
@@ -108,14 +109,14 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
   it('has data for each query of the dashboards', async () => {
     expect(queries.length).toBeGreaterThan(25);
     for (const query of queries)
-      await vi.waitFor(async () => expect(await watched.query(query), query).not.toEqual([]), TIMEOUT);
+      await until(async () => expect(await watched.query(query), query).not.toEqual([]), TIMEOUT);
   });
 
   it('responds to the queries of the lock panels, with all their columns', async () => {
     const queries = targets.filter((target) => 'url' in target);
     expect(queries).toHaveLength(4);
     for (const query of queries) {
-      await vi.waitFor(async () => {
+      await until(async () => {
         const rows = await queryInfinity(watched.url, query);
         for (const { text, type } of query.columns) {
           const value =
@@ -154,26 +155,23 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
   });
 
   it('warns of a contended lock, in Slack only, and clears', async () => {
-    await vi.waitFor(async () => expect(await watched.firing()).toContain('HoldfastContention'), TIMEOUT);
-    await vi.waitFor(
+    await until(async () => expect(await watched.firing()).toContain('HoldfastContention'), TIMEOUT);
+    await until(
       () => expect(watched.messages.join()).toContain('FIRING warning: HoldfastContention'),
       TIMEOUT,
     );
     isContended = false;
-    await vi.waitFor(async () => expect(await watched.firing()).toEqual([]), TIMEOUT);
+    await until(async () => expect(await watched.firing()).toEqual([]), TIMEOUT);
     expect(watched.pages).toEqual([]);
   });
 
   it('pages once for a shard whose etcd is dead, and clears', async () => {
     const restart = watched.killEtcd('s1');
     const all = ['EtcdMemberDown', 'HoldfastErrors', 'HoldfastShardDown'];
-    await vi.waitFor(
-      async () => expect(await watched.firing()).toEqual(expect.arrayContaining(all)),
-      TIMEOUT,
-    );
+    await until(async () => expect(await watched.firing()).toEqual(expect.arrayContaining(all)), TIMEOUT);
     restart();
-    await vi.waitFor(async () => expect(await watched.firing()).toEqual([]), TIMEOUT);
-    await vi.waitFor(() => expect(watched.pages.at(-1)?.event_action).toBe('resolve'), TIMEOUT);
+    await until(async () => expect(await watched.firing()).toEqual([]), TIMEOUT);
+    await until(() => expect(watched.pages.at(-1)?.event_action).toBe('resolve'), TIMEOUT);
     const summaries = watched.pages.map(({ payload }) => payload.summary);
     expect([...new Set(summaries)]).toEqual([expect.stringMatching(/cannot reach shard s1$/)]);
     expect(watched.pages[0].payload.custom_details['runbook']).toBe(

@@ -3,7 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { LockHeldError, LockLostError, type LockState } from '../../../../src/client/index.ts';
 import { http } from '../../../../src/client/http-link.ts';
 import { pause } from '../../../servers/holdfast.ts';
-import { aborted, until, useServices } from '../server.ts';
+import { aborted, EVENTUALLY, useServices } from '../server.ts';
+import { until } from '../../../patience.ts';
 
 const services = useServices();
 const [[, live], [, fake]] = services;
@@ -27,7 +28,7 @@ describe.concurrent.each([
     await lock.renew({ ttlMs: 600_000 });
     expect(lock.remainingMs()).toBeGreaterThan(500_000);
     const waiting = holdfast.acquire(name, { waitMs: 60_000, ttlMs: 6_000 });
-    await until(async () => (await holdfast.get(name)).queueLength === 1);
+    await until(async () => (await holdfast.get(name)).queueLength === 1, EVENTUALLY);
     await lock.release();
     const next = await waiting;
     expect(await holdfast.verify(name, next.fencingToken)).toMatchObject({ current: true });
@@ -105,7 +106,7 @@ describe.concurrent.each([
         if (terms.length === 2) break;
       }
     })();
-    await until(async () => (await holdfast.get(name)).queueLength === 1);
+    await until(async () => (await holdfast.get(name)).queueLength === 1, EVENTUALLY);
     await first.release();
     await standing;
     expect(terms).toHaveLength(2);
@@ -173,7 +174,7 @@ describe.each(services)('with %s', (_, service) => {
     const holdfast = service.client();
     const lock = await holdfast.acquire('closed');
     const waiting = holdfast.acquire('closed', { waitMs: 60_000 }).catch((error: unknown) => error);
-    await until(async () => (await holdfast.get('closed')).queueLength === 1);
+    await until(async () => (await holdfast.get('closed')).queueLength === 1, EVENTUALLY);
     await holdfast.close();
     expect(lock.signal.reason).toMatchObject({ reason: 'closed' });
     expect(await waiting).toMatchObject({ code: 'closed' });

@@ -5,7 +5,8 @@
 import { expect, test } from 'vitest';
 import type { AcquireOptions, Holdfast, Lock, LockState, Session } from '../../../../src/client/index.ts';
 import { Chance } from '../../chance.ts';
-import { type Service, until, useServices } from '../server.ts';
+import { type Service, EVENTUALLY, useServices } from '../server.ts';
+import { until } from '../../../patience.ts';
 
 const FIRST_SEED = Number(process.env['HOLDFAST_SEED'] ?? 1);
 const SEEDS = Number(process.env['HOLDFAST_SEEDS'] ?? 8);
@@ -70,7 +71,7 @@ class Run extends Chance {
         const open = this.waits.size;
         states = await Promise.all(this.names.map((one) => this.client.get(one)));
         return open === this.waits.size && open === states.reduce((sum, one) => sum + one.queueLength, 0);
-      });
+      }, EVENTUALLY);
       const waits = this.outcomes.splice(0).sort().join();
       this.log.push(`${step} ${name}: ${result}; waits: ${waits}; ${await outcomeOf(() => states)}`);
     }
@@ -129,9 +130,9 @@ class Run extends Chance {
   /** A session that was lost before is ended in the background. */
   private async untilEnded(session: Session): Promise<void> {
     for (const lock of this.locks.filter((_, step) => this.sources[step] === session)) {
-      await until(async () => !(await this.client.verify(lock.name, lock)).current);
+      await until(async () => !(await this.client.verify(lock.name, lock)).current, EVENTUALLY);
     }
-    await until(() => ![...this.waits.values()].includes(session));
+    await until(() => ![...this.waits.values()].includes(session), EVENTUALLY);
   }
 
   private async list(owner: string | undefined): Promise<LockState[]> {

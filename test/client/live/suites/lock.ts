@@ -9,7 +9,8 @@ import {
   WaitTimeoutError,
 } from '../../../../src/client/index.ts';
 import { pause } from '../../../servers/holdfast.ts';
-import { aborted, until, useServer, useServices } from '../server.ts';
+import { aborted, EVENTUALLY, useServer, useServices } from '../server.ts';
+import { until } from '../../../patience.ts';
 
 const live = useServer();
 const services = useServices();
@@ -98,7 +99,7 @@ describe.concurrent.each(services)('a lock of %s', (_, service) => {
     const first = await holdfast.acquire('aborted');
     const aborter = new AbortController();
     const waiting = holdfast.acquire('aborted', { waitMs: 60_000, signal: aborter.signal });
-    await until(async () => (await holdfast.get('aborted')).queueLength === 1);
+    await until(async () => (await holdfast.get('aborted')).queueLength === 1, EVENTUALLY);
     aborter.abort(new Error('no more'));
     await expect(waiting).rejects.toThrow('no more');
     await first.release();

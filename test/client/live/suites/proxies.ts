@@ -7,7 +7,8 @@ import { systemHost } from '../../../../src/client/host.ts';
 import { http } from '../../../../src/client/http-link.ts';
 import { Holdfast } from '../../../../src/client/index.ts';
 import { Relay } from '../relay.ts';
-import { until, useServer } from '../server.ts';
+import { EVENTUALLY, useServer } from '../server.ts';
+import { until } from '../../../patience.ts';
 
 const live = useServer();
 
@@ -28,11 +29,11 @@ describe.concurrent.each([
     const holdfast = live.client({ url: relay.url, transport, ttlMs: 600_000 });
     const lock = await holdfast.acquire(name);
     const waiting = holdfast.elect(name);
-    await until(async () => (await queueLengthOf(name)) === 1);
+    await until(async () => (await queueLengthOf(name)) === 1, EVENTUALLY);
     relay.ownResponse = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
     relay.reset();
     const renewing = lock.renew();
-    await until(() => relay.ownResponses > 1);
+    await until(() => relay.ownResponses > 1, EVENTUALLY);
     relay.ownResponse = undefined;
     await renewing;
     await lock.release();
@@ -53,15 +54,15 @@ describe.concurrent.each([
     await using holdfast = new Holdfast({ url: live.server.url, transport }, counting);
     const lock = await live.client().acquire(name);
     const first = holdfast.elect(name);
-    await until(async () => (await queueLengthOf(name)) === 1);
+    await until(async () => (await queueLengthOf(name)) === 1, EVENTUALLY);
     const second = live.client().elect(name);
-    await until(async () => (await queueLengthOf(name)) === 2);
+    await until(async () => (await queueLengthOf(name)) === 2, EVENTUALLY);
     aheadMs = 241_000;
     // The client's next tick fires before this timer, so the read is sent after the resent wait.
     await new Promise<void>((resolve) => host.after(300, resolve));
     await holdfast.get(name);
     // Over HTTP the two can overtake each other, but the service ends the earlier request.
-    if (transport) await until(() => endedWaits === 1);
+    if (transport) await until(() => endedWaits === 1, EVENTUALLY);
     await lock.release();
     const term = await first;
     await term.release();

@@ -1,7 +1,8 @@
 /** The rules of the service as a client sees them. The fake service must follow them like the real one. */
 import { describe, expect, test } from 'vitest';
 import type { AcquireOptions, Holdfast } from '../../../../src/client/index.ts';
-import { aborted, until, useServices } from '../server.ts';
+import { aborted, EVENTUALLY, useServices } from '../server.ts';
+import { until } from '../../../patience.ts';
 
 const services = useServices();
 const TOKEN = 'a'.repeat(22);
@@ -32,7 +33,7 @@ describe.concurrent.each(services)('%s', (_, service) => {
     expect((await holdfast.get(name)).holders.map(({ permits }) => permits)).toEqual([undefined, 3]);
     expect(await semaphore.tryAcquire({ permits: 2 })).toBeNull();
     const large = semaphore.acquire({ permits: 5, waitMs: 60_000 });
-    await until(async () => (await holdfast.get(name)).queueLength === 1);
+    await until(async () => (await holdfast.get(name)).queueLength === 1, EVENTUALLY);
     await one.release();
     await expect(semaphore.acquire()).rejects.toMatchObject({ code: 'lock_held', holder: { permits: 3 } });
     await three.release();
@@ -56,7 +57,7 @@ describe.concurrent.each(services)('%s', (_, service) => {
     const [reader, writer] = (['shared', 'exclusive'] as const).map((mode) =>
       holdfast.acquire(name, { mode, waitMs: 60_000 }),
     );
-    await until(async () => (await holdfast.get(name)).queueLength === 2);
+    await until(async () => (await holdfast.get(name)).queueLength === 2, EVENTUALLY);
     await lock.downgrade();
     await lock.downgrade();
     const holders = [lock, await reader].map(({ fencingToken }) => ({ fencingToken, mode: 'shared' }));
@@ -119,7 +120,7 @@ describe.concurrent.each(services)('%s', (_, service) => {
     const lock = await session.acquire('rules/session');
     await expect(holdfast.renew(lock.name, lock.lockToken)).rejects.toMatchObject({ code: 'session_bound' });
     const waiting = session.acquire(lock.name, { waitMs: 60_000 }).catch((error: unknown) => error);
-    await until(async () => (await holdfast.get(lock.name)).queueLength === 1);
+    await until(async () => (await holdfast.get(lock.name)).queueLength === 1, EVENTUALLY);
     await session.end();
     expect(await waiting).toMatchObject({ code: 'session_ended' });
     expect(await holdfast.get(lock.name)).toMatchObject({ held: false, queueLength: 0 });

@@ -5,6 +5,7 @@
 import { expect } from 'vitest';
 import { pause } from '../../../servers/holdfast.ts';
 import type { HttpResponse, HttpClient } from '../../http.ts';
+import { until } from '../../../patience.ts';
 
 export const PREFIX = 'stored/';
 const DAY_MS = 86_400_000;
@@ -59,7 +60,7 @@ export async function writeLater(http: HttpClient): Promise<void> {
   await take('waited-for');
   for (const [i, name] of ['waiter-1', 'waiter-2'].entries()) {
     void wait(http, name).catch(() => undefined);
-    while ((await http.get(`${PREFIX}waited-for`)).body.queueLength <= i) await pause(10);
+    await until(async () => (await http.get(`${PREFIX}waited-for`)).body.queueLength > i);
   }
   await take('released');
   await expectStatus(http.release(`${PREFIX}released`, token('released')), 204);

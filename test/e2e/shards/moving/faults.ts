@@ -3,7 +3,7 @@
  * step of a move, and while a process is frozen. Whatever happens, `resume` ends with every slot
  * in one shard, and no lock is lost or held twice.
  */
-import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
 import { eachEntry, prefixEnd, type ShardStore, type WatchEvent } from '../../../../src/storage/store.ts';
@@ -13,6 +13,7 @@ import { Started } from '../../../cli/client/started.ts';
 import { shardOn } from '../../../servers/etcd.ts';
 import { pause } from '../../../servers/holdfast.ts';
 import type { MovingShards } from './moving.ts';
+import { until } from '../../../patience.ts';
 
 const SOON = { timeout: 30_000, interval: 50 };
 
@@ -68,7 +69,7 @@ export const faultsOfMoves = (moving: MovingShards): void => {
     const slots: string[] = [];
     for (const store of stores) await eachEntry(store, SLOT_PREFIX, {}, ({ key }) => void slots.push(key));
     expect([slots.length, new Set(slots).size]).toEqual([LIMITS.slots, LIMITS.slots]);
-    await vi.waitFor(() => moving.checkHeld(), SOON);
+    await until(() => moving.checkHeld(), SOON);
     const { contenders } = moving;
     expect([...contenders.wrong, ...checkClaims(contenders.held)]).toEqual([]);
   }
@@ -111,10 +112,7 @@ export const faultsOfMoves = (moving: MovingShards): void => {
     expect(ran, ran.stderr).toMatchObject({ code: 0 });
     const before = sleeper.server.output.length;
     sleeper.wake();
-    await vi.waitFor(
-      () => expect(sleeper.server.output.slice(before)).toContain('the shards were changed'),
-      SOON,
-    );
+    await until(() => expect(sleeper.server.output.slice(before)).toContain('the shards were changed'), SOON);
     await expectWhole();
   });
 };
