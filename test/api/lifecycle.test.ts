@@ -117,7 +117,7 @@ test('a process that has not reached any shard yet is not ready, and accepts no 
   rig = await startRig({ owned: false, ready: false });
   await expect(open('holdfast.v1.json')).rejects.toThrow('503');
   for (const shard of ['s0', 's1'])
-    rig.front.workerMessage(0, { kind: 'shard', shard, up: true, reason: '', detail: 'answers' });
+    rig.front.core.workerMessage(0, { kind: 'shard', shard, up: true, reason: '', detail: 'answers' });
   // The shards are up, but no slot has an owner, so requests would have to wait.
   expect((await fetch(`${rig.url}/readyz`)).status).toBe(503);
   rig.own(true);
@@ -140,7 +140,13 @@ test('a process whose shards are all gone is not ready', async () => {
   expect(await ready()).toEqual([503, { ready: false, shards: shards(false) }]);
   rig.own(true);
   expect(await ready()).toEqual([200, { ready: true, shards: shards(true) }]);
-  rig.front.workerMessage(0, { kind: 'shard', shard: 's0', up: false, reason: 'no answer', detail: 'gone' });
+  rig.front.core.workerMessage(0, {
+    kind: 'shard',
+    shard: 's0',
+    up: false,
+    reason: 'no answer',
+    detail: 'gone',
+  });
   expect(await ready()).toEqual([
     200,
     {
@@ -163,7 +169,8 @@ test('shutdown: new work is rejected, requests in flight complete, sockets get 1
   binary.ws.send(frameOf({ id: 2, name: 'c' }));
   const keptAlive = raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n', 100);
   await expect.poll(() => rig.front.connections.open).toBe(3);
-  const drained = rig.front.drain(2_000);
+  rig.front.rejectClients();
+  const drained = rig.front.core.drain(2_000);
   json.ws.send('{"id":7,"op":"get","name":"b"}');
   binary.ws.send(frameOf({ kind: Kind.get, id: 8, name: 'c' }));
   expect((await jsonResponses(json, 1))[0]).toMatchObject({
@@ -219,7 +226,7 @@ test('shutdown: waits and watches end with an error and do not delay it', async 
     [4, CODES.draining.wire],
   ]);
   expect(rig.front.connections.open).toBe(0);
-  await rig.front.drain(5_000);
+  await rig.front.core.drain(5_000);
   await expect.poll(() => rig.worker.queues).toMatchObject({ waiters: [], watchers: [] });
 });
 
@@ -260,7 +267,7 @@ test('shutdown: locks can be renewed and released until the slots are handed ove
   expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 8, status: 204 });
   expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 9, status: 204 });
 
-  await rig.front.drain(5_000);
+  await rig.front.core.drain(5_000);
   expect([(await json.end()).code, (await binary.end()).code]).toEqual([1012, 1012]);
 });
 
@@ -270,7 +277,7 @@ test('shutdown: a slow request keeps its socket open only briefly', async () => 
   const json = await open('holdfast.v1.json');
   json.ws.send(`{"id":1,"op":"acquire","name":"b","lockToken":"${TOKEN}"}`);
   await expect.poll(() => rig.front.connections.open).toBe(1);
-  await rig.front.drain(20_000);
+  await rig.front.core.drain(20_000);
   expect((await jsonResponses(json, 1))[0]).toMatchObject({
     id: 1,
     code: 'outcome_unknown',
@@ -286,7 +293,7 @@ test('shutdown does not wait forever', async () => {
   json.ws.send('{"id":1,"op":"get","name":"b"}');
   const http = acquire('a');
   await vi.waitFor(() => expect(rig.front.connections.open).toBe(2));
-  await rig.front.drain(200);
+  await rig.front.core.drain(200);
   expect(rig.front.connections.open).toBeGreaterThan(0);
   await rig.front.close();
   expect((await http).status).toBe(504);

@@ -255,7 +255,7 @@ describe('peers', () => {
     owner.worker.silent = true;
     const inFlight = call(front, 'GET', '/v1/locks/a');
     await until(() => owner.front.connections.open === 1);
-    const drained = owner.front.drain(2_000);
+    const drained = owner.front.core.drain(2_000);
     // After the handover the other process serves the slots.
     for (const i of [0, 1]) {
       owner.announce(i, 'lost', slotsOf(i));
@@ -271,9 +271,15 @@ describe('peers', () => {
 
   test('after the drain a forward is returned to its sender, even if the workers stop silently', async () => {
     const [front, owner] = await start(2, { workers: 2 });
-    await owner.front.drain(2_000);
+    await owner.front.core.drain(2_000);
     for (const [i, shard] of ['s0', 's1'].entries())
-      owner.front.workerMessage(i, { kind: 'lost', announcement: 2, shard, term: '', slots: slotsOf(i) });
+      owner.front.core.workerMessage(i, {
+        kind: 'lost',
+        announcement: 2,
+        shard,
+        term: '',
+        slots: slotsOf(i),
+      });
     const asked = call(front, 'POST', '/v1/locks/a', {});
     await sleep(50);
     for (const i of [0, 1]) {
@@ -286,10 +292,10 @@ describe('peers', () => {
   test('a process waits for the others to close their links, but not forever', async () => {
     const [front, owner] = await start(2);
     const from = performance.now();
-    await owner.front.peersLeft(200);
+    await owner.front.core.peersLeft(200);
     expect(performance.now() - from).toBeGreaterThan(190);
     introduce(front);
-    await owner.front.peersLeft(60_000);
+    await owner.front.core.peersLeft(60_000);
   });
 });
 

@@ -65,6 +65,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'protocol',
     'storage/slots',
     'worker/channel',
+    'worker/pool',
   ],
   // The cache reaches the owners of locks only through what open.ts passes to it.
   'api/cache': ['cluster/peers/response-groups', 'platform', 'protocol', 'worker/channel/op-record'],

@@ -15,7 +15,11 @@ export function bundledRun(): typeof run {
   const outfile = join(folder, 'run.mjs');
   try {
     const entryPoints = [fileURLToPath(new URL('run.ts', import.meta.url))];
-    buildSync({ entryPoints, outfile, bundle: true, format: 'esm', platform: 'node' });
+    // For dependencies in CommonJS.
+    const banner = {
+      js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);",
+    };
+    buildSync({ entryPoints, outfile, banner, bundle: true, format: 'esm', platform: 'node' });
     return (createRequire(import.meta.url)(outfile) as { run: typeof run }).run;
   } finally {
     rmSync(folder, { recursive: true, force: true });

@@ -82,7 +82,9 @@ export class Nemesis {
   /** Prefers a machine with slots, because faults on the others have little effect. */
   private pickMachine(): number {
     const { machines } = this.cluster;
-    const serving = [...machines.keys()].filter((machine) => (machines[machine]?.front.ownedSlots ?? 0) > 0);
+    const serving = [...machines.keys()].filter(
+      (machine) => (machines[machine]?.front.core.routing.ownedCount ?? 0) > 0,
+    );
     const any = serving.length === 0 || this.random.chance(0.25);
     return any ? this.random.below(machines.length) : this.random.pick(serving);
   }
@@ -303,7 +305,7 @@ export class Nemesis {
     const process = this.cluster.machines[machine];
     this.cluster.scheduler.after(handedMs, 'nemesis looks', () => {
       if (process === undefined || !this.isStillCut(ways)) return;
-      const { ownedSlots } = process.front;
+      const ownedSlots = process.front.core.routing.ownedCount;
       if (ownedSlots > 0)
         this.cluster.violate('liveness', `${process.id} is isolated and has ${ownedSlots} slots`);
     });

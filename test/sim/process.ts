@@ -3,8 +3,12 @@
  * and a lease keeper in another thread. It can start, drain, be killed, or be paused
  * and resumed, as a whole or one thread at a time.
  */
+import type { WorkerPort } from '../../src/api/front-core.ts';
+import { Buffers } from '../../src/worker/channel/buffers.ts';
 import { WorkerLoop } from '../../src/worker/loop.ts';
 import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
+import type { PlaceSettings } from '../../src/platform/config/places.ts';
+import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EvictionCause, WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import type { LeaseKeeper } from '../../src/storage/store.ts';
@@ -160,7 +164,7 @@ export class SimProcess implements Station {
 
   /** Sends the workers the target assignment of slots to stores. */
   setHomes(targets: HomeTargets): void {
-    for (const to of this.workers) this.post(to, 'receives new homes', () => to.worker.setHomes(targets));
+    this.postToAll('receives new homes', (worker) => worker.setHomes(targets));
   }
 
   /** Makes this process suspect another one without any evidence. Without a cause, that suspicion ends. */
@@ -197,20 +201,18 @@ export class SimProcess implements Station {
   }
 
   private async leave(done: () => void): Promise<void> {
-    const { front } = this;
-    front.rejectClients();
-    await this.onWorkers('leaves', (worker) => worker.leave());
-    await front.drain(this.options.requestTimeoutMs + LIMITS.stallMs);
-    await this.onWorkers('stops', (worker) => worker.stop());
-    // The last responses are still travelling between the threads.
-    await new Promise<void>((resolve) => this.inFront(50 * THREAD_HOP_MS, `${this.id} closes`, resolve));
-    front.close();
+    const { core } = this.front;
+    await core.leave();
+    await core.stopWorkers();
+    await core.peersLeft(LIMITS.peersLeaveMs);
+    core.close();
     await new Promise<void>((resolve) => this.inFront(TURN_MS_MAX, `${this.id} exits`, resolve));
     this.exit(done);
   }
 
   private exit(done: () => void): void {
-    const { withoutResponse, connections } = this.front;
+    const { withoutResponse } = this.front;
+    const { connections } = this.front.core;
     if (withoutResponse.length > 0) {
       this.options.complain(
         `${this.id}: stopped with ${withoutResponse.length} requests pending: ${withoutResponse.join(', ')}`,
@@ -256,7 +258,7 @@ export class SimProcess implements Station {
   }
 
   private makeWorker(index: number, keepers: readonly ModelConnection[]): SimWorker {
-    const { stores, workers, slots, requestTimeoutMs, places, region } = this.options;
+    const { stores, workers, slots, requestTimeoutMs, places } = this.options;
     const domain = new Domain(`${this.id}.${index}`, this.process);
     const connections = stores.map((store) => this.openConnection(store, String(index), domain));
     const random = this.random.fork(`lane ${index}`);
@@ -268,12 +270,7 @@ export class SimProcess implements Station {
     const worker = new WorkerLoop({
       worker: index,
       workers,
-      process: {
-        id: this.id,
-        address: addressOf(this.machine),
-        version: 'sim',
-        ...(region !== undefined && { region }),
-      },
+      process: this.front.core.settings.identity,
       stores: connections,
       places,
       slots,
@@ -295,61 +292,73 @@ export class SimProcess implements Station {
   // ---- front
 
   private makeFront(): Front {
-    const { cluster, hashKey, slots, stores, workers, requestTimeoutMs, honestClocks } = this.options;
-    const { places, region } = this.options;
-    const settings = { process: this.id, cluster, hashKey, slots, workers, requestTimeoutMs, honestClocks };
+    const { cluster, hashKey, slots, stores, requestTimeoutMs, honestClocks, places, region } = this.options;
     const random = this.random.fork('front');
-    return new Front(
-      {
-        ...settings,
+    const names = stores.map(({ name }) => name);
+    const settings = names.map((name): ShardSettings => {
+      const place = places?.get(name) as PlaceSettings | undefined;
+      return { name, engine: 'etcd', endpoints: [], weight: 1, ...(place && { place }) };
+    });
+    return new Front({
+      identity: {
+        id: this.id,
         address: addressOf(this.machine),
-        region,
-        shards: stores.map(({ name }) => name),
-        places: stores.map(({ name }) => places?.get(name)),
+        version: 'sim',
+        ...(region !== undefined && { region }),
       },
-      {
-        clock: this.clock.for(this.domain),
-        random,
-        open: this.options.network.openFrom(this),
-        // Most turns read one frame, some read several.
-        defer: (run) =>
-          this.inFront(
-            random.chance(0.5) ? 0 : random.between(0, TURN_MS_MAX),
-            `${this.id} ends a turn`,
-            run,
-          ),
-        submit: (worker, buffer, length, seen, taken) => this.submit(worker, buffer, length, seen, taken),
-        gone: (connection) =>
-          this.workers.forEach((to) =>
-            this.post(to, 'learns of a closed connection', () => to.worker.disconnected(connection)),
-          ),
-        want: (wanted) =>
-          this.workers.forEach((to) =>
-            this.post(to, 'receives the wanted slots', () => to.worker.want(wanted)),
-          ),
-        recordTtl: (ttlMs) => {
-          const [to] = this.workers;
-          this.post(to, `records a TTL of ${ttlMs} ms`, () => void to.worker.ttls.record(ttlMs));
-        },
-        reach: (reachable, place) =>
-          this.workers.forEach((to) =>
-            this.post(to, `receives reachable = ${reachable}`, () =>
-              to.worker.setReachable(reachable, place),
-            ),
-          ),
-        silent: (processes) =>
-          this.workers.forEach((to) =>
-            this.post(to, 'receives the silent processes', () => to.worker.setSilent(processes)),
-          ),
-        suspect: (suspects) => {
-          this.suspects = suspects;
-          this.postSuspects();
-        },
-        undisturbedSince: () => (this.isDisturbed ? this.clock.now() : this.disturbedAt),
-        note: (text) => this.scheduler.note(text),
-        complain: (text) => this.options.complain(`${this.id}: ${text}`),
+      cluster,
+      layout: { slots, hashKey },
+      shards: { settings, names },
+      requestTimeoutMs,
+      honestClocks,
+      clock: this.clock.for(this.domain),
+      random,
+      open: this.options.network.openFrom(this),
+      // Most turns read one frame, some read several.
+      defer: (run) =>
+        this.inFront(random.chance(0.5) ? 0 : random.between(0, TURN_MS_MAX), `${this.id} ends a turn`, run),
+      workers: this.workerPort(),
+      undisturbedSince: () => (this.isDisturbed ? this.clock.now() : this.disturbedAt),
+      note: (text) => this.scheduler.note(text),
+      complain: (text) => this.options.complain(`${this.id}: ${text}`),
+    });
+  }
+
+  private workerPort(): WorkerPort {
+    const toFirst = (what: string, task: (worker: WorkerLoop) => void) =>
+      this.post(this.workers[0], what, () => task(this.workers[0].worker));
+    return {
+      count: this.options.workers,
+      buffers: new Buffers(),
+      send: (...batch) => this.submit(...batch),
+      connectionClosed: (connection) =>
+        this.postToAll('learns of a closed connection', (worker) => worker.disconnected(connection)),
+      setWantedSlots: (slots) => this.postToAll('receives the wanted slots', (worker) => worker.want(slots)),
+      recordTtl: (ttlMs) =>
+        toFirst(`records a TTL of ${ttlMs} ms`, (worker) => void worker.ttls.record(ttlMs)),
+      setReachable: (reachable, place) =>
+        this.postToAll(`receives reachable = ${reachable}`, (worker) =>
+          worker.setReachable(reachable, place),
+        ),
+      setSilent: (processes) =>
+        this.postToAll('receives the silent processes', (worker) => worker.setSilent(processes)),
+      setSuspects: (suspects) => {
+        this.suspects = suspects;
+        this.postSuspects();
       },
-    );
+      setQuotas: (quotas) => this.postToAll('receives the quotas', (worker) => worker.setQuotas(quotas)),
+      setSockets: (sockets) => toFirst('receives the socket counts', (worker) => worker.setSockets(sockets)),
+      handOverSlots: () => this.onWorkers('leaves', (worker) => worker.leave()),
+      stop: async () => {
+        await this.onWorkers('stops', (worker) => worker.stop());
+        // The last responses are still travelling between the threads.
+        await new Promise<void>((resolve) => this.inFront(50 * THREAD_HOP_MS, `${this.id} closes`, resolve));
+      },
+    };
+  }
+
+  private postToAll(what: string, task: (worker: WorkerLoop) => void): void {
+    for (const to of this.workers) this.post(to, what, () => task(to.worker));
   }
 
   private submit(index: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {

@@ -11,6 +11,8 @@ const SCOPES = ['principals', 'namespaces'] as const;
 const ANYONE = '*';
 
 export class SocketQuotas {
+  /** The number of open sockets of this process. */
+  total = 0;
   private readonly open = { principals: new Map<string, number>(), namespaces: new Map<string, number>() };
   private elsewhere: SocketCounts = { principals: new Map(), namespaces: new Map() };
   private quotas: ReadonlyMap<string, number> = new Map();
@@ -44,6 +46,7 @@ export class SocketQuotas {
 
   /** Records that a socket was opened (1) or closed (−1). */
   count(identity: Identity, by: 1 | -1): void {
+    this.total += by;
     this.hasChanged = true;
     for (const scope of SCOPES) {
       const key = keyOf(scope, identity);

@@ -92,6 +92,11 @@ export class WorkerPool implements WorkerGate {
     this.pool.on('error', this.fail);
   }
 
+  /** The number of workers. */
+  get count(): number {
+    return this.settings.workers;
+  }
+
   /**
    * Starts a worker, which sends messages from then on; resolves when it is ready. `keeperPort` is
    * transferred.

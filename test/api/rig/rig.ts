@@ -1,21 +1,16 @@
 /** A real front on a free port over a TinyWorker, and clients for it. */
-import { randomFillSync } from 'node:crypto';
 import { connect } from 'node:net';
-import { Collector } from '../../../src/worker/pool/collector.ts';
-import { Routing } from '../../../src/cluster/routing/routing.ts';
+import type { Routing } from '../../../src/cluster/routing/routing.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
 import type { Log } from '../../../src/platform/log.ts';
 import { Authenticator } from '../../../src/api/auth/auth.ts';
-import { SlotDemand } from '../../../src/api/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontSettings } from '../../../src/api/front.ts';
+import { FrontCore, type WorkerPort } from '../../../src/api/front-core.ts';
 import type { Listener } from '../../../src/api/server/listener.ts';
 import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { NO_TERM, type TermInfo } from '../../../src/worker/channel/messages.ts';
-import type { PeerIdentity, RandomBytes } from '../../../src/cluster/peers/handshake.ts';
-import { Peers } from '../../../src/cluster/peers/peers.ts';
-import type { Deliver } from '../../../src/cluster/peers/response-groups.ts';
-import { openWebSocket } from '../../../src/cluster/peers/wire.ts';
+import { webSocketTransport } from '../../../src/cluster/peers/transport.ts';
 import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
 import { newListener } from './listener.ts';
 import { TinyWorker } from './tiny-worker.ts';
@@ -55,6 +50,7 @@ export interface Rig {
 }
 
 export interface RigOptions extends Partial<FrontSettings> {
+  requestTimeoutMs?: number;
   port?: number;
   workers?: number;
   owned?: boolean;
@@ -106,28 +102,28 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const id = `p${process}`;
   const requestTimeoutMs = settings.requestTimeoutMs ?? 2_000;
   const worker = new TinyWorker(SLOTS, systemClock.now);
-  const buffers = new Buffers();
-  const routing = routingOf(new Collector(workers, worker, buffers), requestTimeoutMs, id);
   const { log, ...lines } = startLog();
-  const reached: boolean[] = [];
-  const deliver: Deliver = (...responses) => front.connections.deliver(...responses);
-  const links = linksOf(routing, { cluster: 'c', process: id, key }, requestTimeoutMs, deliver, log);
-  const front: Front = new Front({
-    settings: { allowOrigins: [], ...settings, requestTimeoutMs },
-    listener,
-    outages: new Outages({ info() {}, warn() {} }, systemClock),
-    auth: auth ?? new Authenticator(undefined),
-    routing,
-    workers,
-    clock: systemClock,
-    buffers,
-    keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
+  const heard = { reached: [], workersHear: [] };
+  const core = new FrontCore({
     identity: { id, address: '127.0.0.1:1', version: '9.9.9' },
-    shards: SHARDS,
-    ...{ metrics, shardOperations, log, traces, activity: options.activity ?? idOnly(id) },
-    network: { ...links, isOpen: () => true, setReachable: (is) => void reached.push(is) },
+    layout: { slots: SLOTS, hashKey: { k0: 1, k1: 2 } },
+    shards: { settings: SHARDS, names: SHARDS.map(({ name }) => name) },
+    ...{ requestTimeoutMs, clock: systemClock, defer: setImmediate, log },
+    transport: webSocketTransport({ cluster: 'c', process: id, key }),
+    workers: portOf(worker, workers, heard),
+    outages: new Outages({ info() {}, warn() {} }, systemClock),
   });
-  worker.onResponses = (from, message) => front.workerMessage(from, message);
+  const { routing } = core;
+  routing.unowned.log = undefined;
+  routing.ttlRecorded(Infinity);
+  const front = new Front({
+    settings: { allowOrigins: [], ...settings },
+    auth: auth ?? new Authenticator(undefined),
+    keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
+    ...{ core, listener, metrics, shardOperations, traces, activity: options.activity ?? idOnly(id) },
+    acceptsPeers: () => true,
+  });
+  worker.onResponses = (from, message) => front.core.workerMessage(from, message);
   const announce = announcer(front, worker, workers, id);
   const own = (now: boolean): void => {
     for (const i of SHARDS.keys()) announce(i, now ? 'owned' : 'lost', slotsOf(i));
@@ -148,14 +144,10 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     url: `http://127.0.0.1:${port}`,
     ...lines,
     id,
-    reached,
-    workersHear: links.workersHear,
+    ...heard,
     own,
     announce,
-    stop: () => {
-      links.links.close();
-      void front.close();
-    },
+    stop: () => void front.close(),
   };
 }
 
@@ -166,8 +158,8 @@ function announcer(front: Front, worker: TinyWorker, workers: number, id: string
     if (kind === 'lost') worker.lose(i % workers, slots);
     const announcement = ++announcements[i % workers];
     const shard = SHARDS[i].name;
-    front.workerMessage(i % workers, { kind, announcement, shard, term: termOf(id, i), slots });
-    if (kind === 'lost') front.workerMessage(i % workers, { kind: 'returnsDone', announcement });
+    front.core.workerMessage(i % workers, { kind, announcement, shard, term: termOf(id, i), slots });
+    if (kind === 'lost') front.core.workerMessage(i % workers, { kind: 'returnsDone', announcement });
   };
 }
 
@@ -175,24 +167,13 @@ function announcer(front: Front, worker: TinyWorker, workers: number, id: string
 function shardsResponse(front: Front, workers: number, up: boolean): void {
   const state = { up, reason: up ? '' : 'no answer', detail: up ? '' : 'gone' };
   for (const [i, { name }] of SHARDS.entries())
-    front.workerMessage(i % workers, { kind: 'shard', shard: name, ...state });
+    front.core.workerMessage(i % workers, { kind: 'shard', shard: name, ...state });
 }
 
-function routingOf(collector: Collector, requestTimeoutMs: number, process: string): Routing {
-  return new Routing(collector, {
-    slots: SLOTS,
-    hashKey: { k0: 1, k1: 2 },
-    shards: SHARDS.map(({ name }) => name),
-    requestTimeoutMs,
-    process,
-    clock: systemClock,
-  });
-}
-
-function startLog(): Pick<Rig, 'logged' | 'told'> & { log: FrontDependencies['log'] } {
+function startLog(): Pick<Rig, 'logged' | 'told'> & { log: Log<'info' | 'warn' | 'error'> } {
   const logged: string[] = [];
   const told: Rig['told'] = [];
-  const log: FrontDependencies['log'] = {
+  const log: Log<'info' | 'warn' | 'error'> = {
     info: (fields, message) => void told.push({ ...fields, message }),
     warn: (_, message) => void logged.push(message),
     error: (fields, message) => void logged.push(`${message}: ${String(fields.err)}`),
@@ -200,51 +181,21 @@ function startLog(): Pick<Rig, 'logged' | 'told'> & { log: FrontDependencies['lo
   return { log, logged, told };
 }
 
-function linksOf(
-  routing: Routing,
-  identity: PeerIdentity,
-  requestTimeoutMs: number,
-  deliver: Deliver,
-  log: Log<'info' | 'warn'>,
-): { links: Peers; identity: PeerIdentity; randomBytes: RandomBytes } & WantedShare {
-  const randomBytes = (bytes: Uint8Array): void => void randomFillSync(bytes);
-  const links = new Peers({
-    identity,
-    requestTimeoutMs,
-    clock: systemClock,
-    open: openWebSocket,
-    routing,
-    deliver,
-    defer: (run) => void setImmediate(run),
-    random: Math.random,
-    randomBytes,
-    log,
-  });
-  routing.forwardTo(links);
-  return { links, identity, randomBytes, ...shareWanted(routing, links, identity.process) };
-}
-
-/** The hints that workers receive so that they can prepare takeovers. */
-interface WantedShare {
-  workersHear: number[][];
-  setSilent(): void;
-  setSuspects(): void;
-  peerWants(process: string, slots: Uint16Array): void;
-}
-
-/** Connects the demand for slots as main.ts does. */
-function shareWanted(routing: Routing, links: Peers, id: string): WantedShare {
-  const workersHear: number[][] = [];
-  const demand = new SlotDemand(SLOTS, (slots) => void workersHear.push([...slots]));
-  routing.onWantedSlots((slots) => {
-    demand.update(id, slots);
-    links.setWantedSlots(slots);
-  });
+function portOf(worker: TinyWorker, count: number, heard: Pick<Rig, 'reached' | 'workersHear'>): WorkerPort {
   return {
-    workersHear,
-    setSilent: () => {},
-    setSuspects: () => {},
-    peerWants: (process, slots) => demand.update(process, slots),
+    count,
+    buffers: new Buffers(),
+    send: (...batch) => worker.send(...batch),
+    connectionClosed: (connection) => worker.connectionClosed(connection),
+    setWantedSlots: (slots) => void heard.workersHear.push([...slots]),
+    setReachable: (reachable) => void heard.reached.push(reachable),
+    recordTtl() {},
+    setSilent() {},
+    setSuspects() {},
+    setQuotas() {},
+    setSockets() {},
+    async handOverSlots() {},
+    async stop() {},
   };
 }
 
@@ -255,7 +206,7 @@ export function introduce(...rigs: readonly Rig[]): void {
       const address = `127.0.0.1:${port}`;
       return { id: termOf(id, i), process: id, address, version: '9.9.9', worker: 0, state: 'serving' };
     });
-    for (const { front } of rigs) front.workerMessage(0, { kind: 'terms', shard: shard.name, terms });
+    for (const { front } of rigs) front.core.workerMessage(0, { kind: 'terms', shard: shard.name, terms });
   }
 }
 
@@ -266,7 +217,7 @@ export function give(rigs: readonly Rig[], i: number, owner: Rig | undefined, sl
   const shard = SHARDS[i].name;
   const epochs = new Uint32Array(slots.length).fill(1);
   for (const { front } of rigs)
-    front.workerMessage(0, { kind: 'owners', shard, slots, epochs, owners, terms });
+    front.core.workerMessage(0, { kind: 'owners', shard, slots, epochs, owners, terms });
 }
 
 const idOnly = (process: string) => (): string => JSON.stringify({ process });

@@ -132,8 +132,8 @@ test('when an owner briefly seems gone, waits resume their positions', async () 
   const waiting = [1, 2].map((i) => call(front, 'POST', '/v1/locks/a', { waitMs: 60_000, owner: `w${i}` }));
   await until(() => waitersAt(owner) === 2);
   // For this process the owner is gone, so its waits and watches there are given up.
-  front.front.workerMessage(0, { kind: 'terms', shard: 's0', terms: [] });
-  front.front.workerMessage(0, { kind: 'terms', shard: 's1', terms: [] });
+  front.front.core.workerMessage(0, { kind: 'terms', shard: 's0', terms: [] });
+  front.front.core.workerMessage(0, { kind: 'terms', shard: 's1', terms: [] });
   await sleep(50);
   introduce(...rigs);
   for (const i of [0, 1]) give(rigs, i, owner);

@@ -363,7 +363,7 @@ describe.each([
     responses: jsonResponses,
   },
 ])('a wait without a first response, over $protocol,', ({ protocol, wait, cancel, responses }) => {
-  const tracked = () => rig.front['coordinators'].waits['all'].size;
+  const tracked = () => rig.front.core.coordinators.waits['all'].size;
 
   async function begin(name: string): Promise<Client> {
     await until(() => tracked() === 0);

@@ -16,7 +16,7 @@ import {
 import { ModelClock } from '../../cluster/routing/model-clock.ts';
 
 export const TIMEOUT_MS = 1_000;
-/** The margin that the front uses in its sweeps (src/api/front.ts). */
+/** The margin that the front uses in its sweeps (src/api/front-core.ts). */
 const WEDGED_MS = 1_000;
 
 /** Records the responses to a client, in order. */

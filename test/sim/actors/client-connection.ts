@@ -4,10 +4,10 @@
  * arrives after the final response.
  */
 import type { ErrorCode } from '../../../src/platform/errors.ts';
-import type { Restriction } from '../../../src/api/admission/admission.ts';
-import type { Connection, Connections } from '../../../src/api/connections.ts';
+import type { Connection } from '../../../src/api/connections.ts';
 import type { OpenRequest, Coordinator, Responder } from '../../../src/api/multi-step/coordination.ts';
-import { type Coordinators, coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
+import { coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
+import type { FrontCore } from '../../../src/api/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op } from '../../../src/platform/op.ts';
 import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
@@ -15,16 +15,9 @@ import { fillOp, readReply, rejection, type Reply, type Request } from './reques
 
 /** What a connection needs from its front. */
 export interface ConnectionHost {
-  readonly connections: Connections;
-  readonly requestTimeoutMs: number;
-  /** Which requests the front currently rejects, and why. */
-  readonly restriction: Restriction | undefined;
+  readonly core: FrontCore;
   /** True: the clocks of all processes drift but never jump. */
   readonly honestClocks: boolean;
-  /** The coordinators of requests that need more than one op. */
-  readonly coordinators: Coordinators;
-  now(): number;
-  submit(op: Op): void;
   /** The end of the last pause. Responses may be late because of a pause, so lateness counts only from here. */
   undisturbedSince(): number;
   /** Returns when the op was last forwarded to another process, and forgets that time. undefined: never. */
@@ -71,6 +64,7 @@ const op = new Op();
 
 export class ClientConnection implements Connection {
   private readonly host: ConnectionHost;
+  private readonly core: FrontCore;
   private readonly number: number;
   private readonly pending = new Map<number, Pending>();
   /** Waits and session requests: by frame and index in it, and by their handle. */
@@ -84,7 +78,8 @@ export class ClientConnection implements Connection {
 
   constructor(host: ConnectionHost) {
     this.host = host;
-    this.number = host.connections.add(this);
+    this.core = host.core;
+    this.number = this.core.connections.add(this);
   }
 
   /** Ops without a response so far. */
@@ -94,25 +89,24 @@ export class ClientConnection implements Connection {
 
   /** Receives the requests of one frame. Each gets its own reply. */
   receive(frame: Frame): void {
-    const host = this.host;
     if (this.closed) return;
-    const receivedAt = host.now();
+    const receivedAt = this.core.settings.clock.now();
     for (const [index, request] of frame.requests.entries()) {
       const reply = (response: Reply) => frame.reply(index, response);
       fillOp(op, request);
-      if (host.restriction !== undefined && !host.restriction.allows(op.kind)) {
-        reply(rejection(host.restriction.code));
+      if (this.core.restriction !== undefined && !this.core.restriction.allows(op.kind)) {
+        reply(rejection(this.core.restriction.code));
         continue;
       }
       op.receivedAt = receivedAt;
       const text = `${request.op} ${request.name || request.session} ${request.token}`;
-      const taker = coordinatorOf(op, host.coordinators);
+      const taker = coordinatorOf(op, this.core.coordinators);
       const longer = { receivedAt, longerMs: this.longerMs(request), text, reply };
       if (taker !== undefined) this.coordinate(frame, index, longer, taker);
       else if (op.waitMs > 0) this.beginWait(frame, index, longer);
       else {
         this.open({ ...longer, longerMs: 0 });
-        host.submit(op);
+        this.core.routing.submit(op);
       }
     }
   }
@@ -120,15 +114,15 @@ export class ClientConnection implements Connection {
   /** The client cancels a wait. */
   cancel(frame: Frame, index: number): void {
     for (const wait of this.untracked.values())
-      if (wait.frame === frame && wait.index === index) this.host.coordinators.waits.track(wait.attempt);
+      if (wait.frame === frame && wait.index === index) this.core.coordinators.waits.track(wait.attempt);
     this.handles.get(frame)?.get(index)?.cancel();
   }
 
   /** The client is gone. Its waits end. Other requests continue, but their responses are dropped. */
   close(): void {
     if (this.closed) return;
-    const { connections } = this.host;
-    for (const { attempt } of this.untracked.values()) this.host.coordinators.waits.track(attempt);
+    const { connections } = this.core;
+    for (const { attempt } of this.untracked.values()) this.core.coordinators.waits.track(attempt);
     this.closed = true;
     connections.remove(this.number);
     connections.open -= this.pending.size;
@@ -152,7 +146,7 @@ export class ClientConnection implements Connection {
 
   reject(id: number, code: ErrorCode): void {
     this.rejected.push({ id, code });
-    if (this.rejected.length === 1) this.host.connections.flushLater(this);
+    if (this.rejected.length === 1) this.core.connections.flushLater(this);
   }
 
   flush(): void {
@@ -171,7 +165,7 @@ export class ClientConnection implements Connection {
       if (late <= 0) continue;
       this.host.complain(`no response in time, ${late.toFixed(0)} ms ago: ${pending.text}`);
       this.pending.delete(id);
-      this.host.connections.open--;
+      this.core.connections.open--;
     }
     for (const [handle, pending] of this.waits) {
       const late = this.lateBy(pending);
@@ -187,12 +181,12 @@ export class ClientConnection implements Connection {
     op.id = ++this.lastId;
     op.connection = this.number;
     this.pending.set(op.id, pending);
-    this.host.connections.open++;
+    this.core.connections.open++;
   }
 
   private beginWait(frame: Frame, index: number, pending: Pending): void {
     this.open(pending);
-    const attempt = this.host.coordinators.waits.begin(op);
+    const attempt = this.core.coordinators.waits.begin(op);
     if (attempt === 0) this.reject(this.lastId, 'overloaded');
     else this.untracked.set(this.lastId, { frame, index, attempt });
   }
@@ -204,7 +198,7 @@ export class ClientConnection implements Connection {
 
   /** After a wait, the remaining steps of a session request have their own timeout. */
   private longerMs({ waitMs, session }: Request): number {
-    const steps = session === '' || waitMs === 0 ? 0 : this.host.requestTimeoutMs;
+    const steps = session === '' || waitMs === 0 ? 0 : this.core.settings.requestTimeoutMs;
     return waitMs + steps + WAIT_SLACK_MS;
   }
 
@@ -252,9 +246,9 @@ export class ClientConnection implements Connection {
   }
 
   private lateBy({ receivedAt, longerMs }: Pending): number {
-    const { requestTimeoutMs } = this.host;
+    const { requestTimeoutMs } = this.core.settings;
     const from = Math.max(receivedAt, this.host.undisturbedSince());
-    return this.host.now() - from - requestTimeoutMs - SLACK_MS - longerMs;
+    return this.core.settings.clock.now() - from - requestTimeoutMs - SLACK_MS - longerMs;
   }
 
   private end(id: number, what: string): Pending | undefined {
@@ -267,7 +261,7 @@ export class ClientConnection implements Connection {
     if (late > 0) this.host.complain(`responded ${late.toFixed(0)} ms too late: ${pending.text}`);
     this.pending.delete(id);
     this.untracked.delete(id);
-    this.host.connections.open--;
+    this.core.connections.open--;
     return pending;
   }
 
@@ -280,7 +274,7 @@ export class ClientConnection implements Connection {
     const host = this.host;
     const { waitedMs, isClaim } = response;
     if (!isClaim || !host.honestClocks) return;
-    const passed = host.now() - receivedAt;
+    const passed = this.core.settings.clock.now() - receivedAt;
     const claimed = `responded that it waited ${waitedMs} ms`;
     if (waitedMs > passed + WAITED_MORE_MS)
       host.complain(`${claimed}, received ${passed.toFixed(0)} ms ago: ${text}`);

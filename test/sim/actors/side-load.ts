@@ -73,7 +73,7 @@ export class SideLoad {
     const held: BatchResponder['held'] = (source, starts) => {
       for (const [i, claim] of claims.entries()) this.hold(claim, readReply(source, starts[i]), sentLocal);
     };
-    const batch = process.front.coordinators.atomic.begin({ held, failed() {}, rejected() {} });
+    const batch = process.front.core.coordinators.atomic.begin({ held, failed() {}, rejected() {} });
     for (const claim of claims) batch?.add(this.opOf(acquireOf(claim), process));
     batch?.submit();
   }
@@ -85,7 +85,7 @@ export class SideLoad {
     const end = (): void => void this.watches.delete(name);
     const watch: OpenWatch = { process };
     this.watches.set(name, watch);
-    watch.request = process.front.coordinators.waits.submit(op, {
+    watch.request = process.front.core.coordinators.waits.submit(op, {
       interim: (source, at) => void (watch.last = readReply(source, at)),
       final: end,
       rejected: end,

@@ -78,11 +78,6 @@ export class ForwardAudit {
     return this.handed;
   }
 
-  /** Marks a connection as one of another process: its ops were forwarded here. */
-  peerConnection(number: number): void {
-    this.peerConnections.add(number);
-  }
-
   /** Routing passed the op to a link. */
   took(op: Op, now: number): void {
     if (this.peerConnections.has(op.connection)) {
@@ -135,6 +130,7 @@ export class ForwardAudit {
 
   /** Another process offers a forward to routing. */
   offered(connection: number, id: number, ageMs: number, ageMsMax: number): void {
+    this.peerConnections.add(connection);
     if (ageMs > ageMsMax) {
       this.complain(
         `op ${id} of connection ${connection} was taken ${ageMs.toFixed(0)} ms after it was sent`,

@@ -20,10 +20,13 @@ export function checkAtRest(cluster: Cluster): void {
   // A client may have just sent a request.
   if (cluster.processes.some(({ front }) => front.withoutResponse.length > 0)) return;
   for (const { id, front } of cluster.processes) {
-    const { open } = front.connections;
+    const { open } = front.core.connections;
     if (open !== 0) cluster.violate('answered', `${id}: ${open} requests are open and nobody sent one`);
-    if (front.waits.size !== 0)
-      cluster.violate('answered', `${id}: ${front.waits.size} waits remain but no client is waiting`);
+    if (front.core.coordinators.waits.size !== 0)
+      cluster.violate(
+        'answered',
+        `${id}: ${front.core.coordinators.waits.size} waits remain but no client is waiting`,
+      );
     if (front.underWay !== 0) cluster.violate('answered', `${id}: ${front.underWay} forwards are under way`);
   }
 }
@@ -36,7 +39,7 @@ function checkServed(cluster: Cluster): void {
     if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} workers`);
   }
   for (const { id, front } of cluster.processes)
-    if (front.lacksOwner) cluster.violate('liveness', `${id} knows no owner for some slots`);
+    if (front.core.routing.lacksOwner()) cluster.violate('liveness', `${id} knows no owner for some slots`);
 }
 
 function checkOwners(store: ModelStore, cluster: Cluster): void {
