@@ -16,9 +16,10 @@ import { RowKind } from '../lock/table/row-kinds.ts';
 import { Kind } from '../platform/op.ts';
 import { CachedNames } from './responses/cached-names.ts';
 import { writeRejection } from './responses/decide.ts';
-import { NotificationWriter, type NotificationHost } from './responses/notification-writer.ts';
+import { NotificationWriter } from './responses/notification-writer.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { Round } from './responses/round.ts';
+import type { WorkerHost } from './worker-host.ts';
 
 /** Number of grants for one slot before the next slot and other ops get their turn. */
 const GRANTS_AT_ONCE = 256;
@@ -36,7 +37,7 @@ export class AttachedClients {
   /** Slots that have more locks to grant. */
   private readonly backlog = new Set<OwnedSlot>();
 
-  constructor(host: NotificationHost & { readonly cacheConnection: number }, openRound: Round) {
+  constructor(host: WorkerHost, openRound: Round) {
     this.notifications = new NotificationWriter(host, openRound);
     this.cachedNames = new CachedNames(this.notifications.watches, host.cacheConnection);
   }

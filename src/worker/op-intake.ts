@@ -116,11 +116,11 @@ export class OpIntake {
       if (this.decideOldestFast(now)) continue;
       const op = this.undecided.peek()!;
       const owned = this.ownedSlots.get(op.slot);
-      if (owned === undefined) this.host.bounceOne(op);
+      if (owned === undefined) this.host.bounced.add(op);
       else this.decide(op, owned, now);
       this.undecided.shift();
     }
-    this.host.flushBounced();
+    this.host.bounced.flush();
   }
 
   /** Decides ops of the oldest chunk until the fast path declines one. Returns false if it decided none. */

@@ -14,7 +14,7 @@
  * revision, and no read may prolong a claim in a slot that has left.
  */
 import { CODES } from '../platform/errors.ts';
-import { LIMITS, type TimeLimits } from '../platform/limits.ts';
+import { LIMITS } from '../platform/limits.ts';
 import type { TrailWriter } from '../lock/journal/trail-writer.ts';
 import { CommitTooLarge, type ShardError } from '../storage/store.ts';
 import { trailKey } from '../storage/slots/records.ts';
@@ -23,31 +23,11 @@ import { Pipeline, type PipelineOwner, type Trip } from './pipeline/pipeline.ts'
 import { Round } from './responses/round.ts';
 import type { AttachedClients } from './attached-clients.ts';
 import type { WorkerHost } from './worker-host.ts';
-import type { Handovers } from './handover/handovers.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
-import type { ShardMoves } from './handover/shard-moves.ts';
 import type { SlotFreezer } from './handover/slot-freezer.ts';
 import { type CommitEnd, type EntryBytes, type Term, TermAbandoned } from './ownership/term.ts';
-import type { ShardReport } from './shard-report.ts';
 import type { Changing, Checkpoints } from './maintenance/checkpoints.ts';
-
-/** What the round trips need from their ShardWorker. */
-export interface RoundTripsShard {
-  /** The shard's index in shards.yaml. */
-  readonly index: number;
-  readonly limits: TimeLimits;
-  readonly handovers: Handovers;
-  readonly moves: Pick<ShardMoves, 'isDue'>;
-  readonly report: ShardReport;
-  /** The commit at `revision` gave these slots to other terms. */
-  gaveAway(slots: readonly OwnedSlot[], revision: number): void;
-  /** A commit in flight creates the records of these slots, which arrived from other shards. */
-  serve(slots: readonly OwnedSlot[]): void;
-  /** Decides waiting ops and sends what is due. */
-  proceed(now: number): void;
-  /** The term is over: clean up after it in this worker. */
-  loseTerm(): void;
-}
+import type { ServingShard } from './serving-shard.ts';
 
 interface SentRound extends Trip {
   readonly term: Term;
@@ -58,7 +38,7 @@ interface SentRound extends Trip {
 }
 
 export class RoundTrips implements PipelineOwner<SentRound> {
-  private readonly shard: RoundTripsShard;
+  private readonly shard: ServingShard;
   private readonly host: WorkerHost;
   private readonly attached: AttachedClients;
   private readonly freezer: SlotFreezer;
@@ -87,7 +67,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   private stopping = false;
 
   constructor(
-    shard: RoundTripsShard,
+    shard: ServingShard,
     host: WorkerHost,
     attached: AttachedClients,
     freezer: SlotFreezer,
@@ -258,8 +238,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
 
   /** A commit is due even without an effect. */
   private hasChanges(): boolean {
-    const { handovers, moves } = this.shard;
-    if (this.termRecordChanged || handovers.isDue || moves.isDue) return true;
+    if (this.termRecordChanged || this.freezer.isDue) return true;
     return (this.checkpoints?.isSlotWaiting ?? false) || (this.trail?.isBehind ?? false);
   }
 
@@ -342,10 +321,10 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.shard.report.responded();
     // Move these slots first, because they are unavailable until then.
     const moving = left.flatMap((owned) => owned.moving ?? []);
-    if (moving.length > 0) this.host.moveIn(moving);
+    if (moving.length > 0) for (const shard of this.host.shards) shard.moveIn(moving);
     this.sendIfDue();
     this.host.delivery.succeed(round, { shard: this.shard.index, sentAt, returnedAt });
-    for (const owned of left) this.host.forget(owned);
+    for (const owned of left) this.host.slots.forget(owned);
     round.reset();
     this.spare.push(round);
     this.shard.proceed(returnedAt);

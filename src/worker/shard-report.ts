@@ -2,20 +2,13 @@
  * Reports on one worker and one shard: whether the shard is available, log lines, and counts for the
  * metrics.
  */
-import type { Clock } from '../platform/clock.ts';
-import type { EvictionCause, StoreSize, WorkerCounters } from '../platform/metrics/counters.ts';
+import type { EvictionCause, StoreSize } from '../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../storage/outage.ts';
 import { CommitTooLarge, type ShardError } from '../storage/store.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
-import type { WorkerLog, WorkerMessage } from './channel/messages.ts';
+import type { WorkerLog } from './channel/messages.ts';
 import { BackgroundTasks } from './maintenance/background-tasks.ts';
-
-interface ReportHost {
-  readonly worker: number;
-  readonly counters: WorkerCounters;
-  readonly clock: Clock;
-  emit(message: WorkerMessage): void;
-}
+import type { WorkerDependencies } from './dependencies.ts';
 
 export class ShardReport {
   /** True during shutdown. Warnings are then suppressed, because terms are expected to end. */
@@ -23,7 +16,7 @@ export class ShardReport {
   readonly tasks: BackgroundTasks;
   private readonly shard: string;
   private readonly index: number;
-  private readonly host: ReportHost;
+  private readonly dependencies: WorkerDependencies;
   /** Reads and commits can fail separately, for example when etcd is full or has no quorum. */
   private readOutage: Outage | undefined;
   private commitOutage: Outage | undefined;
@@ -31,14 +24,14 @@ export class ShardReport {
   private lastDetail = '';
 
   /** @param index the shard's number in this process */
-  constructor(shard: string, index: number, host: ReportHost) {
+  constructor(shard: string, index: number, dependencies: WorkerDependencies) {
     this.shard = shard;
     this.index = index;
-    this.host = host;
+    this.dependencies = dependencies;
     this.tasks = new BackgroundTasks({
-      clock: host.clock,
+      clock: dependencies.clock,
       log: (...line) => this.log(...line),
-      setFailing: (task, isFailing) => host.counters.setFailing(index, task, isFailing),
+      setFailing: (task, isFailing) => dependencies.counters.setFailing(index, task, isFailing),
     });
   }
 
@@ -66,14 +59,14 @@ export class ShardReport {
 
   /** Called when the term ends because a round trip can never succeed. */
   commitAbandoned(error: ShardError): void {
-    this.host.counters.countAbandoned(this.index);
+    this.dependencies.counters.countAbandoned(this.index);
     if (error instanceof CommitTooLarge) return this.commitTooLarge(error);
     const message = 'a commit cannot succeed, so its operations fail and the worker begins a new term';
     this.log('error', message, error.message);
   }
 
   private commitTooLarge(error: CommitTooLarge): void {
-    this.host.counters.countTooLarge(this.index);
+    this.dependencies.counters.countTooLarge(this.index);
     const message =
       `a commit of ${error.bytes} bytes was rejected for its size, so its operations fail and the worker ` +
       'begins a new term. etcd and every proxy in front of it must accept requests of 1.5 MiB';
@@ -82,13 +75,13 @@ export class ShardReport {
 
   /** Called when this worker has ended the terms of another process. */
   evicted(cause: EvictionCause, fields: Record<string, unknown>): void {
-    this.host.counters.countEviction(this.index, cause);
+    this.dependencies.counters.countEviction(this.index, cause);
     this.log('warn', 'evicted a process', undefined, { cause, ...fields });
   }
 
   /** @param isFirst false for further errors of the same attempt, which are logged only for debugging */
   evictionFailed(process: string, error: unknown, isFirst: boolean): void {
-    this.host.counters.countEvictionError(this.index);
+    this.dependencies.counters.countEvictionError(this.index);
     this.log(isFirst ? 'warn' : 'debug', 'cannot evict a process; trying again', error, { process });
   }
 
@@ -100,8 +93,8 @@ export class ShardReport {
       held += slot.claims.held;
       waiting += slot.claims.waiting;
     }
-    this.host.counters.setHeld(this.index, held);
-    this.host.counters.setWaiters(this.index, waiting);
+    this.dependencies.counters.setHeld(this.index, held);
+    this.dependencies.counters.setWaiters(this.index, waiting);
   }
 
   /**
@@ -111,11 +104,11 @@ export class ShardReport {
    * @param isAway whether the leader is outside the region of the slot owners
    */
   leaderSeen(region: number, isAway: boolean): void {
-    this.host.counters.setLeader(this.index, region, isAway);
+    this.dependencies.counters.setLeader(this.index, region, isAway);
   }
 
   sizeSeen(size: StoreSize): void {
-    this.host.counters.setSize(this.index, size);
+    this.dependencies.counters.setSize(this.index, size);
   }
 
   log(
@@ -126,8 +119,8 @@ export class ShardReport {
   ): void {
     if (this.stopping && level === 'warn') return;
     const cause = error === undefined ? {} : { error: describe(error, level === 'error') };
-    const all = { shard: this.shard, lane: this.host.worker, ...cause, ...fields };
-    this.host.emit({ kind: 'log', level, message, fields: all });
+    const all = { shard: this.shard, lane: this.dependencies.worker, ...cause, ...fields };
+    this.dependencies.emit({ kind: 'log', level, message, fields: all });
   }
 
   private sendState(): void {
@@ -136,8 +129,8 @@ export class ShardReport {
     if (detail === this.lastDetail) return;
     this.lastDetail = detail;
     const up = outage === undefined;
-    this.host.counters.setUp(this.index, up);
-    this.host.emit({ kind: 'shard', shard: this.shard, up, reason: outage?.reason ?? '', detail });
+    this.dependencies.counters.setUp(this.index, up);
+    this.dependencies.emit({ kind: 'shard', shard: this.shard, up, reason: outage?.reason ?? '', detail });
   }
 }
 

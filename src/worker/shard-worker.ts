@@ -31,19 +31,20 @@ import { OwnerFollower } from './ownership/owner-follower.ts';
 import { OwnerMapPublisher } from './ownership/owner-map-publisher.ts';
 import { ShardMoves } from './handover/shard-moves.ts';
 import { SlotFreezer } from './handover/slot-freezer.ts';
-import { TermLoop, type TermLoopShard } from './ownership/term-loop.ts';
+import { TermLoop } from './ownership/term-loop.ts';
 import type { Term } from './ownership/term.ts';
-import { RoundTrips, type RoundTripsShard } from './round-trips.ts';
+import { RoundTrips } from './round-trips.ts';
 import { ShardReport } from './shard-report.ts';
 import { UndecidedOps } from './undecided-ops.ts';
 import { Checkpoints } from './maintenance/checkpoints.ts';
+import type { ServingShard } from './serving-shard.ts';
 
 const SETTLED_POLL_MS = 5;
 
-export class ShardWorker implements TermLoopShard, RoundTripsShard {
+export class ShardWorker implements ServingShard {
   readonly store: ShardStore;
-  /** The shard's index in shards.yaml. */
   readonly index: number;
+  readonly place: string | undefined;
   readonly regions: readonly string[];
   readonly limits: TimeLimits;
   readonly ownedSlots = new Map<number, OwnedSlot>();
@@ -56,6 +57,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   arenas = new Arenas();
 
   private readonly host: WorkerHost;
+  private readonly onDecided: () => void;
   /** undefined: there is no audit trail. */
   private readonly trail: TrailWriter | undefined;
   private readonly termLoop: TermLoop;
@@ -66,21 +68,24 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   private follower: OwnerFollower | undefined;
   private checkpoints: Checkpoints | undefined;
 
-  constructor(store: ShardStore, index: number, host: WorkerHost) {
+  /** @param onDecided called after queued ops were decided or dropped */
+  constructor(store: ShardStore, index: number, host: WorkerHost, onDecided: () => void) {
+    const { places, hasTrail, trailsRenewals = false, emit } = host.dependencies;
     this.store = store;
     this.index = index;
     this.host = host;
-    this.regions = host.placeOf(store.name)?.regions ?? [];
+    this.onDecided = onDecided;
+    this.place = places?.get(store.name)?.name;
+    this.regions = places?.get(store.name)?.regions ?? [];
     this.limits = timeLimits(this.regions.length);
     this.moves = new ShardMoves(this, host);
     this.undecided = new UndecidedOps(host.buffers);
-    this.trail = host.hasTrail ? new TrailWriter(host.trailsRenewals) : undefined;
+    this.trail = hasTrail ? new TrailWriter(trailsRenewals) : undefined;
     this.attached = new AttachedClients(host, new Round(this.trail));
-    this.freezer = new SlotFreezer(this, host, this.undecided, this.attached);
+    this.freezer = new SlotFreezer(this, host, this.moves, this.undecided, this.attached);
     this.roundTrips = new RoundTrips(this, host, this.attached, this.freezer, this.trail);
-    this.report = new ShardReport(store.name, index, host);
-    this.publisher =
-      host.worker === 0 ? new OwnerMapPublisher(store.name, (message) => host.emit(message)) : undefined;
+    this.report = new ShardReport(store.name, index, host.dependencies);
+    this.publisher = host.worker === 0 ? new OwnerMapPublisher(store.name, emit) : undefined;
     this.termLoop = new TermLoop(this, host);
     const { ownedSlots, roundTrips, attached, undecided } = this;
     const { space } = this.termLoop;
@@ -135,10 +140,6 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.attached.cachedNames.sweep(now);
     this.moves.refill(now);
     this.proceed(now);
-  }
-
-  countClaims(): void {
-    this.report.countClaims(this.ownedSlots.values());
   }
 
   /** The connection has closed: its waits and watches are detached. */
@@ -203,7 +204,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   proceed(now: number): void {
     if (this.intake.isBehind) {
       this.intake.decideWaiting(now);
-      this.host.publishDecided();
+      this.onDecided();
     }
     this.sendDue();
   }
@@ -262,7 +263,8 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.moves.reset();
     this.termLoop.slotsChanged();
     this.host.counters.setSlotsOwned(this.index, this.ownedSlots.size);
-    this.host.serve(this, ownedSlots);
+    this.host.slots.serve(this, ownedSlots);
+    if (ownedSlots.some(({ slot }) => slot.hadLockDelay)) this.host.ttls.sawLockDelay();
     this.sendDue();
   }
 
@@ -275,16 +277,16 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.handovers.clear();
     this.moves.reset();
     // Always drop the lease: otherwise the term's key would remain, and no other term could take the slots.
-    this.host.keeper.drop(this.store.name, term.lease);
+    this.host.dependencies.keeper.drop(this.store.name, term.lease);
     this.roundTrips.end();
     const now = this.host.clock.now();
     for (const owned of this.ownedSlots.values()) this.attached.leave(owned, this.intake.rejections, now);
     this.intake.sendRejections();
-    this.host.dropTerm(this, term.id);
+    this.host.slots.dropTerm(this, term.id);
     this.ownedSlots.clear();
     this.arenas = new Arenas();
     this.host.counters.setSlotsOwned(this.index, 0);
-    this.host.bounceAll(this.undecided);
+    this.host.bounced.sendAll(this.undecided);
     this.termLoop.wake();
   }
 

@@ -1,56 +1,73 @@
-/** What a ShardWorker needs from its worker. */
-import type { Slot } from '../lock/slot.ts';
-import type { PlaceRegions } from '../storage/slots/places.ts';
-import type { Op } from '../platform/op.ts';
-import type { WorkerCounters } from '../platform/metrics/counters.ts';
-import type { Buffers } from './channel/buffers.ts';
-import type { Rejected } from './channel/rejected.ts';
+/** The settings and objects that all shards of one worker share. */
+import type { Clock } from '../platform/clock.ts';
+import type { EvictionCause, WorkerCounters } from '../platform/metrics/counters.ts';
+import { HomePlan } from '../storage/slots/home-plan.ts';
+import { Activity } from './activity/activity.ts';
+import { BouncedOps } from './bounced-ops.ts';
+import { Buffers } from './channel/buffers.ts';
+import type { ProcessIdentity } from './channel/messages.ts';
+import { Rejected } from './channel/rejected.ts';
+import type { WorkerDependencies } from './dependencies.ts';
+import type { Expiry } from './expiry.ts';
 import type { ServedSlots } from './fast-path/served-slots.ts';
-import type { Delivery } from './responses/delivery.ts';
-import type { Activity } from './activity/activity.ts';
-import type { MovingSlot, OwnedSlot, ServingShard } from './ownership/owned-slot.ts';
-import type { WorkerMessage } from './channel/messages.ts';
-import type { UndecidedOps } from './undecided-ops.ts';
+import { WorkerTtls } from './maintenance/worker-ttls.ts';
 import type { Quotas } from './quotas.ts';
-import type { MovesHost, MovingShard } from './handover/shard-moves.ts';
-import type { TermLoopHost } from './ownership/term-loop.ts';
+import { Delivery } from './responses/delivery.ts';
+import { ResponseMessages } from './responses/response-messages.ts';
+import type { ServingShard } from './serving-shard.ts';
+import { SlotRegistry } from './slot-registry.ts';
 
-export interface WorkerHost extends TermLoopHost, MovesHost {
-  shardNamed(name: string): MovingShard | undefined;
-  /** The place of the shard with this name; undefined: there are no places. */
-  placeOf(shard: string): PlaceRegions | undefined;
-  readonly served: ServedSlots;
-  readonly delivery: Delivery;
+export class WorkerHost {
+  readonly dependencies: WorkerDependencies;
+  readonly worker: number;
+  readonly process: ProcessIdentity;
+  readonly clock: Clock;
   readonly counters: WorkerCounters;
-  /** undefined: no quotas are configured. */
-  readonly quotas: Quotas | undefined;
-  readonly buffers: Buffers;
-  /** See WorkerStart. */
+  readonly requestTimeoutMs: number;
   readonly cacheConnection: number;
-  /** Commits carry the records of the audit trail. */
-  readonly hasTrail: boolean;
-  /** See WorkerStart. */
-  readonly trailsRenewals: boolean;
-  /** Requests that were rejected with `lock_held`. */
-  readonly rejected: Rejected;
+  readonly shards: readonly ServingShard[];
+  readonly expiry: Expiry;
+  readonly slots: SlotRegistry;
+  readonly served: ServedSlots;
+  readonly buffers = new Buffers();
+  readonly delivery: Delivery;
+  readonly bounced: BouncedOps;
   readonly activity: Activity;
-  /** Publishes the number of decided ops to the front. Call after queued ops were decided or dropped. */
-  publishDecided(): void;
-  emit(message: WorkerMessage): void;
-  /** The worker serves these slots from now on. */
-  serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void;
-  /** The shard's term is over: the worker serves none of its slots any more. */
-  dropTerm(shard: ServingShard, term: string): void;
-  /** These slots accept no more ops, but responses about them may still be in flight. */
-  freeze(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void;
-  /** The last responses about a frozen slot were sent, so its memory can be freed. */
-  forget(owned: OwnedSlot): void;
-  /** The slot has moved from one shard to another, where this worker will serve it. */
-  moveIn(moving: readonly MovingSlot[]): void;
-  /** Makes the worker call `expire` for this row at `at` (monotonic ms). */
-  scheduleExpiry(slot: Slot, row: number, at: number): void;
-  /** Sends ops back to the front, which routes them again. */
-  bounceAll(undecided: UndecidedOps): void;
-  bounceOne(op: Op): void;
-  flushBounced(): void;
+  readonly homes = new HomePlan();
+  readonly ttls: WorkerTtls;
+  /** Requests that were rejected with `lock_held`; undefined: there is no audit trail. */
+  readonly rejected: Rejected | undefined;
+  /** undefined: no quotas are configured, and usage is not counted. */
+  quotas: Quotas | undefined;
+  /** Slots that requests wait for. */
+  wanted: ReadonlySet<number> = new Set();
+  /** Ids of processes that have terms, but no link to or from this one. */
+  silent: ReadonlySet<string> = new Set();
+  /** The suspected processes, by id. Empty in all workers but the first. */
+  suspects: ReadonlyMap<string, EvictionCause> = new Map();
+
+  /** @param shards the caller adds the shards to this array */
+  constructor(dependencies: WorkerDependencies, shards: readonly ServingShard[], expiry: Expiry) {
+    this.dependencies = dependencies;
+    this.worker = dependencies.worker;
+    this.process = dependencies.process;
+    this.clock = dependencies.clock;
+    this.counters = dependencies.counters;
+    this.requestTimeoutMs = dependencies.requestTimeoutMs;
+    this.cacheConnection = dependencies.cacheConnection ?? 0;
+    this.shards = shards;
+    this.expiry = expiry;
+    this.slots = new SlotRegistry(dependencies, shards, expiry);
+    this.served = this.slots.served;
+    const messages = new ResponseMessages(this.buffers, dependencies.emit);
+    this.delivery = new Delivery(this.slots, expiry, this.counters, messages);
+    this.bounced = new BouncedOps(this.buffers, dependencies.emit);
+    this.activity = new Activity(this.clock);
+    this.ttls = new WorkerTtls(dependencies, shards);
+    this.rejected = dependencies.hasTrail ? new Rejected() : undefined;
+  }
+
+  shardNamed(name: string): ServingShard | undefined {
+    return this.shards.findLast((shard) => shard.store.name === name);
+  }
 }

@@ -4,14 +4,15 @@ import { describe, expect, it } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
 import { Connections } from '../../src/api/connections.ts';
 import { reject } from '../../src/worker/responses/decide.ts';
-import { Delivery } from '../../src/worker/responses/delivery.ts';
-import { ServedSlots } from '../../src/worker/fast-path/served-slots.ts';
 import { Round, TicketField } from '../../src/worker/responses/round.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import { Kind, Op } from '../../src/platform/op.ts';
 import { RESPONSE_ID_AT } from '../../src/protocol/binary/response.ts';
-import { Buffers } from '../../src/worker/channel/buffers.ts';
+import { systemClock } from '../../src/platform/clock.ts';
+import type { WorkerDependencies } from '../../src/worker/dependencies.ts';
+import { Expiry } from '../../src/worker/expiry.ts';
+import { WorkerHost } from '../../src/worker/worker-host.ts';
 
 const CLIENTS = 3;
 
@@ -35,21 +36,18 @@ function deliver(runs: readonly Run[]) {
     }
   }
   const sizes: number[] = [];
-  const buffers = new Buffers();
-  const delivery = new Delivery({
-    buffers,
+  const dependencies = {
+    slots: 0,
+    clock: systemClock,
     counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']),
-    slotOf: () => undefined,
-    served: new ServedSlots(0),
-    hasFrozenSlots: false,
-    scheduleRow: () => undefined,
     emit(message) {
       if (message.kind !== 'responses') return;
       sizes.push(message.length);
       connections.responses(message.buffer, message.length);
       buffers.give(message.buffer);
     },
-  });
+  } as WorkerDependencies;
+  const { delivery, buffers } = new WorkerHost(dependencies, [], new Expiry(0, () => {}));
   delivery.reject(round, 0);
   return { wanted, got, sizes };
 }

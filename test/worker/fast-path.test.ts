@@ -128,7 +128,7 @@ function observeFastPath({ worker }: RigWorker, decided: Map<string, number> | u
   fastPath.begin = (batch, now, closedFor) =>
     begin((current = batch), now, decided === undefined ? Reason.stalled : closedFor);
   // The one counter in which the paths differ.
-  worker.counters.countGeneralPath = () => {};
+  worker.host.counters.countGeneralPath = () => {};
   fastPath.decide = (record) => {
     if (!decide(record)) return false;
     const op = new Op();
@@ -148,7 +148,7 @@ async function run(history: readonly Step[], setup: Setup, decided?: Map<string,
   const rig = await WorkerRig.begin();
   const a = rig.start('a', setup);
   await rig.until(() => a.served.size === SLOTS, 5_000, 10);
-  for (const owned of a.worker.served.owned) owned!.slot.counter = setup.counter ?? 0;
+  for (const owned of a.worker.host.served.owned) owned!.slot.counter = setup.counter ?? 0;
   a.worker.setQuotas(setup.quotas ?? []);
   observeFastPath(a, decided);
   let id = 0;
@@ -158,7 +158,7 @@ async function run(history: readonly Step[], setup: Setup, decided?: Map<string,
     a.send(sent, a.seen, ageMs);
     await rig.run(thenMs);
     for (const number of [0, 1, SLOTS - 1]) {
-      const { counter, count, held, sizeBytes, changedIn } = a.worker.served.owned[number]!.slot;
+      const { counter, count, held, sizeBytes, changedIn } = a.worker.host.served.owned[number]!.slot;
       slots.push([counter, count, held, sizeBytes, changedIn]);
     }
   }
@@ -172,7 +172,7 @@ async function run(history: readonly Step[], setup: Setup, decided?: Map<string,
   const stored = rig.store
     .range('\0', '\xff', 1e6, false)
     .entries.map(({ key, value }) => `${key} ${hex(value)}`);
-  const activity = [a.worker.activity.taken, a.worker.activity.contended].map((names) =>
+  const activity = [a.worker.host.activity.taken, a.worker.host.activity.contended].map((names) =>
     [...names.entries()].map((i) => [names.keyOf(i), names.recent(i, 0, 0), names.recent(i, 1, 0)]),
   );
   return { messages, stored, slots, activity, counters: hex(new Uint8Array(a.counterBytes)) };

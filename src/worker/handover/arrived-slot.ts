@@ -23,7 +23,6 @@ export function arrivedSlot(
   return {
     slot,
     record: { epoch: record.epoch, owner: record.term, next: null, checkpoint: null, segments: [] },
-    shard: undefined,
     frozenAt,
     dirtySince: 0,
     dirtyAtBytes: 0,

@@ -34,19 +34,7 @@ import {
 } from '../../storage/slots/records.ts';
 import { CheckpointReads } from '../takeover/checkpoint-reads.ts';
 import type { SeenMove, SlotView } from '../ownership/slot-view.ts';
-import type { Term } from '../ownership/term.ts';
-
-export interface FinisherHost {
-  /**
-   * Returns the part of the worker that serves the named shard, or undefined if this process doesn't know
-   * the shard.
-   */
-  shardNamed(
-    name: string,
-  ): { readonly store: ShardStore; readonly currentTerm: Term | undefined } | undefined;
-  /** Whether the worker serves the slot, or holds its state during a move. */
-  keepsSlot(slot: number): boolean;
-}
+import type { WorkerHost } from '../worker-host.ts';
 
 interface Pending extends SeenMove {
   readonly slot: number;
@@ -58,10 +46,10 @@ const MOVES_A_READ = Math.floor(LIMITS.txnOpsMax / 3);
 export class MoveFinisher {
   private readonly store: ShardStore;
   private readonly view: SlotView;
-  private readonly host: FinisherHost;
+  private readonly host: WorkerHost;
 
   /** @param store the shard that the slots left @param view the worker's copy of that shard's records */
-  constructor(store: ShardStore, view: SlotView, host: FinisherHost) {
+  constructor(store: ShardStore, view: SlotView, host: WorkerHost) {
     this.store = store;
     this.view = view;
     this.host = host;
@@ -96,7 +84,7 @@ export class MoveFinisher {
         continue;
       }
       const lives = found.has(termKey(record.term));
-      const isOwn = target.currentTerm?.id === record.term && !this.host.keepsSlot(slot);
+      const isOwn = target.currentTerm?.id === record.term && !this.host.slots.keeps(slot);
       if (!lives || isOwn) await this.create(target.store, move, movedOn?.modRevision ?? 0, lives);
     }
     if (deletes) await this.forget(done);

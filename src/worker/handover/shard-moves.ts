@@ -11,28 +11,8 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
-import type { HomePlan } from '../../storage/slots/home-plan.ts';
-import type { ShardStore } from '../../storage/store.ts';
-import type { TermRecord } from '../../storage/slots/records.ts';
-import type { OwnedSlot } from '../ownership/owned-slot.ts';
-import type { Term } from '../ownership/term.ts';
-
-/** The part of the worker that serves the source or the target shard of a move. */
-export interface MovingShard {
-  readonly store: ShardStore;
-  readonly currentTerm: Term | undefined;
-  readonly ownedSlots: ReadonlyMap<number, Pick<OwnedSlot, 'lacksRecord'>>;
-  /** The living terms of the shard, as of this worker's last read. */
-  readonly living: ReadonlyMap<string, TermRecord>;
-  /** The shard is available and has space, and no slot is waiting for a commit there. */
-  readonly isReadyForSlots: boolean;
-}
-
-/** The worker, which moves slots between its shards. */
-export interface MovesHost {
-  readonly homes: HomePlan;
-  shardNamed(name: string): MovingShard | undefined;
-}
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 export interface ShardMove {
   readonly slot: number;
@@ -42,13 +22,13 @@ export interface ShardMove {
 }
 
 export class ShardMoves {
-  private readonly shard: MovingShard;
-  private readonly host: MovesHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
   private due: ShardMove[] = [];
   /** When `refill` last found nothing to move (monotonic ms). */
   private emptyAt = -Infinity;
 
-  constructor(shard: MovingShard, host: MovesHost) {
+  constructor(shard: ServingShard, host: WorkerHost) {
     this.shard = shard;
     this.host = host;
   }
@@ -102,7 +82,7 @@ export class ShardMoves {
  * Slots may move only if every process of the old shard can serve them in the new one, and if every
  * process supports moves: an older version would look for the slots in the old shard.
  */
-function mayMove(from: MovingShard, to: MovingShard): boolean {
+function mayMove(from: ServingShard, to: ServingShard): boolean {
   if (from.currentTerm === undefined || to.currentTerm === undefined || !to.isReadyForSlots) return false;
   const own = [from, to].map(({ living, currentTerm }) => living.get(currentTerm!.id));
   if (own.some((term) => term?.state !== 'serving')) return false;

@@ -8,42 +8,45 @@
  * the slot's undecided ops to the front, and arranges for waiters and watchers to get the response
  * `moving` once the round has succeeded.
  */
-import type { TermRecord } from '../../storage/slots/records.ts';
 import { recordsTtls } from '../../storage/slots/longest-ttl.ts';
 import type { Leaving } from '../maintenance/checkpoints.ts';
-import type { Handovers } from './handovers.ts';
 import type { ShardMoves } from './shard-moves.ts';
-import type { OwnedSlot, ServingShard } from '../ownership/owned-slot.ts';
+import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { WorkerHost } from '../worker-host.ts';
 import type { UndecidedOps } from '../undecided-ops.ts';
 import type { Round } from '../responses/round.ts';
 import type { AttachedClients } from '../attached-clients.ts';
-
-interface Freezable extends ServingShard {
-  readonly index: number;
-  readonly ownedSlots: Map<number, OwnedSlot>;
-  readonly handovers: Handovers;
-  readonly moves: ShardMoves;
-  readonly living: ReadonlyMap<string, TermRecord>;
-}
+import type { ServingShard } from '../serving-shard.ts';
 
 export class SlotFreezer {
   private frozen: OwnedSlot[] = [];
-  private readonly shard: Freezable;
+  private readonly shard: ServingShard;
   private readonly host: WorkerHost;
+  private readonly moves: ShardMoves;
   private readonly undecided: UndecidedOps;
   private readonly attached: AttachedClients;
 
-  constructor(shard: Freezable, host: WorkerHost, undecided: UndecidedOps, attached: AttachedClients) {
+  constructor(
+    shard: ServingShard,
+    host: WorkerHost,
+    moves: ShardMoves,
+    undecided: UndecidedOps,
+    attached: AttachedClients,
+  ) {
     this.shard = shard;
     this.host = host;
+    this.moves = moves;
     this.undecided = undecided;
     this.attached = attached;
   }
 
+  get isDue(): boolean {
+    return this.shard.handovers.isDue || this.moves.isDue;
+  }
+
   /** Freezes the next slot that is due to go to another term or shard, so that it accepts no more ops. */
   next(): Leaving | undefined {
-    const { ownedSlots, handovers, moves, living } = this.shard;
+    const { ownedSlots, handovers, living } = this.shard;
     const mayLeave = (slot: number): boolean => ownedSlots.get(slot)?.lacksRecord !== true;
     for (let move = handovers.next(mayLeave); move !== undefined; move = handovers.next(mayLeave)) {
       const owned = ownedSlots.get(move.slot);
@@ -55,7 +58,7 @@ export class SlotFreezer {
       // Since the plan was made the slot has moved to another shard, or the term has ended.
       handovers.forget(move.slot);
     }
-    const move = moves.next();
+    const move = this.moves.next();
     if (move === undefined) return undefined;
     return { owned: this.freeze(ownedSlots.get(move.slot)!), next: move.term, toShard: move.shard };
   }
@@ -75,12 +78,12 @@ export class SlotFreezer {
     if (frozen.length === 0) return;
     this.frozen = [];
     host.counters.setSlotsOwned(shard.index, shard.ownedSlots.size);
-    host.freeze(shard, frozen);
+    host.slots.freeze(shard, frozen);
     for (const owned of frozen) this.attached.leave(owned, round, now);
     undecided.takeMatching(
       (op) => !shard.ownedSlots.has(op.slot),
-      (op) => host.bounceOne(op),
+      (op) => host.bounced.add(op),
     );
-    host.flushBounced();
+    host.bounced.flush();
   }
 }

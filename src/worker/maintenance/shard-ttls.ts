@@ -7,7 +7,6 @@
  *
  * Such a process is detected while its term lives, or when one of its former slots is claimed.
  */
-import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
@@ -25,20 +24,16 @@ import {
   withTtls,
 } from '../../storage/slots/longest-ttl.ts';
 import type { ShardReport } from '../shard-report.ts';
-import type { WorkerTtls } from './worker-ttls.ts';
-
-export interface ShardTtlsHost {
-  readonly clock: Clock;
-  readonly ttls: WorkerTtls;
-  readonly counters: { readonly longestTtlMs: number };
-}
+import type { WorkerHost } from '../worker-host.ts';
+import type { ServingShard } from '../serving-shard.ts';
 
 /** The limit on remembered terms. It is higher than the number of terms that live at one time. */
 const TERMS_MAX = 4_096;
 
 export class ShardTtls {
   private readonly store: ShardStore;
-  private readonly host: ShardTtlsHost;
+  private readonly place: string | undefined;
+  private readonly host: WorkerHost;
   private readonly report: Pick<ShardReport, 'tasks'>;
   private seen: SeenTtlRecord | undefined;
   private readAt = 0;
@@ -53,8 +48,9 @@ export class ShardTtls {
   private hasOlder = false;
   private busy = false;
 
-  constructor(store: ShardStore, host: ShardTtlsHost, report: Pick<ShardReport, 'tasks'>) {
+  constructor({ store, place, report }: ServingShard, host: WorkerHost) {
     this.store = store;
+    this.place = place;
     this.host = host;
     this.report = report;
   }
@@ -151,7 +147,7 @@ export class ShardTtls {
     const { seen, host } = this;
     if (seen === undefined || seen.record.keptMs >= keptMsMax()) return;
     const now = host.clock.now();
-    if (!host.ttls.areComplete(this.store.name)) {
+    if (!host.ttls.areComplete(this.place)) {
       this.countedTo = undefined;
       return;
     }

@@ -7,42 +7,24 @@
  *     └──────────────── every LIMITS.usageEveryMs ──────────────────────┘
  */
 import { Buffer } from 'node:buffer';
-import { type Clock, sleep } from '../../platform/clock.ts';
+import { sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { emptyReport, type Scope, SCOPES, type UsageReport } from '../../lock/table/usage.ts';
-import type { Counts } from '../../lock/table/usage-table.ts';
-import { eachEntry, type ShardStore } from '../../storage/store.ts';
+import { type Counts, SOCKETS } from '../../lock/table/usage-table.ts';
+import { eachEntry } from '../../storage/store.ts';
 import { USAGE_PREFIX, usageKey } from '../../storage/slots/records.ts';
-import type { ProcessIdentity } from '../channel/messages.ts';
-import type { Term } from '../ownership/term.ts';
-import type { Quotas } from '../quotas.ts';
 import type { BackgroundTasks } from './background-tasks.ts';
-
-export interface UsageExchangeHost {
-  readonly clock: Clock;
-  readonly worker: number;
-  readonly process: ProcessIdentity;
-  readonly quotas: Quotas | undefined;
-  /** The shard through which all workers exchange their usage. This worker has a term on it. */
-  readonly exchangeShard:
-    | {
-        readonly store: ShardStore;
-        readonly currentTerm: Term | undefined;
-        readonly report: { readonly tasks: BackgroundTasks };
-      }
-    | undefined;
-  /** Called with the total usage of all other workers. */
-  exchanged(elsewhere: UsageReport): void;
-}
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 type UsageRecord = Readonly<Record<Scope, readonly (readonly [string, Counts])[]>>;
 
 export class UsageExchange {
-  private readonly host: UsageExchangeHost;
+  private readonly host: WorkerHost;
   private lastWritten = '';
   private isRunning = false;
 
-  constructor(host: UsageExchangeHost) {
+  constructor(host: WorkerHost) {
     this.host = host;
   }
 
@@ -56,10 +38,14 @@ export class UsageExchange {
     this.isRunning = false;
   }
 
+  private get shard(): ServingShard | undefined {
+    return this.host.shards.find(({ currentTerm }) => currentTerm !== undefined);
+  }
+
   private async run(): Promise<void> {
     let tasks: BackgroundTasks | undefined;
     while (this.isRunning) {
-      const current = this.host.exchangeShard?.report.tasks;
+      const current = this.shard?.report.tasks;
       if (current !== tasks) tasks?.clear('usage_exchange');
       tasks = current;
       try {
@@ -75,7 +61,8 @@ export class UsageExchange {
   }
 
   private async exchange(): Promise<void> {
-    const { quotas, exchangeShard: shard } = this.host;
+    const { quotas } = this.host;
+    const { shard } = this;
     const term = shard?.currentTerm;
     if (quotas === undefined || shard === undefined || term === undefined) return;
     const key = usageKey(this.host.process.id, this.host.worker);
@@ -97,7 +84,14 @@ export class UsageExchange {
       if (entry.key !== key) add(elsewhere, JSON.parse(Buffer.from(entry.value).toString()) as UsageRecord);
     });
     quotas.setElsewhere(elsewhere);
-    this.host.exchanged(elsewhere);
+    if (this.host.worker !== 0) return;
+    const sockets = (scope: Scope): Map<string, number> =>
+      new Map(Array.from(elsewhere[scope], ([name, counts]) => [name, counts[SOCKETS]]));
+    this.host.dependencies.emit({
+      kind: 'socketsElsewhere',
+      principals: sockets('principals'),
+      namespaces: sockets('namespaces'),
+    });
   }
 }
 

@@ -5,25 +5,9 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
-import type { PlaceRegions } from '../../storage/slots/places.ts';
-import type { TermRecord } from '../../storage/slots/records.ts';
 import { classOfDelays, recordTtl } from '../../storage/slots/longest-ttl.ts';
-import type { WorkerMessage } from '../channel/messages.ts';
-
-/** The part of the worker that serves one shard. */
-interface TrackedShard {
-  readonly store: ShardStore;
-  readonly isStopping: boolean;
-  readonly currentTerm: object | undefined;
-  readonly living: ReadonlyMap<string, TermRecord>;
-}
-
-export interface WorkerTtlsHost {
-  readonly clock: { now(): number };
-  readonly shards: readonly TrackedShard[];
-  placeOf(shard: string): PlaceRegions | undefined;
-  emit(message: WorkerMessage): void;
-}
+import type { WorkerDependencies } from '../dependencies.ts';
+import type { ServingShard } from '../serving-shard.ts';
 
 export class WorkerTtls {
   /** The values that every shard's record should have, at least, as `askedMs` and `notedMs`. */
@@ -31,11 +15,13 @@ export class WorkerTtls {
   notedMs = 0;
   /** When a process that doesn't record TTLs was last detected (monotonic ms). */
   foundAt = -Infinity;
-  private readonly host: WorkerTtlsHost;
+  private readonly dependencies: WorkerDependencies;
+  private readonly allShards: readonly ServingShard[];
   private failureLoggedAt = -Infinity;
 
-  constructor(host: WorkerTtlsHost) {
-    this.host = host;
+  constructor(dependencies: WorkerDependencies, shards: readonly ServingShard[]) {
+    this.dependencies = dependencies;
+    this.allShards = shards;
   }
 
   /**
@@ -43,8 +29,7 @@ export class WorkerTtls {
    */
   async record(ttlMs: number): Promise<void> {
     const places = new Map<string | undefined, ShardStore[]>();
-    for (const { store } of this.shards()) {
-      const place = this.host.placeOf(store.name)?.name;
+    for (const { store, place } of this.shards()) {
       places.set(place, [...(places.get(place) ?? []), store]);
     }
     let notedMs = 0;
@@ -54,7 +39,7 @@ export class WorkerTtls {
     } catch (error) {
       this.logFailure(ttlMs, error as AggregateError);
     }
-    this.host.emit({ kind: 'ttlRecorded', ttlMs: notedMs });
+    this.dependencies.emit({ kind: 'ttlRecorded', ttlMs: notedMs });
   }
 
   /** Called when an op or a recovered slot has a lock delay, which extends a lock beyond its TTL. */
@@ -62,27 +47,25 @@ export class WorkerTtls {
     this.askedMs = Math.max(this.askedMs, classOfDelays());
   }
 
-  /** Whether every process in the shard's place records TTLs and has terms on all shards of that place. */
-  areComplete(shard: string): boolean {
-    const place = this.host.placeOf(shard)?.name;
+  /** Whether every process in the place records TTLs and has terms on all shards of that place. */
+  areComplete(place: string | undefined): boolean {
     const processes = new Set<string>();
-    for (const { store, currentTerm, living } of this.shards()) {
-      if (this.host.placeOf(store.name)?.name !== place) continue;
+    for (const { currentTerm, living } of this.shards().filter((shard) => shard.place === place)) {
       if (currentTerm === undefined || writableFormats(living.values()).ttls === 0) return false;
       processes.add([...new Set(Array.from(living.values(), ({ process }) => process))].sort().join());
     }
     return processes.size === 1;
   }
 
-  private shards(): TrackedShard[] {
-    return this.host.shards.filter(({ isStopping }) => !isStopping);
+  private shards(): ServingShard[] {
+    return this.allShards.filter(({ isStopping }) => !isStopping);
   }
 
   private logFailure(ttlMs: number, { errors }: AggregateError): void {
-    const now = this.host.clock.now();
+    const now = this.dependencies.clock.now();
     if (now - this.failureLoggedAt < LIMITS.outageLogIntervalMs) return;
     this.failureLoggedAt = now;
     const message = `requests with a TTL of ${ttlMs} ms are rejected until that TTL has been recorded in two shards (docs/operating/recovery.md, "How long lost locks last")`;
-    this.host.emit({ kind: 'log', level: 'warn', message, fields: { error: String(errors[0]) } });
+    this.dependencies.emit({ kind: 'log', level: 'warn', message, fields: { error: String(errors[0]) } });
   }
 }

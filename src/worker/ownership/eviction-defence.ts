@@ -7,33 +7,20 @@
  * A process that is evicted again and again is put on probation, in which it gets no slots. Otherwise
  * slots would return to a process that keeps freezing, and pause each time.
  */
-import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { decodeEvicted, evictedKey, votePrefix } from '../../storage/slots/records.ts';
-import type { ProcessIdentity } from '../channel/messages.ts';
-import type { ShardReport } from '../shard-report.ts';
-
-export interface DefenceHost {
-  readonly clock: Clock;
-  readonly process: ProcessIdentity;
-  readonly worker: number;
-}
-
-export interface DefendedShard {
-  readonly report: Pick<ShardReport, 'log'>;
-  /** Triggers a commit, which rewrites the term key. */
-  commitTermRecord(): void;
-}
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 export class EvictionDefence {
-  private readonly shard: DefendedShard;
-  private readonly host: DefenceHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
   /** Identifies the last eviction. The watch and the next read both deliver its record. */
   private evictedTerms = '';
   private evictedAt = -Infinity;
   private probationMs = 0;
 
-  constructor(shard: DefendedShard, host: DefenceHost) {
+  constructor(shard: ServingShard, host: WorkerHost) {
     this.shard = shard;
     this.host = host;
   }

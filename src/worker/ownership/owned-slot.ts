@@ -1,8 +1,6 @@
-/** A slot that this worker serves, and the interface of the part of the worker that serves its shard. */
+/** A slot that this worker serves. */
 import type { Slot } from '../../lock/slot.ts';
 import type { MovedRecord, SlotRecord } from '../../storage/slots/records.ts';
-import type { ShardStore } from '../../storage/store.ts';
-import type { Term } from './term.ts';
 
 /** A slot on its way to another shard, with its state as a checkpoint. */
 export interface MovingSlot {
@@ -15,8 +13,6 @@ export interface MovingSlot {
 
 export interface OwnedSlot {
   readonly slot: Slot;
-  /** The shard that the slot belongs to. Undefined until the worker serves the slot. */
-  shard: ServingShard | undefined;
   /** The slot record as it is in the shard, or will be after the commits in flight. */
   record: SlotRecord;
   /**
@@ -44,17 +40,4 @@ export interface OwnedSlot {
   lacksRecord?: boolean;
   /** Set once a commit is planned that moves the slot to another shard. */
   moving?: MovingSlot;
-}
-
-/** The part of a worker that serves one shard, as the worker and its slots see it. */
-export interface ServingShard {
-  /** The shard's number in this process. */
-  readonly index: number;
-  readonly store: ShardStore;
-  readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
-  readonly currentTerm: Term | undefined;
-  expire(owned: OwnedSlot, row: number, now: number): number;
-  /** Called when the term on this shard is over, or must be given up. */
-  loseTerm(): void;
-  detach(connection: number, now: number): void;
 }

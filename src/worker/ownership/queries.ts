@@ -2,34 +2,18 @@
  * Responds to the queries that operators send to all workers of a shard (storage/slots/queries.ts): a
  * survey of the load of each slot, and the request to give up another shard that is lost.
  */
-import type { ShardStore } from '../../storage/store.ts';
 import { encodeLoads, surveyKey } from '../../storage/slots/load-survey.ts';
 import { decodeLostQuery, givenUpKey } from '../../storage/slots/lost-shard.ts';
 import { LOST_KEY, SURVEY_KEY } from '../../storage/slots/records.ts';
-import type { ShardReport } from '../shard-report.ts';
-import type { OwnedSlot } from './owned-slot.ts';
 import type { Term } from './term.ts';
-
-/** The part of the worker that serves the shard in which the query was written. */
-export interface QueriedShard {
-  readonly store: ShardStore;
-  readonly currentTerm: Term | undefined;
-  readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
-  readonly report: ShardReport;
-  /** Resolves once every slot that has moved into this shard has a record here, or the term is over. */
-  settled(): Promise<void>;
-}
-
-export interface QueriesHost {
-  /** Makes this worker stop serving the named shard. */
-  giveUp(shard: string): Promise<void>;
-}
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 export class Queries {
-  private readonly shard: QueriedShard;
-  private readonly host: QueriesHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
 
-  constructor(shard: QueriedShard, host: QueriesHost) {
+  constructor(shard: ServingShard, host: WorkerHost) {
     this.shard = shard;
     this.host = host;
   }
@@ -60,7 +44,7 @@ export class Queries {
    */
   private async giveUp(term: Term, query: Uint8Array): Promise<void> {
     const lost = decodeLostQuery(query);
-    await this.host.giveUp(lost.shard);
+    await this.host.shardNamed(lost.shard)?.giveUp();
     await this.shard.settled();
     if (this.shard.currentTerm === term)
       await this.respond(term, givenUpKey(lost, term.id), new Uint8Array(0));

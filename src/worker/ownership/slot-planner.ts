@@ -5,16 +5,8 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { candidates, workerNames, Placement, servingElsewhere } from '../../storage/slots/placement.ts';
 import type { TermRecord, TermState } from '../../storage/slots/records.ts';
-import type { Handovers } from '../handover/handovers.ts';
-import type { OwnedSlot } from './owned-slot.ts';
 import type { SlotView } from './slot-view.ts';
-
-export interface PlannedShard {
-  readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
-  readonly handovers: Handovers;
-  /** The regions of the shard's place, home region first. Empty if the cluster has no places. */
-  readonly regions: readonly string[];
-}
+import type { ServingShard } from '../serving-shard.ts';
 
 /** What a plan depends on. */
 export interface PlanInputs {
@@ -32,14 +24,14 @@ export class SlotPlanner {
   readonly successors = new Placement();
   /** Determines which term should own each slot. */
   private readonly targets = new Placement();
-  private readonly shard: PlannedShard;
+  private readonly shard: ServingShard;
   private readonly process: string;
   private readonly view: SlotView;
   /** The inputs of the last plan, serialised for comparison. Empty if there is no plan. */
   private plannedFor = '';
 
   /** @param process id of this worker's process */
-  constructor(shard: PlannedShard, process: string, view: SlotView) {
+  constructor(shard: ServingShard, process: string, view: SlotView) {
     this.shard = shard;
     this.process = process;
     this.view = view;

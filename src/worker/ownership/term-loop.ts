@@ -11,7 +11,7 @@
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import type { LeaseKeeper, ShardStore } from '../../storage/store.ts';
+import type { ShardStore } from '../../storage/store.ts';
 import { EMPTY } from '../../storage/slots/halt.ts';
 import {
   EVICTED_PREFIX,
@@ -21,55 +21,24 @@ import {
   type TermRecord,
   type TermState,
 } from '../../storage/slots/records.ts';
-import type { ProcessIdentity } from '../channel/messages.ts';
 import { Janitor } from '../maintenance/janitor.ts';
 import { LeaderRegion, regionOfOwners } from '../maintenance/leader-region.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
-import type { ShardPositions } from '../maintenance/shard-positions.ts';
 import type { StorageSpace } from '../maintenance/storage-space.ts';
-import { ShardTtls, type ShardTtlsHost } from '../maintenance/shard-ttls.ts';
+import { ShardTtls } from '../maintenance/shard-ttls.ts';
 import { endAbandonedTerms } from './abandoned-terms.ts';
 import { EvictionDefence } from './eviction-defence.ts';
-import { Evictor, type EvictorHost } from '../takeover/evictor.ts';
-import { type FinisherHost, MoveFinisher } from '../handover/move-finisher.ts';
+import { Evictor } from '../takeover/evictor.ts';
+import { MoveFinisher } from '../handover/move-finisher.ts';
 import type { OwnedSlot } from './owned-slot.ts';
-import type { OwnerMapPublisher } from './owner-map-publisher.ts';
-import { type QueriedShard, Queries, type QueriesHost } from './queries.ts';
-import { type ClaimerHost, type ClaimerShard, SlotClaimer } from '../takeover/slot-claimer.ts';
+import { Queries } from './queries.ts';
+import { SlotClaimer } from '../takeover/slot-claimer.ts';
 import { SlotPlanner } from './slot-planner.ts';
 import { SlotView } from './slot-view.ts';
 import { readTerms } from '../takeover/takeover.ts';
-import { Term, type TermObserver } from './term.ts';
-
-/** What the loop needs from its worker. */
-export interface TermLoopHost extends ClaimerHost, EvictorHost, FinisherHost, QueriesHost, ShardTtlsHost {
-  readonly worker: number;
-  readonly workers: number;
-  readonly process: ProcessIdentity;
-  readonly keeper: LeaseKeeper;
-  /** Undefined if the positions of shards are not recorded. */
-  readonly positions: ShardPositions | undefined;
-  randomHex(bytes: number): string;
-  /** A number that rises while the main thread makes progress. */
-  mainHeartbeat(): number;
-}
-
-/** The part of the worker that serves the shard. The loop controls it. */
-export interface TermLoopShard extends ClaimerShard, QueriedShard {
-  /** Publishes the map of owners; undefined when another worker of the process does. */
-  readonly publisher: OwnerMapPublisher | undefined;
-  /** Number of slots whose records still name dead terms. */
-  readonly inheritedLeft: number;
-  readonly observer: TermObserver;
-  begin(term: Term): void;
-  loseTerm(): void;
-  /** Triggers a commit, because the term's record has changed. */
-  commitTermRecord(): void;
-  /** Starts a round trip when one is due. */
-  sendDue(): void;
-  /** Counts claims and waiters for the metrics. */
-  countClaims(): void;
-}
+import { Term } from './term.ts';
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 /**
  * How long a worker waits for the other workers of its process, so that all get their share from the
@@ -80,8 +49,8 @@ const WORKERS_POLL_MS = 20;
 const REST_POLL_MS = 5;
 
 export class TermLoop {
-  private readonly shard: TermLoopShard;
-  private readonly host: TermLoopHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
   private readonly store: ShardStore;
   private readonly clock: Clock;
   private readonly janitor: Janitor;
@@ -117,7 +86,7 @@ export class TermLoop {
   private finishing = false;
   private ended: Promise<void> | undefined;
 
-  constructor(shard: TermLoopShard, host: TermLoopHost) {
+  constructor(shard: ServingShard, host: WorkerHost) {
     this.shard = shard;
     this.host = host;
     this.store = shard.store;
@@ -128,8 +97,8 @@ export class TermLoop {
       ownersChanged: (slots) => this.ownersChanged(slots),
       keyWritten: (key, value) => this.keyWritten(key, value),
     });
-    this.olderCopy = new OlderCopyDetector(shard.store, this.view, host.clock, host.positions);
-    this.ttls = new ShardTtls(shard.store, host, shard.report);
+    this.olderCopy = new OlderCopyDetector(shard.store, this.view, host.clock, host.dependencies.positions);
+    this.ttls = new ShardTtls(shard, host);
     this.planner = new SlotPlanner(shard, host.process.id, this.view);
     this.claimer = new SlotClaimer(shard, host, this.view);
     this.finisher = new MoveFinisher(shard.store, this.view, host);
@@ -278,7 +247,7 @@ export class TermLoop {
    * again would take slots away from processes that can serve them.
    */
   private isMainThreadAlive(): boolean {
-    const heartbeat = this.host.mainHeartbeat();
+    const heartbeat = this.host.dependencies.mainHeartbeat();
     if (this.terms > 0) this.heartbeatAtEnd ??= heartbeat;
     return heartbeat !== this.heartbeatAtEnd;
   }
@@ -315,8 +284,9 @@ export class TermLoop {
     await this.olderCopy.checkBeforeTerm();
     // Clean up before each attempt, so that abandoned terms don't pile up while the disk is slow.
     if (!this.store.engine.isShared) await this.endAbandoned((await readTerms(this.store)).living);
-    const identity = { process: this.host.process, worker: this.host.worker, id: this.host.randomHex(8) };
-    const term = await Term.begin(this.store, this.clock, this.shard.observer, this.host.keeper, identity);
+    const { process, worker, keeper } = this.host.dependencies;
+    const identity = { process, worker, id: this.host.dependencies.randomHex(8) };
+    const term = await Term.begin(this.store, this.clock, this.shard.observer, keeper, identity);
     this.begunAt = this.clock.now();
     this.terms++;
     this.lastTerm = term;
@@ -346,7 +316,7 @@ export class TermLoop {
     this.ttls.sawTerms(living);
     this.readAt = now;
     this.shard.report.readSucceeded();
-    this.shard.countClaims();
+    this.shard.report.countClaims(this.shard.ownedSlots.values());
     if (this.shard.currentTerm !== term || this.stopped) return;
     if (!living.has(term.id) || this.olderCopy.isFound) {
       this.shard.loseTerm();
@@ -427,7 +397,7 @@ export class TermLoop {
     const workers = new Set<number>();
     for (const { process, lane: worker } of this.living.values())
       if (process === this.host.process.id) workers.add(worker);
-    return workers.size < this.host.workers;
+    return workers.size < this.host.dependencies.workers;
   }
 
   /** Runs the janitor. The worker with the oldest term does the tasks that are needed only once per shard. */

@@ -12,7 +12,6 @@
  */
 import { CODES, codeOfWire } from '../../platform/errors.ts';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
-import type { Slot } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
 import { RowField } from '../../lock/table/row-layout.ts';
 import { arm, hasNumber, hasOwnTime } from '../../lock/table/rows.ts';
@@ -28,31 +27,17 @@ import {
   writeResponse,
 } from '../../protocol/binary/response.ts';
 import { ResponseRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
-import type { Buffers } from '../channel/buffers.ts';
-import { GROUP_HEAD_BYTES, type WorkerMessage } from '../channel/messages.ts';
-import type { ServedSlots } from '../fast-path/served-slots.ts';
-import { ResponseMessages } from './response-messages.ts';
+import { GROUP_HEAD_BYTES } from '../channel/messages.ts';
+import type { ResponseMessages } from './response-messages.ts';
 import { ResponseFlag, type Round, TicketField } from './round.ts';
+import type { Expiry } from '../expiry.ts';
+import type { SlotRegistry } from '../slot-registry.ts';
 
 /** The index of a round trip's shard, and when it was sent and returned (monotonic ms). */
 export interface RoundTimes {
   readonly shard: number;
   readonly sentAt: number;
   readonly returnedAt: number;
-}
-
-/** What delivery needs from its worker. */
-export interface DeliveryHost {
-  readonly served: ServedSlots;
-  /** True while a slot that was given away still has responses in flight. Only `slotOf` finds such a slot. */
-  readonly hasFrozenSlots: boolean;
-  /** The slot that responses from this shard refer to; undefined: the worker no longer has it. */
-  slotOf(slot: number, shard: number): Slot | undefined;
-  /** Makes the worker call `expire` for the row at `at`. */
-  scheduleRow(arena: Arena, row: number, at: number): void;
-  emit(message: WorkerMessage): void;
-  readonly counters: WorkerCounters;
-  readonly buffers: Buffers;
 }
 
 const { CONNECTION, START, END, STATE, SLOT, ROW, TTL, EXPIRES_AT, TICKET_WORDS } = TicketField;
@@ -69,27 +54,31 @@ const REPLACED = 1;
 const NO_SHARD = -2;
 
 export class Delivery {
-  private readonly host: DeliveryHost;
+  private readonly slots: SlotRegistry;
+  private readonly expiry: Expiry;
+  private readonly counters: WorkerCounters;
   private readonly messages: ResponseMessages;
   /** Errors that are sent in place of decided responses. */
   private readonly replaced = new ResponseBytes();
   private readonly response = new OpResponse();
   private readonly runs = new ResponseRuns(RUN_BYTES_MAX);
 
-  constructor(host: DeliveryHost) {
-    this.host = host;
-    this.messages = new ResponseMessages(host);
+  constructor(slots: SlotRegistry, expiry: Expiry, counters: WorkerCounters, messages: ResponseMessages) {
+    this.slots = slots;
+    this.expiry = expiry;
+    this.counters = counters;
+    this.messages = messages;
   }
 
   /** Sends all responses of the round as decided. */
   succeed(round: Round, times: RoundTimes): void {
     for (const { slot, row, fencingToken, ttlMs } of round.ttlStarts) {
-      const claims = this.host.slotOf(slot, times.shard);
-      this.host.counters.sawTtl(ttlMs);
+      const claims = this.slots.slotOf(slot, times.shard);
+      this.counters.sawTtl(ttlMs);
       if (claims?.hasNumber(row, fencingToken)) this.startTtl(claims.arena, row, ttlMs, times);
     }
     const { words, count } = round;
-    const { hasFrozenSlots } = this.host;
+    const { hasFrozenSlots } = this.slots;
     for (let i = 0; i < count; i++) {
       if (words[i * TICKET_WORDS + STATE] & (STARTS_TTL | HAS_TIMES))
         this.settle(round, i, times, hasFrozenSlots);
@@ -122,21 +111,21 @@ export class Delivery {
 
   /** Starts the TTL of the claim that response `i` refers to, and fills in the response's times. */
   private settle(round: Round, i: number, times: RoundTimes, hasFrozenSlots: boolean): void {
-    const { host } = this;
+    const { slots } = this;
     const { words } = round;
     const state = words[i * TICKET_WORDS + STATE];
     const slot = words[i * TICKET_WORDS + SLOT];
     const row = words[i * TICKET_WORDS + ROW];
     const ttlMs = words[i * TICKET_WORDS + TTL];
-    let arena = host.served.arenas[slot];
+    let arena = slots.served.arenas[slot];
     let table: number;
-    if (!hasFrozenSlots && host.served.shardOf(slot) === times.shard) table = host.served.tableOf(slot);
+    if (!hasFrozenSlots && slots.served.shardOf(slot) === times.shard) table = slots.served.tableOf(slot);
     else {
-      const claims = host.slotOf(slot, times.shard);
+      const claims = slots.slotOf(slot, times.shard);
       arena = claims?.arena;
       table = claims?.tableIndex ?? 0;
     }
-    if (state & STARTS_TTL) host.counters.sawTtl(ttlMs);
+    if (state & STARTS_TTL) this.counters.sawTtl(ttlMs);
     let until = 0;
     if (
       arena !== undefined &&
@@ -145,7 +134,7 @@ export class Delivery {
       if (state & STARTS_TTL) this.startTtl(arena, row, ttlMs, times);
       const at = row - arena.base;
       if (hasOwnTime(arena, at)) until = arena.f64[at + ROW_PROMISED];
-      else until = host.slotOf(slot, times.shard)!.promisedUntil(row);
+      else until = slots.slotOf(slot, times.shard)!.promisedUntil(row);
     } else if (state & PROMISES_CLAIM) until = promiseOf(round, i, times);
     if ((state & SENT) === 0)
       this.fillTimes(round, i, Math.floor(Math.max(0, until - times.returnedAt)), times);
@@ -158,7 +147,7 @@ export class Delivery {
    */
   private startTtl(arena: Arena, row: number, ttlMs: number, times: RoundTimes): void {
     const freeAt = times.returnedAt + ttlMs + ttlPadMs(ttlMs);
-    if (arm(arena, row - arena.base, times.sentAt + ttlMs, freeAt)) this.host.scheduleRow(arena, row, freeAt);
+    if (arm(arena, row - arena.base, times.sentAt + ttlMs, freeAt)) this.expiry.schedule(arena, row, freeAt);
   }
 
   private fillTimes(round: Round, i: number, leftMs: number, { returnedAt }: RoundTimes): void {
@@ -177,7 +166,7 @@ export class Delivery {
   private fillHolderTimes(round: Round, { shard, returnedAt: now }: RoundTimes): void {
     const { view } = round.responses;
     for (const { at, slot, row, fencingToken } of round.holderTimes) {
-      const claims = this.host.slotOf(slot, shard)?.claims;
+      const claims = this.slots.slotOf(slot, shard)?.claims;
       if (claims === undefined || !claims.hasNumber(row, fencingToken)) continue;
       view.setUint32(at, Math.max(0, Math.floor(claims.promisedUntil(row) - now)), true);
     }
@@ -253,8 +242,8 @@ export class Delivery {
     round.waiting -= i - first;
     if ((state & IS_EVENT) === 0) {
       const kind = (state >> 16) & 0xff;
-      this.host.counters.countOp(kind, state >>> 24, i - first);
-      this.host.counters.recordDuration(kind, now - receivedAt, i - first);
+      this.counters.countOp(kind, state >>> 24, i - first);
+      this.counters.recordDuration(kind, now - receivedAt, i - first);
     }
     this.runs.add(connection >>> 0, start, end, state & IS_REPLACED ? REPLACED : 0);
     return i;

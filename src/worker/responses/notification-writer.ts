@@ -20,19 +20,10 @@ import { type Recipient, type Round, ResponseFlag } from './round.ts';
 import type { Rejected } from '../channel/rejected.ts';
 import type { Activity } from '../activity/activity.ts';
 import { Watches } from './watches.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 /** The id of responses that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;
-
-export interface NotificationHost {
-  /** Collects the requests that are rejected with `lock_held`, if there is an audit trail. */
-  readonly rejected: Rejected;
-  readonly hasTrail: boolean;
-  readonly counters: WorkerCounters;
-  readonly activity: Activity;
-  /** Makes the worker call `expire` for this row at `at` (monotonic ms). */
-  scheduleExpiry(slot: Slot, row: number, at: number): void;
-}
 
 const response = new OpResponse();
 
@@ -55,14 +46,14 @@ export class NotificationWriter implements MachineObserver {
   now = 0;
   /** undefined: there is no audit trail. */
   readonly rejectedRequests: Rejected | undefined;
-  private readonly host: NotificationHost;
+  private readonly host: WorkerHost;
   private readonly to = new ReusedRecipient();
 
-  constructor(host: NotificationHost, round: Round) {
+  constructor(host: WorkerHost, round: Round) {
     this.host = host;
     this.counters = host.counters;
     this.activity = host.activity;
-    this.rejectedRequests = host.hasTrail ? host.rejected : undefined;
+    this.rejectedRequests = host.rejected;
     this.round = round;
   }
 
@@ -125,7 +116,7 @@ export class NotificationWriter implements MachineObserver {
   }
 
   scheduleExpiry(slot: Slot, row: number, at: number): void {
-    this.host.scheduleExpiry(slot, row, at);
+    if (this.host.served.owned[slot.number]?.slot === slot) this.host.expiry.schedule(slot.arena, row, at);
   }
 
   /**

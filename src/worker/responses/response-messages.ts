@@ -4,28 +4,26 @@
  */
 import { ResponseBytes } from '../../protocol/binary/response.ts';
 import type { Buffers } from '../channel/buffers.ts';
-import { GROUP_HEAD_BYTES, type WorkerMessage } from '../channel/messages.ts';
-
-interface MessagesHost {
-  emit(message: WorkerMessage): void;
-  readonly buffers: Buffers;
-}
+import { GROUP_HEAD_BYTES } from '../channel/messages.ts';
+import type { Emit } from '../dependencies.ts';
 
 export class ResponseMessages {
-  private readonly host: MessagesHost;
+  private readonly buffers: Buffers;
+  private readonly emit: Emit;
   private open: ResponseBytes | undefined;
   /** Offset of the last group of the open message. */
   private groupAt = 0;
 
-  constructor(host: MessagesHost) {
-    this.host = host;
+  constructor(buffers: Buffers, emit: Emit) {
+    this.buffers = buffers;
+    this.emit = emit;
   }
 
   /** Copies the responses in source[at, end). Consecutive responses for one connection share a group. */
   add(connection: number, source: ResponseBytes, at: number, end: number): void {
     const bytes = GROUP_HEAD_BYTES + end - at;
     if (this.open !== undefined && this.open.length + bytes > this.open.bytes.length) this.flush();
-    const open = (this.open ??= new ResponseBytes(this.host.buffers.take(bytes)));
+    const open = (this.open ??= new ResponseBytes(this.buffers.take(bytes)));
     if (open.length === 0 || open.view.getUint32(this.groupAt, true) !== connection) {
       this.groupAt = open.length;
       open.view.setUint32(this.groupAt, connection, true);
@@ -39,6 +37,6 @@ export class ResponseMessages {
     const { open } = this;
     if (open === undefined) return;
     this.open = undefined;
-    this.host.emit({ kind: 'responses', buffer: open.bytes.buffer, length: open.length });
+    this.emit({ kind: 'responses', buffer: open.bytes.buffer, length: open.length });
   }
 }

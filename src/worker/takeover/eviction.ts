@@ -18,7 +18,7 @@
  * The evicting transaction requires the evictor's own vote, and deletes the suspect's vote against the
  * evictor. So if two processes suspect each other, at most one of them is evicted.
  */
-import { type Clock, sleep } from '../../platform/clock.ts';
+import { sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import {
@@ -32,21 +32,10 @@ import {
   voteKey,
   votePrefix,
 } from '../../storage/slots/records.ts';
-import { type Change, eachEntry, prefixEnd, type ShardStore } from '../../storage/store.ts';
-import type { ProcessIdentity } from '../channel/messages.ts';
+import { type Change, eachEntry, prefixEnd } from '../../storage/store.ts';
 import type { Term } from '../ownership/term.ts';
-import type { ShardReport } from '../shard-report.ts';
-
-export interface EvictionHost {
-  readonly clock: Clock;
-  readonly process: ProcessIdentity;
-}
-
-export interface EvictionShard {
-  readonly store: ShardStore;
-  readonly currentTerm: Term | undefined;
-  readonly report: Pick<ShardReport, 'log' | 'evicted' | 'evictionFailed'>;
-}
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 interface SeenTerm extends TermRecord {
   readonly id: string;
@@ -72,8 +61,8 @@ export interface Suspicion {
 
 /** One attempt to evict one process. */
 export class Eviction {
-  private readonly shard: EvictionShard;
-  private readonly host: EvictionHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
   /** The evictor's term. The attempt ends with it, so an evicted process never strikes back. */
   private readonly term: Term;
   private readonly suspect: string;
@@ -90,8 +79,8 @@ export class Eviction {
   private recordLease: string | undefined;
 
   constructor(
-    shard: EvictionShard,
-    host: EvictionHost,
+    shard: ServingShard,
+    host: WorkerHost,
     term: Term,
     { suspect, cause, wasPresumedDead }: Suspicion,
   ) {

@@ -6,21 +6,13 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { decodeEvicted, EVICTED_PREFIX } from '../../storage/slots/records.ts';
-import { Eviction, type EvictionHost, type EvictionShard } from './eviction.ts';
-
-export interface EvictorHost extends EvictionHost {
-  /** The suspected processes, by id. Empty in all workers but the first. */
-  readonly suspects: ReadonlyMap<string, EvictionCause>;
-}
-
-export interface EvictorShard extends EvictionShard {
-  /** The regions of the shard's place. Empty if the cluster has no places. */
-  readonly regions: readonly string[];
-}
+import { Eviction } from './eviction.ts';
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 export class Evictor {
-  private readonly shard: EvictorShard;
-  private readonly host: EvictorHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
   /** The running and the finished attempts, by process id. */
   private readonly attempts = new Map<
     string,
@@ -30,7 +22,7 @@ export class Evictor {
   private readonly presumedDead = new Set<string>();
   private stopped = false;
 
-  constructor(shard: EvictorShard, host: EvictorHost) {
+  constructor(shard: ServingShard, host: WorkerHost) {
     this.shard = shard;
     this.host = host;
   }

@@ -9,32 +9,18 @@
  * No decision depends on data that was read ahead. A checkpoint never changes, and it is used only if the
  * claimed record still names it. The journal is always read after the claim.
  */
-import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Arena, Arenas } from '../../lock/table/arena.ts';
-import { newestReader, type ShardStore } from '../../storage/store.ts';
+import { newestReader } from '../../storage/store.ts';
 import { candidates } from '../../storage/slots/placement.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
 import { successorOf } from '../../storage/slots/rendezvous.ts';
-import type { ShardReport } from '../shard-report.ts';
 import { CheckpointReads } from './checkpoint-reads.ts';
 import { successorIn, loadCheckpoints, type Recovered } from './recovery.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
 import type { Claimed } from './takeover.ts';
-
-export interface ReadAheadHost {
-  readonly clock: Clock;
-  readonly requestTimeoutMs: number;
-  /** Ids of processes that have terms, but no link to or from this one. */
-  readonly silent: ReadonlySet<string>;
-}
-
-export interface ReadAheadShard {
-  readonly store: ShardStore;
-  /** The regions of the shard's place, home region first. Empty if the cluster has no places. */
-  readonly regions: readonly string[];
-  readonly report: Pick<ShardReport, 'log'>;
-}
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 /** One read-ahead, started when some processes fell silent. */
 class Reading {
@@ -59,15 +45,15 @@ class Reading {
 }
 
 export class ReadAhead {
-  private readonly shard: ReadAheadShard;
-  private readonly host: ReadAheadHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
   private readonly view: Pick<SlotView, 'records'>;
   private reading: Reading | undefined;
   /** Terms whose slots were already read ahead, and that have stayed silent since. */
   private tried: readonly string[] = [];
   private restUntil = -Infinity;
 
-  constructor(shard: ReadAheadShard, host: ReadAheadHost, view: Pick<SlotView, 'records'>) {
+  constructor(shard: ServingShard, host: WorkerHost, view: Pick<SlotView, 'records'>) {
     this.shard = shard;
     this.host = host;
     this.view = view;

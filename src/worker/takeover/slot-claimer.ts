@@ -3,53 +3,30 @@
  * and lets the worker serve them.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import type { Arenas } from '../../lock/table/arena.ts';
 import type { Placement } from '../../storage/slots/placement.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
-import { newestReader, type ShardStore } from '../../storage/store.ts';
-import type { ShardReport } from '../shard-report.ts';
-import type { Handovers } from '../handover/handovers.ts';
+import { newestReader } from '../../storage/store.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
-import { ReadAhead, type ReadAheadHost } from './read-ahead.ts';
+import { ReadAhead } from './read-ahead.ts';
 import { successorIn, type Recovered, recoverInSteps } from './recovery.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
 import { type Claim, type Claimant, claimSlots } from './takeover.ts';
 import type { Term } from '../ownership/term.ts';
-
-export interface ClaimerHost extends ReadAheadHost {
-  /** Slots that requests wait for. */
-  readonly wanted: ReadonlySet<number>;
-  /** Whether the worker serves the slot, or holds its state during a move. */
-  keepsSlot(slot: number): boolean;
-}
-
-export interface ClaimerShard {
-  readonly store: ShardStore;
-  /** The regions of the shard's place, home region first. Empty if the cluster has no places. */
-  readonly regions: readonly string[];
-  readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
-  readonly arenas: Arenas;
-  readonly handovers: Handovers;
-  readonly report: ShardReport;
-  readonly currentTerm: Term | undefined;
-  /** The lowest seq that the next effect can have in the journal. */
-  readonly nextSeq: number;
-  /** Lets the worker decide ops on these slots. */
-  serve(ownedSlots: readonly OwnedSlot[]): void;
-}
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
 
 export class SlotClaimer {
   /** How often slots were taken over. */
   takeovers = 0;
-  private readonly shard: ClaimerShard;
-  private readonly host: ClaimerHost;
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
   private readonly view: SlotView;
   private readonly readAhead: ReadAhead;
   /** There may be slots to claim that were not there before, or a claim has failed. */
   private due = true;
   private stopped = false;
 
-  constructor(shard: ClaimerShard, host: ClaimerHost, view: SlotView) {
+  constructor(shard: ServingShard, host: WorkerHost, view: SlotView) {
     this.shard = shard;
     this.host = host;
     this.view = view;
@@ -100,7 +77,7 @@ export class SlotClaimer {
       claimsAtOnce: shard.regions.length > 1 ? LIMITS.farClaimsAtOnce : Infinity,
       nextSeq: () => shard.nextSeq,
       isServing: (slot) => shard.ownedSlots.has(slot),
-      isHandingOver: (slot) => shard.handovers.isOpen(slot) || host.keepsSlot(slot),
+      isHandingOver: (slot) => shard.handovers.isOpen(slot) || host.slots.keeps(slot),
     };
     this.due = onlyHandedOver;
     for (let hasMore = true; hasMore;) {
@@ -151,7 +128,6 @@ function toOwnedSlot({ claimed, slot, checkpointCounter, checkpointBytes }: Reco
   return {
     slot,
     record: claimed.record,
-    shard: undefined,
     dirtySince: 0,
     dirtyAtBytes: 0,
     inherited: false,

@@ -9,7 +9,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
-import { WorkerLoop } from '../../../src/worker/loop.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { declareLost } from '../../../src/cluster/admin/lost-shard.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
@@ -37,6 +36,7 @@ import { Random } from '../../sim/world/random.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 import { checkStores } from '../../sim/checks/store-audit.ts';
+import { ShardWorker } from '../../../src/worker/shard-worker.ts';
 
 const SLOTS = 16;
 /** Shorter than a lease, and shorter than the commit timeout. */
@@ -121,7 +121,7 @@ it.each<[string, (cluster: Cluster) => Scene]>([
 it('recreates no slot until every living worker has given up the shard', async () => {
   const cluster = await begin();
   const [lost] = cluster.stores;
-  const hanging = vi.spyOn(WorkerLoop.prototype, 'giveUp').mockReturnValue(new Promise(() => undefined));
+  const hanging = vi.spyOn(ShardWorker.prototype, 'giveUp').mockReturnValue(new Promise(() => undefined));
   onTestFinished(() => hanging.mockRestore());
   lost.lose();
   const [empty, other] = connectionsOf(cluster);

@@ -53,13 +53,13 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a worker reclaims a slot that it is moving to another shard',
     file: 'src/worker/takeover/slot-claimer.ts',
-    find: ' || host.keepsSlot(slot)',
+    find: ' || host.slots.keeps(slot)',
     replace: '',
     tests: 'test/worker/takeover/takeover.test.ts',
   },
   {
     name: 'timers are lost when a slot arrives in an arena that was unused for a while',
-    file: 'src/worker/loop.ts',
+    file: 'src/worker/expiry.ts',
     find: 'if (at > this.advancedTo && at <= freeAt) return;',
     replace: 'if (at > 0 && at <= freeAt) return;',
     profile: 'homes',
@@ -84,7 +84,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a move is finished while the worker still has the state in memory',
     file: 'src/worker/handover/move-finisher.ts',
-    find: ' && !this.host.keepsSlot(slot);',
+    find: ' && !this.host.slots.keeps(slot);',
     replace: ';',
     tests: 'test/worker/handover/move-finisher.test.ts',
   },
@@ -113,7 +113,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a worker confirms a lost shard while replies from it may still arrive',
     file: 'src/worker/ownership/queries.ts',
-    find: 'await this.host.giveUp(lost.shard);',
+    find: 'await this.host.shardNamed(lost.shard)?.giveUp();',
     replace: '',
     tests: 'test/cluster/admin/lost-shard.test.ts',
   },

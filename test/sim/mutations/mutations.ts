@@ -189,7 +189,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'fencing tokens restart after a takeover',
-    file: 'src/worker/loop.ts',
+    file: 'src/worker/slot-registry.ts',
     find: 'rearm(slot, now, ',
     replace: 'slot.counter = slot.claims.count; rearm(slot, now, ',
     profile: 'kills',
@@ -268,7 +268,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a slot is still served after it was frozen',
-    file: 'src/worker/loop.ts',
+    file: 'src/worker/slot-registry.ts',
     find: '    this.announceLoss(shard, shard.currentTerm!.id, ownedSlots);\n',
     replace: '    void ownedSlots;\n',
     profile: 'moves',
@@ -417,9 +417,9 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a timer checks the slot that set it instead of the one that now owns the block',
-    file: 'src/worker/loop.ts',
-    find: 'const owned = arenaSlots.ownedSlots[arenaSlots.arena.tableOf(row)];',
-    replace: 'const owned = arenaSlots.ownedSlots.find((other) => other !== undefined);',
+    file: 'src/worker/expiry.ts',
+    find: 'const served = arenaSlots.slots[arenaSlots.arena.tableOf(row)];',
+    replace: 'const served = arenaSlots.slots.find((other) => other !== undefined);',
     profile: 'calm',
     seeds: 20,
   },

@@ -6,6 +6,7 @@ import type { Term } from '../../../src/worker/ownership/term.ts';
 import { slotKey, termKey } from '../../../src/storage/slots/records.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { WorkerRig } from '../rig.ts';
+import type { WorkerHost } from '../../../src/worker/worker-host.ts';
 
 const ME = 'a'.repeat(16);
 const OTHER = 'b'.repeat(16);
@@ -32,8 +33,8 @@ it.each([
 
   const finisher = new MoveFinisher(from.connection, view, {
     shardNamed: () => target,
-    keepsSlot: () => keeps,
-  });
+    slots: { keeps: () => keeps },
+  } as unknown as WorkerHost);
   await Promise.all([finisher.finish(false), to.run(100)]);
   expect(to.store.get(slotKey(SLOT)) !== undefined).toBe(isCreated);
 });

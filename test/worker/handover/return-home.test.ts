@@ -5,6 +5,7 @@ import type { OwnedSlot } from '../../../src/worker/ownership/owned-slot.ts';
 import { SlotPlanner } from '../../../src/worker/ownership/slot-planner.ts';
 import type { SlotView } from '../../../src/worker/ownership/slot-view.ts';
 import type { TermRecord } from '../../../src/storage/slots/records.ts';
+import type { ServingShard } from '../../../src/worker/serving-shard.ts';
 
 const HOME = 'a'.repeat(16);
 const AWAY = 'b'.repeat(16);
@@ -16,9 +17,13 @@ function term(process: string, region: string): TermRecord {
 it('returns slots to their home region once its terms have been stable for a minute', () => {
   const handovers = new Handovers();
   const ownedSlots = new Map([[7, {} as OwnedSlot]]);
-  const planner = new SlotPlanner({ ownedSlots, handovers, regions: ['us', 'eu'] }, 'away', {
-    records: new Map(),
-  } as unknown as SlotView);
+  const planner = new SlotPlanner(
+    { ownedSlots, handovers, regions: ['us', 'eu'] } as unknown as ServingShard,
+    'away',
+    {
+      records: new Map(),
+    } as unknown as SlotView,
+  );
   const plan = (now: number, ...homes: string[]): boolean => {
     const living = new Map([[AWAY, term('away', 'eu')], ...homes.map((id) => [id, term(id, 'us')] as const)]);
     planner.plan({ term: AWAY, living, state: 'serving', takeovers: 0, now });

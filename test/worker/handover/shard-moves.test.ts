@@ -1,12 +1,14 @@
 /** Which slots a worker moves to other shards, how fast, and what keeps them where they are. */
 import { describe, expect, it } from 'vitest';
-import { type MovingShard, ShardMoves } from '../../../src/worker/handover/shard-moves.ts';
+import { ShardMoves } from '../../../src/worker/handover/shard-moves.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { HomePlan } from '../../../src/storage/slots/home-plan.ts';
 import type { TermRecord } from '../../../src/storage/slots/records.ts';
+import type { ServingShard } from '../../../src/worker/serving-shard.ts';
+import type { WorkerHost } from '../../../src/worker/worker-host.ts';
 
 const SLOTS = 64;
 
@@ -19,7 +21,7 @@ function termsOf(shard: string, processes: readonly string[]): Map<string, TermR
 }
 
 interface Scene {
-  readonly from: MovingShard & {
+  readonly from: {
     readonly living: Map<string, TermRecord>;
     readonly ownedSlots: Map<number, object>;
   };
@@ -46,10 +48,13 @@ function scene(movesPerSecond = 1_000): Scene {
     { name: 's1', weight: 1 },
   ];
   homes.update({ shards: weights, movesPerSecond }, 0);
-  const moves = new ShardMoves(from, {
-    homes,
-    shardNamed: (name) => [from, to].find(({ store }) => store.name === name),
-  });
+  const moves = new ShardMoves(
+    from as unknown as ServingShard,
+    {
+      homes,
+      shardNamed: (name) => [from, to].find(({ store }) => store.name === name),
+    } as WorkerHost,
+  );
   const at = (now: number): number[] => {
     moves.refill(now);
     const slots: number[] = [];

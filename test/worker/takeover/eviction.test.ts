@@ -7,7 +7,6 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import type { EvictionCause } from '../../../src/platform/metrics/counters.ts';
 import { usageKey } from '../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../src/storage/store.ts';
-import { Evictor } from '../../../src/worker/takeover/evictor.ts';
 import { acquire, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../rig.ts';
 
 const REBALANCED_MS = LIMITS.rebalanceDelayMs + 1_000 + SOON_MS;
@@ -290,12 +289,11 @@ describe('in a shard over several regions', () => {
     ['a refused connection is one within the region', 'connection_refused', undefined, true],
   ] as const)('%s', async (_title, cause, region, isEvicted) => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
-    const [a, { worker, connection }] = workers;
+    const [a, { worker }] = workers;
     rig.scheduler.pause(a.domain);
-    const [{ currentTerm, report }] = worker.shards;
-    const process = { ...worker.process, ...(region !== undefined && { region }) };
-    const shard = { store: connection, regions: ['near', 'far'], currentTerm, report };
-    new Evictor(shard, { clock: worker.clock, process, suspects: new Map([['a', cause]]) }).update();
+    Object.assign(worker.host.process, { region });
+    Object.assign(worker.shards[0], { regions: ['near', 'far'] });
+    worker.setSuspects(new Map([['a', cause]]));
     await rig.run(2 * DECIDED_MS);
     expect(a.term === '').toBe(isEvicted);
   });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type Claimant, claimSlots, readTerms } from '../../../src/worker/takeover/takeover.ts';
 import { Arenas } from '../../../src/lock/table/arena.ts';
 import { Handovers } from '../../../src/worker/handover/handovers.ts';
-import { type ClaimerShard, SlotClaimer } from '../../../src/worker/takeover/slot-claimer.ts';
+import { SlotClaimer } from '../../../src/worker/takeover/slot-claimer.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
 import type { ShardReport } from '../../../src/worker/shard-report.ts';
 import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
@@ -19,6 +19,8 @@ import {
 } from '../../../src/storage/slots/records.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { allSlots, WorkerRig } from '../rig.ts';
+import type { ServingShard } from '../../../src/worker/serving-shard.ts';
+import type { WorkerHost } from '../../../src/worker/worker-host.ts';
 
 const ME = 'a'.repeat(16);
 const OTHER = 'b'.repeat(16);
@@ -159,7 +161,7 @@ describe('a slot', () => {
     const { connection, clock, view, play } = await scene({ [SLOT]: mine, [SLOT + 1]: mine });
     const term = { id: ME } as Term;
     const served: number[] = [];
-    const shard: ClaimerShard = {
+    const shard: Partial<ServingShard> = {
       store: connection,
       regions: [],
       ownedSlots: new Map(),
@@ -170,12 +172,9 @@ describe('a slot', () => {
       nextSeq: MINE.from,
       serve: (slots) => served.push(...slots.map(({ slot }) => slot.number)),
     };
-    const keepsSlot = (slot: number): boolean => slot === SLOT;
-    const claimer = new SlotClaimer(
-      shard,
-      { clock, requestTimeoutMs: 1_000, wanted: new Set(), silent: new Set(), keepsSlot },
-      view,
-    );
+    const keeps = (slot: number): boolean => slot === SLOT;
+    const host = { clock, requestTimeoutMs: 1_000, wanted: new Set(), silent: new Set(), slots: { keeps } };
+    const claimer = new SlotClaimer(shard as ServingShard, host as unknown as WorkerHost, view);
     const { living } = await play(readTerms(connection));
     await play(claimer.claim(term, living, placed(ME, OTHER), false));
     expect(served).toEqual([SLOT + 1]);

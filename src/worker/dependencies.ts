@@ -1,0 +1,38 @@
+/** What a worker is given by its thread, or by the simulation. */
+import type { Clock } from '../platform/clock.ts';
+import type { WorkerCounters } from '../platform/metrics/counters.ts';
+import type { PlaceRegions } from '../storage/slots/places.ts';
+import type { LeaseKeeper, ShardStore } from '../storage/store.ts';
+import type { ProcessIdentity, WorkerMessage } from './channel/messages.ts';
+import type { ShardPositions } from './maintenance/shard-positions.ts';
+
+/** Sends a message to the main thread. */
+export type Emit = (message: WorkerMessage) => void;
+
+export interface WorkerDependencies {
+  readonly worker: number;
+  readonly workers: number;
+  readonly process: ProcessIdentity;
+  /** In the order of shards.yaml. */
+  readonly stores: readonly ShardStore[];
+  readonly positions?: ShardPositions;
+  /** By shard; undefined: there are no places. */
+  readonly places?: ReadonlyMap<string, PlaceRegions> | undefined;
+  readonly slots: number;
+  readonly clock: Clock;
+  readonly keeper: LeaseKeeper;
+  readonly counters: WorkerCounters;
+  readonly requestTimeoutMs: number;
+  /** See WorkerStart. */
+  readonly cacheConnection?: number;
+  /** Whether commits carry the records of the audit trail. */
+  readonly hasTrail: boolean;
+  /** See WorkerStart. */
+  readonly trailsRenewals?: boolean;
+  randomHex(bytes: number): string;
+  readonly emit: Emit;
+  /** Called while the worker makes progress, at least every LIMITS.workerIdleTickMs. */
+  onProgress(): void;
+  /** A number that rises while the main thread makes progress. All requests pass through that thread. */
+  mainHeartbeat(): number;
+}
