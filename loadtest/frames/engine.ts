@@ -89,6 +89,8 @@ export class FramesEngine {
   /** Setup or teardown is in progress, during which a lost connection ends the run. */
   private quiet = false;
   private onDone: (block: number, now: number) => void = () => {};
+  /** Overloaded acquires among the consecutive responses of one block. */
+  private unrecordedRejections = 0;
   private fallingFences = 0;
   private twoHolders = 0;
 
@@ -246,6 +248,10 @@ export class FramesEngine {
 
   private responded(block: number, good: number, now: number): void {
     if (good > 0) this.recorder.responded(this.step[block], this.intendedAt[block], now, good);
+    if (this.unrecordedRejections === 0) return;
+    this.recorder.failed('overloaded', this.intendedAt[block], now, this.unrecordedRejections);
+    this.rejected[block] += this.unrecordedRejections;
+    this.unrecordedRejections = 0;
   }
 
   /** Returns whether the response is the expected one. */
@@ -281,8 +287,8 @@ export class FramesEngine {
     if (step === Kind.acquire) this.doubt[id] = 1;
     if (status === NOT_HELD_STATUS && this.doubt[id] === 1) return false;
     const code = codeOfWire(view.getUint8(at + 10)) ?? `status ${status}`;
-    if (step === Kind.acquire && code === 'overloaded') this.rejected[block]++;
-    this.recorder.failed(code, this.intendedAt[block], now);
+    if (step === Kind.acquire && code === 'overloaded') this.unrecordedRejections++;
+    else this.recorder.failed(code, this.intendedAt[block], now);
     return false;
   }
 

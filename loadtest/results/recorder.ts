@@ -130,14 +130,14 @@ export class Recorder {
     if (this.isMeasured(intendedAt)) this.rejections.set(code, (this.rejections.get(code) ?? 0) + 1);
   }
 
-  failed(code: string, intendedAt: number, now: number): void {
+  failed(code: string, intendedAt: number, now: number, ops = 1): void {
     if (this.isMeasured(intendedAt)) {
-      this.totalFailures.recordValueWithCount(microseconds(now - intendedAt), 1);
-      this.measuredErrors++;
+      this.totalFailures.recordValueWithCount(microseconds(now - intendedAt), ops);
+      this.measuredErrors += ops;
     }
-    this.second.errors++;
-    this.totalFailed++;
-    this.errors.set(code, (this.errors.get(code) ?? 0) + 1);
+    this.second.errors += ops;
+    this.totalFailed += ops;
+    this.errors.set(code, (this.errors.get(code) ?? 0) + ops);
   }
 
   /** Records the hand-off of a lock that was released at `releasedAt` and granted to a waiter at `now`. */
