@@ -98,6 +98,25 @@ describe('a front with TLS', () => {
     for (const socket of [...sockets, late]) socket.terminate();
   });
 
+  test('keeps a socket open while it responds to the start of a large burst', async () => {
+    const socket = await open();
+    const padding = ' '.repeat(3_000);
+    const ids: number[] = [];
+    socket.on('message', (data) => ids.push(JSON.parse(String(data)).id));
+    const sent: number[] = [];
+    // The kernel's buffers grow with each burst, until one read returns 512 KiB.
+    for (let burst = 0; burst < 8; burst++) {
+      for (let i = 0; i < 1_500; i++)
+        socket.send(`{"id":${sent.push(sent.length + 1)},${padding}"op":"ping"}`);
+      await new Promise<void>((resolve, reject) => {
+        socket.on('message', () => ids.length === sent.length && resolve());
+        socket.once('close', (code) => reject(new Error(`closed with ${code}`)));
+      });
+    }
+    expect(ids).toEqual(sent);
+    socket.terminate();
+  });
+
   test('nobody else can listen on the port', async () => {
     const other = newListener(undefined, second);
     await expect(other.listen('127.0.0.1', rig.port)).rejects.toThrow(/the port is in use/);

@@ -10,6 +10,7 @@ import type { Certificate } from '../../platform/config/certificate.ts';
 import { type Listener, listenError, type RequestHandler, type SocketRoute } from './listener.ts';
 import type { Uws } from './load-uws.ts';
 import { createTlsApp } from './uws-tls.ts';
+import { withPostponedWrites } from './uws-tls-sockets.ts';
 
 /**
  * LIBUS_LISTEN_EXCLUSIVE_PORT of uWS. Without it two processes could listen on the same
@@ -122,7 +123,8 @@ export class UwsListener implements Listener {
     this.apps.push({ app, certificate });
   }
 
-  private addRoute<Data>({ app, certificate }: App, path: string, route: SocketRoute<Data>): void {
+  private addRoute<Data>({ app, certificate }: App, path: string, plain: SocketRoute<Data>): void {
+    const route = certificate === undefined ? plain : withPostponedWrites(plain);
     const upgrade: WebSocketBehavior<Data>['upgrade'] = (res, request, context) => {
       const key = request.getHeader('sec-websocket-key');
       const extensions = request.getHeader('sec-websocket-extensions');
