@@ -5,16 +5,25 @@
 
 let lastBytes: Uint8Array = new Uint8Array(0);
 let lastView: DataView = new DataView(lastBytes.buffer);
+let previousBytes = lastBytes;
+let previousView = lastView;
 
 /**
- * Returns a DataView of `bytes`. The last view is cached, because many consecutive ops come from one buffer.
+ * Returns a DataView of `bytes`. The last two views are cached: many consecutive ops come from one buffer,
+ * and with an API key each of them is copied to a second one.
  */
 export function viewOf(bytes: Uint8Array): DataView {
-  if (bytes !== lastBytes) {
-    lastView = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    lastBytes = bytes;
-  }
+  if (bytes !== lastBytes) switchView(bytes);
   return lastView;
+}
+
+function switchView(bytes: Uint8Array): void {
+  const view =
+    bytes === previousBytes ? previousView : new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  previousBytes = lastBytes;
+  previousView = lastView;
+  lastBytes = bytes;
+  lastView = view;
 }
 
 /** The two ranges must not overlap. Returns the offset after the copy. */

@@ -39,3 +39,10 @@ it('skips to the first word that contains the byte, or to the trailing bytes', (
   });
   fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
+
+it('creates no view while two buffers alternate, and never returns the view of another buffer', () => {
+  const buffers = [1, 2, 3].map((byte) => Uint8Array.of(byte));
+  const views = [viewOf(buffers[0]), viewOf(buffers[1])];
+  for (const i of [0, 1, 1, 0]) expect(viewOf(buffers[i])).toBe(views[i]);
+  for (const i of [2, 1, 0, 1, 2, 0]) expect(viewOf(buffers[i]).getUint8(0)).toBe(i + 1);
+});
