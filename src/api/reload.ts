@@ -6,7 +6,12 @@ import { CLUSTER_KEY_BYTES, type Settings } from '../platform/config/settings.ts
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { readPem } from '../platform/config/text-file.ts';
 import type { Log } from '../platform/log.ts';
-import { extraAuthorities, kafkaSecrets, shardSecrets } from '../platform/secrets/outgoing.ts';
+import {
+  collectorSecrets,
+  extraAuthorities,
+  kafkaSecrets,
+  shardSecrets,
+} from '../platform/secrets/outgoing.ts';
 import { checkComplete, validityOf } from '../platform/secrets/validity.ts';
 import { type Expiries, type Secret, SecretWatcher, versionOf } from '../platform/secrets/watcher.ts';
 import type { Front } from './front.ts';
@@ -26,12 +31,13 @@ export class ServerSecrets {
   private users: Users | undefined;
 
   /** Reads the files. @throws ConfigError */
-  constructor({ keys, tls, clusterKey, clusterKeyFile, kafka }: Settings, log: Log) {
+  constructor({ keys, tls, clusterKey, clusterKeyFile, kafka, traces }: Settings, log: Log) {
     this.clusterKey = clusterKey;
     const secrets: Secret[] = [];
     if (keys !== undefined) secrets.push(this.openKeys(keys));
     if (tls !== undefined) secrets.push(this.openCertificate(tls));
     if (clusterKeyFile !== undefined) secrets.push(this.openClusterKey(clusterKeyFile));
+    if (traces !== undefined) secrets.push(...collectorSecrets());
     secrets.push(...kafkaSecrets(kafka), ...extraAuthorities());
     this.watcher = new SecretWatcher(
       () => [...secrets, ...(this.users?.shards() ?? []).flatMap(shardSecrets)],

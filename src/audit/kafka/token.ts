@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { readTokenFile, type TokenEndpoint, type TokenSource } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { lastUsable } from '../../platform/secrets/last-usable.ts';
 import { causesOf } from './errors.ts';
 
 interface CachedToken {
@@ -14,11 +15,19 @@ const errorResponse = z.object({ error: z.string().regex(/^[a-z_]{1,40}$/) });
 
 /** Tokens are cached because every connection logs in, and providers limit how many tokens they issue. */
 const cache = new WeakMap<TokenEndpoint, CachedToken>();
+const readers = new WeakMap<TokenSource, () => string>();
 
 /** Called for each login, also when a broker asks an open connection to log in again. */
 export async function tokenOf(source: TokenSource): Promise<string> {
   if ('token' in source) return source.token;
-  if ('file' in source) return readTokenFile(source.file);
+  if ('file' in source) {
+    if (!readers.has(source))
+      readers.set(
+        source,
+        lastUsable(() => readTokenFile(source.file)),
+      );
+    return readers.get(source)!();
+  }
   const cached = cache.get(source);
   if (cached !== undefined && performance.now() < cached.refreshAt) return cached.token;
   const entry: CachedToken = {

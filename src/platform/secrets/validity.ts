@@ -1,5 +1,5 @@
-/** The period in which the certificates of a PEM file can be used. */
-import { X509Certificate } from 'node:crypto';
+/** Whether, and in which period, the certificates of a PEM file can be used. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { PEM_CERTIFICATES } from '../config/certificate.ts';
 
 /**
@@ -21,7 +21,21 @@ export function validityOf(pem: string, kind: 'chain' | 'bundle'): { from: numbe
 export function checkComplete(...pems: readonly (string | Buffer | undefined)[]): void {
   for (const pem of pems.map(String)) {
     const last = pem.lastIndexOf('-----BEGIN');
-    if (last >= 0 && !/-----END [\w ]+-----/.test(pem.slice(last)))
+    const endsInHeader = /\n(-{1,5}|-{5}[BEGIN]+)$/.test(pem);
+    if (endsInHeader || (last >= 0 && !/-----END [\w ]+-----/.test(pem.slice(last))))
       throw new Error('the last PEM block of a file is incomplete');
   }
+}
+
+/** The CAs, the client certificate and its key, in PEM. */
+export type ClientTls = { readonly [Part in 'ca' | 'cert' | 'key']?: string | undefined };
+
+/** @throws Error if a file is half-written, or only one file of the pair has been renewed */
+export function checkClientTls({ ca, cert, key }: ClientTls): void {
+  checkComplete(ca, cert, key);
+  if ([ca, cert].some((pem) => pem?.includes('CERTIFICATE-----') === false))
+    throw new Error('a file has no certificate in PEM');
+  if (key === '') throw new Error('the key file is empty');
+  if (cert && key && !new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))
+    throw new Error('the key is not that of the client certificate');
 }

@@ -7,6 +7,7 @@
  *
  *   begin ─► open ─ end ─► queued ─► exported, or dropped with its batch
  */
+import { statSync } from 'node:fs';
 import {
   ROOT_CONTEXT,
   type Span as SdkSpan,
@@ -27,8 +28,28 @@ import {
 import { type Clock, sleep } from '../clock.ts';
 import type { TraceSettings } from '../config/traces.ts';
 import { LIMITS } from '../limits.ts';
+import { collectorFiles, readClientTls } from '../secrets/outgoing.ts';
+import { checkClientTls } from '../secrets/validity.ts';
 import { readTraceparent, Span } from './span.ts';
 import type { Log } from '../log.ts';
+
+function newExporter({ url, headers, timeoutMs }: TraceSettings): OTLPTraceExporter {
+  return new OTLPTraceExporter({ url, headers, timeoutMillis: timeoutMs });
+}
+
+/** Returns the content of the certificate files, unless they are unusable or pipes, which can be read only once. */
+function usableTls(): string | undefined {
+  try {
+    const files = collectorFiles();
+    if (files.some((path) => path && !statSync(path).isFile())) return undefined;
+    const tls = readClientTls(files);
+    checkClientTls(tls);
+    return JSON.stringify(tls);
+  } catch {
+    // platform/secrets/watcher.ts logs and counts the cause.
+    return undefined;
+  }
+}
 
 export class Traces {
   /** Spans that were lost because an export failed or the queue was full when they ended. */
@@ -36,7 +57,9 @@ export class Traces {
   private readonly settings: TraceSettings;
   private readonly clock: Clock;
   private readonly log: Log<'info' | 'warn'>;
-  private readonly exporter: OTLPTraceExporter;
+  private exporter: OTLPTraceExporter;
+  /** The content of the certificate files when `exporter` was created. */
+  private exporterTls = usableTls();
   private readonly provider: TracerProvider;
   private readonly tracer: Tracer;
   private open = 0;
@@ -51,8 +74,8 @@ export class Traces {
     this.settings = settings;
     this.clock = clock;
     this.log = log;
-    const { url, headers, timeoutMs, resource } = settings;
-    this.exporter = new OTLPTraceExporter({ url, headers, timeoutMillis: timeoutMs });
+    const { timeoutMs, resource } = settings;
+    this.exporter = newExporter(settings);
     const processor = new BatchSpanProcessor({
       exporter: {
         export: (spans, done) => this.export(spans, done),
@@ -95,6 +118,17 @@ export class Traces {
     return new Span(this.tracer.startSpan('', { kind: SpanKind.SERVER }, context), this.enqueue);
   }
 
+  /** An exporter reads its certificate files only once, so a renewal needs a new one. */
+  private currentExporter(): OTLPTraceExporter {
+    const tls = usableTls();
+    if (tls !== undefined && tls !== this.exporterTls) {
+      void this.exporter.shutdown();
+      this.exporter = newExporter(this.settings);
+      this.exporterTls = tls;
+    }
+    return this.exporter;
+  }
+
   /** Exports the queued spans, but waits at most `spansCloseMs` for the collector. */
   async close(): Promise<void> {
     this.isClosed = true;
@@ -115,7 +149,7 @@ export class Traces {
   private export(spans: ReadableSpan[], done: (result: ExportResult) => void): void {
     this.queued -= spans.length;
     const send = (): void =>
-      this.exporter.export(spans, (result) => {
+      this.currentExporter().export(spans, (result) => {
         this.report(result, spans.length);
         done(result);
       });

@@ -1,11 +1,13 @@
 /** Tests TLS as operators use it: flags, and files that are replaced. */
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import { Agent, fetch } from 'undici';
-import { beforeAll, describe, expect, test, vi } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { holdfast } from '../../cli/command.ts';
+import { until } from '../../patience.ts';
 import { spawnHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
 import { authority, call, fileOf, flags, folder, saveCertificate, servers } from '../certificates.ts';
 
@@ -30,12 +32,12 @@ describe('a process with a certificate', () => {
     const { shown } = await call(server.port, 'GET', '/healthz');
     await saveCertificate();
     server.signal('SIGHUP');
-    await vi.waitFor(() => expect(server.output).toContain('certificate reloaded'));
+    await until(() => expect(server.output).toContain('certificate reloaded'));
     const after = (await call(server.port, 'GET', '/healthz')).shown;
     expect(after).not.toBe(shown);
     writeFileSync(fileOf('key.pem'), 'none');
     server.signal('SIGHUP');
-    await vi.waitFor(() =>
+    await until(() =>
       expect(server.output).toMatch(
         /certificate not reloaded, the old one stays in use: .*key\.pem: there is no/,
       ),
@@ -54,11 +56,24 @@ describe('a process with a certificate', () => {
   });
 });
 
-test('loads the certificate and the keys that the kubelet swaps in, but no half-written chain', async () => {
+async function signer(): Promise<{ jwks: string; token: string }> {
+  const { publicKey, privateKey } = await generateKeyPair('ES256');
+  const token = await new SignJWT({ iss: 'test', aud: 'holdfast', sub: 'a' })
+    .setProtectedHeader({ alg: 'ES256' })
+    .setExpirationTime('1h')
+    .sign(privateKey);
+  return { jwks: JSON.stringify({ keys: [await exportJWK(publicKey)] }), token };
+}
+
+test('loads the certificate, keys and JWKS that the kubelet swaps in, but no half-written file', async () => {
+  const [oldSigner, newSigner] = await Promise.all([signer(), signer()]);
+  const jwks = fileOf('jwks.json');
+  const issuers = [{ issuer: 'test', audience: 'holdfast', jwks, rules: [{ rights: ['read'] }] }];
+  writeFileSync(jwks, oldSigner.jwks);
   const mount = async (days: number, appendix = '') => {
     const { cert, key } = await authority.issue(Date.now() - 60_000, Date.now() + days * 86_400_000);
     const { id, hash, key: apiKey } = makeKey();
-    const keys = JSON.stringify({ keys: [{ id, hash, principal: 'a', rights: ['read'] }] });
+    const keys = JSON.stringify({ issuers, keys: [{ id, hash, principal: 'a', rights: ['read'] }] });
     mkdirSync(fileOf(`..${days}`));
     for (const [name, text] of Object.entries({ 'tls-cert': cert + appendix, 'tls-key': key, keys }))
       writeFileSync(fileOf(`..${days}/${name}`), text);
@@ -73,7 +88,7 @@ test('loads the certificate and the keys that the kubelet swaps in, but no half-
   await server.listening();
   const dispatcher = new Agent({ connect: { ca: authority.cert } });
   const expectInUse = ({ certificate, apiKey }: typeof first): Promise<void> =>
-    vi.waitFor(async () => {
+    until(async () => {
       const headers = { authorization: `Bearer ${apiKey}` };
       const response = await fetch(`https://127.0.0.1:${server.port}/metrics`, { dispatcher, headers });
       expect(await response.text()).toContain(
@@ -82,8 +97,16 @@ test('loads the certificate and the keys that the kubelet swaps in, but no half-
       expect((await call(server.port, 'GET', '/healthz')).shown).toBe(certificate.fingerprint256);
     });
   const { apiKey } = await mount(2, `\n${authority.cert.slice(0, 100)}`);
-  await vi.waitFor(() => expect(server.output).toMatch(/certificate not reloaded.*incomplete/));
+  await until(() => expect(server.output).toMatch(/certificate not reloaded.*incomplete/));
   await expectInUse({ ...first, apiKey });
-  await expectInUse(await mount(3));
+  const third = await mount(3);
+  await expectInUse(third);
+  writeFileSync(jwks, newSigner.jwks.slice(0, 50));
+  await until(() => expect(server.output).toMatch(/API keys not reloaded.*JWKS/));
+  await expectInUse({ ...third, apiKey: oldSigner.token });
+  writeFileSync(jwks, newSigner.jwks);
+  await expectInUse({ ...third, apiKey: newSigner.token });
+  const headers = { authorization: `Bearer ${oldSigner.token}` };
+  expect((await fetch(`https://127.0.0.1:${server.port}/metrics`, { dispatcher, headers })).status).toBe(401);
   await dispatcher.close();
 });

@@ -4,11 +4,13 @@
  * any defaults of the server, the database or the role.
  */
 import { pipeline } from 'node:stream/promises';
-import { type ClientBase, DatabaseError, Pool, type PoolClient } from 'pg';
+import { Client, type ClientBase, type ClientConfig, DatabaseError, Pool, type PoolClient } from 'pg';
+import { parse } from 'pg-connection-string';
 import { from as copyFrom } from 'pg-copy-streams';
 import { LIMITS } from '../../../platform/limits.ts';
 import { withDeadline } from '../../../platform/deadline.ts';
-
+import { lastUsable } from '../../../platform/secrets/last-usable.ts';
+import { checkClientTls, type ClientTls } from '../../../platform/secrets/validity.ts';
 import { createDay } from './days.ts';
 import { type ArchivedEvent, COLUMNS, COPY, rowsOf } from './rows.ts';
 import { EVENTS, migrate, SCHEMA } from './schema.ts';
@@ -56,6 +58,19 @@ export function begin(access: 'READ ONLY' | 'READ WRITE', limitMs: number): stri
     SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`;
 }
 
+/** Given a URL, pg would read its certificate files for each connection, even in the middle of a renewal. */
+function clientFor(url: string): new () => Client {
+  const settings = lastUsable(
+    () => parse(url) as unknown as ClientConfig,
+    ({ ssl }) => checkClientTls(typeof ssl === 'object' ? (ssl as ClientTls) : {}),
+  );
+  return class extends Client {
+    constructor(options?: ClientConfig) {
+      super({ ...options, ...settings() });
+    }
+  };
+}
+
 export class Database {
   private readonly pool: Pool;
   private isReady = false;
@@ -69,7 +84,7 @@ export class Database {
 
   constructor(url: string) {
     this.pool = new Pool({
-      connectionString: url,
+      Client: clientFor(url),
       application_name: 'holdfast audit',
       connectionTimeoutMillis: LIMITS.postgresConnectMs,
       keepAlive: true,

@@ -10,6 +10,7 @@ import type { Endpoint } from '../../../platform/config/urls/address.ts';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
 import { type TimeLimits, timeLimits } from '../../../platform/limits.ts';
 import { readPem, readText } from '../../../platform/config/text-file.ts';
+import { lastUsable } from '../../../platform/secrets/last-usable.ts';
 import { checkComplete } from '../../../platform/secrets/validity.ts';
 import { Addresses } from './addresses.ts';
 import { PingBackoff } from './ping-backoff.ts';
@@ -30,7 +31,7 @@ export interface Access {
   /** Whether the endpoints use TLS. Either all of them do, or none. */
   readonly tls: boolean;
   readonly username: string | undefined;
-  /** Reads the password file. @throws ConfigError */
+  /** Reads the password file. If it has become empty or unreadable, returns the last password. @throws ConfigError */
   readonly password: () => string;
   /** Reads the certificate files. If they have become unusable, returns their last usable content. */
   readonly certificates: () => Certificates;
@@ -48,18 +49,10 @@ export function readAccess(settings: ShardSettings): Access {
     throw new ConfigError(`shard ${shard}: endpoints must be one or more addresses, all http or all https`);
   }
   const { tls, auth } = settings;
-  let usable: Certificates | undefined;
-  const certificates = (): Certificates => {
-    try {
-      const current = readCertificates(shard, tls);
-      if (usable !== undefined) checkComplete(current.ca, current.cert);
-      usable = current;
-    } catch (error) {
-      // A renewal may be half-written. platform/secrets/watcher.ts logs and counts the cause.
-      if (usable === undefined) throw error;
-    }
-    return usable;
-  };
+  const certificates = lastUsable(
+    () => readCertificates(shard, tls),
+    ({ ca, cert }) => checkComplete(ca, cert),
+  );
   if (secure > 0) certificates();
   return {
     shard,
@@ -68,14 +61,19 @@ export function readAccess(settings: ShardSettings): Access {
     pings: new PingBackoff(),
     tls: secure > 0,
     username: auth?.username,
-    password: () =>
-      auth === undefined
-        ? ''
-        : readText(auth.passwordFile, `auth.passwordFile of shard ${shard}`).replace(/\n$/, ''),
+    password: lastUsable(() => readPassword(settings), checkPassword),
     certificates,
     limits: timeLimits(settings.place?.regions.length ?? 1),
     near: settings.near ?? 0,
   };
+}
+
+function readPassword({ name, auth }: ShardSettings): string {
+  return auth ? readText(auth.passwordFile, `auth.passwordFile of shard ${name}`).replace(/\n$/, '') : '';
+}
+
+function checkPassword(password: string): void {
+  if (password === '') throw new Error('the password file is empty');
 }
 
 /** The environment variable for root certificates, which other gRPC clients also read. */
