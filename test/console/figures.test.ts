@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { Activity, Cluster } from '../../src/console/state/responses.ts';
 import { groupsOf, legendOf, levelOf } from '../../src/console/state/heat.ts';
 import { problemsOf } from '../../src/console/state/problems.ts';
+import { coveringLoader } from '../../src/console/state/ranges.ts';
 import { percentile, ratesBetween } from '../../src/console/state/rates.ts';
 import { bytes, duration, latency, percent, rate } from '../../src/console/format.ts';
 
@@ -102,4 +103,22 @@ test('rates, shares and sizes are formatted for display', () => {
   expect([0, 0.003, 2.54, 1_200.4].map(rate)).toEqual(['0', '<0.1', '2.5', '1,200']);
   expect([0.0123, 0.416].map(percent)).toEqual(['1.2%', '42%']);
   expect([0, 20_480, 1.5 * 2 ** 30].map(bytes)).toEqual(['0 B', '20 KiB', '1.5 GiB']);
+});
+
+test('the charts default to the shortest range that covers the data', async () => {
+  const loadCovering = coveringLoader();
+  const requested = async (ageMinutes: number): Promise<number[]> => {
+    const minutes: number[] = [];
+    await loadCovering(async (ms) => {
+      minutes.push(ms / 60_000);
+      const steps = ageMinutes === 0 ? [] : [{ time: 10_000 - Math.min(ms, ageMinutes * 60_000) }];
+      return { from: -ms, stepMs: 10_000, steps };
+    });
+    return minutes;
+  };
+  expect(await requested(0)).toEqual([5]);
+  expect(await requested(4)).toEqual([5]);
+  expect(await requested(20)).toEqual([5, 15, 60]);
+  expect(await requested(21)).toEqual([60]);
+  expect(await requested(9_000)).toEqual([60, 360, 1_440]);
 });

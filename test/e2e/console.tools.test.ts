@@ -300,9 +300,9 @@ test('the overview names the alert whose condition holds, and keeps its range in
   if (browser === undefined) return skip('no browser');
   const page = await openPage('');
   await editActivity(page, (activity) => withLatency(activity, activity.durations.boundsMs.indexOf(2_500)));
-  const lastHour = page.waitForResponse('**/v1/activity/history?rangeMs=3600000');
+  const shortest = page.waitForResponse('**/v1/activity/history?rangeMs=300000');
   await signIn(page, keys.reader);
-  expect((await (await lastHour).json()).steps).not.toEqual([]);
+  expect((await (await shortest).json()).steps).not.toEqual([]);
   await page
     .getByRole('listitem')
     .filter({ hasText: /P95 was 2\.4 s.*HoldfastSlow/ })

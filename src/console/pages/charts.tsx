@@ -5,28 +5,27 @@ import { count, counted, latency, rate } from '../format.ts';
 import { Empty, Loaded } from '../parts.tsx';
 import { linkTo } from '../route.ts';
 import { useLive } from '../state/live.ts';
+import { coveringLoader, RANGES } from '../state/ranges.ts';
 import { percentile } from '../state/rates.ts';
 import type { ActivityHistory, HistoryStep } from '../state/responses.ts';
 import { requestShared } from '../state/service.ts';
 
-const MINUTE = 60_000;
-const RANGES = [
-  { id: '5m', label: '5 min', ms: 5 * MINUTE },
-  { id: '15m', label: '15 min', ms: 15 * MINUTE },
-  { id: '1h', label: '1 hour', ms: 60 * MINUTE },
-  { id: '6h', label: '6 hours', ms: 360 * MINUTE },
-  { id: '24h', label: '24 hours', ms: 1_440 * MINUTE },
-] as const;
-const DEFAULT_RANGE = RANGES[2];
 const EVERY_MS = 5_000;
 
 export function Charts({ query }: { readonly query: URLSearchParams }) {
-  const range = RANGES.find(({ id }) => id === query.get('range')) ?? DEFAULT_RANGE;
+  const chosen = RANGES.find(({ id }) => id === query.get('range'));
+  const loadCovering = useMemo(coveringLoader, []);
   const history = useLive(
-    range.id,
-    (age) => requestShared<ActivityHistory>(`activity/history?rangeMs=${range.ms}`, age),
+    chosen?.id ?? '',
+    (age) => {
+      const load = (ms: number): Promise<ActivityHistory> =>
+        requestShared(`activity/history?rangeMs=${ms}`, age);
+      return chosen ? load(chosen.ms) : loadCovering(load);
+    },
     EVERY_MS,
   );
+  const shownMs = history.value && Math.round(history.value.to - history.value.from);
+  const range = chosen ?? RANGES.find(({ ms }) => ms === shownMs);
   return (
     <section>
       <div class="heading">
@@ -35,7 +34,7 @@ export function Charts({ query }: { readonly query: URLSearchParams }) {
           {RANGES.map((one) => (
             <a
               key={one.id}
-              href={linkTo('', { range: one === DEFAULT_RANGE ? '' : one.id })}
+              href={linkTo('', { range: one.id })}
               aria-current={one === range ? 'true' : undefined}
             >
               {one.label}
