@@ -40,6 +40,7 @@ import { WorkerCounters } from './platform/metrics/counters.ts';
 import { measureEventLoop } from './platform/metrics/event-loop.ts';
 import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
 import { listeningUrl, newProcessIdentity, openPeersWarning } from './cluster/peers/own-identity.ts';
+import { checkAdvertised } from './cluster/peers/probe.ts';
 import { webSocketTransport } from './cluster/peers/transport.ts';
 import { openReadCache } from './api/cache/open.ts';
 import { openShards } from './cluster/admin/open-shards.ts';
@@ -300,7 +301,7 @@ function createOverload({ sent }: Collector, [front, ...workers]: readonly Worke
 
 /** Resolves when the process is ready. After a failure, everything is stopped again. */
 async function start(parts: Parts): Promise<void> {
-  const { front, core, auth, list, secrets, listener } = parts;
+  const { settings, cluster, front, core, auth, list, secrets, listener, log } = parts;
   try {
     front.serve();
     await startWorkers(parts);
@@ -308,6 +309,8 @@ async function start(parts: Parts): Promise<void> {
     list.start(shardListHost(parts));
     await secrets.watch({ front, listener, shards: () => list.current });
     await core.ready();
+    if (settings.advertise !== undefined && list.isShared)
+      void checkAdvertised({ cluster: cluster.id, key: secrets.clusterKey }, core.settings.identity, log);
   } catch (error) {
     await stopParts(parts);
     throw error;

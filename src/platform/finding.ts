@@ -63,7 +63,7 @@ export class Check {
 }
 
 /** The error for a host name with several addresses has no message of its own. */
-function messageOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   const { message, errors = [] } = error as Partial<AggregateError>;
   return message || errors.map(messageOf).join(', ') || String(error);
 }

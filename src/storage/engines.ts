@@ -6,11 +6,13 @@
  * settings of a shard.
  */
 import type { ShardSettings } from '../platform/config/shards.ts';
+import type { Finding } from '../platform/finding.ts';
 import { EMBEDDED_ENGINE } from './embedded/engine.ts';
 import { openEmbeddedStore } from './embedded/store.ts';
 import { ETCD_ENGINE } from './etcd/engine.ts';
 import { readAccess } from './etcd/grpc/credentials.ts';
 import { openEtcdLeaseRenewer } from './etcd/lease-renewer.ts';
+import { checkShardLimits } from './etcd/maintenance/check-limits.ts';
 import { openEtcdStore } from './etcd/store.ts';
 import type { Engine, LeaseRenewer, ShardStore } from './store.ts';
 
@@ -19,6 +21,8 @@ export interface EngineRow extends Engine {
   open(shard: ShardSettings, folder: string): ShardStore;
   /** Checks the files that the settings name, without connecting. @throws ConfigError */
   checkSettings?(shard: ShardSettings): void;
+  /** Checks that the servers accept the largest commits, and changes nothing. @param key an unused key */
+  checkLimits?(shard: ShardSettings, key: string): Promise<Finding>;
   /** Connects the keeper thread to a shard. Every shared engine needs it, because its terms have leases. */
   openLeaseRenewer?(shard: ShardSettings, timeoutMs: number): LeaseRenewer;
 }
@@ -28,6 +32,7 @@ const ENGINES: Readonly<Record<ShardSettings['engine'], EngineRow>> = {
     ...ETCD_ENGINE,
     open: openEtcdStore,
     checkSettings: readAccess,
+    checkLimits: checkShardLimits,
     openLeaseRenewer: openEtcdLeaseRenewer,
   },
   embedded: {

@@ -17,6 +17,7 @@ import { checkFiles } from './files.ts';
 import { checkFront, checkResources, readResources } from './machine.ts';
 import { checkRunning } from './running.ts';
 import { readSetup, type Setup } from './setup.ts';
+import { loadShardChecks } from './shards.ts';
 
 interface Switches {
   readonly offline: boolean | undefined;
@@ -65,7 +66,7 @@ async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly
     const disks = await checkDisks(settings, files.shards);
     yield [...occupied, ...disks];
     const mayOpenFolders = isFolderFree && !disks.some(({ status }) => status === 'fail');
-    checks.push(await (await import('./shards.ts')).loadShardChecks(files, settings, mayOpenFolders));
+    checks.push(await loadShardChecks(files, settings, mayOpenFolders));
   }
   checks.push(...(await loadChecks(setup)));
   for (const running of checks.map((check) => check())) yield running;

@@ -1,7 +1,7 @@
 /**
  * Runs the code with which `holdfast serve` starts on its data, as a dry run:
  *
- *   join the cluster ─► open the audit log ─► look for older copies ─► load the slots
+ *   join the cluster ─► open the audit log ─► look for older copies ─► load the slots ─► link to the peers
  */
 import { statSync } from 'node:fs';
 import { AuditLog } from '../../audit/log/log.ts';
@@ -29,6 +29,7 @@ import { ShardPositions } from '../../worker/maintenance/shard-positions.ts';
 import { recover } from '../../worker/takeover/recovery.ts';
 import type { Claimed } from '../../worker/takeover/takeover.ts';
 import { DryRunStore } from './dry-run-store.ts';
+import { checkPeers } from './peers.ts';
 
 /** How many slots are in memory at a time. */
 const SLOTS_PER_STEP = 1_024;
@@ -46,8 +47,10 @@ export async function checkStart(
 ): Promise<Finding[]> {
   const check = new Check('start.cluster');
   const stores = real.map((store) => new DryRunStore(store));
+  let id: string;
   try {
     const { cluster, plan } = await joinCluster(stores, file, settings, NO_LOG);
+    id = cluster.id;
     for (const shard of plan.shards) engineOf(shard).checkSettings?.(shard);
     await checkAuditLog(settings.audit, cluster.id);
     const isListed = plan.shards.every(({ name }) => stores.some((store) => store.name === name));
@@ -60,7 +63,12 @@ export async function checkStart(
   const positions = new ShardPositions(served, new PositionFiles(settings.data), systemClock, () => 'new');
   const findings = [check.ok('the settings fit the data')];
   for (const store of served) findings.push(...(await checkTakeover(store, positions)));
-  return findings;
+  const shared = real.filter(({ engine }) => engine.isShared);
+  if (shared.length === 0) return findings;
+  const links = await new Check('cluster.link').run('check the network', () =>
+    checkPeers(shared, id, settings),
+  );
+  return [...findings, ...links];
 }
 
 async function checkAuditLog(folder: string | undefined, cluster: string): Promise<void> {

@@ -13,15 +13,16 @@ import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
 import { readPlan } from './plan-copies.ts';
+import { engineOf } from '../../storage/engines.ts';
 import { checkClusterId, checkExpectedCluster, recordCluster } from '../../storage/expected-cluster.ts';
 import type { DataFolderLock } from '../../storage/local-shards.ts';
 import { openStore } from '../../storage/open.ts';
 import { outageOf } from '../../storage/outage.ts';
-import { prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { prefixEnd, ShardError, type ShardStore } from '../../storage/store.ts';
 import { asUnreachable, ClusterUnreachable, openCluster } from '../../storage/slots/bootstrap.ts';
 import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
-import { TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from '../../storage/slots/records.ts';
+import { probeKey, TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from '../../storage/slots/records.ts';
 import { firstShards, type ShardsPlan, weightsOf } from '../../storage/slots/shards-plan.ts';
 
 const RETRY_MS = 1_000;
@@ -46,6 +47,8 @@ export async function openShards(
   lock: DataFolderLock,
 ): Promise<OpenedShards> {
   const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
+  const served = shardsFile.shards.filter((shard) => isServedIn(shard, settings.region));
+  let diagnosis: Promise<void> | undefined;
   try {
     for (;;) {
       try {
@@ -55,9 +58,13 @@ export async function openShards(
         await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
           if (settings.clusterId === undefined) log.warn({ err, cluster: cluster.id }, NOT_RECORDED);
         });
+        void reportLimits(served, log);
         return { cluster, plan };
       } catch (error) {
+        // A low limit may be the cause.
+        if (error instanceof ShardError) await reportLimits(served, log);
         if (!(error instanceof ClusterUnreachable)) throw error;
+        diagnosis ??= reportLimits(served, log);
         for (const { name } of stores) if (!error.failures.has(name)) outages.back(name);
         for (const [name, failure] of error.failures) outages.lost(name, outageOf(failure));
         await sleep(systemClock, RETRY_MS);
@@ -66,6 +73,27 @@ export async function openShards(
   } finally {
     await Promise.all(stores.map((store) => store.close()));
   }
+}
+
+/**
+ * Logs what `holdfast doctor` would say about the limits of the shards. The start goes on regardless, because a
+ * light load may never reach them.
+ */
+async function reportLimits(shards: readonly ShardSettings[], log: Log): Promise<void> {
+  const report = async (shard: ShardSettings): Promise<void> => {
+    try {
+      const finding = await engineOf(shard).checkLimits?.(shard, probeKey('limits'));
+      if (finding === undefined || finding.status === 'ok') return;
+      log[finding.status === 'fail' ? 'error' : 'warn'](
+        { shard: shard.name },
+        `${finding.message}. Fix: ${finding.fix}`,
+      );
+    } catch (error) {
+      // An outage has log lines of its own.
+      log.debug({ shard: shard.name, err: error }, 'could not check the limits of the shard');
+    }
+  };
+  await Promise.all(shards.map(report));
 }
 
 /**

@@ -2,8 +2,10 @@
 import { spawn } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { type EtcdCluster, startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
+import { Etcd3 } from 'etcd3';
+import { AlarmAction, AlarmType } from 'etcd3/lib/rpc.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type EtcdCluster, type EtcdOptions, startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
@@ -11,20 +13,33 @@ import { PositionFiles } from '../../../src/storage/position-files.ts';
 import { changeRecord } from '../../../src/storage/slots/bootstrap.ts';
 import { haltShard } from '../../../src/storage/slots/halt.ts';
 import { shardId } from '../../../src/storage/slots/positions.ts';
-import { CHECKPOINT_PREFIX, JOURNAL_PREFIX, SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
+import {
+  CHECKPOINT_PREFIX,
+  CLUSTER_KEY,
+  JOURNAL_PREFIX,
+  PLAN_KEY,
+  SLOT_PREFIX,
+} from '../../../src/storage/slots/records.ts';
+import { replaceMark } from '../../../src/storage/slots/restore-mark.ts';
 import { prefixEnd, type ShardStore } from '../../../src/storage/store.ts';
 import { HttpClient } from '../../e2e/http.ts';
+import { until } from '../../patience.ts';
 import { HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { doctor } from './report.ts';
+import { doctor, matching } from './report.ts';
 
 /** Changes a copy of a stopped server's data folder, and may return flags. */
-type Fault = (data: string) => string[] | void | Promise<void>;
+type Fault = (data: string) => string[] | void | Promise<string[] | void>;
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let running: HoldfastServer;
+/** Serves the etcd `SERVED`, with the cluster key in the file `key`. */
+let peer: HoldfastServer;
 let etcds: EtcdCluster[] = [];
 let deadPort: number;
+
+/** The indexes of `etcds`. */
+const [PLAIN, FEW_OPS, SMALL_REQUESTS, SERVED, WITH_USERS, FULL, NO_QUORUM] = [0, 1, 2, 3, 4, 5, 6];
 
 const at = (...names: string[]): string => join(folder.path, ...names);
 const flags =
@@ -57,6 +72,42 @@ const onEtcd = (urls: () => string[]): Fault =>
     shards: urls().map((url, i) => ({ name: `e${i}`, engine: 'etcd', endpoints: [url] })),
   }));
 const urlOf = (etcd: number): string => etcds[etcd].endpoints[0];
+const onShard = (etcd: number, fields: object = {}): Fault =>
+  shardsFile(() => ({ shards: [{ name: 's0', engine: 'etcd', endpoints: [urlOf(etcd)], ...fields }] }));
+const as = (username: string, passwordFile: string): Fault =>
+  onShard(WITH_USERS, { auth: { username, passwordFile } });
+const both =
+  (...faults: Fault[]): Fault =>
+  async (data) => {
+    const args: string[] = [];
+    for (const fault of faults) args.push(...((await fault(data)) ?? []));
+    return args;
+  };
+/** A new process, whose data folder has not recorded another cluster. */
+const joining = (more: () => string): Fault => both(without(''), onShard(SERVED), () => more().split(' '));
+const withPlaces = both(
+  without(''),
+  flags('--region a'),
+  shardsFile(() => ({
+    places: [{ name: 'a', regions: ['a'] }],
+    shards: [{ name: 's0', engine: 'etcd', place: 'a', endpoints: { a: [urlOf(SERVED)] } }],
+  })),
+);
+const damaged =
+  (name: string): Fault =>
+  (data) =>
+    writeFileSync(join(data, name, 'data.mdb'), 'x'.repeat(9_000));
+const auditIn =
+  (name: string): Fault =>
+  (data) => ['--audit', join(data, name)];
+const damagedRecord = inShard((store) =>
+  store.txn({ compares: [], changes: [{ put: CLUSTER_KEY, value: Buffer.from('{') }] }),
+);
+const missedRestore = inShard(async (store) => {
+  await replaceMark(store, 0, { restores: 1, floor: 1 });
+  const value = Buffer.from(JSON.stringify({ version: 1, shards: embedded('s1') }));
+  await store.txn({ compares: [], changes: [{ put: PLAN_KEY, value }] });
+});
 
 const olderCopy = inShard(async (store, data) =>
   new PositionFiles(data).write({ id: await shardId(store, ''), restores: 0, revision: 1e9 }),
@@ -81,24 +132,32 @@ const damagedLocks = inShard(async (store) => {
 const REASONS: readonly (readonly [string, Fault | string, string, RegExp, RegExp?])[] = [
   ['an invalid setting', flags('--host 0.0.0.0'), 'settings', /--host is/],
   ['a missing shards file', flags('--shards none'), 'files.shards', /cannot be read/],
+  ['a missing configuration file', flags('--config none'), 'settings', /cannot be read/],
+  ['a missing cluster key', flags('--cluster-key none'), 'settings', /file that exists/],
+  ['a region without places', flags('--region a'), 'files.shards', /has no places/],
+  [
+    'an invalid CA for etcd',
+    (data) => onShard(PLAIN, { endpoints: `https://127.0.0.1:${deadPort}`, tls: { ca: 'key' } })(data),
+    'files.shards',
+    /no certificate/,
+  ],
   ['a missing keys file', flags('--keys none'), 'files.keys', /cannot be read/],
   ['a missing certificate', flags('--tls-cert none --tls-key none'), 'files.certificate', /cannot be read/],
-  ["another program's port", () => ['--port', new URL(urlOf(0)).port], 'machine.port', /port is in use/],
+  ["another program's port", () => ['--port', new URL(urlOf(PLAIN)).port], 'machine.port', /port is in use/],
   ["another server's port", () => ['--port', String(running.port)], 'machine.port', /port is in use/],
   ["another server's folder", flags('--data data'), 'machine.folder-lock', /in use by process/],
   ['an unusable folder', flags('--data data/holdfast.lock/a'), 'machine.folder', /ENOTDIR/],
+  ['an unusable audit folder', flags('--audit key/a'), 'machine.folder', /ENOTDIR/],
 
   ['little address space', '-v 2097152', 'machine.limits', /address space/],
   ['slightly too little address space', '-v 3500000', 'machine.limits', /address space/],
+  ['a low data size limit', '-d 250000', 'machine.limits', /data size/],
   ['a low file size limit', '-f 64', 'machine.limits', /file size/],
   ['few open files', '-n 48', 'machine.limits', /open files/],
 
-  [
-    'a damaged data file',
-    (data) => writeFileSync(join(data, 's1/data.mdb'), 'x'.repeat(9_000)),
-    'machine.data-file',
-    /damaged/,
-  ],
+  ['a damaged data file', damaged('s1'), 'machine.data-file', /damaged/],
+  ['a damaged audit log', both(damaged('foreign'), auditIn('foreign')), 'machine.data-file', /damaged/],
+  ['a damaged cluster record', damagedRecord, 'embedded.data', /JSON/],
   ['an empty shard', without('s1'), 'embedded.data', /empty/],
   ['an unlisted shard', shardsFile(() => ({ shards: embedded('s0') })), 'embedded.data', /shards file/],
   ["another shard's data", recordWith({ shard: 's0' }), 'embedded.data', /data of shard s0/],
@@ -115,44 +174,91 @@ const REASONS: readonly (readonly [string, Fault | string, string, RegExp, RegEx
   ['a newer format', recordWith({ format: 99 }), 'start.cluster', /format 99/],
   ['another slot count', recordWith({ slots: 64 }), 'start.cluster', /disagree on slots/],
   ['missing slot records', lostSlots, 'start.cluster', /in no shard/, /no owner|without an owner/],
+  ["another cluster's audit log", auditIn('foreign'), 'start.cluster', /log of another cluster/],
   [
-    "another cluster's audit log",
-    (data) => ['--audit', join(data, 'foreign')],
+    'places that the file lacks',
+    recordWith({ format: 3, place: 'a', places: [{ name: 'a', birth: [] }] }),
     'start.cluster',
-    /log of another cluster/,
+    /places/,
   ],
+  ['new places while a process runs', withPlaces, 'start.cluster', /stop all processes/],
+  ['a shard that missed a restore', missedRestore, 'start.cluster', /restored without it/],
   ['an older copy', olderCopy, 'start.shard', /was at 1000000000/],
   ['unreadable locks', damagedLocks, 'start.shard', /journal|checkpoint|entry/],
 
   ['an etcd that is down', onEtcd(() => [`http://127.0.0.1:${deadPort}`]), 'etcd.reachable', /refused/i],
   [
     'one etcd twice',
-    onEtcd(() => [urlOf(0), urlOf(0).replace('127.0.0.1', 'localhost')]),
+    onEtcd(() => [urlOf(PLAIN), urlOf(PLAIN).replace('127.0.0.1', 'localhost')]),
     'start.cluster',
     /same etcd/,
   ],
+  ['few operations per transaction', onEtcd(() => [urlOf(FEW_OPS)]), 'etcd.limits', /max-txn-ops/],
+  ['a low request size', onEtcd(() => [urlOf(SMALL_REQUESTS)]), 'etcd.limits', /max-request-bytes/],
   [
-    'few operations per transaction',
-    onEtcd(() => [urlOf(1)]),
-    'etcd.limits',
-    /max-txn-ops/,
-    /too many operations/,
+    'TLS to a plain etcd',
+    onEtcd(() => [urlOf(PLAIN).replace('http', 'https')]),
+    'etcd.reachable',
+    /its scheme/,
+    /e0 can't be used: https/,
   ],
-  ['a low request size', onEtcd(() => [urlOf(2)]), 'etcd.limits', /too large/],
+  ['no login', onShard(WITH_USERS), 'etcd.', /user name|login/],
+  ['a wrong password', as('root', 'other-key'), 'etcd.reachable', /password/],
+  ['a user without rights', as('guest', 'key'), 'etcd.permissions', /permission/],
+  ['a full etcd', onShard(FULL), 'etcd.alarms', /NOSPACE/, /out of space/],
+  ['no quorum', onShard(NO_QUORUM), 'etcd.leader', /no leader/, /no quorum|no response/],
+
+  ['another cluster key', joining(() => '--cluster-key other-key'), 'cluster.link', /cluster keys differ/],
+  ['no cluster key', joining(() => '--host 127.0.0.1'), 'cluster.link', /cluster keys differ/],
+  [
+    'a dead advertised address',
+    joining(() => `--cluster-key key --advertise 127.0.0.1:${deadPort}`),
+    'cluster.advertise',
+    /does not lead to this process.*REFUSED/,
+  ],
+  [
+    "another process's advertised address",
+    joining(() => `--cluster-key key --advertise 127.0.0.1:${peer.port}`),
+    'cluster.advertise',
+    /does not lead to this process.*another process/,
+  ],
 ];
+
+async function startEtcds(): Promise<void> {
+  const options: Record<number, Partial<EtcdOptions>> = {
+    [FEW_OPS]: { settings: [['max-txn-ops', String(LIMITS.txnOpsMax / 2)]] },
+    [SMALL_REQUESTS]: { settings: [['max-request-bytes', '8192']] },
+    [WITH_USERS]: { settings: [['bcrypt-cost', '4']] },
+    [NO_QUORUM]: { members: 3 },
+  };
+  etcds = await Promise.all(
+    Array.from({ length: NO_QUORUM + 1 }, (_, i) => startEtcd({ dataFolder: at(`etcd${i}`), ...options[i] })),
+  );
+  await Promise.all(etcds[NO_QUORUM].members.slice(1).map((member) => member.kill()));
+  const clients = [WITH_USERS, FULL, NO_QUORUM].map((i) => new Etcd3({ hosts: urlOf(i) }));
+  const [users, full, alone] = clients;
+  for (const name of ['root', 'guest']) {
+    await users.role(name).create();
+    await (await users.user(name).create('key'.repeat(8))).addRole(name);
+  }
+  await users.auth.authEnable();
+  const memberID = (await full.maintenance.status()).header.member_id;
+  await full.maintenance.alarm({ action: AlarmAction.Activate, memberID, alarm: AlarmType.Nospace });
+  await until(async () => expect((await alone.maintenance.status()).leader).toBe('0'));
+  for (const client of clients) client.close();
+}
 
 describe.skipIf(etcdMissing)('doctor and serve', () => {
   beforeAll(async () => {
     folder = await temporaryFolder();
     [deadPort] = await freePorts(1);
-    const limits = [
-      [],
-      [['max-txn-ops', String(LIMITS.txnOpsMax / 2)]],
-      [['max-request-bytes', '8192']],
-    ] as const;
-    etcds = await Promise.all(
-      limits.map((settings, i) => startEtcd({ dataFolder: at(`etcd${i}`), settings })),
-    );
+    for (const name of ['key', 'other-key']) writeFileSync(at(name), name.repeat(8));
+    await startEtcds();
+    peer = await startHoldfast({
+      folder: at(`etcd${SERVED}`),
+      etcd: [[urlOf(SERVED)]],
+      args: ['--cluster-key', at('key')],
+    });
     const stopped = await startHoldfast({ folder: folder.path, args: ['--data', 'stopped'] });
     await Promise.all(
       Array.from({ length: 40 }, (_, i) =>
@@ -166,7 +272,7 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
     running = await startHoldfast({ folder: folder.path });
   });
   afterAll(async () => {
-    await Promise.all([running?.kill(), ...etcds.map((etcd) => etcd.stop())]);
+    await Promise.all([running?.kill(), peer?.kill(), ...etcds.map((etcd) => etcd.stop())]);
     await folder.remove();
   });
 
@@ -181,6 +287,16 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
     const report = await doctor(['--data', 'stopped'], folder.path);
     expect([report.failures, report.lines('start').length]).toEqual([[], 3]);
     expect(contents()).toEqual(before);
+  });
+
+  it('passes the links of a running process, and of one that would join it', async () => {
+    const [free] = await freePorts(1);
+    const links = async (port: number): Promise<string[]> => {
+      const own = `--cluster-key key --data new --port ${port} --advertise 127.0.0.1:${port}`.split(' ');
+      return (await doctor([...(await onShard(SERVED)(at('new')))!, ...own], folder.path)).lines('cluster');
+    };
+    expect(await links(peer.port)).toEqual(matching(/^ok .*leads to this process/));
+    expect(await links(free)).toEqual(matching(/^ok .*accepts links/, /^ok .*leads to this process/));
   });
 
   it.concurrent.for(REASONS)(
@@ -225,7 +341,7 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
         examined.output,
       ).toMatch(cause);
       const server = run('serve');
-      await vi.waitFor(() => expect(server.output).toMatch(logged));
+      await until(() => expect(server.output).toMatch(logged));
     },
   );
 });

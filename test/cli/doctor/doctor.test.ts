@@ -6,6 +6,7 @@ import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { checkFileSystem } from '../../../src/cli/doctor/disk.ts';
 import { checkResources, cpuQuota } from '../../../src/cli/doctor/machine.ts';
+import { describeAddress } from '../../../src/cli/doctor/peers.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Check } from '../../../src/platform/finding.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
@@ -153,6 +154,22 @@ describe.concurrent('holdfast doctor', () => {
     expect(wrong.failures).toHaveLength(2);
     expect(wrong.output).not.toContain('sesame');
   });
+});
+
+it('rejects an address only if another process could not use it', () => {
+  const statusOf = (own: string, failure: string | undefined, ...others: string[]): string =>
+    describeAddress(
+      own,
+      failure,
+      others.map((address) => ({ address })),
+    ).status;
+  for (const own of ['127.0.0.1:0', '0.0.0.0:1', '[::1]:1'])
+    expect([statusOf(own, undefined, 'localhost:2'), statusOf(own, undefined, 'b.invalid:2')]).toEqual([
+      'ok',
+      'fail',
+    ]);
+  expect(statusOf('a.invalid:1', undefined, 'b.invalid:2')).toBe('ok');
+  expect(statusOf('a.invalid:1', 'no response')).toBe('warn');
 });
 
 it('ends a check that never returns', async () => {

@@ -4,20 +4,18 @@
  */
 import type { ShardSettings } from '../../../platform/config/shards.ts';
 import { all, Check, type Finding } from '../../../platform/finding.ts';
-import { LIMITS } from '../../../platform/limits.ts';
 import type { CheckContext } from '../../maintenance/maintenance.ts';
 import { readAccess } from '../grpc/credentials.ts';
 import { isDenied } from '../grpc/failure.ts';
 import { grpcPieces } from '../grpc/messages.ts';
 import { Method } from '../grpc/methods.ts';
 import { encodeCompaction, encodeTxn } from '../grpc/rare-messages.ts';
-import { type AddressFailure, ShardError } from '../../store.ts';
+import type { AddressFailure } from '../../store.ts';
 import { EtcdAdmin, RootNeeded } from './admin.ts';
 import { type EtcdMember, membersOf } from './member.ts';
+import { checkLimits, NEVER } from './check-limits.ts';
 import { checkMember, type CheckedMember, FIXES, GRANT } from './check-member.ts';
 
-/** No store reaches this revision. */
-const NEVER = Number.MAX_SAFE_INTEGER;
 const SEE_LOG = "look for the cause in etcd's log";
 
 export async function checkShard(
@@ -34,7 +32,8 @@ export async function checkShard(
     ),
     ...checked.flatMap((one) => one.findings),
   ];
-  const member = checked.find(({ isServing }) => isServing)?.member;
+  const serving = checked.filter(({ isServing }) => isServing).map((one) => one.member);
+  const [member] = serving;
   if (member === undefined) return findings;
   const run = (id: string, work: (check: Check) => Promise<Finding | Finding[]>): Promise<Finding[]> => {
     const check = new Check(id, name);
@@ -57,48 +56,8 @@ export async function checkShard(
   ]);
   // A proxy may close the connection on a large request, so this check comes last.
   const mayWrite = rest[0].status !== 'fail';
-  const limits = mayWrite ? await run('etcd.limits', (check) => checkLimits(check, checked, probeKey)) : [];
+  const limits = mayWrite ? await run('etcd.limits', () => checkLimits(name, serving, probeKey)) : [];
   return [...findings, ...rest, ...limits];
-}
-
-/** etcd does not report its limits, so each member gets transactions as large as the server's, which never apply. */
-async function checkLimits(check: Check, checked: readonly CheckedMember[], key: string): Promise<Finding> {
-  const { txnOpsMax, commitBytesMax, checkpointChunkBytes, commitPartBytesMin } = LIMITS;
-  const rejecterOf = async (ops: number, bytes: number): Promise<string | undefined> => {
-    // The bytes are in the condition, because those of a put would count against the quota.
-    const compares = [{ key: key.padEnd(bytes, '-'), modRevision: NEVER }];
-    const changes = Array.from({ length: ops }, (_, i) => ({ delete: `${key}${i}` }));
-    for (const { member } of checked.filter(({ isServing }) => isServing)) {
-      try {
-        await member.call(Method.txn, grpcPieces(encodeTxn({ compares, changes })));
-      } catch (error) {
-        if (!(error instanceof ShardError)) throw error;
-        if (error.reason === 'too_large' || error.message.includes('too many operations'))
-          return member.address.label;
-        if (error.reason !== 'full') throw error;
-      }
-    }
-    return undefined;
-  };
-  const size = `${commitBytesMax / 1024} KiB`;
-  const address = await rejecterOf(txnOpsMax, commitBytesMax);
-  if (address === undefined) return check.ok(`accepts ${txnOpsMax} operations and ${size} per transaction`);
-  const fix = "restore the default of etcd's --max-request-bytes, and raise the limit of any proxy";
-  // The server shrinks its commits after a rejection, but not below one chunk of a checkpoint.
-  const leastBytes = checkpointChunkBytes + commitPartBytesMin;
-  const tooSmall = await rejecterOf(1, leastBytes);
-  if (tooSmall !== undefined)
-    return check.fail(`${tooSmall} rejects requests of ${leastBytes / 1024} KiB as too large`, fix);
-  const tooFew = await rejecterOf(txnOpsMax, 0);
-  if (tooFew !== undefined)
-    return check.fail(
-      `${tooFew} rejects transactions of ${txnOpsMax} operations`,
-      `raise etcd's --max-txn-ops to ${txnOpsMax}`,
-    );
-  return check.warn(
-    `${address} rejects requests of ${size} as too large, so some commits fail under load`,
-    fix,
-  );
 }
 
 /** etcd checks permissions first, so requests that can have no effect reveal them. */

@@ -50,6 +50,10 @@ export class EtcdMember {
     return this.login.token();
   }
 
+  close(): void {
+    this.session?.cut('closed');
+  }
+
   /** Returns the member at another address of the same shard. */
   at(address: Address): EtcdMember {
     return new EtcdMember(this.access, address, this.login);
@@ -57,7 +61,7 @@ export class EtcdMember {
 }
 
 /**
- * Resolves the endpoints of a shard. The connections stay open until the command exits.
+ * Resolves the endpoints of a shard. The connections stay open until `close`, or until the command exits.
  *
  * @param failures gets the names that can't be resolved
  */
