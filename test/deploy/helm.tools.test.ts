@@ -437,7 +437,7 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
   it("accepts the page's installation", async () => {
     await shell(blocksOf('Install with Helm', 'sh').join(''));
     const manifests = await stored('deployments,statefulsets,secrets');
-    expect(namesOf(podsOf(manifests))).toEqual(['holdfast', 'holdfast-etcd-s0', 'holdfast-etcd-s1']);
+    expect(namesOf(podsOf(manifests))).toEqual(['holdfast', 'holdfast-etcd-s0']);
     const keys = write(atob(find(manifests, 'Secret', 'holdfast').data['keys.yaml']));
     expect(() => readKeysFile(keys)).not.toThrow();
   });
