@@ -61,11 +61,12 @@ export class Chain {
     const put: Change = { put: this.key, value: this.value, lease: this.lease };
     const result = await this.store.txn({ compares: [{ key: this.key, modRevision: 0 }], changes: [put] });
     this.revision = result.revision;
-    const compactor = new Compactor(this.store, systemClock, {
-      failed: (_task, error) => this.arrivals.failed(error),
-      succeeded: () => undefined,
-    });
-    this.compaction = setInterval(() => void compactor.compact(), LIMITS.compactEveryMs).unref();
+    const compactor = new Compactor(this.store, systemClock);
+    const compact = async (): Promise<void> => {
+      await compactor.compact().catch((error: unknown) => this.arrivals.failed(error));
+      this.compaction?.refresh();
+    };
+    this.compaction = setTimeout(() => void compact(), LIMITS.compactEveryMs).unref();
   }
 
   /** @param tag is passed to `committed` when these ops are on disk */
@@ -80,7 +81,8 @@ export class Chain {
   }
 
   async end(): Promise<void> {
-    clearInterval(this.compaction);
+    clearTimeout(this.compaction);
+    this.compaction = undefined;
     await this.store.txn({ compares: [], changes: [{ delete: PREFIX, upTo: prefixEnd(PREFIX) }] });
     await this.store.revokeLease(this.lease);
     await this.store.close();

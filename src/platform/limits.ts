@@ -417,6 +417,9 @@ export const LIMITS = {
    */
   taskFailuresMin: 3,
   taskFailingMs: 5_000,
+  /** A worker's counters have a fixed size, with space for this many background tasks and their names. */
+  tasksMax: 32,
+  taskNamesBytesMax: 1_024,
   /** Addresses used per etcd host name: enough for seven members with both IPv4 and IPv6. */
   addressesPerNameMax: 16,
   /**

@@ -25,7 +25,6 @@ import { WorkerHost } from './worker-host.ts';
 import { Quotas } from './quotas.ts';
 import { ShardWorker } from './shard-worker.ts';
 import type { WorkerTtls } from './maintenance/worker-ttls.ts';
-import { UsageExchange } from './maintenance/usage-exchange.ts';
 import type { Emit, WorkerDependencies } from './dependencies.ts';
 import { Expiry } from './expiry.ts';
 
@@ -41,7 +40,6 @@ export class WorkerLoop {
   private received = 0;
   /** The next tick is later than LIMITS.workerTickMs, because there was nothing to do. */
   private resting = false;
-  private readonly exchange: UsageExchange;
   private readonly longestHeld = new LongestHeld();
   private alive = true;
   private reportedRejectedAt = 0;
@@ -53,7 +51,6 @@ export class WorkerLoop {
     this.clock = dependencies.clock;
     const expiry = new Expiry(this.clock.now(), () => this.endRest());
     this.host = new WorkerHost({ ...dependencies, emit }, this.shards, expiry);
-    this.exchange = new UsageExchange(this.host);
     for (const store of dependencies.stores) this.createShard(store);
   }
 
@@ -172,8 +169,7 @@ export class WorkerLoop {
     const elsewhere = this.host.quotas?.elsewhere;
     this.host.quotas = quotas.length === 0 ? undefined : new Quotas(quotas, elsewhere);
     this.host.slots.countIn(this.host.quotas?.usage);
-    if (this.host.quotas === undefined) this.exchange.stop();
-    else this.exchange.start();
+    for (const shard of this.shards) shard.quotasChanged();
   }
 
   setSockets({ principals, namespaces }: SocketCounts): void {
@@ -239,7 +235,6 @@ export class WorkerLoop {
   /** Stops at once, as if the process had died. */
   kill(): void {
     this.alive = false;
-    this.exchange.stop();
     this.timer?.cancel();
     for (const shard of this.shards) shard.kill();
   }

@@ -7,13 +7,11 @@ import { type Outage, outageOf } from '../storage/outage.ts';
 import { CommitTooLarge, type ShardError } from '../storage/store.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { WorkerLog } from './channel/messages.ts';
-import { BackgroundTasks } from './maintenance/background-tasks.ts';
 import type { WorkerDependencies } from './dependencies.ts';
 
 export class ShardReport {
   /** True during shutdown. Warnings are then suppressed, because terms are expected to end. */
   stopping = false;
-  readonly tasks: BackgroundTasks;
   private readonly shard: string;
   private readonly index: number;
   private readonly dependencies: WorkerDependencies;
@@ -28,11 +26,6 @@ export class ShardReport {
     this.shard = shard;
     this.index = index;
     this.dependencies = dependencies;
-    this.tasks = new BackgroundTasks({
-      clock: dependencies.clock,
-      log: (...line) => this.log(...line),
-      setFailing: (task, isFailing) => dependencies.counters.setFailing(index, task, isFailing),
-    });
   }
 
   /** Called when the shard has responded to a commit, or to a read of the term key. */
@@ -105,6 +98,10 @@ export class ShardReport {
    */
   leaderSeen(region: number, isAway: boolean): void {
     this.dependencies.counters.setLeader(this.index, region, isAway);
+  }
+
+  setFailing(task: string, isFailing: boolean): void {
+    this.dependencies.counters.setFailing(this.index, task, isFailing);
   }
 
   sizeSeen(size: StoreSize): void {

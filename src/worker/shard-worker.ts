@@ -184,7 +184,7 @@ export class ShardWorker implements ServingShard {
   /** Abandons a lost shard. Afterwards this worker completes no further moves of slots out of it. */
   async giveUp(): Promise<void> {
     this.loseTerm();
-    await this.termLoop.movesIdle();
+    await this.termLoop.tasks.idle('moves');
   }
 
   async settled(): Promise<void> {
@@ -243,6 +243,10 @@ export class ShardWorker implements ServingShard {
 
   suspectsChanged(): void {
     this.termLoop.suspectsChanged();
+  }
+
+  quotasChanged(): void {
+    this.termLoop.tasks.runIfDue('usage_exchange');
   }
 
   commitTermRecord(): void {

@@ -164,11 +164,11 @@ it('claims of slots that keep failing are reported with their cause', async () =
     .mockRejectedValue(new ShardError('rejected', 'too many operations'));
   a.killWithLease();
   await rig.run(LIMITS.taskFailingMs + 1_000);
-  expect(b.counters.isFailing(0, 'takeover')).toBe(true);
+  expect(b.counters.failingTasks(0)).toContain('takeover');
   expect(b.said('log').find(({ fields }) => fields.task === 'takeover')?.fields.error).toBe(
     'too many operations',
   );
   txn.mockRestore();
   await rig.run(SOON_MS);
-  expect(b.counters.isFailing(0, 'takeover')).toBe(false);
+  expect(b.counters.failingTasks(0)).not.toContain('takeover');
 });

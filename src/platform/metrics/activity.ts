@@ -5,7 +5,6 @@
 import { CODES } from '../errors.ts';
 import { Kind, KIND_NAMES } from '../op.ts';
 import {
-  BACKGROUND_TASKS,
   DURATION_BOUNDS_MS,
   histogramSize,
   SPAN_BOUNDS_MS,
@@ -101,7 +100,7 @@ function shardActivityOf(workers: readonly WorkerCounters[], name: string, shard
     waiters: total(workers, (worker) => worker.waiters(shard)),
     commits: bucketsOf(workers, (worker, sum) => worker.addCommitDurations(shard, sum)),
     commitsTooLarge: total(workers, (worker) => worker.commitsTooLarge(shard)),
-    failingTasks: BACKGROUND_TASKS.filter((task) => workers.some((worker) => worker.isFailing(shard, task))),
+    failingTasks: [...new Set(workers.flatMap((worker) => worker.failingTasks(shard)))],
     leaderAway: workers.some((worker) => worker.leader(shard).isAway),
     size: workers.map((worker) => worker.size(shard)).find((size) => size !== undefined),
   };

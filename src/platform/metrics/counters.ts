@@ -8,12 +8,13 @@
  * machines that Node runs on) and exact up to 2^53.
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl
- *                generalPath[reason] shard*
+ *                generalPath[reason] taskNames shard*
  *   shard     := commit durations, commit ops, gauges[10], commits too large, commits resent,
  *                commits abandoned, failing[task], evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
 import { Reason } from './general-path.ts';
+import { LIMITS } from '../limits.ts';
 
 /** Op kinds from op.ts, with spare capacity. */
 const KINDS = 32;
@@ -34,20 +35,6 @@ export const SPAN_BOUNDS_MS: readonly number[] = [
 export const COMMIT_OPS_BOUNDS: readonly number[] = [
   1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000,
 ];
-
-/** Background tasks that a worker runs for a shard. The names are metric label values and must not change. */
-export const BACKGROUND_TASKS = [
-  'compaction',
-  'cleanup',
-  'size_check',
-  'watch',
-  'moves',
-  'ttl_records',
-  'leader_check',
-  'usage_exchange',
-  'takeover',
-] as const;
-export type BackgroundTask = (typeof BACKGROUND_TASKS)[number];
 
 /** How full a shard's store is. `quotaBytes` is 0 if the quota is unknown or unlimited. */
 export interface StoreSize {
@@ -78,7 +65,8 @@ const LOOP_DELAY_AT = MOVE_AT + DURATION_SIZE;
 const DECIDED_AT = LOOP_DELAY_AT + DURATION_SIZE;
 const LONGEST_TTL_AT = DECIDED_AT + 1;
 const GENERAL_PATH_AT = LONGEST_TTL_AT + 1;
-const SHARDS_AT = GENERAL_PATH_AT + Math.max(...Object.values(Reason)) + 1;
+const TASK_NAMES_AT = GENERAL_PATH_AT + Math.max(...Object.values(Reason)) + 1;
+const SHARDS_AT = TASK_NAMES_AT + LIMITS.taskNamesBytesMax / 8;
 
 const COMMIT_OPS_AT = DURATION_SIZE;
 const UP_AT = COMMIT_OPS_AT + histogramSize(COMMIT_OPS_BOUNDS);
@@ -92,7 +80,7 @@ const TOO_LARGE_AT = UP_AT + GAUGES;
 const RESENT_AT = TOO_LARGE_AT + 1;
 const ABANDONED_AT = RESENT_AT + 1;
 const FAILING_AT = ABANDONED_AT + 1;
-const EVICTIONS_AT = FAILING_AT + BACKGROUND_TASKS.length;
+const EVICTIONS_AT = FAILING_AT + LIMITS.tasksMax;
 const EVICTION_ERRORS_AT = EVICTIONS_AT + EVICTION_CAUSES.length;
 const SHARD_SIZE = EVICTION_ERRORS_AT + 1;
 
@@ -103,6 +91,8 @@ const SHARD_SIZE = EVICTION_ERRORS_AT + 1;
 export class WorkerCounters {
   readonly shardNames: readonly string[];
   private readonly cells: Float64Array;
+  /** The names of the background tasks, each followed by a newline. */
+  private readonly taskNames: Buffer;
 
   /** `buffer` holds at least WorkerCounters.bytes(shardNames.length), zeroed. */
   constructor(buffer: SharedArrayBuffer, shardNames: readonly string[]) {
@@ -114,6 +104,7 @@ export class WorkerCounters {
     }
     this.shardNames = shardNames;
     this.cells = new Float64Array(buffer);
+    this.taskNames = Buffer.from(buffer, 8 * TASK_NAMES_AT, LIMITS.taskNamesBytesMax);
   }
 
   /** Bytes of shared memory that the counters of `shards` shards take. */
@@ -234,8 +225,13 @@ export class WorkerCounters {
     this.cells[this.shardAt(shard) + RESENT_AT] += 1;
   }
 
-  setFailing(shard: number, task: BackgroundTask, isFailing: boolean): void {
-    this.cells[this.shardAt(shard) + FAILING_AT + BACKGROUND_TASKS.indexOf(task)] = isFailing ? 1 : 0;
+  /** The first call for a task also publishes its name. */
+  setFailing(shard: number, task: string, isFailing: boolean): void {
+    if (!this.tasks().includes(task)) this.taskNames.write(`${task}\n`, this.taskNames.lastIndexOf('\n') + 1);
+    const index = this.tasks().indexOf(task);
+    if (index < 0 || index >= LIMITS.tasksMax)
+      throw new RangeError(`the counters have no space for the background task ${task}`);
+    this.cells[this.shardAt(shard) + FAILING_AT + index] = isFailing ? 1 : 0;
   }
 
   // ---- read at a scrape
@@ -302,8 +298,13 @@ export class WorkerCounters {
     return this.cells[this.shardAt(shard) + RESENT_AT];
   }
 
-  isFailing(shard: number, task: BackgroundTask): boolean {
-    return this.cells[this.shardAt(shard) + FAILING_AT + BACKGROUND_TASKS.indexOf(task)] === 1;
+  /** The names of the background tasks. All workers have the same ones. */
+  tasks(): string[] {
+    return this.taskNames.toString().split('\n').slice(0, -1);
+  }
+
+  failingTasks(shard: number): string[] {
+    return this.tasks().filter((_, index) => this.cells[this.shardAt(shard) + FAILING_AT + index] === 1);
   }
 
   leader(shard: number): { readonly region: number; readonly isAway: boolean } {

@@ -9,7 +9,6 @@ import { KIND_NAMES } from '../op.ts';
 import type { SecretWatcher } from '../secrets/watcher.ts';
 import { addAuditMetrics, type AuditStage } from './audit.ts';
 import {
-  BACKGROUND_TASKS,
   COMMIT_OPS_BOUNDS,
   DURATION_BOUNDS_MS,
   EVICTION_CAUSES,
@@ -328,9 +327,11 @@ export class Metrics {
       registers: [this.registry],
       collect() {
         this.reset();
-        for (const [number, shard] of shards())
-          for (const task of BACKGROUND_TASKS)
-            this.set({ shard, task }, workers.some((worker) => worker.isFailing(number, task)) ? 1 : 0);
+        for (const [number, shard] of shards()) {
+          const tasks = workers.flatMap((worker) => worker.failingTasks(number));
+          for (const task of workers[0]?.tasks() ?? [])
+            this.set({ shard, task }, tasks.includes(task) ? 1 : 0);
+        }
       },
     });
     void failing;

@@ -14,7 +14,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
 import { CLUSTER_KEY } from '../../storage/slots/records.ts';
-import type { BackgroundTasks } from './background-tasks.ts';
+import { ErrorWithAdvice } from './task-health.ts';
 
 /** A share of the quota, well below the half at which acquires are rejected. */
 const TIGHT_SHARE = 0.25;
@@ -27,50 +27,37 @@ const NOBODY_COMPACTS =
   '--auto-compaction-mode=periodic --auto-compaction-retention=1m, or give the user the role root ' +
   '(docs/operating/etcd.md, "An etcd user of its own")';
 
-type Tasks = Pick<BackgroundTasks, 'failed' | 'succeeded'>;
 type CompactedStore = Pick<ShardStore, 'status' | 'compact' | 'range'>;
 
 export class Compactor {
   private readonly store: CompactedStore;
   private readonly clock: Clock;
-  private readonly tasks: Tasks;
   /** The store's revision at the last call: the next call compacts the history before it. */
   private next = 0;
   private compacted = 0;
   private compactedAt = -Infinity;
   /** The smallest size of the store since the last compaction. */
   private leastBytes = Infinity;
-  private isBusy = false;
   /** Someone else compacts the store if this revision is unreadable historyMsMax later. */
   private probe = { revision: FIRST_REVISION, at: -Infinity };
 
-  constructor(store: CompactedStore, clock: Clock, tasks: Tasks) {
+  constructor(store: CompactedStore, clock: Clock) {
     this.store = store;
     this.clock = clock;
-    this.tasks = tasks;
   }
 
-  /** Deletes the history before the last call, if that is worth it. Never rejects. */
-  async compact(): Promise<void> {
-    // etcd would queue further compactions, each of which reads everything again, and never catch up.
-    if (this.isBusy) return;
-    this.isBusy = true;
-    try {
-      await this.compactIfWorthIt();
-    } catch (error) {
-      this.tasks.failed('compaction', error);
-    }
-    this.isBusy = false;
-  }
-
-  private async compactIfWorthIt(): Promise<void> {
+  /**
+   * Deletes the history before the last call, if that is worth it. Calls must not overlap: etcd would queue
+   * the compactions, each of which reads everything again, and never catch up.
+   */
+  async compact(): Promise<void | 'skipped'> {
     const status = await this.store.status();
     const { revision, bytesInUse } = status;
     this.leastBytes = Math.min(this.leastBytes, bytesInUse);
     const upTo = this.next;
     this.next = revision;
-    if (upTo <= this.compacted) return this.tasks.succeeded('compaction');
-    if (!this.isWorthIt(status)) return;
+    if (upTo <= this.compacted) return;
+    if (!this.isWorthIt(status)) return 'skipped';
     try {
       await this.store.compact(upTo);
     } catch (error) {
@@ -80,7 +67,6 @@ export class Compactor {
     this.compacted = upTo;
     this.compactedAt = this.clock.now();
     this.leastBytes = bytesInUse;
-    this.tasks.succeeded('compaction');
   }
 
   private isWorthIt({ bytesInUse, quotaBytes, noSpace }: ShardStatus): boolean {
@@ -93,12 +79,9 @@ export class Compactor {
   /** The task fails if nobody else compacts the store either. */
   private async checkOthers(revision: number, cause: ShardError): Promise<void> {
     const now = this.clock.now();
-    if (now - this.probe.at >= LIMITS.historyMsMax) {
-      if (await this.isKept(this.probe.revision))
-        return this.tasks.failed('compaction', cause, NOBODY_COMPACTS);
-      this.probe = { revision, at: now };
-    }
-    this.tasks.succeeded('compaction');
+    if (now - this.probe.at < LIMITS.historyMsMax) return;
+    if (await this.isKept(this.probe.revision)) throw new ErrorWithAdvice(NOBODY_COMPACTS, { cause });
+    this.probe = { revision, at: now };
   }
 
   private async isKept(revision: number): Promise<boolean> {

@@ -2,7 +2,6 @@
  * Keeps the leader of a multi-region shard in the region of the slot owners. Every commit goes through
  * the leader, so a leader in another region adds a cross-region round trip to each commit.
  */
-import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
 import type { ShardReport } from '../shard-report.ts';
@@ -12,35 +11,23 @@ export class LeaderRegion {
   private readonly store: Pick<ShardStore, 'leader'>;
   /** The regions of the shard's place. */
   private readonly regions: readonly string[];
-  private readonly report: Pick<ShardReport, 'log' | 'leaderSeen' | 'tasks'>;
-  private checkedAt = -Infinity;
-  private isBusy = false;
+  private readonly report: Pick<ShardReport, 'log' | 'leaderSeen'>;
   private hasWarned = false;
 
   constructor(
     store: Pick<ShardStore, 'leader'>,
     regions: readonly string[],
-    report: Pick<ShardReport, 'log' | 'leaderSeen' | 'tasks'>,
+    report: Pick<ShardReport, 'log' | 'leaderSeen'>,
   ) {
     this.store = store;
     this.regions = regions;
     this.report = report;
   }
 
-  /**
-   * @param owners the region of the slot owners; undefined if there are no owners, or another worker does
-   * this check
-   */
-  async check(owners: string | undefined, now: number): Promise<void> {
+  /** @param owners the region of the slot owners */
+  async check(owners: string): Promise<void> {
     const { leader } = this.store;
     if (leader === undefined) return;
-    if (owners === undefined) {
-      this.report.tasks.clear('leader_check');
-      return this.report.leaderSeen(0, false);
-    }
-    if (this.isBusy || now - this.checkedAt < LIMITS.leaderCheckMs) return;
-    this.checkedAt = now;
-    this.isBusy = true;
     try {
       let regions = await leader.regions();
       if (!regions.includes(owners)) {
@@ -49,12 +36,10 @@ export class LeaderRegion {
       }
       const isThere = regions.includes(owners);
       this.report.leaderSeen(this.regions.indexOf(isThere ? owners : regions[0]) + 1, !isThere);
-      this.report.tasks.succeeded('leader_check');
     } catch (error) {
       this.report.leaderSeen(0, false);
-      this.report.tasks.failed('leader_check', error);
+      throw error;
     }
-    this.isBusy = false;
   }
 
   private async move(owners: string, [from]: readonly string[]): Promise<void> {

@@ -23,7 +23,6 @@ import {
   withoutTtlRecords,
   withTtls,
 } from '../../storage/slots/longest-ttl.ts';
-import type { ShardReport } from '../shard-report.ts';
 import type { WorkerHost } from '../worker-host.ts';
 import type { ServingShard } from '../serving-shard.ts';
 
@@ -34,7 +33,6 @@ export class ShardTtls {
   private readonly store: ShardStore;
   private readonly place: string | undefined;
   private readonly host: WorkerHost;
-  private readonly report: Pick<ShardReport, 'tasks'>;
   private seen: SeenTtlRecord | undefined;
   private readAt = 0;
   /**
@@ -46,13 +44,12 @@ export class ShardTtls {
   /** Terms that have already been checked. */
   private readonly judged = new Set<string>();
   private hasOlder = false;
-  private busy = false;
+  private counts = false;
 
-  constructor({ store, place, report }: ServingShard, host: WorkerHost) {
+  constructor({ store, place }: ServingShard, host: WorkerHost) {
     this.store = store;
     this.place = place;
     this.host = host;
-    this.report = report;
   }
 
   /**
@@ -64,7 +61,10 @@ export class ShardTtls {
     this.countedTo = undefined;
   }
 
-  sawTerms(living: ReadonlyMap<string, TermRecord>): void {
+  /** @param counts whether this is the one worker that adds to `keptMs` */
+  sawTerms(living: ReadonlyMap<string, TermRecord>, counts: boolean): void {
+    this.counts = counts;
+    if (!counts) this.countedTo = undefined;
     if (this.judged.size > TERMS_MAX) this.judged.clear();
     let hasOlder = false;
     for (const [id, record] of living) {
@@ -92,21 +92,16 @@ export class ShardTtls {
     for (const term of owners) this.judged.add(term);
   }
 
-  /** Runs the updates that are due. @param counts whether this is the one worker that adds to `keptMs` */
-  async keep(counts: boolean): Promise<void> {
-    if (!counts) this.countedTo = undefined;
-    if (this.busy) return;
-    this.busy = true;
+  /** Runs the updates that are due. */
+  async keep(): Promise<void> {
     try {
       if (this.host.ttls.foundAt > this.clearedAt) await this.clear();
       await this.share();
-      if (counts) await this.count();
-      this.report.tasks.succeeded('ttl_records');
+      if (this.counts) await this.count();
     } catch (error) {
       this.begin();
-      this.report.tasks.failed('ttl_records', error);
+      throw error;
     }
-    this.busy = false;
   }
 
   private found(): void {

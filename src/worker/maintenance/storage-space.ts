@@ -18,8 +18,6 @@ export class StorageSpace {
   state: 'enough' | 'low' | 'full' = 'enough';
   /** This worker's share of the bytes that may be in use before acquires are rejected. */
   shareBytes = Infinity;
-  /** The result of the last check. */
-  status: ShardStatus | undefined;
   private readonly store: ShardStore;
   private readonly report: Pick<ShardReport, 'log'> | undefined;
   private readonly loggedWarnings = new Set<string>();
@@ -36,9 +34,8 @@ export class StorageSpace {
   }
 
   /** Reads the status of the store. @param workers how many workers share the store */
-  async check(workers: number): Promise<void> {
+  async check(workers: number): Promise<ShardStatus> {
     const status = await this.store.status();
-    this.status = status;
     const { quotaBytes, bytesInUse, noSpace } = status;
     this.shareBytes = quotaBytes > 0 ? quotaBytes / 2 / workers : Infinity;
     this.warnOnce(this.store.engine.quotaWarning?.(status, workers));
@@ -47,6 +44,7 @@ export class StorageSpace {
     if (noSpace) this.enter('full');
     else if (quotaBytes > 0 && bytesInUse > quotaBytes / 2) this.enter('low', usage);
     else this.enter('enough', usage);
+    return status;
   }
 
   private enter(state: StorageSpace['state'], usage?: string): void {

@@ -1,70 +1,40 @@
 /**
  * Publishes the quota usage of principals and namespaces in this worker's slots, and reads the usage that
  * all other workers have published. Each worker has one key, bound to the lease of its term.
- *
- *   write own counts, if they changed ─► read those of others ─► pause ─┐
- *     ▲                                                                 │
- *     └──────────────── every LIMITS.usageEveryMs ──────────────────────┘
  */
 import { Buffer } from 'node:buffer';
-import { sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { emptyReport, type Scope, SCOPES, type UsageReport } from '../../lock/table/usage.ts';
 import { type Counts, SOCKETS } from '../../lock/table/usage-table.ts';
 import { eachEntry } from '../../storage/store.ts';
 import { USAGE_PREFIX, usageKey } from '../../storage/slots/records.ts';
-import type { BackgroundTasks } from './background-tasks.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
 
 type UsageRecord = Readonly<Record<Scope, readonly (readonly [string, Counts])[]>>;
 
 export class UsageExchange {
+  private readonly shard: ServingShard;
   private readonly host: WorkerHost;
   private lastWritten = '';
-  private isRunning = false;
 
-  constructor(host: WorkerHost) {
+  constructor(shard: ServingShard, host: WorkerHost) {
+    this.shard = shard;
     this.host = host;
   }
 
-  start(): void {
-    if (this.isRunning) return;
-    this.isRunning = true;
-    void this.run();
+  /** Workers exchange their usage through the first shard on which they have a term. */
+  get isActive(): boolean {
+    const { quotas, shards } = this.host;
+    return quotas !== undefined && shards.find(({ currentTerm }) => currentTerm !== undefined) === this.shard;
   }
 
-  stop(): void {
-    this.isRunning = false;
-  }
-
-  private get shard(): ServingShard | undefined {
-    return this.host.shards.find(({ currentTerm }) => currentTerm !== undefined);
-  }
-
-  private async run(): Promise<void> {
-    let tasks: BackgroundTasks | undefined;
-    while (this.isRunning) {
-      const current = this.shard?.report.tasks;
-      if (current !== tasks) tasks?.clear('usage_exchange');
-      tasks = current;
-      try {
-        await this.exchange();
-        tasks?.succeeded('usage_exchange');
-      } catch (error) {
-        // The last known usage of the other workers stays in effect.
-        tasks?.failed('usage_exchange', error);
-        this.lastWritten = '';
-      }
-      await sleep(this.host.clock, LIMITS.usageEveryMs);
-    }
-  }
-
-  private async exchange(): Promise<void> {
-    const { quotas } = this.host;
+  /** If this fails, the last known usage of the other workers stays in effect. */
+  async exchange(): Promise<void> {
     const { shard } = this;
-    const term = shard?.currentTerm;
-    if (quotas === undefined || shard === undefined || term === undefined) return;
+    const { quotas } = this.host;
+    const term = shard.currentTerm;
+    if (quotas === undefined || term === undefined) return;
     const key = usageKey(this.host.process.id, this.host.worker);
     const value = JSON.stringify({
       principals: largest(quotas.usage.principals.report()),
@@ -72,6 +42,8 @@ export class UsageExchange {
     } satisfies UsageRecord);
     const written = term.id + value;
     if (written !== this.lastWritten) {
+      // A write that fails may still have replaced the record.
+      this.lastWritten = '';
       const change = { put: key, value: Buffer.from(value) };
       await shard.store.txn({
         compares: [],

@@ -9,7 +9,7 @@
  *     │                      a slot was handed to this term ────────────────────┤
  *     └── the term is over: its key is gone, as a read or a commit showed ─────┘
  */
-import { type Clock, sleep } from '../../platform/clock.ts';
+import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { EMPTY } from '../../storage/slots/halt.ts';
@@ -21,15 +21,12 @@ import {
   type TermRecord,
   type TermState,
 } from '../../storage/slots/records.ts';
-import { Janitor } from '../maintenance/janitor.ts';
-import { LeaderRegion, regionOfOwners } from '../maintenance/leader-region.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
-import type { StorageSpace } from '../maintenance/storage-space.ts';
+import { StorageSpace } from '../maintenance/storage-space.ts';
 import { ShardTtls } from '../maintenance/shard-ttls.ts';
 import { endAbandonedTerms } from './abandoned-terms.ts';
 import { EvictionDefence } from './eviction-defence.ts';
 import { Evictor } from '../takeover/evictor.ts';
-import { MoveFinisher } from '../handover/move-finisher.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import { Queries } from './queries.ts';
 import { SlotClaimer } from '../takeover/slot-claimer.ts';
@@ -39,6 +36,9 @@ import { readTerms } from '../takeover/takeover.ts';
 import { Term } from './term.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
+import { BACKGROUND_TASKS } from '../maintenance/background-tasks.ts';
+import { Scheduler } from '../maintenance/scheduler.ts';
+import { TaskHealth } from '../maintenance/task-health.ts';
 
 /**
  * How long a worker waits for the other workers of its process, so that all get their share from the
@@ -46,21 +46,21 @@ import type { WorkerHost } from '../worker-host.ts';
  */
 const WORKERS_MS = 1_000;
 const WORKERS_POLL_MS = 20;
-const REST_POLL_MS = 5;
+const TAKEOVER_EFFECT = 'slots are not claimed or loaded, so their locks are unavailable';
 
 export class TermLoop {
+  readonly space: StorageSpace;
+  readonly tasks: Scheduler;
   private readonly shard: ServingShard;
   private readonly host: WorkerHost;
   private readonly store: ShardStore;
   private readonly clock: Clock;
-  private readonly janitor: Janitor;
-  private readonly leaderRegion: LeaderRegion;
   private readonly view: SlotView;
   private readonly olderCopy: OlderCopyDetector;
   private readonly ttls: ShardTtls;
   private readonly planner: SlotPlanner;
   private readonly claimer: SlotClaimer;
-  private readonly finisher: MoveFinisher;
+  private readonly takeover: TaskHealth;
   private readonly queries: Queries;
   private readonly evictor: Evictor;
   private readonly defence: EvictionDefence;
@@ -82,8 +82,7 @@ export class TermLoop {
   private haltReported: 'no' | 'halted' | 'accepted' = 'no';
   /** When the terms were last read. */
   private readAt = -Infinity;
-  private tidying = false;
-  private finishing = false;
+  private isOldest = false;
   private ended: Promise<void> | undefined;
 
   constructor(shard: ServingShard, host: WorkerHost) {
@@ -91,8 +90,7 @@ export class TermLoop {
     this.host = host;
     this.store = shard.store;
     this.clock = host.clock;
-    this.janitor = new Janitor(shard.store, host.clock, shard.report, shard.publisher !== undefined);
-    this.leaderRegion = new LeaderRegion(shard.store, shard.regions, shard.report);
+    this.space = new StorageSpace(shard.store, shard.publisher === undefined ? undefined : shard.report);
     this.view = new SlotView(shard.store, host.clock, {
       ownersChanged: (slots) => this.ownersChanged(slots),
       keyWritten: (key, value) => this.keyWritten(key, value),
@@ -101,14 +99,15 @@ export class TermLoop {
     this.ttls = new ShardTtls(shard, host);
     this.planner = new SlotPlanner(shard, host.process.id, this.view);
     this.claimer = new SlotClaimer(shard, host, this.view);
-    this.finisher = new MoveFinisher(shard.store, this.view, host);
     this.queries = new Queries(shard, host);
     this.evictor = new Evictor(shard, host);
     this.defence = new EvictionDefence(shard, host);
-  }
-
-  get space(): StorageSpace {
-    return this.janitor.space;
+    const { view, space, ttls } = this;
+    const tasks = BACKGROUND_TASKS.map((create) =>
+      create({ shard, host, view, space, ttls, isOldest: () => this.isOldest }),
+    );
+    this.tasks = new Scheduler(tasks, host.clock, shard.report);
+    this.takeover = new TaskHealth('takeover', TAKEOVER_EFFECT, host.clock, shard.report);
   }
 
   /** The living terms as of the last read. */
@@ -134,6 +133,7 @@ export class TermLoop {
 
   kill(): void {
     this.stopped = true;
+    this.tasks.stop();
     this.claimer.stop();
     this.evictor.stop();
     this.view.close();
@@ -173,11 +173,6 @@ export class TermLoop {
     if (this.shard.currentTerm === undefined) return true;
     // A list of terms from before the state change may lack a process that has just started.
     return this.readAt >= this.stateSetAt && this.planner.isHandedOver(this.living);
-  }
-
-  /** Resolves once this worker is not in the middle of finishing moves out of the shard. */
-  async movesIdle(): Promise<void> {
-    while (this.finishing) await sleep(this.clock, REST_POLL_MS);
   }
 
   /** Ends the term, so that another process can take over at once. */
@@ -226,7 +221,6 @@ export class TermLoop {
   }
 
   private async claim(term: Term): Promise<void> {
-    const { tasks } = this.shard.report;
     try {
       const error = await this.claimer.claim(
         term,
@@ -234,10 +228,10 @@ export class TermLoop {
         this.planner.successors,
         this.areWorkersMissing(),
       );
-      if (error === undefined) tasks.succeeded('takeover');
-      else tasks.failed('takeover', error);
+      if (error === undefined) this.takeover.succeeded();
+      else this.takeover.failed(error);
     } catch (error) {
-      tasks.failed('takeover', error);
+      this.takeover.failed(error);
       throw error;
     }
   }
@@ -312,8 +306,9 @@ export class TermLoop {
     this.olderCopy.recordOwnTerm(term);
     const { living, revision, committed } = await readTerms(this.store);
     this.living = living;
+    this.isOldest = oldestOf(living) === term.id;
     this.olderCopy.check(revision, living);
-    this.ttls.sawTerms(living);
+    this.ttls.sawTerms(living, this.isOldest);
     this.readAt = now;
     this.shard.report.readSucceeded();
     this.shard.report.countClaims(this.shard.ownedSlots.values());
@@ -326,20 +321,12 @@ export class TermLoop {
     if (!this.store.engine.isShared && (await this.endAbandoned(living, term))) return this.wake();
     if (this.shard.currentTerm !== term || this.stopped) return;
     this.shard.publisher?.publishTerms(living);
-    if (this.shard.publisher !== undefined)
-      void this.olderCopy.remember(committed, oldestOf(living) === term.id);
+    if (this.shard.publisher !== undefined) void this.olderCopy.remember(committed, this.isOldest);
     if (this.view.isStale) await this.view.read();
     this.applyState();
     this.plan(term, now);
     this.claimer.prepare(term, living);
-    void this.tidy(term);
-    void this.ttls.keep(oldestOf(living) === term.id);
-    if (this.shard.regions.length > 1) {
-      const isOldest = oldestOf(living) === term.id;
-      const owners = isOldest ? regionOfOwners(this.view.records.values(), living) : undefined;
-      void this.leaderRegion.check(owners, now);
-    }
-    void this.finishMoves(term);
+    this.tasks.runDue();
   }
 
   /** Ends the abandoned terms among `living`. Returns true if there were any. */
@@ -398,23 +385,6 @@ export class TermLoop {
     for (const { process, lane: worker } of this.living.values())
       if (process === this.host.process.id) workers.add(worker);
     return workers.size < this.host.dependencies.workers;
-  }
-
-  /** Runs the janitor. The worker with the oldest term does the tasks that are needed only once per shard. */
-  private async tidy(term: Term): Promise<void> {
-    if (this.tidying) return;
-    this.tidying = true;
-    const isOldest = oldestOf(this.living) === term.id;
-    await this.janitor.tidy(this.living.size, isOldest, this.shard.inheritedLeft === 0);
-    if (this.space.status !== undefined) this.shard.report.sizeSeen(this.space.status);
-    this.tidying = false;
-  }
-
-  private async finishMoves(term: Term): Promise<void> {
-    if (this.finishing) return;
-    this.finishing = true;
-    await this.shard.report.tasks.run('moves', () => this.finisher.finish(oldestOf(this.living) === term.id));
-    this.finishing = false;
   }
 
   private async deleteTerm(term: Term): Promise<void> {

@@ -199,8 +199,10 @@ describe('Metrics', () => {
   });
 
   it('labels with ops, codes, causes, reasons, shards, tasks and threads only', async () => {
+    const worker = writer();
+    worker.setFailing(0, 'compaction', false);
     const metrics = new Metrics({
-      writers: [writer()],
+      writers: [worker],
       shardNames: SHARDS,
       slots: 4_096,
       regionsOf: () => ['us', 'eu'],

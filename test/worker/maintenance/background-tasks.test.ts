@@ -1,58 +1,57 @@
+import { readFileSync } from 'node:fs';
 import { expect, it, vi } from 'vitest';
-import { systemClock } from '../../../src/platform/clock.ts';
-import { BackgroundTasks } from '../../../src/worker/maintenance/background-tasks.ts';
-import { Janitor } from '../../../src/worker/maintenance/janitor.ts';
+import type { Quota } from '../../../src/platform/config/access/allowances.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { ShardError, type ShardStore } from '../../../src/storage/store.ts';
+import { WorkerCounters } from '../../../src/platform/metrics/counters.ts';
+import { JOURNAL_PREFIX, USAGE_PREFIX } from '../../../src/storage/slots/records.ts';
+import { ShardError } from '../../../src/storage/store.ts';
+import { alone } from '../attached-clients-rig.ts';
+import { WorkerRig } from '../rig.ts';
 
-function observed() {
-  const time = { now: 0 };
-  const clock = { ...systemClock, now: () => time.now };
-  const lines: string[] = [];
-  const failing = new Set<string>();
-  const tasks = new BackgroundTasks({
-    clock,
-    log: (level, _message, error, { task }) => lines.push(`${level} ${task} ${String(error)}`),
-    setFailing: (task, isFailing) => void (isFailing ? failing.add(task) : failing.delete(task)),
-  });
-  return { time, clock, lines, failing, tasks };
-}
+const QUOTA: Quota = { scope: 'principals', name: '*', locks: 1, waiters: 1, sessions: 1, sockets: 1 };
 
-it('does not report failures that are few, brief or interrupted by a success', () => {
-  const { time, lines, failing, tasks } = observed();
-  for (let i = 0; i < 20; i++) tasks.failed('watch', 'brief');
-  for (let round = 0; round < 3; round++) {
-    for (let i = 1; i < LIMITS.taskFailuresMin; i++) {
-      time.now += LIMITS.taskFailingMs;
-      tasks.failed('cleanup', 'few');
-    }
-    tasks.succeeded('cleanup');
-  }
-  expect([lines, [...failing]]).toEqual([[], []]);
+it('exchanges usage in one loop after quotas were removed and added during one sleep', async () => {
+  const { rig, a } = await alone();
+  const range = vi.spyOn(a.connection, 'range');
+  const exchangesIn = async (intervals: number): Promise<number> => {
+    range.mockClear();
+    await rig.run(intervals * LIMITS.usageEveryMs);
+    return range.mock.calls.filter(([from]) => from === USAGE_PREFIX).length;
+  };
+  a.worker.setQuotas([QUOTA]);
+  expect(await exchangesIn(0.5)).toBe(1);
+  a.worker.setQuotas([]);
+  a.worker.setQuotas([QUOTA]);
+  expect(await exchangesIn(4.75)).toBe(4);
+  a.worker.setQuotas([]);
+  expect(await exchangesIn(5)).toBe(0);
+  rig.check();
 });
 
-it('reports a task that keeps failing once a minute, and when it works again', () => {
-  const { time, lines, failing, tasks } = observed();
-  for (; time.now <= LIMITS.taskFailingMs + LIMITS.outageLogIntervalMs; time.now += 1_000)
-    tasks.failed('moves', 'why');
-  expect([...failing]).toEqual(['moves']);
-  tasks.succeeded('moves');
-  expect(lines).toEqual(['warn moves why', 'warn moves why', 'info moves undefined']);
-  expect([...failing]).toEqual([]);
-});
-
-it('each janitor task fails independently, and only while this worker is responsible for it', async () => {
-  const { time, clock, failing, tasks } = observed();
+it('each task fails independently, and only in the worker that is responsible for it', async () => {
+  const { rig, a } = await alone();
+  const b = rig.start('b');
   const error = new ShardError('unknown', 'broken');
-  const fail = () => Promise.reject(error);
-  const store = { status: fail, range: fail, watchFailure: error } as unknown as ShardStore;
-  const janitor = new Janitor(store, clock, { log: vi.fn(), tasks }, true);
-  time.now = LIMITS.sweepEveryMs;
-  for (let i = 0; i < LIMITS.taskFailuresMin; i++) {
-    time.now += LIMITS.statusEveryMs + 1;
-    await janitor.tidy(1, true, true);
+  for (const { connection } of [a, b]) {
+    const range = connection.range.bind(connection);
+    connection.range = (from, ...rest) =>
+      from === JOURNAL_PREFIX ? Promise.reject(error) : range(from, ...rest);
+    Object.assign(connection, { status: () => Promise.reject(error), watchFailure: error });
   }
-  expect([...failing].sort()).toEqual(['cleanup', 'compaction', 'size_check', 'watch']);
-  await janitor.tidy(1, false, true);
-  expect([...failing].sort()).toEqual(['size_check', 'watch']);
+  await rig.run(LIMITS.sweepEveryMs + LIMITS.taskFailuresMin * LIMITS.statusEveryMs);
+  expect([a, b].map(({ counters }) => counters.failingTasks(0)).sort()).toEqual([
+    ['compaction', 'cleanup', 'size_check', 'watch'],
+    ['size_check', 'watch'],
+  ]);
+  rig.check();
+});
+
+it('publishes exactly the documented task names to the main thread', async () => {
+  const rig = await WorkerRig.begin();
+  const counters = new WorkerCounters(rig.start('a').counterBytes, ['s0']);
+  const page = readFileSync(new URL('../../../docs/operating/alerts.md', import.meta.url), 'utf8');
+  const section = page.split('### ').find((text) => text.startsWith('HoldfastBackgroundTaskFailing'))!;
+  const documented = Array.from(section.matchAll(/^[|-] `(?!task`)(\w+)`/gm), ([, name]) => name);
+  expect(counters.tasks().sort()).toEqual(documented.sort());
+  expect(() => counters.setFailing(0, 'x'.repeat(LIMITS.taskNamesBytesMax), true)).toThrow('no space');
 });

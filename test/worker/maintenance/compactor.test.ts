@@ -10,9 +10,8 @@ async function compacted() {
   const compact = vi.fn(async (_revision: number) => {});
   const store = { compact, range: vi.fn(), status: async () => ({ ...status, revision: ++status.revision }) };
   let now = 0;
-  const tasks = { failed: vi.fn(), succeeded: vi.fn() };
-  const compactor = new Compactor(store, { ...systemClock, now: () => now }, tasks);
-  const look = (afterMs: number = LIMITS.compactEveryMs): Promise<void> => {
+  const compactor = new Compactor(store, { ...systemClock, now: () => now });
+  const look = (afterMs: number = LIMITS.compactEveryMs) => {
     now += afterMs;
     return compactor.compact();
   };
@@ -20,8 +19,7 @@ async function compacted() {
   await look();
   expect(compact).toHaveBeenCalledExactlyOnceWith(1);
   compact.mockClear();
-  tasks.succeeded.mockClear();
-  return { status, compact, look, tasks, range: store.range };
+  return { status, compact, look, range: store.range };
 }
 
 it('compacts when the store has grown by half, and keeps the history since its last check', async () => {
@@ -35,7 +33,7 @@ it('compacts when the store has grown by half, and keeps the history since its l
 
 it('compacts a store that does not grow after a while', async () => {
   const { compact, look } = await compacted();
-  await look(LIMITS.compactAfterMsMax - 1);
+  expect(await look(LIMITS.compactAfterMsMax - 1)).toBe('skipped');
   expect(compact).not.toHaveBeenCalled();
   await look(1);
   expect(compact).toHaveBeenCalledOnce();
@@ -52,38 +50,20 @@ it.each([{ quotaBytes: 400 }, { quotaBytes: 0 }, { noSpace: true }])(
   },
 );
 
-it('begins no compaction before the last one has ended, or failed', async () => {
+it('reports a failed compaction with its own cause', async () => {
   const { compact, look } = await compacted();
-  let fail!: (error: Error) => void;
-  compact.mockReturnValueOnce(new Promise((_, reject) => (fail = reject)));
-  const slow = look(LIMITS.compactAfterMsMax);
-  await look(LIMITS.compactAfterMsMax);
-  expect(compact).toHaveBeenCalledOnce();
-  fail(new Error('no answer'));
-  await slow;
+  const error = new ShardError('unknown', 'no answer');
+  compact.mockRejectedValueOnce(error);
+  await expect(look(LIMITS.compactAfterMsMax)).rejects.toBe(error);
   await look();
   expect(compact).toHaveBeenCalledTimes(2);
 });
 
-it('reports a failed compaction with its own cause', async () => {
-  const { compact, look, tasks } = await compacted();
-  const error = new ShardError('unknown', 'no answer');
-  compact.mockRejectedValueOnce(error);
-  await look(LIMITS.compactAfterMsMax);
-  expect(tasks.failed).toHaveBeenCalledExactlyOnceWith('compaction', error);
-  expect(tasks.succeeded).not.toHaveBeenCalled();
-  await look();
-  expect(tasks.succeeded).toHaveBeenCalledOnce();
-});
-
 it('without permission, fails only if nothing else compacts the store', async () => {
-  const { compact, look, tasks, range } = await compacted();
+  const { compact, look, range } = await compacted();
   compact.mockRejectedValue(new ShardError('rejected', 'permission denied', { reason: 'not_allowed' }));
   range.mockRejectedValueOnce(new ShardError('rejected', 'required revision has been compacted'));
   await look(LIMITS.compactAfterMsMax);
   await look(LIMITS.historyMsMax - 1);
-  expect(tasks.failed).not.toHaveBeenCalled();
-  await look(1);
-  const advice = expect.stringContaining('--auto-compaction-mode');
-  expect(tasks.failed).toHaveBeenCalledExactlyOnceWith('compaction', expect.anything(), advice);
+  await expect(look(1)).rejects.toThrow('--auto-compaction-mode');
 });

@@ -1,7 +1,5 @@
 import { expect, it } from 'vitest';
-import { BackgroundTasks } from '../../../src/worker/maintenance/background-tasks.ts';
 import { LeaderRegion, regionOfOwners } from '../../../src/worker/maintenance/leader-region.ts';
-import { LIMITS } from '../../../src/platform/limits.ts';
 import { NEW_SLOT } from '../../../src/storage/slots/records.ts';
 
 it('moves the leader to the region of the owners, and reports its region if that fails', async () => {
@@ -19,14 +17,13 @@ it('moves the leader to the region of the owners, and reports its region if that
   const place = new LeaderRegion({ leader }, ['us', 'eu'], {
     leaderSeen: (...what) => void seen.push(what),
     log: (level) => void levels.push(level),
-    tasks: new BackgroundTasks({ clock: { now: () => 0 }, log: () => {}, setFailing: () => {} }),
   });
-  await place.check('us', 0);
-  await place.check('us', LIMITS.leaderCheckMs - 1);
-  await place.check('us', LIMITS.leaderCheckMs);
+  await place.check('us');
+  await place.check('us');
   rejects = false;
-  await place.check('us', 2 * LIMITS.leaderCheckMs);
-  await place.check(undefined, 2 * LIMITS.leaderCheckMs + 1);
+  await place.check('us');
+  leader.regions = () => Promise.reject(new Error('no response'));
+  await expect(place.check('us')).rejects.toThrow('no response');
   expect(seen).toEqual([
     [2, true],
     [2, true],
