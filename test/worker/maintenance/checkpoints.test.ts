@@ -107,12 +107,14 @@ it('deletes all unneeded entries at once when space is low, even without a new e
 
 it.each([
   ['a small state keeps about one cycle of journal', 100, 1],
-  ['a state that is larger than the journal gets no checkpoints', 64 * 1024, 0],
+  ['a state that is larger than the journal gets no checkpoints', 128 * 1024, 0],
 ])('%s', (_, checkpointBytes, checkpointsPerCycle) => {
   const commits = new Commits();
   for (const owned of commits.slots) commits.checkpoints.add(Object.assign(owned, { checkpointBytes }), 0);
-  const cycle = LIMITS.checkpointCycleMs / 5;
-  commits.run(4 * cycle, commits.slots, 5);
+  const cycle = LIMITS.checkpointCycleMs / 2;
+  commits.run(LIMITS.journalReplayBytes / ENTRY_BYTES - 1, commits.slots, 2);
+  expect(commits.records).toBe(0);
+  commits.run(4 * cycle, commits.slots, 2);
   expect(commits.records / SLOTS / 4).toBeCloseTo(checkpointsPerCycle, 1);
   expect(commits.most.records).toBeLessThanOrEqual(LIMITS.pacedCheckpointsMax);
   expect(commits.most.journal < 1.6 * cycle).toBe(checkpointsPerCycle > 0);
