@@ -1,12 +1,13 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { problem } from '../../src/protocol/openapi/schemas.ts';
 import { raw, type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
+import { until } from '../patience.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 const JSON_TYPE = { 'content-type': 'application/json' };
@@ -103,9 +104,9 @@ test('a request to a stuck worker ends as outcome_unknown, with the token', asyn
 test('a busy binary socket whose worker is fine is left alone', async () => {
   rig = await startRig({ requestTimeoutMs: 100 });
   const binary = await open('holdfast.v1.bin');
-  const until = performance.now() + 2_500;
+  const end = performance.now() + 2_500;
   let id = 0;
-  while (performance.now() < until) {
+  while (performance.now() < end) {
     binary.ws.send(frameOf({ kind: Kind.get, id: id++, name: 'a' }));
     await sleep(5);
   }
@@ -168,7 +169,7 @@ test('shutdown: new work is rejected, requests in flight complete, sockets get 1
   json.ws.send('{"id":1,"op":"acquire","name":"b"}');
   binary.ws.send(frameOf({ id: 2, name: 'c' }));
   const keptAlive = raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n', 100);
-  await expect.poll(() => rig.front.connections.open).toBe(3);
+  await until(() => expect(rig.front.connections.open).toBe(3));
   rig.front.rejectClients();
   const drained = rig.front.core.drain(2_000);
   json.ws.send('{"id":7,"op":"get","name":"b"}');
@@ -206,9 +207,9 @@ test('shutdown: waits and watches end with an error and do not delay it', async 
   json.ws.send('[{"id":1,"op":"acquire","name":"a","waitMs":60000},{"id":2,"op":"watch","name":"a"}]');
   binary.ws.send(frameOf({ id: 3, name: 'a', waitMs: 60_000 }, { kind: Kind.watch, id: 4, name: 'a' }));
   await binaryResponses(binary, 2);
-  await json.until(() => json.frames.length > 1);
-  await expect.poll(() => rig.worker.queues.waiters).toHaveLength(3);
-  await expect.poll(() => rig.worker.queues.watchers).toHaveLength(2);
+  await until(() => json.frames.length > 1);
+  await until(() => expect(rig.worker.waiters).toHaveLength(3));
+  await until(() => expect(rig.worker.watchers).toBe(2));
   json.frames.length = 0;
   rig.front.rejectClients();
   expect((await http).status).toBe(503);
@@ -227,7 +228,7 @@ test('shutdown: waits and watches end with an error and do not delay it', async 
   ]);
   expect(rig.front.connections.open).toBe(0);
   await rig.front.core.drain(5_000);
-  await expect.poll(() => rig.worker.queues).toMatchObject({ waiters: [], watchers: [] });
+  await until(() => expect(rig.worker.waiters.length + rig.worker.watchers).toBe(0));
 });
 
 test('shutdown: locks can be renewed and released until the slots are handed over', async () => {
@@ -276,7 +277,7 @@ test('shutdown: a slow request keeps its socket open only briefly', async () => 
   rig.worker.silent = true;
   const json = await open('holdfast.v1.json');
   json.ws.send(`{"id":1,"op":"acquire","name":"b","lockToken":"${TOKEN}"}`);
-  await expect.poll(() => rig.front.connections.open).toBe(1);
+  await until(() => expect(rig.front.connections.open).toBe(1));
   await rig.front.core.drain(20_000);
   expect((await jsonResponses(json, 1))[0]).toMatchObject({
     id: 1,
@@ -292,7 +293,7 @@ test('shutdown does not wait forever', async () => {
   const json = await open('holdfast.v1.json');
   json.ws.send('{"id":1,"op":"get","name":"b"}');
   const http = acquire('a');
-  await vi.waitFor(() => expect(rig.front.connections.open).toBe(2));
+  await until(() => expect(rig.front.connections.open).toBe(2));
   await rig.front.core.drain(200);
   expect(rig.front.connections.open).toBeGreaterThan(0);
   await rig.front.close();

@@ -6,17 +6,16 @@ import { raw, type Rig, startRig } from './rig/rig.ts';
 import { Client } from './rig/sockets.ts';
 import { until } from '../patience.ts';
 
-const SOON = { interval: 5 };
 let rig: Rig;
 
 beforeAll(async () => {
   rig = await startRig({ requestTimeoutMs: 300 });
 });
 
-afterEach(() => {
+afterEach(async () => {
   rig.worker.onOp = () => {};
-  rig.worker.claims.clear();
   expectQuiet(rig);
+  await rig.worker.reset();
 });
 
 afterAll(() => rig.stop());
@@ -31,11 +30,11 @@ async function asking(request: string): Promise<Socket> {
   rig.worker.silent = true;
   const { open } = rig.front.connections;
   const socket = connect(rig.port, '127.0.0.1', () => socket.write(request));
-  await until(() => expect(rig.front.connections.open).toBeGreaterThan(open), SOON);
+  await until(() => expect(rig.front.connections.open).toBeGreaterThan(open));
   return socket;
 }
 
-const settled = (): Promise<void> => until(() => expect(rig.front.connections.open).toBe(0), SOON);
+const settled = (): Promise<void> => until(() => expect(rig.front.connections.open).toBe(0));
 
 const names = ['a', 'b'].map((name) => ({ op: 'acquire', name }));
 
@@ -51,7 +50,7 @@ test.each([
   // The front notices the disconnect before the worker responds.
   await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
   rig.worker.speak();
-  await until(() => expect(rig.worker.ops).toBeGreaterThan(before + 1), SOON);
+  await until(() => expect(rig.worker.ops).toBeGreaterThan(before + 1));
   await settled();
   expect(rig.worker.claims.size).toBe(0);
 });
@@ -66,7 +65,7 @@ test.each([
   socket.destroy();
   await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
   rig.worker.speak();
-  await until(() => expect(rig.worker.claims.size).toBe(1), SOON);
+  await until(() => expect(rig.worker.claims.size).toBe(1));
   await settled();
   expect((await raw(rig.port, text)).text).toMatch(/HTTP\/1.1 200|"status":200/);
 });
@@ -85,14 +84,11 @@ test('of a WebSocket that closes with open requests are released, unless the cli
   rig.worker.silent = true;
   const requests = [{ name: 'made' }, { name: 'own', lockToken: TOKEN }];
   client.ws.send(JSON.stringify(requests.map((request, id) => ({ id, op: 'acquire', ...request }))));
-  await until(() => expect(rig.front.connections.open).toBe(2), SOON);
+  await until(() => expect(rig.front.connections.open).toBe(2));
   client.ws.terminate();
-  await until(() => expect(rig.front.sockets).toBe(0), SOON);
+  await until(() => expect(rig.front.sockets).toBe(0));
   rig.worker.speak();
-  await until(
-    () => expect([...rig.worker.claims.keys()]).toEqual([Buffer.from('own').toString('hex')]),
-    SOON,
-  );
+  await until(() => expect([...rig.worker.claims.keys()]).toEqual(['own']));
   await settled();
 });
 
@@ -108,11 +104,11 @@ test('a worker that responds long after the timeout', async () => {
   const socket = await asking(post(fresh(), {}));
   socket.destroy();
   // The front gives up with outcome_unknown, which no client receives.
-  await until(() => expect(rig.front.connections.size).toBe(2), SOON);
+  await until(() => expect(rig.front.connections.size).toBe(2));
   rig.worker.speak();
-  await until(() => expect(rig.worker.ops).toBeGreaterThan(1), SOON);
+  await until(() => expect(rig.worker.ops).toBeGreaterThan(1));
   await settled();
-  await until(() => expect(rig.worker.claims.size).toBe(0), SOON);
+  await until(() => expect(rig.worker.claims.size).toBe(0));
 });
 
 test('an outcome that is unknown after a lost link is reported with the token', async () => {

@@ -4,9 +4,10 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { call, expectProblem, TOKEN, withToken } from './rig/calls.ts';
-import { give, introduce, raw, type Rig, type RigOptions, slotsOf, startRig } from './rig/rig.ts';
+import { give, introduce, raw, type Rig, type RigOptions, SLOTS, slotsOf, startRig } from './rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
 import { until } from '../patience.ts';
+import { setLimits } from '../worker/rig.ts';
 
 const rigs: Rig[] = [];
 const clients: Client[] = [];
@@ -26,15 +27,19 @@ afterEach(async () => {
 });
 
 /** Starts `count` processes; the last one owns all slots. */
-async function start(count: number, options: RigOptions = {}): Promise<Rig[]> {
+async function start(count: number, options: RigOptions = {}, ofLast: RigOptions = {}): Promise<Rig[]> {
   for (let process = 1; process <= count; process++) {
-    rigs.push(await startRig({ owned: process === count, process, ...options }));
+    rigs.push(
+      await startRig({ owned: process === count, process, ...options, ...(process === count && ofLast) }),
+    );
   }
   introduce(...rigs);
   for (const i of [0, 1]) give(rigs, i, rigs[count - 1]);
   await until(() => rigs.every((rig) => linksOf(rig).every((link) => link === 'up')));
   return rigs;
 }
+
+const tokenOf = (claim: number): Buffer => Buffer.alloc(16, claim + 1);
 
 function linksOf({ front }: Rig): string[] {
   const { processes } = JSON.parse(front.cluster.report()) as { processes: { link?: string }[] };
@@ -74,10 +79,9 @@ test('on sockets too, in the order in which a client sent them', async () => {
   const [json, binary] = [await open(front, 'holdfast.v1.json'), await open(front, 'holdfast.v1.bin')];
   json.ws.send(`{"id":"x","op":"acquire","name":"j","lockToken":"${TOKEN}"}`);
   expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 'x', status: 201, lockToken: TOKEN });
-  const token = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
   for (let round = 0; round < 50; round++) {
-    binary.ws.send(frameOf({ kind: Kind.acquire, id: 2 * round, name: 'k', token }));
-    binary.ws.send(frameOf({ kind: Kind.release, id: 2 * round + 1, name: 'k', token }));
+    binary.ws.send(frameOf({ kind: Kind.acquire, id: 2 * round, name: 'k', token: tokenOf(round) }));
+    binary.ws.send(frameOf({ kind: Kind.release, id: 2 * round + 1, name: 'k', token: tokenOf(round) }));
   }
   const responses = await binaryResponses(binary, 100);
   const statuses = responses.sort((a, b) => a.id - b.id).map(({ status }) => status);
@@ -88,9 +92,10 @@ test('requests wait while a slot is between two processes, and keep their order'
   const [front, first, second] = await start(3);
   for (const i of [0, 1]) second.announce(i, 'lost', slotsOf(i));
   const binary = await open(front, 'holdfast.v1.bin');
-  const token = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
   const send = (id: number): void =>
-    binary.ws.send(frameOf({ kind: id % 2 === 0 ? Kind.acquire : Kind.release, id, name: 'k', token }));
+    binary.ws.send(
+      frameOf({ kind: id % 2 === 0 ? Kind.acquire : Kind.release, id, name: 'k', token: tokenOf(id >> 1) }),
+    );
   for (let id = 0; id < 10; id++) send(id);
   await sleep(60);
   for (const i of [0, 1]) give([second, front], i, first);
@@ -138,7 +143,7 @@ test('every process reports the owners and processes of the cluster', async () =
   front.announce(0, 'owned', Uint16Array.of(1, 2, 3));
   for (const rig of rigs) {
     const { body } = await call(rig, 'GET', '/v1/cluster');
-    expect(body).toMatchObject({ process: { id: rig.id, version: '9.9.9' }, slots: 4_096 });
+    expect(body).toMatchObject({ process: { id: rig.id, version: '9.9.9' }, slots: SLOTS });
     const self = rig === front;
     const processes = [
       { id: 'p1', self, ...(!self && { address: `127.0.0.1:${front.port}`, link: 'up' }) },
@@ -148,8 +153,8 @@ test('every process reports the owners and processes of the cluster', async () =
     const [s0, s1] = body.shards as { owners: { process: string; slots: number }[]; slots: number }[];
     const ownersOf = (shard: typeof s0) =>
       shard.owners.map(({ process, slots }) => `${process} ${slots}`).sort();
-    expect([s0.slots, ownersOf(s0)]).toEqual([2_048, ['p1 3', 'p2 2045']]);
-    expect([s1.slots, ownersOf(s1)]).toEqual([2_048, ['p2 2048']]);
+    expect([s0.slots, ownersOf(s0)]).toEqual([SLOTS / 2, ['p1 3', `p2 ${SLOTS / 2 - 3}`]]);
+    expect([s1.slots, ownersOf(s1)]).toEqual([SLOTS / 2, [`p2 ${SLOTS / 2}`]]);
     expect(s0.owners[0]).toMatchObject({ lane: 0, state: 'serving' });
   }
 });
@@ -170,8 +175,8 @@ describe('a list over several processes', () => {
   }
 
   /** p2 owns s0, p3 owns s1. */
-  async function startThree(): Promise<Rig[]> {
-    await start(3);
+  async function startThree(ofLast: RigOptions = {}): Promise<Rig[]> {
+    await start(3, {}, ofLast);
     const [front, first, second] = rigs;
     second.announce(0, 'lost', slotsOf(0));
     give(rigs, 0, first);
@@ -191,20 +196,20 @@ describe('a list over several processes', () => {
   });
 
   test('takes a slot that two processes cover from only one of them, and leaves no slot out', async () => {
-    const [front, first, second] = await startThree();
     // A slot moves while the list is made, so the page of the second process includes it too.
-    const [moved] = [...first.worker.claims.values()].map(({ slot }) => slot);
-    second.worker.alsoCovers.add(moved);
-    for (const [key, claim] of first.worker.claims)
-      if (claim.slot === moved) second.worker.claims.set(key, claim);
+    const moved = SLOTS / 2 - 1;
+    const layout = [slotsOf(0).slice(0, moved), Uint16Array.of(moved, ...slotsOf(1))];
+    const [front, first, second] = await startThree({ layout });
+    second.announce(1, 'owned', Uint16Array.of(moved));
+    await call(second, 'POST', '/v1/batch', { ops: NAMES.map((name) => ({ op: 'acquire', name })) });
+    for (const { worker } of [first, second]) expect([...worker.claims.values()]).toContain(moved);
     expect((await listAll(front, 1_000)).sort()).toEqual([...NAMES].sort());
     first.worker.uncovered.add(moved);
     expect((await listAll(front, 1_000)).sort()).toEqual([...NAMES].sort());
-    second.worker.alsoCovers.clear();
-    expectProblem(await call(front, 'GET', '/v1/locks'), 'shard_unavailable');
+    second.worker.uncovered.add(moved);
+    expectProblem(await call(front, 'GET', '/v1/locks?limit=1000'), 'shard_unavailable');
     // The gap does not matter to a page that ends before it.
-    const [before] = [...first.worker.claims.values()].filter(({ slot }) => slot < moved);
-    if (before !== undefined) expect((await call(front, 'GET', '/v1/locks?limit=1')).status).toBe(200);
+    expect((await call(front, 'GET', '/v1/locks?limit=1')).status).toBe(200);
   });
 
   test('fails when a process that owns slots is unreachable', async () => {
@@ -218,6 +223,7 @@ describe('a list over several processes', () => {
 
 describe('peers', () => {
   test('a process reports when most others cannot reach it, and when they can again', async () => {
+    setLimits({ isolatedAfterMs: 2_000 });
     mayLog = /reach|not connected to a peer/;
     const [one, two] = await start(2);
     // Processes that are unknown here.
@@ -313,8 +319,10 @@ test('every process reports the activity of all processes', async () => {
 
 test('the busiest locks are reported without processes that respond late or do not support the query', async () => {
   const [front, owner] = await start(2);
+  expect((await call(front, 'GET', '/v1/top/history?by=contention')).body.missing).toEqual([]);
+  // Version 0.1.0 ignores the query in the token, and responds with a page of a listing.
+  for (const { worker } of rigs) worker.onOp = (op) => void (op.tokenLength = 0);
   for (const path of ['/v1/top', '/v1/top/history?by=rate']) {
-    // These workers respond as version 0.1.0 does, with a page of a listing.
     expect((await call(front, 'GET', path)).body).toMatchObject({ locks: [], missing: [front.id, owner.id] });
   }
   owner.worker.silent = true;

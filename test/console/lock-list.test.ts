@@ -7,8 +7,8 @@ import type { LockState } from '../../src/console/state/responses.ts';
 const view = (query: string) => readView(new URLSearchParams(query));
 
 function lock(name: string, owner: string, expiresInMs: number, more: Partial<LockState> = {}): LockState {
-  const holders = [{ owner, expiresInMs, fencingToken: 1, mode: 'exclusive' }];
-  return { name, held: true, mode: 'exclusive', holders, queueLength: 0, ...more };
+  const holders = [{ owner, expiresInMs, fencingToken: 1, mode: 'exclusive' as const }];
+  return { name, held: true, mode: 'exclusive' as const, holders, queueLength: 0, ...more };
 }
 
 const LOCKS = [

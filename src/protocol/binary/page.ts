@@ -24,7 +24,6 @@
  */
 import { copyBytes, type GrowingBytes, need, ProtocolError, type ByteSource } from '../bytes.ts';
 import {
-  addClaimEntry,
   type OpResponse,
   PERMITS_BYTES,
   readState,
@@ -43,19 +42,6 @@ export function beginListPage(page: GrowingBytes): void {
   page.ensure(PAGE_HEAD_BYTES);
   page.length = PAGE_HEAD_BYTES;
   page.view.setUint32(4, 0, true);
-}
-
-/** Appends a lock with at most one holder: its key is keys[keyAt, +keyLength), its state is in `state`. */
-export function addToListPage(
-  page: GrowingBytes,
-  slot: number,
-  keys: Uint8Array,
-  keyAt: number,
-  keyLength: number,
-  state: OpResponse,
-): void {
-  beginListEntry(page, slot, keys, keyAt, keyLength, state);
-  if (state.holderCount > 0) addClaimEntry(page, state);
 }
 
 /**

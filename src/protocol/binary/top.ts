@@ -14,6 +14,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { Kind, type Op } from '../../platform/op.ts';
+import type { Holder } from '../claim-fields.ts';
 import type { OpResponse } from './response.ts';
 
 /** contention: waits and rejections; rate: grants; held: the time since the oldest grant. */
@@ -27,19 +28,10 @@ export interface TopQuery {
   readonly limit: number;
 }
 
-export interface TopHolder {
-  readonly owner: string;
-  readonly fencingToken: number;
-  readonly mode: string;
-  /** Absent if 1. */
-  readonly permits?: number;
-  readonly expiresInMs: number;
-}
-
 export interface TopState {
   readonly heldMs: number;
   readonly queueLength: number;
-  readonly holders: readonly TopHolder[];
+  readonly holders: readonly Holder[];
 }
 
 /** One worker's statistics for a lock. */

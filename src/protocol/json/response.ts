@@ -16,8 +16,16 @@ import {
 } from '../binary/response.ts';
 import { readAge } from '../binary/aged-response.ts';
 import type { ByteSource } from '../bytes.ts';
+import { claim, holder, session, stateHolder, verified } from '../claim-fields.ts';
+import { claimWriter } from './claim-writer.ts';
 import type { JsonRequest } from './request.ts';
-import { decodeText, tokenText } from '../field-checks.ts';
+import { decodeText } from '../field-checks.ts';
+
+const renderClaim = claimWriter(claim);
+const renderHolder = claimWriter(holder);
+const renderStateHolder = claimWriter(stateHolder);
+const renderSession = claimWriter(session);
+const renderVerified = claimWriter(verified);
 
 /** The default `detail` of each code: what happened, and what the client can do. */
 const DETAILS: Readonly<Record<ErrorCode, string>> = {
@@ -80,40 +88,18 @@ export function renderOutcome(source: ByteSource, response: OpResponse, request:
     case Kind.get:
       return renderState(source, response, request.quotedName);
     case Kind.verify:
-      return renderVerdict(response);
+      return response.current ? `"current":true,${renderVerified(response)}` : '"current":false';
     case Kind.force:
       return `"released":${response.queueLength}`;
     case Kind.sessionOpen:
     case Kind.sessionRenew:
     case Kind.sessionGet:
+      // Without labels, the reused object still has the owner of an earlier response.
+      if ((response.sections & Section.labels) === 0) response.ownerLength = 0;
       return renderSession(response, request);
     default:
       return '';
   }
-}
-
-function renderClaim(response: OpResponse, request: JsonRequest): string {
-  let text = `"name":${request.quotedName},"lockToken":"${request.lockToken}","fencingToken":${response.fencingToken}`;
-  text += `,"mode":"${MODE_NAMES[response.mode]}"`;
-  if (response.limit !== 0) text += `,"limit":${response.limit}`;
-  text += renderPermits(response.permits);
-  if (response.ownerLength !== 0)
-    text += `,"owner":${quote(response.ownerBytes, response.ownerAt, response.ownerLength)}`;
-  if (response.sessionLength !== 0) {
-    text += `,"sessionId":"${tokenText(response.sessionBytes, response.sessionAt, response.sessionLength)}"`;
-  }
-  return text + renderTimes(response);
-}
-
-function renderSession(response: OpResponse, request: JsonRequest): string {
-  let text = `"sessionId":"${request.sessionId}"`;
-  if (response.sections & Section.labels && response.ownerLength !== 0)
-    text += `,"owner":${quote(response.ownerBytes, response.ownerAt, response.ownerLength)}`;
-  return text + renderTimes(response);
-}
-
-function renderTimes({ ttlMs, expiresInMs, waitedMs }: OpResponse): string {
-  return `,"ttlMs":${ttlMs},"expiresInMs":${expiresInMs},"waitedMs":${waitedMs}`;
 }
 
 /** Renders the error of an op: code, retryable, detail, and the fields of the op. */
@@ -124,7 +110,7 @@ function renderRejection(response: OpResponse, request: JsonRequest): string {
     ? decodeText(response.detailBytes, response.detailAt, response.detailLength)
     : detailOf(code);
   let text = renderFault({ code, detail, problems: [], retryAfterMs: 0 });
-  if (response.sections & Section.holder) text += `,"holder":{${renderHolder(response, response.permits)}}`;
+  if (response.sections & Section.holder) text += `,"holder":{${renderHolder(response)}}`;
   if (response.sections & Section.queue) {
     if (WITH_QUEUE_LENGTH.has(code)) text += `,"queueLength":${response.queueLength}`;
     if (response.retryAfterMs !== 0) text += `,"retryAfterMs":${response.retryAfterMs}`;
@@ -181,11 +167,8 @@ export function renderState(source: ByteSource, response: OpResponse, quotedName
   let at = response.entriesAt;
   for (let i = 0; i < holderCount; i++) {
     at = readClaimEntry(source, at, source.length, response);
-    text += `${i > 0 ? ',' : ''}{${renderHolder(response, permitsOfEntry(source, response, i))}`;
-    if (response.metadataLength !== 0) {
-      text += `,"metadata":${decodeText(response.metadataBytes, response.metadataAt, response.metadataLength)}`;
-    }
-    text += '}';
+    response.permits = permitsOfEntry(source, response, i);
+    text += `${i > 0 ? ',' : ''}{${renderStateHolder(response)}}`;
   }
   const delay = delayMs === 0 ? '' : `,"delayEndsInMs":${delayMs}`;
   const freshness = age === undefined ? '"source":"shard","ageMs":0' : `"source":"cache","ageMs":${age}`;
@@ -197,23 +180,4 @@ function renderWaiting({ sections, detailBytes, detailAt, detailLength }: OpResp
   if ((sections & Section.state) === 0 || (sections & Section.detail) === 0) return '';
   if (detailLength <= WAITERS_JSON_FROM) return '';
   return `,${decodeText(detailBytes, detailAt + WAITERS_JSON_AT, detailLength - WAITERS_JSON_AT)}`;
-}
-
-function renderPermits(permits: number): string {
-  return permits === 1 ? '' : `,"permits":${permits}`;
-}
-
-function renderHolder(response: OpResponse, permits: number): string {
-  const owner = quote(response.ownerBytes, response.ownerAt, response.ownerLength);
-  const mode = MODE_NAMES[response.mode];
-  return `"owner":${owner},"fencingToken":${response.fencingToken},"mode":"${mode}"${renderPermits(permits)},"expiresInMs":${response.expiresInMs}`;
-}
-
-function renderVerdict(response: OpResponse): string {
-  if (!response.current) return '"current":false';
-  return `"current":true,"fencingToken":${response.fencingToken},"expiresInMs":${response.expiresInMs}`;
-}
-
-function quote(bytes: Uint8Array, at: number, length: number): string {
-  return length === 0 ? '""' : JSON.stringify(decodeText(bytes, at, length));
 }

@@ -1,5 +1,6 @@
 /** The named schemas of the OpenAPI document. Routes refer to request and response bodies by these names. */
 import * as z from 'zod';
+import { claim, session } from '../claim-fields.ts';
 import * as schemas from './schemas.ts';
 
 export const COMPONENTS = {
@@ -8,14 +9,14 @@ export const COMPONENTS = {
   VerifyBody: schemas.verifyBody,
   BatchBody: schemas.batchBody,
   SessionBody: schemas.sessionBody,
-  Claim: schemas.claim,
+  Claim: claim,
   LockState: schemas.lockState,
   LockList: schemas.lockList,
   TopLocks: schemas.topLocks,
   TopHistory: schemas.topHistory,
   Verdict: schemas.verdict,
   Released: schemas.released,
-  Session: schemas.session,
+  Session: session,
   BatchResults: schemas.batchResults,
   PlanBody: schemas.planBody,
   ShardsBody: schemas.shardsBody,

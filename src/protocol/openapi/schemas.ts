@@ -8,11 +8,19 @@
 import * as z from 'zod';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { MODE_NAMES } from '../../platform/op.ts';
 import { ACQUIRE_OPTIONS, type AcquireOption } from '../acquire-options.ts';
 import { TOP_ORDERS } from '../binary/top.ts';
+import {
+  CLAIM_FIELDS,
+  durationMs,
+  holder,
+  stateHolder,
+  TOKEN_TEXT,
+  verified,
+  waiter,
+} from '../claim-fields.ts';
 
-const ttlMs = z.int().min(LIMITS.ttlMsMin).max(LIMITS.ttlMsMax);
+const { name, fencingToken, mode, limit, ttlMs, metadata } = CLAIM_FIELDS;
 
 /**
  * A string without control characters. JSON Schema counts characters, not bytes, so the pattern allows
@@ -26,18 +34,8 @@ export function text(bytesMin: number, bytesMax: number): z.ZodString {
 
 /** The name of a lock in a request, and in a response. */
 export const lockName = text(1, LIMITS.nameBytesMax).meta({ not: { enum: ['.', '..'] } });
-const name = z.string().min(1).max(LIMITS.nameBytesMax);
-const TOKEN_TEXT = /^[A-Za-z0-9._~-]{22,64}$/;
-export const lockToken = z
-  .string()
-  .regex(TOKEN_TEXT)
-  .describe('A UUID, or 22–64 characters. Use a new one for each claim, with at least 122 random bits');
+export const { lockToken } = CLAIM_FIELDS;
 export const owner = text(0, LIMITS.ownerBytesMax);
-const metadata = z
-  .record(z.string(), z.unknown())
-  .describe(`At most ${LIMITS.metadataBytesMax} bytes of JSON text`);
-const fencingToken = z.int().min(1);
-const durationMs = z.int().min(0);
 
 export const sessionId = z
   .string()
@@ -63,10 +61,10 @@ const acquireFields = {
   lockToken: lockToken.optional(),
   sessionId: sessionId.optional().describe('The session that the claim belongs to, instead of a ttlMs'),
   owner: owner.optional(),
-  metadata: metadata.optional(),
+  metadata,
 };
 const idempotencyKey = text(1, LIMITS.idempotencyKeyBytesMax);
-const renewFields = { ttlMs: ttlMs.optional(), metadata: metadata.optional() };
+const renewFields = { ttlMs: ttlMs.optional(), metadata };
 const verifyFields = { fencingToken: fencingToken.optional(), lockToken: lockToken.optional() };
 
 /** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema, except that it can't compare `permits` with `limit`. */
@@ -140,44 +138,16 @@ export const batchBody = z
   })
   .meta(conditional(has('atomic', true), { properties: { ops: { items: has('op', 'acquire') } } }));
 
-const mode = z.enum(MODE_NAMES);
-const permits = z.int().min(2).optional().describe('The permits of a claim on a semaphore; absent if 1');
-const holder = z.object({ owner: z.string(), fencingToken, mode, permits, expiresInMs: durationMs });
-
-export const claim = z.object({
-  name,
-  lockToken,
-  fencingToken,
-  mode,
-  limit: z.int().optional(),
-  permits,
-  owner: z.string().optional(),
-  sessionId: z.string().optional(),
-  ttlMs,
-  expiresInMs: durationMs,
-  waitedMs: durationMs,
-});
-
-export const session = z.object({
-  sessionId: z.string(),
-  owner: z.string().optional(),
-  ttlMs,
-  expiresInMs: durationMs,
-  waitedMs: durationMs,
-});
-
 export const released = z.object({
   released: z.int().min(0).describe('How many claims were ended'),
 });
-
-const waiter = z.object({ owner: z.string(), mode, permits, waitedMs: durationMs.optional() });
 
 export const lockState = z.object({
   name,
   held: z.boolean(),
   mode: mode.optional(),
-  limit: z.int().optional(),
-  holders: z.array(holder.extend({ metadata: metadata.optional() })),
+  limit,
+  holders: z.array(stateHolder),
   queueLength: z.int().min(0),
   heldMs: durationMs.optional(),
   waiters: z.array(waiter).optional(),
@@ -217,11 +187,7 @@ export const topHistory = z.object({
   locks: z.array(z.object({ name, counts: z.array(topCount).length(LIMITS.topHistoryMinutes) })),
   missing,
 });
-export const verdict = z.object({
-  current: z.boolean(),
-  fencingToken: fencingToken.optional(),
-  expiresInMs: durationMs.optional(),
-});
+export const verdict = z.object({ current: z.boolean(), ...verified.partial().shape });
 export const batchResults = z.object({
   results: z.array(
     z.object({ status: z.int() }).loose().describe('The same body as for the op alone, with its status'),

@@ -10,7 +10,8 @@ import { latin1 } from '../../lock/table/latin1.ts';
 import { MODE_NAMES, type Op } from '../../platform/op.ts';
 import { OpResponse, Section, writeResponse } from '../../protocol/binary/response.ts';
 import { decodeText } from '../../protocol/field-checks.ts';
-import type { TopResponse, TopHolder, TopLock, TopQuery, TopState } from '../../protocol/binary/top.ts';
+import type { TopResponse, TopLock, TopQuery, TopState } from '../../protocol/binary/top.ts';
+import type { Holder } from '../../protocol/claim-fields.ts';
 import type { Round } from '../responses/round.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { Activity, Events } from './activity.ts';
@@ -119,7 +120,7 @@ function stateNow(
 
 /** The state of the lock of `row`, 0 = nobody holds it. */
 function stateOf(slot: Slot, row: number, now: number): TopState {
-  const holders: TopHolder[] = [];
+  const holders: Holder[] = [];
   let heldMs = 0;
   for (const holder of holdersOf(slot, row)) {
     // A grant stays invisible until it is committed.

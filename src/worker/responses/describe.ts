@@ -27,6 +27,7 @@ import {
   Section,
 } from '../../protocol/binary/response.ts';
 import type { GrowingBytes } from '../../protocol/bytes.ts';
+import type { Waiter } from '../../protocol/claim-fields.ts';
 import { decodeText } from '../../protocol/field-checks.ts';
 import { ResponseFlag, type HolderTime, type Round } from './round.ts';
 
@@ -209,7 +210,7 @@ function describeWaiting(slot: Slot, row: number, now: number): string {
   const { claims } = slot;
   const oldest = oldestHolder(slot, row);
   const waiters = [...(slot.contendedLockOf(row)?.waiters ?? [])].slice(0, LIMITS.waitersShownMax);
-  const described = waiters.map((waiter) => {
+  const described = waiters.map((waiter): Waiter => {
     const since = slot.extras.attached.get(waiter)?.receivedAt;
     return {
       owner: decodeText(claims.bytes, claims.ownerAt(waiter), claims.ownerLength(waiter)),

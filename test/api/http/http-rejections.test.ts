@@ -115,7 +115,7 @@ test('a body over its limit', async () => {
     `POST /v1/locks/c HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`,
   );
   expect(text).toContain('HTTP/1.1 413');
-  expect(rig.worker.claims.has(Buffer.from('c').toString('hex'))).toBe(false);
+  expect(rig.worker.claims.has('c')).toBe(false);
 });
 
 test('a body in many chunks is reassembled', async () => {

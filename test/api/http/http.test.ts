@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { batchResults, claim, lockState, verdict } from '../../../src/protocol/openapi/schemas.ts';
+import { claim } from '../../../src/protocol/claim-fields.ts';
+import { batchResults, lockState, verdict } from '../../../src/protocol/openapi/schemas.ts';
 import {
   call as callRig,
   expectProblem,
@@ -9,10 +10,8 @@ import {
   TOKEN,
   withToken,
 } from '../rig/calls.ts';
-import { raw, type Rig, startRig } from '../rig/rig.ts';
+import { raw, type Rig, SLOTS, startRig } from '../rig/rig.ts';
 import { until } from '../../patience.ts';
-
-const SOON = { timeout: 5_000, interval: 5 };
 
 let rig: Rig;
 const call = (
@@ -75,6 +74,16 @@ describe('one lock', () => {
     expect([released.status, released.text, released.headers.get('content-length')]).toEqual([204, '', null]);
     expectProblem(await call('PUT', path, {}, headers), 'not_held');
     expect((await call('GET', path)).body).toMatchObject({ held: false, holders: [] });
+  });
+
+  test('an acquire that reaches the worker twice creates one claim, with the generated token', async () => {
+    const path = fresh();
+    rig.worker.duplicates = true;
+    const { status, body } = await call('POST', path, { mode: 'shared' });
+    rig.worker.duplicates = false;
+    expect(status).toBe(200);
+    expect((await call('GET', path)).body.holders).toMatchObject([{ fencingToken: body.fencingToken }]);
+    expect((await call('POST', `${path}/verify`, { lockToken: body.lockToken })).body.current).toBe(true);
   });
 
   test('every response has a request id and is not stored', async () => {
@@ -198,14 +207,14 @@ describe('other routes', () => {
   test('cluster, readiness, liveness, metrics, OpenAPI document', async () => {
     expect((await call('GET', '/v1/cluster')).body).toMatchObject({
       process: { id: 'p1', version: '9.9.9' },
-      slots: 4_096,
+      slots: SLOTS,
       shards: [
         {
           name: 's0',
           state: 'up',
           weight: 1,
-          slots: 2_048,
-          owners: [{ process: 'p1', lane: 0, slots: 2_048 }],
+          slots: SLOTS / 2,
+          owners: [{ process: 'p1', lane: 0, slots: SLOTS / 2 }],
         },
         { name: 's1', state: 'up', weight: 2 },
       ],
@@ -240,10 +249,10 @@ describe('other routes', () => {
       const asked = fetch(rig.url + fresh(), { method: 'POST', signal: abort.signal }).catch(() => 'aborted');
       return { abort, asked };
     });
-    await until(() => expect(rig.front.connections.open).toBe(20), SOON);
+    await until(() => expect(rig.front.connections.open).toBe(20));
     for (const { abort } of aborts) abort.abort();
     await Promise.all(aborts.map(({ asked }) => asked));
     rig.worker.speak();
-    await until(() => expect(rig.front.connections.open).toBe(0), SOON);
+    await until(() => expect(rig.front.connections.open).toBe(0));
   });
 });

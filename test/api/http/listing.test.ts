@@ -70,7 +70,8 @@ test('every lock is listed once, for any page size', async () => {
     [100, 3],
     [1, 1_000],
   ]) {
-    rig.worker.pageMax = pageMax;
+    // A worker may return fewer entries than the limit, which a list op has in `ttlMs`.
+    rig.worker.onOp = (op) => void (op.ttlMs = Math.min(op.ttlMs, pageMax));
     const { names, pages } = await listAll(`prefix=list%2F&limit=${limit}`);
     expect([...names].sort()).toEqual([...NAMES].sort());
     expect(pages).toBeGreaterThanOrEqual(Math.ceil(NAMES.length / Math.min(limit, 2 * pageMax)));

@@ -23,6 +23,8 @@ afterEach(async () => {
   }
   await until(() => expect(rig.front.connections.open + rig.front.sockets).toBe(0));
   expectQuiet(rig);
+  // The id of a session that has just ended cannot be used again.
+  await rig.worker.reset();
 });
 
 afterAll(() => rig.stop());
@@ -79,7 +81,10 @@ test('a session over JSON', async () => {
   client.ws.send(JSON.stringify({ id: 3, op: 'acquire', name: 'json-session', sessionId: ID }));
   expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 3, status: 201 });
   client.ws.send(JSON.stringify({ id: 4, op: 'session.end', sessionId: ID }));
-  expect(await jsonResponses(client, 1)).toEqual([{ id: 4, status: 204 }]);
+  expect(await jsonResponses(client, 2)).toEqual([
+    { event: 'lost', name: 'json-session', lockToken: expect.any(String), reason: 'session_ended' },
+    { id: 4, status: 204 },
+  ]);
   client.ws.send(JSON.stringify({ id: 5, op: 'session.keepalive', sessionId: ID }));
   expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 5, status: 410, code: 'session_ended' });
 });

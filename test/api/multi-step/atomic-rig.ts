@@ -1,33 +1,28 @@
-/** A process with atomic batches over model slots. `begin` resets everything. */
+/** A process with atomic batches in front of a worker. `begin` resets everything. */
 import { expect } from 'vitest';
-import type { Op } from '../../../src/platform/op.ts';
-import { acquireOp, type SentBatch, freshToken, lockKey, ModelProcess } from './coordinator-rig.ts';
-import { type Fate, ModelSlots } from '../rig/model-slots.ts';
+import { Kind, type Op } from '../../../src/platform/op.ts';
+import { acquireOp, type SentBatch, freshToken, lockKey, CoordinatorProcess } from './coordinator-rig.ts';
+import { type Fate, SlotGate } from './slot-gate.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
 export const TTL_MS = 30_000;
 export const S = 'session-0123456789abcdef';
 
 export let clock: SteppedClock;
-export let model: ModelSlots;
-export let a: ModelProcess;
+export let gate: SlotGate;
+export let a: CoordinatorProcess;
 export let tokens: string[];
 
-export function begin(): void {
+export async function begin(): Promise<void> {
   clock = new SteppedClock();
-  model = new ModelSlots(clock);
-  restart();
+  gate = new SlotGate(clock);
+  await gate.start();
+  a = new CoordinatorProcess(gate);
   tokens = [];
 }
 
-/** Replaces the process that gets the requests by a new one. */
-export function restart(): void {
-  a = new ModelProcess(model);
-}
-
 export function slotOf(name: string): number {
-  const key = Buffer.from(lockKey(name));
-  return model.slotOfKey(key, 0, key.length);
+  return gate.slotOfKey(Buffer.from(lockKey(name)));
 }
 
 /**
@@ -54,39 +49,38 @@ export const sameAcquires = (of: readonly string[], session = ''): Op[] =>
 /** By lock: whether the token of the last batch holds it. */
 export const held = (of: readonly string[]): boolean[] =>
   of.map((name, i) => {
-    const claim = model.claims.get(lockKey(name));
-    return claim?.token === tokens[i] && claim.pending === undefined;
+    const claim = gate.find(lockKey(name));
+    return claim?.token === tokens[i] && !claim.isPending;
   });
 
-export function take(of: readonly string[], session = ''): SentBatch {
+export async function take(of: readonly string[], session = ''): Promise<SentBatch> {
   const sent = a.batch(acquires(of, session));
   expect(sent.results).toEqual([]);
-  clock.advance(60);
+  await clock.run(60);
   return sent;
 }
 
-export function takeSingle(name: string): void {
+/** Acquires a lock outside any batch, and returns the op. */
+export async function takeSingle(name: string): Promise<Op> {
   const op = acquireOp(name, freshToken(), '', 60_000);
-  op.receivedAt = clock.now();
-  const reject = (): void => {};
-  model.submit(op, slotOf(name), { responses() {}, reject });
-  clock.advance(5);
+  gate.inject(op);
+  await clock.run(5);
+  return op;
 }
 
 /** The next op of `kind` gets this fate. */
 export function once(kind: number, fate: Fate, skip = 0): void {
   let left = skip;
-  model.fate = (op) => (op.kind === kind && left-- === 0 ? fate : { delayMs: 1 });
+  gate.fate = (op) => (op.kind === kind && left-- === 0 ? fate : { delayMs: 1 });
 }
 
-/** Removes all claims in a slot, as if they had ended. */
-export function loseClaims(slot: number): void {
-  for (const [key, stub] of model.stubs) if (stub.slot === slot) model.stubs.delete(key);
-  for (const [key, claim] of model.claims) if (claim.slot === slot) model.claims.delete(key);
+/** Ends the pending claims that this confirm is about. */
+export function loseClaims(confirm: Op): void {
+  gate.inject(confirm, { kind: Kind.stubEnd, slot: confirm.slot });
 }
 
 export function expectNothingLeft(): void {
-  expect(model.stubs.size).toBe(0);
+  expect(gate.stubs.length).toBe(0);
   expect(a.connections.open).toBe(0);
   expect(a.calls.size).toBe(0);
 }

@@ -9,7 +9,7 @@ import {
   expectNothingLeft,
   held,
   loseClaims,
-  model,
+  gate,
   names,
   once,
   sameAcquires,
@@ -24,15 +24,15 @@ import { acquireOp, freshToken, lockKey } from './coordinator-rig.ts';
 beforeEach(() => begin());
 
 describe('a batch', () => {
-  test('holds all its locks', () => {
+  test('holds all its locks', async () => {
     const of = names(7);
-    const sent = take(of);
+    const sent = await take(of);
     expect(sent.results).toHaveLength(1);
     const got = sent.results[0].held!;
     expect(got.map(({ status, ttlMs }) => [status, ttlMs])).toEqual(of.map(() => [201, TTL_MS]));
     expect(held(of)).toEqual(of.map(() => true));
     for (const [i, name] of of.entries()) {
-      const claim = model.claims.get(lockKey(name))!;
+      const claim = gate.find(lockKey(name))!;
       expect(got[i].fencingToken).toBe(claim.fencingToken);
       // The test checks a little later than the response was sent.
       expect(got[i].expiresInMs).toBeLessThanOrEqual(claim.promisedUntil - clock.now() + 60);
@@ -41,65 +41,65 @@ describe('a batch', () => {
     expectNothingLeft();
   });
 
-  test('contacts one owner after another, in a fixed order', () => {
+  test('contacts one owner after another, in a fixed order', async () => {
     const order: string[] = [];
-    model.fate = (op) => {
+    gate.fate = (op) => {
       if (op.kind === Kind.acquire) order.push(`t${op.slot % 3}`);
       return { delayMs: 1 };
     };
-    take(names(9).reverse());
+    await take(names(9).reverse());
     expect(order).toHaveLength(9);
     expect(order).toEqual([...order].sort());
   });
 
-  test('keeps nothing when one lock is held, and says which', () => {
+  test('keeps nothing when one lock is held, and says which', async () => {
     const of = names(7);
-    takeSingle(of[3]);
-    const sent = take(of);
+    const single = await takeSingle(of[3]);
+    const sent = await take(of);
     expect(sent.results).toEqual([{ held: undefined, index: 3, code: 'lock_held' }]);
     expect(held(of)).toEqual(of.map(() => false));
     expectNothingLeft();
     // The tokens of a failed batch can be used again.
-    model.claims.delete(lockKey(of[3]));
+    gate.inject(single, { kind: Kind.release });
     const again = a.batch(sameAcquires(of));
-    clock.advance(60);
+    await clock.run(60);
     expect(again.results[0].held).toHaveLength(7);
   });
 
-  test('keeps the locks that its tokens already held', () => {
+  test('keeps the locks that its tokens already held', async () => {
     const of = names(4);
-    take(of);
+    await take(of);
     const other = names(5).find((name) => !of.includes(name))!;
-    takeSingle(other);
+    await takeSingle(other);
     const longer = [...sameAcquires(of), acquireOp(other, freshToken(), '', TTL_MS)];
     const sent = a.batch(longer);
-    clock.advance(60);
+    await clock.run(60);
     expect(sent.results).toMatchObject([{ index: 4, code: 'lock_held' }]);
     expect(held(of)).toEqual(of.map(() => true));
   });
 
-  test('acquires the missing locks in a slot where it already holds one', () => {
+  test('acquires the missing locks in a slot where it already holds one', async () => {
     const [name] = names(1);
     const other = Array.from({ length: 500 }, (_, i) => `x-${i}`).find((x) => slotOf(x) === slotOf(name))!;
-    take([name]);
+    await take([name]);
     const [token] = tokens;
     const sent = a.batch([acquireOp(name, token, '', TTL_MS), acquireOp(other, freshToken(), '', TTL_MS)]);
-    clock.advance(60);
+    await clock.run(60);
     expect(sent.results[0].held!.map(({ status }) => status)).toEqual([200, 201]);
   });
 
-  test('returns the same claims to a retry', () => {
+  test('returns the same claims to a retry', async () => {
     const of = names(5);
-    take(of);
-    clock.advance(1_000);
+    await take(of);
+    await clock.run(1_000);
     const again = a.batch(sameAcquires(of));
-    clock.advance(60);
+    await clock.run(60);
     const got = again.results[0].held!;
     expect(got.map(({ status }) => status)).toEqual(of.map(() => 200));
     for (const { expiresInMs } of got) expect(expiresInMs).toBeLessThanOrEqual(TTL_MS - 1_000);
   });
 
-  test('may not be too large', () => {
+  test('may not be too large', async () => {
     const large = acquires(Array.from({ length: 900 }, (_, i) => `large-${i}`));
     for (const op of large) {
       op.bytes = Buffer.concat([op.bytes, Buffer.alloc(1_100, 0x20)]);
@@ -108,129 +108,138 @@ describe('a batch', () => {
     }
     expect(large.length * 1_200).toBeGreaterThan(LIMITS.batchBytesMax);
     const sent = a.batch(large);
-    clock.advance(1);
+    await clock.run(1);
     expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'too_large' }]);
-    expect(model.done[Kind.acquire]).toBe(0);
+    expect(gate.done[Kind.acquire]).toBe(0);
     const none = a.batch([]);
-    clock.advance(1);
+    await clock.run(1);
     expect(none.results).toEqual([{ held: [], index: -1, code: undefined }]);
   });
 });
 
 describe('failures', () => {
-  test('an acquire of unknown outcome: nothing is kept', () => {
+  test('an acquire of unknown outcome: nothing is kept', async () => {
     const of = names(4);
     once(Kind.acquire, { delayMs: 1, loseResponse: 'unknown' }, 2);
-    const sent = take(of);
+    const sent = await take(of);
     expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
     expect(held(of)).toEqual(of.map(() => false));
     expectNothingLeft();
   });
 
-  test('a slot without an owner: the other locks are released', () => {
+  test.each([0, 1, 20])('every op is executed again %d ms later: all locks are held', async (duplicateMs) => {
     const of = names(4);
-    model.downUntil[slotOf(of[3])] = clock.now() + 60_000;
-    const sent = take(of);
-    clock.advance(3_000);
-    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'moving' }]);
-    expect(model.claims.size).toBe(0);
-    clock.advance(60_000);
+    gate.fate = () => ({ delayMs: 1, duplicateMs });
+    const sent = await take(of);
+    expect(gate.done[Kind.acquire]).toBe(8);
+    expect(sent.results).toMatchObject([{ held: of.map(() => ({ status: 201 })) }]);
+    expect(held(of)).toEqual(of.map(() => true));
     expectNothingLeft();
   });
 
-  test('a confirm whose response is lost: a verify shows that it took effect', () => {
+  test('a slot without an owner: the other locks are released', async () => {
+    const of = names(4);
+    gate.downUntil[slotOf(of[3])] = clock.now() + 60_000;
+    const sent = await take(of);
+    await clock.run(3_000);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'moving' }]);
+    expect(gate.claims.length).toBe(0);
+    await clock.run(60_000);
+    expectNothingLeft();
+  });
+
+  test('a confirm whose response is lost: a verify shows that it took effect', async () => {
     const of = names(4);
     once(Kind.confirm, { delayMs: 1, loseResponse: 'unknown' }, 1);
-    const sent = take(of);
-    clock.advance(100);
+    const sent = await take(of);
+    await clock.run(100);
     expect(sent.results[0].held).toHaveLength(4);
     expect(held(of)).toEqual(of.map(() => true));
     for (const [i, name] of of.entries()) {
-      const left = model.claims.get(lockKey(name))!.promisedUntil - clock.now();
+      const left = gate.find(lockKey(name))!.promisedUntil - clock.now();
       expect(sent.results[0].held![i].expiresInMs).toBeLessThan(left + 160);
     }
   });
 
-  test('a slot whose pending claims are gone: what was confirmed is released', () => {
+  test('a slot whose pending claims are gone: what was confirmed is released', async () => {
     const of = names(4);
-    model.fate = (op) => {
-      if (op.kind === Kind.confirm && op.slot === slotOf(of[2])) loseClaims(op.slot);
+    gate.fate = (op) => {
+      if (op.kind === Kind.confirm && op.slot === slotOf(of[2])) loseClaims(op);
       return { delayMs: 1 };
     };
-    const sent = take(of);
+    const sent = await take(of);
     expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
-    expect(model.claims.size).toBe(0);
+    expect(gate.claims.length).toBe(0);
     expectNothingLeft();
   });
 
-  test('a confirm that had no effect, and then nothing is left to confirm: nothing is kept', () => {
+  test('a confirm that had no effect, and then nothing is left to confirm: nothing is kept', async () => {
     const of = names(4);
     once(Kind.confirm, { delayMs: 1, drop: true }, 1);
-    const { fate } = model;
+    const { fate } = gate;
     let isGone = false;
-    model.fate = (op) => {
+    gate.fate = (op) => {
       const its = fate(op);
       if (its.drop) isGone = true;
-      if (its.drop) loseClaims(op.slot);
+      if (its.drop) loseClaims(op);
       return its;
     };
-    const sent = take(of);
-    clock.advance(100);
+    const sent = await take(of);
+    await clock.run(100);
     expect(isGone).toBe(true);
     expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
-    expect(model.claims.size).toBe(0);
+    expect(gate.claims.length).toBe(0);
     expectNothingLeft();
   });
 
-  test('a rollback that gets no response: the outcome is unknown', () => {
+  test('a rollback that gets no response: the outcome is unknown', async () => {
     const of = names(4);
     let isLost = false;
-    model.fate = (op) => {
+    gate.fate = (op) => {
       if (op.kind === Kind.confirm && op.slot === slotOf(of[2]) && !isLost) {
         isLost = true;
-        loseClaims(op.slot);
+        loseClaims(op);
       }
       return { delayMs: 1, drop: op.kind === Kind.release };
     };
-    const sent = take(of);
-    clock.advance(3_000);
+    const sent = await take(of);
+    await clock.run(3_000);
     expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'outcome_unknown' }]);
     expect(held(of)).toEqual([true, true, false, true]);
     expectNothingLeft();
   });
 
-  test('a confirm that cannot be settled: the outcome is unknown, and a retry gets all locks', () => {
+  test('a confirm that cannot be settled: the outcome is unknown, and a retry gets all locks', async () => {
     const of = names(4);
-    model.fate = (op) => ({ delayMs: 1, drop: op.kind === Kind.confirm && op.slot === slotOf(of[1]) });
-    const sent = take(of);
-    clock.advance(3_000);
+    gate.fate = (op) => ({ delayMs: 1, drop: op.kind === Kind.confirm && op.slot === slotOf(of[1]) });
+    const sent = await take(of);
+    await clock.run(3_000);
     expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'outcome_unknown' }]);
     expect(held(of)).toEqual([true, false, true, true]);
-    model.fate = () => ({ delayMs: 1 });
+    gate.fate = () => ({ delayMs: 1 });
     const early = a.batch(sameAcquires(of));
-    clock.advance(100);
+    await clock.run(100);
     expect(early.results).toMatchObject([{ index: 1, code: 'lock_held' }]);
     expect(held(of)).toEqual([true, false, true, true]);
-    clock.advance(LIMITS.unconfirmedMs);
+    await clock.run(LIMITS.unconfirmedMs);
     const again = a.batch(sameAcquires(of));
-    clock.advance(100);
+    await clock.run(100);
     expect(again.results[0].held).toHaveLength(4);
     expect(held(of)).toEqual(of.map(() => true));
   });
 
-  test('its process dies halfway: pending claims expire on their own', () => {
+  test('its process dies halfway: pending claims expire on their own', async () => {
     const of = names(6);
     let left = 4;
-    model.fate = () => {
+    gate.fate = () => {
       if (left-- === 0) a.die();
       return { delayMs: 1 };
     };
-    take(of);
-    expect(model.claims.size).toBeGreaterThan(0);
+    await take(of);
+    expect(gate.claims.length).toBeGreaterThan(0);
     expect(held(of)).toEqual(of.map(() => false));
-    clock.advance(LIMITS.unconfirmedMs + 100);
-    model.expire();
-    expect(model.claims.size + model.stubs.size).toBe(0);
+    await clock.run(LIMITS.unconfirmedMs + 100);
+    expect(gate.claims.length + gate.stubs.length).toBe(0);
   });
 
   test.each([
@@ -238,7 +247,7 @@ describe('failures', () => {
     [2, 0],
     [4, 0],
     [5, 6],
-  ])('its client disconnects after %d ms: %d of its claims remain', (ms, count) => {
+  ])('its client disconnects after %d ms: %d of its claims remain', async (ms, count) => {
     const of = names(6);
     const batch = a.atomic.begin({ held: lose, failed: lose, rejected: lose })!;
     for (const op of acquires(of)) {
@@ -246,10 +255,10 @@ describe('failures', () => {
       batch.add(op);
     }
     batch.submit();
-    clock.advance(ms);
+    await clock.run(ms);
     batch.leave();
-    clock.advance(100);
-    expect(model.claims.size).toBe(count);
+    await clock.run(100);
+    expect(gate.claims.length).toBe(count);
     expectNothingLeft();
   });
 });

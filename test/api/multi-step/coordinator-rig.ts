@@ -1,4 +1,4 @@
-/** Processes with coordinators over model slots, and requests to them. */
+/** Processes with coordinators in front of a worker, and requests to them. */
 import { Connections } from '../../../src/api/connections.ts';
 import { Atomic } from '../../../src/api/multi-step/atomic.ts';
 import { InternalCalls } from '../../../src/api/multi-step/internal-calls.ts';
@@ -11,9 +11,9 @@ import type {
 import { KnownSessions } from '../../../src/api/multi-step/known-sessions.ts';
 import { Sessions } from '../../../src/api/multi-step/sessions.ts';
 import { codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
-import { Kind, Op, SESSION_KEY } from '../../../src/platform/op.ts';
+import { Kind, Op, OpFlag, SESSION_KEY, STUB_KEY } from '../../../src/platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../src/protocol/binary/response.ts';
-import type { ModelSlots } from '../rig/model-slots.ts';
+import type { SlotGate } from './slot-gate.ts';
 
 const SWEEP_EVERY_MS = 500;
 const WEDGED_MS = 1_000;
@@ -106,7 +106,7 @@ export function readTold(source: ResponseBytes, at: number): Result {
   return { status, sections, expiresInMs, waitedMs, fencingToken, ttlMs, code: codeOfWire(response.code) };
 }
 
-export class ModelProcess {
+export class CoordinatorProcess {
   readonly connections: Connections;
   readonly calls: InternalCalls;
   readonly known = new KnownSessions();
@@ -115,11 +115,11 @@ export class ModelProcess {
   isAlive = true;
   /** Coordinates acquires that wait. */
   waits: Coordinator = { submit: () => undefined };
-  private readonly model: ModelSlots;
+  private readonly gate: SlotGate;
 
-  constructor(model: ModelSlots) {
-    this.model = model;
-    const { clock } = model;
+  constructor(gate: SlotGate) {
+    this.gate = gate;
+    const { clock } = gate;
     const own = {
       now: clock.now,
       wallMs: clock.wallMs,
@@ -129,10 +129,10 @@ export class ModelProcess {
     this.calls = new InternalCalls({
       connections: this.connections,
       clock: own,
-      requestTimeoutMs: model.requestTimeoutMs,
+      requestTimeoutMs: gate.requestTimeoutMs,
       slots: {
-        slotOfKey: (bytes, keyAt, keyLength) => model.slotOfKey(bytes, keyAt, keyLength),
-        submitAt: (op, slot) => model.submit(op, slot, this),
+        slotOfKey: (bytes, keyAt, keyLength) => gate.slotOfKey(bytes, keyAt, keyLength),
+        submitAt: (op, slot) => gate.submit(op, slot, this),
         map: { at: (slot) => ({ id: `t${slot % 3}` }) },
       },
     });
@@ -180,7 +180,7 @@ export class ModelProcess {
     const batch = this.atomic.begin(sent);
     if (batch === undefined) throw new Error('no capacity for a batch');
     for (const op of items) {
-      op.receivedAt = this.model.clock.now();
+      op.receivedAt = this.gate.clock.now();
       batch.add(op);
     }
     batch.submit();
@@ -188,7 +188,7 @@ export class ModelProcess {
   }
 
   private submit(op: Op, onResult?: (result: Result) => void): SentRequest {
-    op.receivedAt = this.model.clock.now();
+    op.receivedAt = this.gate.clock.now();
     const sent = new SentRequest(onResult);
     sent.handle = this.sessions.submit(op, sent);
     if (sent.handle === undefined) sent.rejected('overloaded');
@@ -196,7 +196,7 @@ export class ModelProcess {
   }
 
   private sweepLater(): void {
-    const { clock, requestTimeoutMs } = this.model;
+    const { clock, requestTimeoutMs } = this.gate;
     clock.after(SWEEP_EVERY_MS, () => {
       if (!this.isAlive) return;
       const now = clock.now();
@@ -208,7 +208,7 @@ export class ModelProcess {
 
 export function sessionOp(kind: number, id: string, ttlMs = 0): Op {
   const op = new Op();
-  op.bytes = Buffer.from(`ns\0${String.fromCharCode(SESSION_KEY)}${id}`);
+  op.bytes = Buffer.from(`ns\0${String.fromCharCode(kind === Kind.stubEnd ? STUB_KEY : SESSION_KEY)}${id}`);
   op.kind = kind;
   op.namespaceLength = 3;
   op.keyLength = op.bytes.length;
@@ -232,9 +232,25 @@ export function acquireOp(name: string, token: string, session = '', ttlMs = 0):
   return op;
 }
 
-/** The key under which the model keeps the session. */
+/** Takes the first steps of another process's acquire in a session: all but the activation of the slot. */
+export function acquirePending(gate: SlotGate, name: string, id: string): void {
+  gate.inject(sessionOp(Kind.sessionJoin, id), { fencingToken: gate.slotOfKey(Buffer.from(lockKey(name))) });
+  gate.inject(acquireOp(name, freshToken(), id, 5_000), { flags: OpFlag.newStub });
+}
+
+/** Ends a session in its own slot, and leaves its stubs alone. */
+export function endHome(gate: SlotGate, id: string): void {
+  gate.inject(sessionOp(Kind.sessionEnd, id));
+}
+
+/** Ends a stub with its claims, and leaves the session alone. */
+export function endStub(gate: SlotGate, slot: number, id: string): void {
+  gate.inject(sessionOp(Kind.stubEnd, id), { slot });
+}
+
+/** The key under which the worker keeps the session. */
 export const homeKey = (id: string): string => `ns\0\x01${id}`;
-export const stubKey = (slot: number, id: string): string => `${slot} ns\0\x02${id}`;
+export const stubKey = (id: string): string => `ns\0\x02${id}`;
 export const lockKey = (name: string): string => `ns\0${name}`;
 
 let tokens = 0;

@@ -1,9 +1,10 @@
 /**
  * Several clients use sessions and atomic batches on two processes. Ops are delayed,
  * rejected, lost, duplicated, or executed late; slots are unavailable for a while;
- * processes die. Each response is compared with the model when it arrives, and so is what
+ * processes die. Each response is compared with the worker's state when it arrives, and so is what
  * remains at the end.
  */
+import { latin1 } from '../../../src/lock/table/latin1.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
 import { Random } from '../../sim/world/random.ts';
@@ -15,12 +16,12 @@ import {
   freshToken,
   homeKey,
   lockKey,
-  ModelProcess,
+  CoordinatorProcess,
   restartTokens,
   stubKey,
   type Result,
 } from './coordinator-rig.ts';
-import { type Fate, ModelSlots, SLOTS, until } from '../rig/model-slots.ts';
+import { type Fate, SlotGate, SLOTS } from './slot-gate.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
 const NAMES = Array.from({ length: 14 }, (_, i) => `lock-${i}`);
@@ -37,6 +38,7 @@ export interface Weather {
   readonly silent: number;
   readonly dropped: number;
   readonly late: number;
+  readonly duplicated: number;
   /** Longest delay of an op. */
   readonly delayMs: number;
   readonly outages: number;
@@ -52,16 +54,18 @@ interface BatchAsked {
 
 export class World {
   readonly clock = new SteppedClock();
-  readonly model = new ModelSlots(this.clock);
+  readonly gate = new SlotGate(this.clock);
   readonly random: Random;
   readonly problems: string[] = [];
   /** Requests to processes that did not die. */
-  readonly requests: { process: ModelProcess; what: string; sent: SentRequest | SentBatch }[] = [];
+  readonly requests: { process: CoordinatorProcess; what: string; sent: SentRequest | SentBatch }[] = [];
   readonly outcomes = new Map<string, number>();
-  private processes: ModelProcess[];
+  private processes: CoordinatorProcess[];
   private readonly weather: Weather;
   /** Tokens of failed batches that the client does not retry. */
   private readonly failed = new Set<string>();
+  /** By token: the kind of op that ended a claim. Claims that expired have no entry. */
+  private readonly ended = new Map<string, 'released' | 'stubEnd'>();
   /** The sessions that clients opened most recently. */
   private readonly sessions: string[] = [];
   /** The sessions that clients have asked to end. */
@@ -73,34 +77,32 @@ export class World {
     this.random = new Random(seed);
     restartTokens();
     this.weather = weather;
-    this.model.fate = () => this.fate();
-    this.model.onReal = ({ token, key }) => {
-      if (this.failed.has(token)) this.problems.push(`${key} is held by a batch that failed`);
-    };
-    this.processes = [new ModelProcess(this.model), new ModelProcess(this.model)];
+    this.gate.fate = () => this.fate();
+    this.gate.around = (op, decide) => this.observe(op, decide);
+    this.processes = [new CoordinatorProcess(this.gate), new CoordinatorProcess(this.gate)];
     for (let i = 0; i < weather.outages; i++) this.later(RUN_MS, () => this.takeAway());
     for (let i = 0; i < weather.deaths; i++) this.later(RUN_MS, () => this.kill());
   }
 
-  run(clients: number): void {
+  async run(clients: number): Promise<void> {
+    await this.gate.start();
     for (let i = 0; i < clients; i++) {
       this.later(500, () => void this.client(`session-${i}-0123456789abc`));
       this.later(500, () => this.batches());
     }
-    this.clock.advance(RUN_MS);
+    await this.clock.run(RUN_MS);
     this.isCalm = true;
     // Now all sessions expire, together with their claims.
-    this.clock.advance(
-      this.model.requestTimeoutMs * 2 + LATE_MS + LIMITS.unconfirmedMs + BATCH_TTL_MS + TTL_MS + 1_000,
+    await this.clock.run(
+      this.gate.requestTimeoutMs * 2 + LATE_MS + LIMITS.unconfirmedMs + BATCH_TTL_MS + TTL_MS + 1_000,
     );
-    this.model.expire();
     this.finish();
   }
 
   private finish(): void {
-    const { model, problems } = this;
-    for (const { key } of model.claims.values()) problems.push(`${key} is left`);
-    for (const key of model.stubs.keys()) problems.push(`the stub ${key} is left`);
+    const { gate, problems } = this;
+    for (const { key } of gate.claims) problems.push(`${key} is left`);
+    for (const { key } of gate.stubs) problems.push(`the stub ${key} is left`);
     for (const { process, what, sent } of this.requests) {
       const right = process.isAlive ? sent.results.length === 1 : sent.results.length <= 1;
       if (!right) problems.push(`${what}: ${sent.results.length} responses`);
@@ -126,18 +128,19 @@ export class World {
     if (is(weather.silent)) return { delayMs, loseResponse: 'silent' };
     if (is(weather.dropped)) return { delayMs, drop: true };
     if (is(weather.late)) return { delayMs, lateMs: random.next() * LATE_MS };
+    if (is(weather.duplicated)) return { delayMs, duplicateMs: random.next() * LATE_MS };
     return { delayMs };
   }
 
   private takeAway(): void {
     const slot = Math.floor(this.random.next() * SLOTS);
-    this.model.downUntil[slot] = this.clock.now() + this.random.next() * 6_000;
+    this.gate.downUntil[slot] = this.clock.now() + this.random.next() * 6_000;
   }
 
   private kill(): void {
     const i = Math.floor(this.random.next() * this.processes.length);
     this.processes[i].die();
-    this.processes[i] = new ModelProcess(this.model);
+    this.processes[i] = new CoordinatorProcess(this.gate);
   }
 
   // ---- clients
@@ -203,7 +206,7 @@ export class World {
     const op = acquireOp(name, token);
     op.kind = Kind.release;
     op.receivedAt = this.clock.now();
-    this.model.submit(op, this.slotOf(name), { responses() {}, reject() {} });
+    this.gate.submit(op, this.slotOf(name), { responses() {}, reject() {} });
   }
 
   private batches(): void {
@@ -233,42 +236,59 @@ export class World {
 
   // ---- checks of the responses
 
+  /** Records which claims an op ends, and checks those that it makes visible. */
+  private observe(op: Op, decide: () => void): void {
+    const { gate } = this;
+    const isOnStub = op.kind === Kind.stubEnd || op.kind === Kind.confirm;
+    if (!isOnStub && op.kind !== Kind.release && op.kind !== Kind.acquire) return decide();
+    const key = latin1(op.bytes, op.keyAt, op.keyLength);
+    const token = latin1(op.bytes, op.tokenAt, op.tokenLength);
+    const bound = isOnStub ? (gate.stub(op.slot, key)?.claims() ?? []) : [];
+    if (op.kind === Kind.release && gate.find(key)?.token === token) this.ended.set(token, 'released');
+    if (op.kind === Kind.stubEnd)
+      for (const claim of bound) if (!claim.isPending) this.ended.set(claim.token, 'stubEnd');
+    decide();
+    for (const claim of [{ key, token }, ...bound]) {
+      const now = this.failed.has(claim.token) ? gate.find(claim.key) : undefined;
+      if (now?.token === claim.token && !now.isPending)
+        this.wrong(`${now.key} is held by a batch that failed`);
+    }
+  }
+
   /** @param end the time until which the client relies on the claim */
   private checkClaim(id: string, name: string, token: string, end: number): void {
-    const { model } = this;
+    const { gate } = this;
     // The response was in transit for so long that it no longer guarantees anything.
     if (end <= this.clock.now()) return;
-    const claim = model.claims.get(lockKey(name));
+    const claim = gate.find(lockKey(name));
     if (claim?.token === token) {
-      if (until(claim) < end) this.wrong(`${name} ends before its promise`);
-      const home = model.sessions.get(homeKey(id));
-      if (home !== undefined && home.slots.get(claim.slot) !== true)
+      if (claim.promisedUntil < end) this.wrong(`${name} ends before its promise`);
+      const home = gate.find(homeKey(id));
+      if (home !== undefined && home.slots().get(claim.slot) !== true)
         this.wrong(`${name} in a slot that is not active`);
       return;
     }
     // The claim may have ended meanwhile by its release or with its session.
-    const reason = model.ended.get(token);
-    if (reason !== 'stubEnd' && reason !== 'released')
-      this.wrong(`${name} was reported as held, but is ${reason ?? 'not held'}`);
+    if (!this.ended.has(token)) this.wrong(`${name} was reported as held, but has expired or never was`);
   }
 
   /** The session must have ended, or have lost claims, for which its next keep-alive ends it. */
   private checkEnded(id: string, slot: number): void {
-    const home = this.model.sessions.get(homeKey(id));
+    const home = this.gate.find(homeKey(id));
     if (home === undefined) return;
-    const isBroken = home.slots.get(slot) === true && !this.model.stubs.has(stubKey(slot, id));
+    const isBroken = home.slots().get(slot) === true && this.gate.stub(slot, stubKey(id)) === undefined;
     if (!isBroken) this.wrong(`${id} is alive, but an acquire reported that it had ended`);
   }
 
   /** All claims of a live session must last as long as the client was told. */
   private checkPromise(id: string, result: Result, what: string): void {
-    const { model, clock } = this;
-    const home = model.sessions.get(homeKey(id));
+    const { gate, clock } = this;
+    const home = gate.find(homeKey(id));
     const end = clock.now() + result.expiresInMs;
     if (home === undefined || result.expiresInMs === 0) return;
     if (home.promisedUntil < end) this.wrong(`${what} of ${id}: home ends before`);
-    for (const [slot, isActive] of home.slots) {
-      const stub = model.stubs.get(stubKey(slot, id));
+    for (const [slot, isActive] of home.slots()) {
+      const stub = gate.stub(slot, stubKey(id));
       if (!isActive) continue;
       if (stub === undefined) this.wrong(`${what} of ${id}: ${slot} has no stub`);
       else if (stub.promisedUntil < end) this.wrong(`${what} of ${id}: ${slot} ends before`);
@@ -277,14 +297,13 @@ export class World {
 
   private checkHeld({ names, tokens, session }: BatchAsked, { held }: BatchResult): void {
     for (const [i, name] of names.entries()) {
-      const claim = this.model.claims.get(lockKey(name));
-      const isEnded = session !== '' && this.model.ended.get(tokens[i]) === 'stubEnd';
+      const claim = this.gate.find(lockKey(name));
+      const isEnded = session !== '' && this.ended.get(tokens[i]) === 'stubEnd';
       if (isEnded) continue;
-      if (claim?.token !== tokens[i] || claim.pending !== undefined)
-        this.wrong(`${name} of a batch is not held`);
-      else if (until(claim) < this.clock.now() + held![i].expiresInMs)
+      if (claim?.token !== tokens[i] || claim.isPending) this.wrong(`${name} of a batch is not held`);
+      else if (claim.promisedUntil < this.clock.now() + held![i].expiresInMs)
         this.wrong(`${name} of a batch ends before`);
-      else if (this.model.sessions.get(homeKey(session))?.slots.get(claim.slot) === false) {
+      else if (this.gate.find(homeKey(session))?.slots().get(claim.slot) === false) {
         this.wrong(`${name} of a batch in a slot that is not active`);
       }
     }
@@ -292,10 +311,9 @@ export class World {
 
   private checkFailed({ names, tokens }: BatchAsked): void {
     for (const [i, name] of names.entries()) {
-      const claim = this.model.claims.get(lockKey(name));
+      const claim = this.gate.find(lockKey(name));
       this.failed.add(tokens[i]);
-      if (claim?.token === tokens[i] && claim.pending === undefined)
-        this.wrong(`${name} of a failed batch is held`);
+      if (claim?.token === tokens[i] && !claim.isPending) this.wrong(`${name} of a failed batch is held`);
     }
   }
 
@@ -305,7 +323,11 @@ export class World {
 
   // ---- the rest
 
-  private ask(kind: string, about: string, send: (process: ModelProcess) => SentRequest | SentBatch): void {
+  private ask(
+    kind: string,
+    about: string,
+    send: (process: CoordinatorProcess) => SentRequest | SentBatch,
+  ): void {
     const process = this.random.pick(this.processes);
     const what = `${kind} ${about} at ${this.clock.now()}`;
     this.requests.push({ process, what, sent: send(process) });
@@ -331,7 +353,6 @@ export class World {
   }
 
   private slotOf(name: string): number {
-    const key = Buffer.from(lockKey(name));
-    return this.model.slotOfKey(key, 0, key.length);
+    return this.gate.slotOfKey(Buffer.from(lockKey(name)));
   }
 }

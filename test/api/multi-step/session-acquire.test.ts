@@ -1,10 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { SessionName } from '../../../src/api/multi-step/session-name.ts';
 import type { Responder } from '../../../src/api/multi-step/coordination.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { Section } from '../../../src/protocol/binary/response.ts';
-import { freshToken, homeKey, sessionOp, stubKey } from './coordinator-rig.ts';
-import type { Fate } from '../rig/model-slots.ts';
+import { acquirePending, endHome, endStub, freshToken, homeKey, sessionOp } from './coordinator-rig.ts';
+import type { Fate } from './slot-gate.ts';
 import {
   a,
   begin,
@@ -12,7 +11,7 @@ import {
   expectQuiet,
   hold,
   homeSlot,
-  model,
+  gate,
   nameAway,
   open,
   S,
@@ -26,94 +25,93 @@ describe('an acquire in a session', () => {
   test.each([
     ['an ended one', () => {}],
     ['one that ends between join and activation', () => open()],
-  ])('%s: session_ended, and nothing is left', (what, begin) => {
-    begin();
+  ])('%s: session_ended, and nothing is left', async (what, begin) => {
+    await begin();
     const sent = a.acquire(nameAway(), freshToken(), S);
-    if (what !== 'an ended one') model.fate = (op) => endOn(op, Kind.acquire);
-    clock.advance(20);
+    if (what !== 'an ended one') gate.fate = (op) => endOn(op, Kind.acquire);
+    await clock.run(20);
     expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
-    expect(model.claims.size + model.stubs.size).toBe(0);
+    expect(gate.claims.length + gate.stubs.length).toBe(0);
     expectQuiet(a);
   });
 
-  test('joins again when the cached stub is gone', () => {
-    open();
+  test('joins again when the cached stub is gone', async () => {
+    await open();
     const name = nameAway();
-    hold(name);
-    model.stubs.delete(stubKey(slotOf(name), S));
-    model.claims.clear();
-    // Another process has opened a session with the same id again.
-    model.sessions.get(homeKey(S))!.slots.clear();
-    hold(name);
-    expect(model.done[Kind.sessionJoin]).toBe(2);
+    await hold(name);
+    // The session is gone, and another process opens one with the same id.
+    await gate.start();
+    gate.inject(sessionOp(Kind.sessionOpen, S, TTL_MS));
+    await hold(name);
+    expect(gate.done[Kind.sessionJoin]).toBe(2);
   });
 
-  test('fails temporarily after the end of a stub that the home did not know as active', () => {
-    open();
+  test('fails temporarily after the end of a stub that the home did not know as active', async () => {
+    await open();
     const name = nameAway();
     leaveStubBehind(name);
     const early = a.acquire(name, freshToken(), S);
-    clock.advance(20);
+    await clock.run(20);
     expect(early.results).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
     expect(early.results[0].sections & Section.detail).toBe(Section.detail);
-    clock.advance(3_900);
+    await clock.run(3_900);
     a.session(Kind.sessionRenew, S);
-    clock.advance(200);
-    hold(name);
+    await clock.run(200);
+    await hold(name);
   });
 
-  test('reports session_ended when the session ended together with such a stub', () => {
-    open();
+  test('reports session_ended when the session ended together with such a stub', async () => {
+    await open();
     const name = nameAway();
     leaveStubBehind(name);
-    model.fate = (op) => endOn(op, Kind.acquire);
+    gate.fate = (op) => endOn(op, Kind.acquire);
     const sent = a.acquire(name, freshToken(), S);
-    clock.advance(20);
+    await clock.run(20);
     expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
   });
 
-  test('reports session_ended when a stub that the home knows as active is gone', () => {
-    open();
+  test('reports session_ended when a stub that the home knows as active is gone', async () => {
+    await open();
     const name = nameAway();
-    hold(name);
-    model.stubs.delete(stubKey(slotOf(name), S));
+    await hold(name);
+    endStub(gate, slotOf(name), S);
     const sent = a.acquire(name, freshToken(), S);
-    clock.advance(20);
+    await clock.run(20);
     expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
   });
 
-  test('has no effect when its home is unreachable', () => {
-    open();
-    model.fate = (op) => ({ delayMs: 1, drop: op.kind === Kind.sessionJoin });
+  test('has no effect when its home is unreachable', async () => {
+    await open();
+    gate.fate = (op) => ({ delayMs: 1, drop: op.kind === Kind.sessionJoin });
     const sent = a.acquire(nameAway(), freshToken(), S);
-    clock.advance(3_500);
+    await clock.run(3_500);
     expect(sent.results).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
-    expect(model.done[Kind.acquire]).toBe(0);
+    expect(gate.done[Kind.acquire]).toBe(0);
   });
 
-  test('has an unknown outcome when activation fails, and a retry completes it', () => {
-    open();
+  test('has an unknown outcome when activation fails, and a retry completes it', async () => {
+    await open();
     const name = nameAway();
     const token = freshToken();
-    model.fate = (op) => {
-      if (op.kind === Kind.acquire) model.downUntil[homeSlot()] = clock.now() + 2_500;
+    gate.fate = (op) => {
+      if (op.kind === Kind.acquire) gate.downUntil[homeSlot()] = clock.now() + 2_500;
       return { delayMs: 1 };
     };
     const sent = a.acquire(name, token, S);
-    clock.advance(2_600);
+    await clock.run(2_600);
     expect(sent.results).toMatchObject([{ status: 504, code: 'outcome_unknown' }]);
-    model.fate = () => ({ delayMs: 1 });
+    gate.fate = () => ({ delayMs: 1 });
     const again = a.acquire(name, token, S);
-    clock.advance(20);
+    await clock.run(20);
     expect(again.results).toMatchObject([{ status: 200 }]);
-    expect(model.sessions.get(homeKey(S))!.slots.get(slotOf(name))).toBe(true);
+    expect(gate.find(homeKey(S))!.slots().get(slotOf(name))).toBe(true);
   });
 
-  test('counts the time of its last step', () => {
-    open();
-    model.fate = (op) => ({ delayMs: op.kind === Kind.sessionActivate ? 700 : 1 });
+  test('counts the time of its last step', async () => {
+    await open();
+    gate.fate = (op) => ({ delayMs: op.kind === Kind.sessionActivate ? 700 : 1 });
     const sent = a.acquire(nameAway(), freshToken(), S);
-    clock.advance(2_000);
+    await clock.run(2_000);
     const [{ status, waitedMs, expiresInMs }] = sent.results;
     expect(status).toBe(201);
     expect(waitedMs).toBeGreaterThan(1_000);
@@ -121,12 +119,12 @@ describe('an acquire in a session', () => {
     expect(waitedMs + expiresInMs).toBeGreaterThan(TTL_MS - 2);
   });
 
-  test('passes a rejection on', () => {
-    open();
+  test('passes a rejection on', async () => {
+    await open();
     const name = nameAway();
-    hold(name);
+    await hold(name);
     const sent = a.acquire(name, freshToken(), S);
-    clock.advance(20);
+    await clock.run(20);
     expect(sent.results).toMatchObject([{ status: 409, code: 'lock_held' }]);
   });
 });
@@ -137,7 +135,10 @@ describe('a wait in a session', () => {
   let waits: Responder;
   let waiting: Op;
 
-  beforeEach(() => {
+  beforeEach(async () => {
+    // `serve` sends the op long after it was received.
+    gate.requestTimeoutMs = 600_000;
+    await gate.start();
     steps = [];
     a.waits = {
       submit(op, target) {
@@ -148,27 +149,26 @@ describe('a wait in a session', () => {
         return { cancel: () => steps.push('cancel'), leave: () => steps.push('leave') };
       },
     };
-    open();
+    await open();
   });
 
   /** Completes the wait with the result that an acquire without waiting would get now. */
-  function serve(name: string): void {
+  async function serve(name: string): Promise<void> {
     const reject = (): void => {};
-    model.requestTimeoutMs = 600_000;
-    model.submit(waiting, slotOf(name), { responses: (_, ...response) => waits.final(...response), reject });
-    clock.advance(20);
+    gate.submit(waiting, slotOf(name), { responses: (_, ...response) => waits.final(...response), reject });
+    await clock.run(20);
   }
 
-  test('is queued after the join, and reported after the activation', () => {
+  test('is queued after the join, and reported after the activation', async () => {
     const name = nameAway();
     const sent = a.acquire(name, freshToken(), S, 60_000);
-    clock.advance(20);
+    await clock.run(20);
     expect(steps).toEqual([`60000 true ${TTL_MS} 3`]);
-    clock.advance(2_000);
-    model.fate = (op) => ({ delayMs: op.kind === Kind.sessionActivate ? 1_500 : 1 });
-    serve(name);
+    await clock.run(2_000);
+    gate.fate = (op) => ({ delayMs: op.kind === Kind.sessionActivate ? 1_500 : 1 });
+    await serve(name);
     expect(sent.results).toEqual([]);
-    clock.advance(2_300);
+    await clock.run(2_300);
     const [{ status, waitedMs, expiresInMs }] = sent.results;
     expect(status).toBe(201);
     expect(waitedMs).toBeGreaterThan(4_000);
@@ -177,46 +177,46 @@ describe('a wait in a session', () => {
     expectQuiet(a);
   });
 
-  test('passes on its result when it ends without the lock', () => {
+  test('passes on its result when it ends without the lock', async () => {
     const sent = a.acquire(nameAway(), freshToken(), S, 60_000);
-    clock.advance(20);
+    await clock.run(20);
     waits.rejected('wait_timeout');
     expect(sent.results).toMatchObject([{ status: 409, code: 'wait_timeout' }]);
   });
 
-  test('is rolled back when the session ended meanwhile', () => {
+  test('is rolled back when the session ended meanwhile', async () => {
     const name = nameAway();
     const sent = a.acquire(name, freshToken(), S, 60_000);
-    clock.advance(20);
-    model.sessions.clear();
-    serve(name);
+    await clock.run(20);
+    endHome(gate, S);
+    await serve(name);
     expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
-    expect(model.claims.size + model.stubs.size).toBe(0);
+    expect(gate.claims.length + gate.stubs.length).toBe(0);
   });
 
-  test('is cancelled before and after the join', () => {
+  test('is cancelled before and after the join', async () => {
     const early = a.acquire(nameAway(), freshToken(), S, 60_000);
     early.handle!.cancel();
     expect(early.results).toEqual([]);
-    clock.advance(20);
+    await clock.run(20);
     expect(early.results).toMatchObject([{ code: 'cancelled' }]);
     expect(steps).toEqual([]);
     const late = a.acquire(nameAway(), freshToken(), S, 60_000);
-    clock.advance(20);
+    await clock.run(20);
     late.handle!.cancel();
     waits.rejected('cancelled');
     expect(late.results).toMatchObject([{ code: 'cancelled' }]);
     expect(steps.slice(1)).toEqual(['cancel']);
   });
 
-  test('ends with its client', () => {
+  test('ends with its client', async () => {
     const early = a.acquire(nameAway(), freshToken(), S, 60_000);
     early.handle!.leave();
     const late = a.acquire(nameAway(), freshToken(), S, 60_000);
-    clock.advance(20);
+    await clock.run(20);
     late.handle!.leave();
     waits.rejected('cancelled');
-    clock.advance(20);
+    await clock.run(20);
     expect(steps.slice(1)).toEqual(['leave']);
     expect([...early.results, ...late.results]).toEqual([]);
     expectQuiet(a);
@@ -225,15 +225,12 @@ describe('a wait in a session', () => {
 
 /** Ends the session right before the first op of `kind` is executed. */
 function endOn(op: Op, kind: number): Fate {
-  if (op.kind === kind) model.sessions.delete(homeKey(S));
+  if (op.kind === kind) endHome(gate, S);
   return { delayMs: 1 };
 }
 
-/** Leaves an expired stub, like an acquire that was never activated and whose slot got no keep-alive. */
+/** Leaves an ended stub, like an acquire that was never activated and whose slot got no keep-alive. */
 function leaveStubBehind(name: string): void {
-  const slot = slotOf(name);
-  hold(name);
-  model.sessions.get(homeKey(S))!.slots.set(slot, false);
-  a.known.forget(SessionName.ofKey(sessionOp(Kind.sessionGet, S)));
-  model.stubs.get(stubKey(slot, S))!.promisedUntil = clock.now() - 1_000;
+  acquirePending(gate, name, S);
+  endStub(gate, slotOf(name), S);
 }

@@ -1,32 +1,31 @@
-/** One session in a process over model slots, for tests of sessions. `begin` resets everything. */
+/** One session in a process in front of a worker, for tests of sessions. `begin` resets everything. */
 import { expect } from 'vitest';
 import { Kind, type Op } from '../../../src/platform/op.ts';
-import { freshToken, homeKey, lockKey, ModelProcess } from './coordinator-rig.ts';
-import { type Fate, ModelSlots } from '../rig/model-slots.ts';
+import { freshToken, homeKey, lockKey, CoordinatorProcess } from './coordinator-rig.ts';
+import { type Fate, SlotGate } from './slot-gate.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
 export const TTL_MS = 5_000;
 export const S = 'session-0123456789abcdef';
 
 export let clock: SteppedClock;
-export let model: ModelSlots;
-export let a: ModelProcess;
+export let gate: SlotGate;
+export let a: CoordinatorProcess;
 
-export function begin(slots?: number): void {
+export async function begin(slots?: number): Promise<void> {
   clock = new SteppedClock();
-  model = new ModelSlots(clock, slots);
-  a = new ModelProcess(model);
+  gate = new SlotGate(clock, slots);
+  await gate.start();
+  a = new CoordinatorProcess(gate);
 }
 
 /** The slot of a lock. */
 export function slotOf(name: string): number {
-  const key = Buffer.from(lockKey(name));
-  return model.slotOfKey(key, 0, key.length);
+  return gate.slotOfKey(Buffer.from(lockKey(name)));
 }
 
 export function homeSlot(): number {
-  const key = Buffer.from(homeKey(S));
-  return model.slotOfKey(key, 0, key.length);
+  return gate.slotOfKey(Buffer.from(homeKey(S)));
 }
 
 /** A name in a slot other than the home and `others`. */
@@ -35,16 +34,16 @@ export function nameAway(others: readonly string[] = []): string {
   for (let i = 0; ; i++) if (!taken.includes(slotOf(`away-${i}`))) return `away-${i}`;
 }
 
-export function open(): void {
+export async function open(): Promise<void> {
   const sent = a.session(Kind.sessionOpen, S, TTL_MS);
-  clock.advance(10);
+  await clock.run(10);
   expect(sent.results).toMatchObject([{ status: 201, ttlMs: TTL_MS }]);
 }
 
-export function hold(name: string, process = a): string {
+export async function hold(name: string, process = a): Promise<string> {
   const token = freshToken();
   const sent = process.acquire(name, token, S);
-  clock.advance(20);
+  await clock.run(20);
   expect(sent.results).toMatchObject([{ status: 201, ttlMs: TTL_MS }]);
   return token;
 }
@@ -54,14 +53,14 @@ export const isOf = (kind: number) => (op: Op) => op.kind === kind;
 /** The next op for which `test` is true gets this fate. */
 export function once(test: (op: Op) => boolean, fate: Fate): void {
   let isOver = false;
-  model.fate = (op) => {
+  gate.fate = (op) => {
     if (isOver || !test(op)) return { delayMs: 1 };
     isOver = true;
     return fate;
   };
 }
 
-export function expectQuiet(...processes: ModelProcess[]): void {
+export function expectQuiet(...processes: CoordinatorProcess[]): void {
   for (const { connections, calls } of processes) {
     expect(connections.open).toBe(0);
     expect(calls.size).toBe(0);

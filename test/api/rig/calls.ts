@@ -1,11 +1,14 @@
 /** HTTP calls to the front of a rig, and checks that all errors must pass. */
 import { expect } from 'vitest';
 import { CODES, type ErrorCode } from '../../../src/platform/errors.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { problem } from '../../../src/protocol/openapi/schemas.ts';
 import type { Rig } from './rig.ts';
 
 export const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 export const withToken = { 'holdfast-lock-token': TOKEN };
+/** A claim with the default TTL has expired after this time. */
+export const PAST_TTL_MS = LIMITS.ttlMsDefault + 1_000;
 
 export interface Reply {
   status: number;

@@ -1,4 +1,4 @@
-/** A real front on a free port over a TinyWorker, and clients for it. */
+/** A real front on a free port over a real worker, and clients for it. */
 import { connect } from 'node:net';
 import type { Routing } from '../../../src/cluster/routing/routing.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
@@ -13,9 +13,10 @@ import { NO_TERM, type TermInfo } from '../../../src/worker/channel/messages.ts'
 import { webSocketTransport } from '../../../src/cluster/peers/transport.ts';
 import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
 import { newListener } from './listener.ts';
-import { TinyWorker } from './tiny-worker.ts';
+import { GatedWorker } from './gated-worker.ts';
 
-export const SLOTS = 4_096;
+/** Few, because each rig's worker loads them all. */
+export const SLOTS = 32;
 
 const SHARDS = [
   { name: 's0', engine: 'embedded', endpoints: [], weight: 1 },
@@ -29,7 +30,7 @@ export function slotsOf(i: number): Uint16Array {
 
 export interface Rig {
   readonly front: Front;
-  readonly worker: TinyWorker;
+  readonly worker: GatedWorker;
   readonly routing: Routing;
   readonly port: number;
   readonly url: string;
@@ -53,6 +54,8 @@ export interface RigOptions extends Partial<FrontSettings> {
   requestTimeoutMs?: number;
   port?: number;
   workers?: number;
+  /** The slots that the worker finds in each shard. */
+  layout?: readonly Uint16Array[];
   owned?: boolean;
   /** Whether its shards are up. If not, the process stays in startup. */
   ready?: boolean;
@@ -101,7 +104,8 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const port = await listener.listen('127.0.0.1', options.port ?? 0);
   const id = `p${process}`;
   const requestTimeoutMs = settings.requestTimeoutMs ?? 2_000;
-  const worker = new TinyWorker(SLOTS, systemClock.now);
+  const worker = new GatedWorker(options.layout ?? [slotsOf(0), slotsOf(1)]);
+  await worker.reset();
   const { log, ...lines } = startLog();
   const heard = { reached: [], workersHear: [] };
   const core = new FrontCore({
@@ -115,7 +119,6 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   });
   const { routing } = core;
   routing.unowned.log = undefined;
-  routing.ttlRecorded(Infinity);
   const front = new Front({
     settings: { allowOrigins: [], ...settings },
     auth: auth ?? new Authenticator(undefined),
@@ -123,7 +126,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     ...{ core, listener, metrics, shardOperations, traces, activity: options.activity ?? idOnly(id) },
     acceptsPeers: () => true,
   });
-  worker.onResponses = (from, message) => front.core.workerMessage(from, message);
+  worker.onMessage = (message) => core.workerMessage(0, message);
   const announce = announcer(front, worker, workers, id);
   const own = (now: boolean): void => {
     for (const i of SHARDS.keys()) announce(i, now ? 'owned' : 'lost', slotsOf(i));
@@ -147,15 +150,18 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     ...heard,
     own,
     announce,
-    stop: () => void front.close(),
+    stop() {
+      void front.close();
+      worker.kill();
+    },
   };
 }
 
 /** Returns a function that announces which slots a worker owns or has lost. */
-function announcer(front: Front, worker: TinyWorker, workers: number, id: string): Rig['announce'] {
+function announcer(front: Front, worker: GatedWorker, workers: number, id: string): Rig['announce'] {
   const announcements: number[] = [0, 0];
   return (i, kind, slots) => {
-    if (kind === 'lost') worker.lose(i % workers, slots);
+    if (kind === 'lost' && worker.attached + worker.watchers > 0) void worker.restart();
     const announcement = ++announcements[i % workers];
     const shard = SHARDS[i].name;
     front.core.workerMessage(i % workers, { kind, announcement, shard, term: termOf(id, i), slots });
@@ -181,7 +187,7 @@ function startLog(): Pick<Rig, 'logged' | 'told'> & { log: Log<'info' | 'warn' |
   return { log, logged, told };
 }
 
-function portOf(worker: TinyWorker, count: number, heard: Pick<Rig, 'reached' | 'workersHear'>): WorkerPort {
+function portOf(worker: GatedWorker, count: number, heard: Pick<Rig, 'reached' | 'workersHear'>): WorkerPort {
   return {
     count,
     buffers: new Buffers(),
@@ -189,7 +195,7 @@ function portOf(worker: TinyWorker, count: number, heard: Pick<Rig, 'reached' | 
     connectionClosed: (connection) => worker.connectionClosed(connection),
     setWantedSlots: (slots) => void heard.workersHear.push([...slots]),
     setReachable: (reachable) => void heard.reached.push(reachable),
-    recordTtl() {},
+    recordTtl: (ttlMs) => worker.recordTtl(ttlMs),
     setSilent() {},
     setSuspects() {},
     setQuotas() {},

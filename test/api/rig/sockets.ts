@@ -5,6 +5,7 @@ import { OpResponse, ResponseBytes, readResponse, Section } from '../../../src/p
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { writeRequest } from '../../../src/protocol/binary/request.ts';
 import { decodeText, tokenText } from '../../../src/protocol/field-checks.ts';
+import { until } from '../../patience.ts';
 
 export interface Closed {
   code: number;
@@ -28,7 +29,8 @@ export class Client {
       this.closed = { code, reason: reason.toString() };
       this.wake();
     });
-    this.ws.on('error', () => this.wake());
+    // An error is followed by a close.
+    this.ws.on('error', () => {});
   }
 
   static async open(url: string, protocol?: string): Promise<Client> {
@@ -37,30 +39,15 @@ export class Client {
     return client;
   }
 
-  /** Waits until `done` is true. Rejects after a time that is long enough for a busy machine. */
-  async until(done: () => boolean): Promise<void> {
-    const end = performance.now() + 15_000;
-    while (!done()) {
-      if (performance.now() > end)
-        throw new Error(`gave up; ${this.frames.length} frames, closed: ${JSON.stringify(this.closed)}`);
-      await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, 20);
-        this.wake = () => {
-          clearTimeout(timer);
-          resolve();
-        };
-      });
-    }
-  }
-
   async frame(): Promise<Buffer> {
-    await this.until(() => this.frames.length > 0);
+    if (this.frames.length === 0 && this.closed === undefined)
+      await new Promise<void>((resolve) => (this.wake = resolve));
+    if (this.frames.length === 0) throw new Error(`closed without a frame: ${JSON.stringify(this.closed)}`);
     return this.frames.shift()!.data;
   }
 
-  async end(): Promise<Closed> {
-    await this.until(() => this.closed !== undefined);
-    return this.closed!;
+  end(): Promise<Closed> {
+    return until(() => this.closed ?? false);
   }
 }
 

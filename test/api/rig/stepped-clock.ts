@@ -42,6 +42,20 @@ export class SteppedClock implements Clock {
     this.time = until;
   }
 
+  /** Like `advance`, but completes all promise reactions before each step in time. */
+  async run(ms: number): Promise<void> {
+    const end = this.time + ms;
+    await Promise.resolve();
+    for (;;) {
+      // A tick that a microtask schedules runs after all microtasks.
+      await new Promise((resolve) => process.nextTick(resolve));
+      if (this.due.length === 0 || this.due[0].at > end) break;
+      this.time = this.due[0].at;
+      this.advance(0);
+    }
+    this.time = end;
+  }
+
   private takeFirst(): Due {
     const { due } = this;
     const first = due[0];

@@ -10,8 +10,6 @@ import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
-const SOON = { interval: 5 };
-
 const NO_ID = 0xffff_ffff;
 const TOKEN = Buffer.from('00112233445566778899aabbccddeeff', 'hex');
 let rig: Rig;
@@ -29,7 +27,7 @@ beforeEach(async () => {
 afterEach(async () => {
   client.ws.close();
   await client.end();
-  await until(() => expectQuiet(rig), SOON);
+  await until(() => expectQuiet(rig));
 });
 
 afterAll(() => rig.stop());

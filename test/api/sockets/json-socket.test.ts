@@ -5,8 +5,6 @@ import { type Rig, startRig } from '../rig/rig.ts';
 import { Client, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
-const SOON = { interval: 5 };
-
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 let rig: Rig;
 let client: Client;
@@ -23,7 +21,7 @@ beforeEach(async () => {
 afterEach(async () => {
   client.ws.close();
   await client.end();
-  await until(() => expectQuiet(rig), SOON);
+  await until(() => expectQuiet(rig));
 });
 
 afterAll(() => rig.stop());
@@ -71,7 +69,8 @@ test('a single request gets a single response, and an array gets arrays', async 
   for (const { data, isBinary } of client.frames)
     expect([isBinary, Array.isArray(JSON.parse(data.toString()))]).toEqual([false, false]);
   client.frames.length = 0;
-  send([1, 2, 3].map((id) => ({ id, op: 'get', name: `x${id}` })));
+  // One name, because each shard responds on its own.
+  send([1, 2, 3].map((id) => ({ id, op: 'get', name: 'x' })));
   const frame = JSON.parse((await client.frame()).toString()) as { id: number }[];
   expect(frame.map(({ id }) => id).sort()).toEqual([1, 2, 3]);
 });
@@ -203,7 +202,7 @@ test("a worker's error is passed on, with the token if the outcome is unknown", 
 test('a socket that closes leaves nothing open', async () => {
   rig.worker.silent = true;
   send(Array.from({ length: 100 }, (_, id) => ({ id, op: 'get', name: 'a' })));
-  await until(() => expect(rig.front.connections.open).toBe(100), SOON);
+  await until(() => expect(rig.front.connections.open).toBe(100));
 });
 
 describe('the handshake', () => {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event } from '../../../src/protocol/binary/response.ts';
-import { call, TOKEN, withToken } from '../rig/calls.ts';
+import { call, PAST_TTL_MS, TOKEN, withToken } from '../rig/calls.ts';
 import { give, introduce, type Rig, type RigOptions, slotsOf, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
@@ -52,14 +52,11 @@ async function message(client: Client): Promise<Record<string, unknown>> {
   return JSON.parse((await client.frame()).toString()) as Record<string, unknown>;
 }
 
-const waitersAt = ({ worker }: Rig): number =>
-  worker.queues.waiters.filter(({ attachment }) => attachment !== undefined).length;
-
 test('a wait at another process is granted there, and no request or forward is left open', async () => {
   const [front, owner] = await start(2);
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
   const waiting = call(front, 'POST', '/v1/locks/a', { waitMs: 60_000 });
-  await until(() => waitersAt(owner) === 1);
+  await until(() => owner.worker.attached === 1);
   await until(() => front.front.connections.open === 1 && owner.front.connections.open === 0);
   const stood = performance.now();
   await sleep(50);
@@ -76,9 +73,9 @@ test('a client that goes away withdraws its wait at another process', async () =
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
   const json = await open(front, 'holdfast.v1.json');
   json.ws.send('[{"id":1,"op":"acquire","name":"a","waitMs":60000},{"id":2,"op":"watch","name":"a"}]');
-  await until(() => waitersAt(owner) === 1 && owner.worker.queues.watchers.length === 1);
+  await until(() => owner.worker.attached === 1 && owner.worker.watchers === 1);
   json.ws.terminate();
-  await until(() => owner.worker.queues.waiters.length === 0 && owner.worker.queues.watchers.length === 0);
+  await until(() => owner.worker.waiters.length === 0 && owner.worker.watchers === 0);
   await until(() => front.front.connections.open === 0);
 });
 
@@ -93,9 +90,8 @@ test('sockets get events for claims and watches at another process', async () =>
   expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 3, status: Event.changed });
   const waiting = call(owner, 'POST', '/v1/locks/a', { waitMs: 60_000 });
   expect(await message(json)).toEqual({ event: 'contended', name: 'a' });
-  owner.worker.expire('a');
+  owner.worker.skip(PAST_TTL_MS);
   expect(await message(json)).toEqual({ event: 'lost', name: 'a', lockToken: TOKEN, reason: 'expired' });
-  owner.worker.expire('b');
   const responses = await binaryResponses(binary, 3);
   expect(responses.map(({ id, status }) => [id, status])).toContainEqual([0xffff_ffff, Event.expired]);
   expect((await waiting).status).toBe(201);
@@ -109,20 +105,19 @@ test('a slot that moves to another process takes its waits and watches along', a
   json.ws.send('{"id":1,"op":"acquire","name":"a","waitMs":60000}');
   expect(await message(json)).toEqual({ event: 'queued', id: 1, position: 1 });
   json.ws.send('{"id":2,"op":"watch","name":"a"}');
-  await json.until(() => json.frames.length === 2);
+  await until(() => json.frames.length === 2);
   json.frames.length = 0;
-  // The state moves with the slots, as in a real handover.
-  for (const [key, claim] of second.worker.claims) first.worker.claims.set(key, claim);
   for (const i of [0, 1]) second.announce(i, 'lost', slotsOf(i));
+  await first.worker.takeOver(second.worker);
   for (const i of [0, 1]) give([front, second], i, first);
   for (const i of [0, 1]) give([first], i, first);
   first.own(true);
-  await until(() => waitersAt(first) === 1 && first.worker.queues.watchers.length === 1);
+  await until(() => first.worker.attached === 1 && first.worker.watchers === 1);
   await call(second, 'DELETE', '/v1/locks/a', undefined, withToken);
   const seen: Record<string, unknown>[] = [];
   while (!seen.some(({ status }) => status === 201)) seen.push(await message(json));
   expect(seen.find(({ status }) => status === 201)).toMatchObject({ id: 1 });
-  await json.until(() => json.frames.length > 0 || seen.some(({ event }) => event === 'changed'));
+  await until(() => json.frames.length > 0 || seen.some(({ event }) => event === 'changed'));
 });
 
 test('when an owner briefly seems gone, waits resume their positions', async () => {
@@ -130,15 +125,15 @@ test('when an owner briefly seems gone, waits resume their positions', async () 
   mayLog = /not connected to a peer/;
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
   const waiting = [1, 2].map((i) => call(front, 'POST', '/v1/locks/a', { waitMs: 60_000, owner: `w${i}` }));
-  await until(() => waitersAt(owner) === 2);
+  await until(() => owner.worker.attached === 2);
   // For this process the owner is gone, so its waits and watches there are given up.
   front.front.core.workerMessage(0, { kind: 'terms', shard: 's0', terms: [] });
   front.front.core.workerMessage(0, { kind: 'terms', shard: 's1', terms: [] });
   await sleep(50);
   introduce(...rigs);
   for (const i of [0, 1]) give(rigs, i, owner);
-  await until(() => waitersAt(owner) === 2);
-  expect(owner.worker.queues.waiters.length).toBe(2);
+  await until(() => owner.worker.attached === 2);
+  expect(owner.worker.waiters.length).toBe(2);
   await call(owner, 'DELETE', '/v1/locks/a', undefined, withToken);
   const first = await Promise.race(waiting);
   expect(first.status).toBe(201);
@@ -153,10 +148,10 @@ test('the waits of a dead process end with it, and nothing is granted to its cli
   mayLog = /not connected to a peer/;
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
   const gone = call(front, 'POST', '/v1/locks/a', { waitMs: 60_000 }).catch(() => undefined);
-  await until(() => waitersAt(owner) === 1);
+  await until(() => owner.worker.attached === 1);
   front.stop();
   await gone;
-  await until(() => waitersAt(owner) === 0);
+  await until(() => owner.worker.attached === 0);
   await call(owner, 'DELETE', '/v1/locks/a', undefined, withToken);
   expect((await call(owner, 'GET', '/v1/locks/a')).body).toMatchObject({ held: false });
 });

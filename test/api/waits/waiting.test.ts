@@ -1,4 +1,4 @@
-/** Waits over HTTP and both kinds of sockets, on a worker with queues. */
+/** Waits over HTTP and both kinds of sockets. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
@@ -28,7 +28,7 @@ afterEach(async () => {
   }
   await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
   expectQuiet(rig);
-  await until(() => rig.worker.queues.waiters.length + rig.worker.queues.watchers.length === 0);
+  await until(() => rig.worker.waiters.length + rig.worker.watchers === 0);
 });
 
 afterAll(() => rig.stop());
@@ -49,7 +49,7 @@ async function heldLock(): Promise<{ name: string; path: string; lockToken: stri
 const release = (path: string, lockToken: string) =>
   call(rig, 'DELETE', path, undefined, { 'holdfast-lock-token': lockToken });
 
-const waitersOf = (name: string) => rig.worker.queues.of(Buffer.from(name).toString('hex')).length;
+const waitersOf = (name: string) => rig.worker.waiters.filter((of) => of === name).length;
 
 describe('HTTP', () => {
   test('responds when the lock is granted, in queue order', async () => {
@@ -69,9 +69,9 @@ describe('HTTP', () => {
 
   test('a wait that times out, and a wait on a free lock', async () => {
     const { name, path } = await heldLock();
-    const waiting = call(rig, 'POST', path, { waitMs: 60_000 });
+    const waiting = call(rig, 'POST', path, { waitMs: 15_000 });
     await until(() => waitersOf(name) === 1);
-    rig.worker.timeOut(name);
+    rig.worker.skip(15_100);
     const reply = await waiting;
     expectProblem(reply, 'wait_timeout');
     expect(reply.body).toMatchObject({ retryAfterMs: 250, queueLength: 0 });
@@ -107,7 +107,7 @@ describe('HTTP', () => {
     await sleep(30);
     rig.worker.speak();
     await released;
-    await until(() => rig.worker.claims.get(Buffer.from(name).toString('hex')) === undefined);
+    await until(() => rig.worker.claims.get(name) === undefined);
   });
 
   test('when a slot moves, the wait resumes its position', async () => {
@@ -117,7 +117,7 @@ describe('HTTP', () => {
     rig.own(false);
     await sleep(42);
     rig.own(true);
-    await until(() => rig.worker.queues.waiters[0].attachment !== undefined);
+    await until(() => rig.worker.attached === 1);
     expect(waitersOf(name)).toBe(1);
     await release(path, lockToken);
     const reply = await waiting;
@@ -221,7 +221,7 @@ describe('holdfast.v1.json', () => {
     expect(waitersOf(name)).toBe(3);
     client.ws.terminate();
     await until(() => waitersOf(name) === 0);
-    expect(rig.worker.claims.has(Buffer.from(`${name}-kept`).toString('hex'))).toBe(true);
+    expect(rig.worker.claims.has(`${name}-kept`)).toBe(true);
   });
 });
 
@@ -309,7 +309,7 @@ describe('holdfast.v1.bin', () => {
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { kind: Kind.watch, id: 8, name }));
     await binaryResponses(client, 2);
     client.ws.terminate();
-    await until(() => rig.worker.queues.waiters.length + rig.worker.queues.watchers.length === 0);
+    await until(() => rig.worker.waiters.length + rig.worker.watchers === 0);
   });
 
   test('when the outcome of a wait is unknown, the generated token is returned', async () => {
@@ -333,8 +333,9 @@ test('waiters over all three protocols share a queue, and survive a slot move', 
   const http = call(rig, 'POST', path, { waitMs: 60_000 });
   await until(() => waitersOf(name) === 3);
   for (const i of [0, 1]) rig.announce(i, 'lost', slotsOf(i));
+  await until(() => rig.worker.attached === 0);
   for (const i of [0, 1]) rig.announce(i, 'owned', slotsOf(i));
-  await until(() => rig.worker.queues.waiters.every(({ attachment }) => attachment !== undefined));
+  await until(() => rig.worker.attached === 3);
   await release(path, lockToken);
   const frames: Record<string, unknown>[] = [];
   while (frames.at(-1)?.status === undefined) frames.push(JSON.parse((await json.frame()).toString()));
@@ -401,6 +402,6 @@ describe.each([
     rig.worker.onOp = ({ kind }) => void kinds.push(kind);
     rig.worker.speak();
     await until(() => kinds.includes(Kind.release));
-    expect(rig.worker.claims.has(Buffer.from(name).toString('hex'))).toBe(false);
+    expect(rig.worker.claims.has(name)).toBe(false);
   });
 });

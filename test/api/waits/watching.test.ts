@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event, Section } from '../../../src/protocol/binary/response.ts';
-import { call, expectProblem, expectQuiet } from '../rig/calls.ts';
+import { call, expectProblem, expectQuiet, PAST_TTL_MS } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
@@ -27,7 +27,7 @@ afterEach(async () => {
   }
   await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
   expectQuiet(rig);
-  await until(() => rig.worker.queues.watchers.length === 0);
+  await until(() => rig.worker.watchers === 0);
 });
 
 afterAll(() => rig.stop());
@@ -63,7 +63,7 @@ describe('watch over JSON', () => {
     expect(await message(client)).toMatchObject({ event: 'changed', held: false });
     client.ws.send(JSON.stringify({ id: 2, op: 'unwatch', name }));
     expect(await message(client)).toEqual({ id: 2, status: 200 });
-    await until(() => rig.worker.queues.watchers.length === 0);
+    await until(() => rig.worker.watchers === 0);
     await acquire(name);
     await sleep(20);
     expect(client.frames).toEqual([]);
@@ -83,7 +83,7 @@ describe('watch over JSON', () => {
     expect(await message(client)).toMatchObject({ event: 'changed', held: true });
     await sleep(20);
     expect(client.frames).toEqual([]);
-    expect(rig.worker.queues.watchers.length).toBe(1);
+    expect(rig.worker.watchers).toBe(1);
   });
 
   test('in an array, its response comes in an array, before its first event', async () => {
@@ -111,7 +111,7 @@ describe('watch over JSON', () => {
     rig.own(false);
     await sleep(40);
     rig.own(true);
-    await until(() => rig.worker.queues.watchers.length === 1);
+    await until(() => rig.worker.watchers === 1);
     await sleep(20);
     expect(client.frames).toEqual([]);
     await acquire(name);
@@ -153,7 +153,7 @@ describe('watch over the binary protocol', () => {
     expect([held.id, held.status, held.response.holderCount]).toEqual([5, Event.changed, 1]);
     client.ws.send(frameOf({ kind: Kind.cancel, id: 5 }));
     expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: 5, code: CODES.cancelled.wire });
-    await until(() => rig.worker.queues.watchers.length === 0);
+    await until(() => rig.worker.watchers === 0);
     client.ws.send(frameOf({ kind: Kind.watch, id: 5, name }));
     expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: 5, status: Event.changed });
   });
@@ -167,7 +167,7 @@ describe('a lock holder is notified', () => {
     await jsonResponses(client, 1);
     const waiting = call(rig, 'POST', path(name), { waitMs: 60_000 });
     expect(await message(client)).toEqual({ event: 'contended', name });
-    rig.worker.expire(name);
+    rig.worker.skip(PAST_TTL_MS);
     expect(await message(client)).toEqual({ event: 'lost', name, lockToken: TOKEN, reason: 'expired' });
     expect((await waiting).status).toBe(201);
   });
@@ -192,14 +192,13 @@ describe('a lock holder is notified', () => {
       ),
     );
     await binaryResponses(client, 2);
-    rig.worker.expire(withoutEvents);
-    rig.worker.expire(withEvents);
-    expect((await binaryResponses(client, 1))[0]).toMatchObject({
-      id: NO_ID,
-      status: Event.expired,
-      lockToken: TOKEN,
-      detail: withEvents,
-    });
+    rig.worker.skip(PAST_TTL_MS);
+    expect(await binaryResponses(client, 1)).toMatchObject([
+      { id: NO_ID, status: Event.expired, lockToken: TOKEN, detail: withEvents },
+    ]);
+    // The response to a later request comes after any further event.
+    client.ws.send(frameOf({ kind: Kind.get, id: 3, name: withoutEvents }));
+    expect(await binaryResponses(client, 1)).toMatchObject([{ id: 3, response: { holderCount: 0 } }]);
     // An event is not a response, so the count of open requests stays correct.
     expect(rig.front.connections.open).toBe(0);
   });
@@ -212,7 +211,7 @@ describe('a lock holder is notified', () => {
     client.ws.terminate();
     await client.end();
     await until(() => rig.front.sockets === 0);
-    rig.worker.expire(name);
+    rig.worker.skip(PAST_TTL_MS);
   });
 });
 

@@ -11,7 +11,6 @@ import {
 } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes, ProtocolError } from '../../../src/protocol/bytes.ts';
 import {
-  addToListPage,
   beginListEntry,
   beginListPage,
   endListPage,
@@ -53,7 +52,8 @@ function pageOf(
       ownerLength: owner.length,
     });
     Object.assign(response, { metadataBytes: metadata, metadataLength: metadata.length });
-    addToListPage(page, slot, key, 0, key.length, response);
+    beginListEntry(page, slot, key, 0, key.length, response);
+    if (response.holderCount > 0) addClaimEntry(page, response);
   }
   endListPage(page, 17, covered, response);
   const out = new ResponseBytes();

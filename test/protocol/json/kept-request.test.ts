@@ -28,6 +28,7 @@ const fields = fc.record({
   waitedMs: number,
   mode: fc.nat(2),
   limit: fc.nat(3),
+  permits: fc.constantFrom(1, 2, 300),
   sessionLength: fc.constantFrom(0, PACKED.length),
 });
 

@@ -22,14 +22,8 @@ import {
 } from '../../../src/protocol/json/response.ts';
 import { renderChanged, renderPush, renderQueued } from '../../../src/protocol/json/event.ts';
 import type { JsonRequest } from '../../../src/protocol/json/request.ts';
-import {
-  claim,
-  lockState,
-  problem,
-  released,
-  session,
-  verdict,
-} from '../../../src/protocol/openapi/schemas.ts';
+import { claim, session } from '../../../src/protocol/claim-fields.ts';
+import { lockState, problem, released, verdict } from '../../../src/protocol/openapi/schemas.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 

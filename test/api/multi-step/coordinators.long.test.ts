@@ -1,0 +1,3 @@
+import { testProperties } from './coordinator-properties.ts';
+
+testProperties(80);
