@@ -50,9 +50,7 @@ function group(name: string, test: TestProjectInlineConfiguration['test']): Test
   return {
     test: {
       name,
-      setupFiles: 'test/patience.ts',
       // These limits end a test that hangs. None of them is meant to be reached on a slow machine.
-      expect: { poll: { timeout: 30_000 } },
       testTimeout: 180_000,
       hookTimeout: 180_000,
       ...test,
@@ -69,7 +67,7 @@ export default defineConfig({
         include: ['test/**/*.test.ts'],
         exclude: [...ISOLATED, ...PROGRAM, ...NOT_IN_NPM_TEST],
         isolate: false,
-        setupFiles: ['test/patience.ts', 'test/shared-process.ts'],
+        setupFiles: 'test/shared-process.ts',
       }),
       group('isolated', { include: ISOLATED }),
       group('embedded', { ...SETUP, include: PROGRAM, exclude: NOT_IN_NPM_TEST }),

@@ -1,6 +1,5 @@
 /** The one way in which tests poll for a condition in real time. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { vi } from 'vitest';
 
 /** A passing test never waits this long, so the limit is generous enough for a slow and busy machine. */
 const PATIENCE_MS = 30_000;
@@ -34,13 +33,4 @@ export async function until<T>(
     if (waitedMs >= timeout) throw new Error(`still false after ${timeout} ms: ${String(check)}`);
     await sleep(interval ?? Math.min(50, Math.max(2, waitedMs / 10)));
   }
-}
-
-// Vitest has no setting for the timeout of `waitFor` and `waitUntil`, and their default is one second.
-for (const name of ['waitFor', 'waitUntil'] as const) {
-  const wait = vi[name];
-  const patiently = (check: () => never, options = {}) =>
-    wait(check, typeof options === 'number' ? options : { timeout: PATIENCE_MS, ...options });
-  // Files that share a process load this file again.
-  if (wait.name !== patiently.name) vi[name] = patiently as never;
 }

@@ -4,12 +4,13 @@ import { join } from 'node:path';
 import axe, { type AxeResults } from 'axe-core';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import type { Browser, Page, Route } from 'playwright-core';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
 import type { Activity, ClusterActivity } from '../../src/console/state/responses.ts';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
 import { openChromium } from '../servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { until } from '../patience.ts';
 
 const PROVISION_MS = 10 * 60_000;
 /** The size limit of all files together, compressed. */
@@ -59,7 +60,7 @@ beforeAll(async () => {
     waits.push(client.acquire(BUSY, { owner, waitMs: 300_000, ttlMs: 60_000 }));
     // The second one still waits at the end.
     waits[i].catch(() => {});
-    await vi.waitFor(async () => expect((await client.get(BUSY)).queueLength).toBe(i + 1), 20_000);
+    await until(async () => expect((await client.get(BUSY)).queueLength).toBe(i + 1), { timeout: 20_000 });
   }
   await client.acquire(EVIL, { owner: 'mallory', ttlMs: 60_000 });
   load = work();
@@ -244,7 +245,7 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
 
   await page.getByRole('heading', { name: BUSY }).waitFor();
   const queue = page.getByRole('table', { name: 'Queue' }).getByRole('rowheader');
-  await expect.poll(() => queue.allTextContents()).toEqual(WAITERS);
+  await until(async () => expect(await queue.allTextContents()).toEqual(WAITERS));
   await page.getByRole('table', { name: 'History' }).getByText('granted').waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await page.getByRole('button', { name: 'Release by force' }).click();
@@ -329,18 +330,20 @@ test('the lock list is sorted and paged as its URL says, and admits when it is p
   const page = await openPage('#/locks?prefix=job-&sort=-name&page=3');
   await signIn(page, keys.reader);
   const first = () => page.getByRole('rowheader').first().textContent();
-  await expect.poll(first).toBe('job-20');
+  await until(async () => expect(await first()).toBe('job-20'));
   await page.getByRole('link', { name: 'Previous' }).click();
-  await expect.poll(first).toBe('job-70');
+  await until(async () => expect(await first()).toBe('job-70'));
   await page.getByRole('link', { name: 'Held for' }).click();
   await page.getByText('Page 1 of 3').waitFor();
   expect(new URL(page.url()).hash).toBe('#/locks?prefix=job-&sort=-held');
   await page.getByLabel('Mode').selectOption('shared');
-  await expect.poll(() => page.getByRole('rowheader').allTextContents()).toEqual(['job-7 shared']);
+  await until(async () =>
+    expect(await page.getByRole('rowheader').allTextContents()).toEqual(['job-7 shared']),
+  );
   await page.getByLabel('Name begins with').fill('nothing');
   await page.getByText('No held lock matches.').waitFor();
   await page.goBack();
-  await expect.poll(() => page.getByLabel('Name begins with').inputValue()).toBe('job-');
+  await until(async () => expect(await page.getByLabel('Name begins with').inputValue()).toBe('job-'));
 
   for (let from = 121; from < 5_000; from += 1_000) await acquire(from, 1_000);
   await page.goto(`${server.url}/console#/locks?prefix=job`);

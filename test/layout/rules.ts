@@ -10,9 +10,9 @@ export const LAYERS: readonly string[] = [
   'worker',
   'storage',
   'lock',
+  'console',
   'protocol',
   'platform',
-  'console',
   'client',
 ];
 
@@ -79,8 +79,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'client/fence': [],
   'client/redlock': ['client'],
   'client/testing': ['client'],
-  // Runs in browsers, and calls the service as any other client does.
-  console: [],
+  // Runs in browsers, and calls the service as any other client does. It imports only types.
+  console: ['protocol/claim-fields'],
 
   // Client commands start quickly, so they load nothing of the server.
   'cli/client': ['cli/client', 'cli/exit', 'cli/flag-values', 'client', 'platform/config/error'],
@@ -174,5 +174,6 @@ export const FORBIDDEN_TEXT: readonly (readonly [RegExp, string])[] = [
     new RegExp(word('\\b(describe|it|test|suite|bench)\\.(on', 'ly|sk', 'ip|to', 'do)\\b')),
     'a test that is left out',
   ],
+  [/\b(vi\s*\.wait(For|Until)|expect\s*\.poll)\(/, 'poll with `until` from test/patience.ts'],
   [new RegExp(word('^<{7} |^>{7} ', '|^={7}$'), 'm'), 'an unresolved merge'],
 ];

@@ -1,23 +1,7 @@
 /** The parts of the service's responses that the console shows (docs/reference/api.md). */
+import type { Session, StateHolder as Holder, Waiter } from '../../protocol/claim-fields.ts';
 
-export interface Holder {
-  readonly owner: string;
-  readonly fencingToken: number;
-  readonly mode: string;
-  /** Absent if 1. */
-  readonly permits?: number;
-  readonly expiresInMs: number;
-  readonly metadata?: unknown;
-}
-
-export interface Waiter {
-  readonly owner: string;
-  readonly mode: string;
-  /** Absent if 1. */
-  readonly permits?: number;
-  /** Absent while the waiter's client is reconnecting. */
-  readonly waitedMs?: number;
-}
+export type { Holder, Session, Waiter };
 
 export interface LockState {
   readonly name: string;
@@ -199,13 +183,6 @@ export interface Caller {
   /** False if the service runs without keys, so that every caller has full access. */
   readonly needsKey: boolean;
   readonly keys?: readonly Key[];
-}
-
-export interface Session {
-  readonly sessionId: string;
-  readonly owner?: string;
-  readonly ttlMs: number;
-  readonly expiresInMs: number;
 }
 
 export interface BusyLock {

@@ -98,7 +98,7 @@ describe.skipIf(redisMissing).concurrent('a Redis', () => {
   for (const [topology, urlOf] of Object.entries(URLS)) {
     it(`${topology} is used with a certificate that has only a host name`, async (context) => {
       const world = use(urlOf(await startWithTls(topology, 'localhost')), context);
-      await context.expect.poll(() => world.reader.hits, PATIENT).toBeGreaterThan(0);
+      await until(() => context.expect(world.reader.hits).toBeGreaterThan(0), PATIENT);
     });
 
     for (const [name, isTrusted, cause] of [
@@ -107,7 +107,7 @@ describe.skipIf(redisMissing).concurrent('a Redis', () => {
     ] as const) {
       it(`${topology} is not used if its certificate fails with ${cause}`, async (context) => {
         const world = use(urlOf(await startWithTls(topology, name, isTrusted)), context);
-        await context.expect.poll(() => world.log.join('\n'), PATIENT).toMatch(cause);
+        await until(() => context.expect(world.log.join('\n')).toMatch(cause), PATIENT);
         context.expect(world.log).not.toContain('cached reads are kept in Redis');
       });
     }

@@ -3,7 +3,6 @@
  * another. Names and tokens are fixed, so the two versions need not run together.
  */
 import { expect } from 'vitest';
-import { pause } from '../../../servers/holdfast.ts';
 import type { HttpResponse, HttpClient } from '../../http.ts';
 import { until } from '../../../patience.ts';
 
@@ -84,12 +83,11 @@ function wait(http: HttpClient, name: string): Promise<HttpResponse> {
 /** Lists all locks without the fields that change over time. Waits until every slot is served. */
 export async function listed(http: HttpClient): Promise<unknown[]> {
   const list = () => http.call('GET', `/v1/locks?prefix=${PREFIX}&limit=1000`);
-  let response = await list();
-  for (const until = Date.now() + SERVED_MS; response.status === 503 && Date.now() < until;) {
-    await pause(50);
-    response = await list();
-  }
-  const { locks } = await expectStatus(Promise.resolve(response), 200);
+  const served = until(() => list().then((response) => response.status !== 503 && response), {
+    timeout: SERVED_MS,
+    failFast: true,
+  });
+  const { locks } = await expectStatus(served, 200);
   for (const lock of locks) {
     delete lock.ageMs;
     for (const holder of lock.holders) delete holder.expiresInMs;
