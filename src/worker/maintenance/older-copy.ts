@@ -173,14 +173,16 @@ export class OlderCopyDetector {
 
   /**
    * Records the shard's position outside the shard, if there have been commits since it was last recorded.
+   * Returns whether it did.
    */
-  async remember(revision: number, inShards: boolean): Promise<void> {
+  async remember(revision: number, inShards: boolean): Promise<boolean> {
     const { position, clock } = this;
-    if (position === undefined || revision <= position.revision || this.isFound) return;
-    if (clock.now() - this.rememberedAt < LIMITS.positionEveryMs) return;
+    if (position === undefined || revision <= position.revision || this.isFound) return false;
+    if (clock.now() - this.rememberedAt < LIMITS.positionEveryMs) return false;
     this.rememberedAt = clock.now();
     this.position = { ...position, revision };
     await this.positions?.write(this.store.name, this.position, inShards);
+    return true;
   }
 
   /**

@@ -63,16 +63,17 @@ export class ShardPositions {
   }
 
   /**
+   * Rejects only if no copy could be written. A shard that is down has an alert of its own.
    * @param inShards whether this worker writes the position to the other shards too, and not only to the
    * file
    */
   async write(shard: string, position: ShardPosition, inShards: boolean): Promise<void> {
     const put = { put: positionKey(shard), value: encodePosition(position) };
     const stores = inShards ? this.othersOf(shard).slice(0, SHARDS_THAT_REMEMBER) : [];
-    await Promise.allSettled([
+    await Promise.any([
       this.files.write(position),
       ...stores.map((store) => store.txn({ compares: [], changes: [put] })),
-    ]);
+    ]).catch(({ errors }: AggregateError) => Promise.reject(errors[0] as Error));
   }
 
   /**

@@ -46,6 +46,7 @@ import { TaskHealth } from '../maintenance/task-health.ts';
  */
 const WORKERS_MS = 1_000;
 const WORKERS_POLL_MS = 20;
+const POSITION_EFFECT = 'a restore of the shard while no process runs could go unnoticed';
 const TAKEOVER_EFFECT = 'slots are not claimed or loaded, so their locks are unavailable';
 
 export class TermLoop {
@@ -61,6 +62,7 @@ export class TermLoop {
   private readonly planner: SlotPlanner;
   private readonly claimer: SlotClaimer;
   private readonly takeover: TaskHealth;
+  private readonly position: TaskHealth;
   private readonly queries: Queries;
   private readonly evictor: Evictor;
   private readonly defence: EvictionDefence;
@@ -108,6 +110,7 @@ export class TermLoop {
     );
     this.tasks = new Scheduler(tasks, host.clock, shard.report);
     this.takeover = new TaskHealth('takeover', TAKEOVER_EFFECT, host.clock, shard.report);
+    this.position = new TaskHealth('position', POSITION_EFFECT, host.clock, shard.report);
   }
 
   /** The living terms as of the last read. */
@@ -321,12 +324,24 @@ export class TermLoop {
     if (!this.store.engine.isShared && (await this.endAbandoned(living, term))) return this.wake();
     if (this.shard.currentTerm !== term || this.stopped) return;
     this.shard.publisher?.publishTerms(living);
-    if (this.shard.publisher !== undefined) void this.olderCopy.remember(committed, this.isOldest);
+    if (this.shard.publisher !== undefined) void this.recordPosition(committed);
     if (this.view.isStale) await this.view.read();
     this.applyState();
     this.plan(term, now);
     this.claimer.prepare(term, living);
     this.tasks.runDue();
+  }
+
+  /** Not a scheduled task, because a write that hangs must not delay the next one. */
+  private async recordPosition(revision: number): Promise<void> {
+    const { isOldest } = this;
+    try {
+      if (await this.olderCopy.remember(revision, isOldest)) this.position.succeeded();
+    } catch (error) {
+      // The other processes write only to their data folders, which are optional.
+      if (isOldest) this.position.failed(error);
+      else this.position.clear();
+    }
   }
 
   /** Ends the abandoned terms among `living`. Returns true if there were any. */

@@ -79,6 +79,23 @@ it('is halted if the data folder remembers it', async () => {
   end(rig);
 });
 
+it.each([
+  ['reports that its position is recorded nowhere', 0, ['position']],
+  ['needs no data folder while another shard records its position', 1, []],
+])('%s', async (_, others, failing) => {
+  const rig = await WorkerRig.begin();
+  const files = Object.assign(new Files(), { write: () => Promise.reject(new Error('EROFS')) });
+  const stores = Array.from({ length: others }, () => otherShard(rig));
+  rig.positionsOf = (store, clock) => new ShardPositions([store, ...stores], files, clock, () => 'id');
+  const a = rig.start('a');
+  await rig.run(SERVED_MS);
+  for (let ms = 0; ms < 2 * LIMITS.taskFailingMs; ms += LIMITS.positionEveryMs) {
+    await a.ask(acquire([...a.served][0], `token-${ms}-01234567890123456789`, { name: `lock ${ms}` }));
+    await rig.run(LIMITS.positionEveryMs);
+  }
+  expect(a.counters.failingTasks(0)).toEqual(failing);
+});
+
 it('is halted if only another shard remembers it', async () => {
   const rig = await WorkerRig.begin();
   const other = otherShard(rig);
