@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -72,8 +73,13 @@ type acquiring struct {
 	ctx     context.Context
 	finish  func(*Error)
 	lock    *Lock
-	session *Lock  // of an acquire, or nil
-	handle  Handle // of an adoption
+	session *Lock // of an acquire, or nil
+	handle  adoption
+}
+
+// pendingTTL returns the shortest TTL that a late renewal may still set, or Forever.
+func (a *acquiring) pendingTTL() time.Duration {
+	return min(a.client.pending.of(a.LockToken), cmp.Or(millis(a.handle.PendingTTLMs), Forever))
 }
 
 func (a *acquiring) start(pause time.Duration) {
@@ -135,12 +141,16 @@ func (a *acquiring) adopted(m *message) {
 	if earlier := a.client.held[a.LockToken]; earlier != nil {
 		earlier.end("not_held")
 	}
+	if a.handle.isPendingUnknown {
+		a.handle.PendingTTLMs = min(m.TTLMs, a.pendingTTL().Milliseconds())
+	} else {
+		a.client.pending.add(a.LockToken, a.handle.PendingTTLMs)
+	}
 	if a.TTLMs != a.handle.TTLMs && m.TTLMs != a.handle.TTLMs {
 		a.TTLMs = a.handle.TTLMs
 		a.start(0)
 		return
 	}
-	a.client.pending.add(a.LockToken, a.handle.PendingTTLMs)
 	if a.sends > 1 {
 		a.client.pending.add(a.LockToken, a.TTLMs)
 	}
@@ -149,7 +159,7 @@ func (a *acquiring) adopted(m *message) {
 
 func (a *acquiring) granted(m *message) {
 	now := time.Now()
-	if timeLeft(deadlineOf(a.sentAt, m, a.client.pending.of(a.LockToken)), now) >= usableMin && !a.hasSessionEnded() {
+	if timeLeft(deadlineOf(a.sentAt, m, a.pendingTTL()), now) >= usableMin && !a.hasSessionEnded() {
 		a.lock = a.client.keep(a, m)
 		a.finish(nil)
 		return

@@ -17,6 +17,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 )
@@ -38,6 +39,9 @@ type Client struct {
 // New returns a client for the service at url. It connects at its first call, and reconnects by itself.
 func New(url string, options ...Option) (*Client, error) {
 	s := &settings{timeout: defaultTimeout, log: logQueue{logger: slog.Default()}, continueAfter: continueAfter}
+	s.lookUp = func(ctx context.Context, host string) ([]net.IPAddr, error) {
+		return net.DefaultResolver.LookupIPAddr(ctx, host)
+	}
 	for _, option := range append([]Option{WithURLs(url), WithAPIKey(""), WithDefaults(TTL(defaultTTL))}, options...) {
 		if err := option(s); err != nil {
 			return nil, err

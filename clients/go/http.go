@@ -143,7 +143,7 @@ func (s *settings) sendHTTP(ctx context.Context, method, server, path string) (*
 }
 
 func (s *settings) exchange(server string, request *http.Request) (*httpResult, *Error) {
-	client := s.httpClient()
+	client := s.httpClient(s.dialHost)
 	defer client.CloseIdleConnections()
 	response, err := client.Do(request)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -75,6 +76,36 @@ func TestASilentAddressDoesNotHoldUpTheNext(t *testing.T) {
 	equal(t, conn, working)
 	_, err := dialFirst(ctx, 2, func(context.Context, int) (net.Conn, error) { return nil, io.EOF })
 	is(t, err, io.EOF)
+}
+
+func TestAnAddressThatAcceptsButNeverRespondsIsSkipped(t *testing.T) {
+	t.Parallel()
+	client := newService(t).client()
+	server, _ := url.Parse(client.conn.urls[0])
+	frozen, err := net.Listen("tcp", "127.0.0.2:"+server.Port())
+	if err != nil {
+		t.Skip("only Linux has 127.0.0.2 by default")
+	}
+	defer frozen.Close()
+	client.conn.lookUp = func(context.Context, string) ([]net.IPAddr, error) {
+		return []net.IPAddr{{IP: net.IPv4(127, 0, 0, 2)}, {IP: net.IPv4(127, 0, 0, 1)}}, nil
+	}
+	mustLock(t, acquireLater(background, client))
+}
+
+func TestAdoptDoesNotTrustARaisedTTL(t *testing.T) {
+	t.Parallel()
+	s := newService(t, "renew")
+	go func() {
+		for _, ms := range []int{60_000, 3_600_000} {
+			(<-s.requests["renew"]).grant(fields{"ttlMs": ms, "expiresInMs": ms})
+		}
+	}()
+	lock, err := s.client().Adopt(background, Handle{"a", "t", 7, 3_600_000})
+	is(t, err, nil)
+	equal(t, lock.Remaining() < time.Minute, true)
+	exported, _ := lock.Export()
+	equal(t, [2]int64{exported.TTLMs, exported.PendingTTLMs}, [2]int64{60_000, 60_000})
 }
 
 func TestTheTTLOfACancelledAdoptStaysPending(t *testing.T) {

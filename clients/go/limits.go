@@ -54,6 +54,8 @@ const (
 	silence = 2 * time.Second
 	// A silent link or attempt is closed after patienceMin, or after the timeout if that is longer.
 	patienceMin = 10 * time.Second
+	// tokenWait is how long a reconnect waits for the token function before it tries the previous token.
+	tokenWait = 100 * time.Millisecond
 	// nextAddressAfter is how long an address of a host name may be silent before the next is tried too.
 	nextAddressAfter = 250 * time.Millisecond
 	// attemptsMax limits the open attempts to connect to one URL.

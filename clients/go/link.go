@@ -27,22 +27,9 @@ type link struct {
 
 // openLink returns once the server has responded to a ping.
 func openLink(ctx context.Context, s *settings, url string) (*link, *Error) {
-	header, failure := s.header(ctx)
+	socket, failure := s.openSocket(ctx, url)
 	if failure != nil {
 		return nil, failure
-	}
-	client := s.httpClient()
-	defer client.CloseIdleConnections()
-	socket, response, err := websocket.Dial(ctx, url, &websocket.DialOptions{
-		HTTPClient:   client,
-		HTTPHeader:   header,
-		Subprotocols: []string{protocolV11, protocolV1},
-	})
-	if err != nil {
-		if response != nil && response.Body != nil {
-			return nil, rejectionOf(url, response)
-		}
-		return nil, brokenError(url, err)
 	}
 	socket.SetReadLimit(receivedBytesMax)
 	l := &link{url: url, socket: socket, hasUnsent: make(chan struct{}, 1)}

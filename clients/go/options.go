@@ -5,9 +5,12 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"log/slog"
+	"net"
+	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 )
@@ -143,6 +146,11 @@ type settings struct {
 	log           logQueue
 	defaults      terms
 	continueAfter time.Duration
+	lookUp        func(context.Context, string) ([]net.IPAddr, error)
+
+	// Of the last successful handshake. The header is dropped when a server rejects a token.
+	lastHeader  atomic.Pointer[http.Header]
+	lastAddress atomic.Value
 }
 
 func (s *settings) patience() time.Duration {

@@ -28,7 +28,7 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 		token:        a.token(),
 		fencingToken: m.FencingToken,
 		ttl:          millis(m.TTLMs),
-		pendingTTL:   c.pending.of(a.LockToken),
+		pendingTTL:   a.pendingTTL(),
 		session:      a.session,
 		grantedAt:    time.Now(),
 		wasSentOnce:  a.Op == "acquire" && a.sends == 1 && m.Status == 201 && a.session == nil,

@@ -2,6 +2,9 @@ package holdfast
 
 import (
 	"context"
+	"errors"
+	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"slices"
@@ -9,9 +12,9 @@ import (
 )
 
 // httpClient returns a client for one request or handshake. Call CloseIdleConnections after it.
-func (s *settings) httpClient() *http.Client {
+func (s *settings) httpClient(dial func(ctx context.Context, network, address string) (net.Conn, error)) *http.Client {
 	return &http.Client{
-		Transport: &http.Transport{DialContext: dialHost, TLSClientConfig: s.tls},
+		Transport: &http.Transport{DialContext: dial, TLSClientConfig: s.tls},
 		// A proxy's redirect, such as to a login page, must not get the key.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -42,32 +45,72 @@ func (s *settings) header(ctx context.Context) (http.Header, *Error) {
 	}
 }
 
+// handshakeHeader keeps a token function that is slow or fails from delaying renewals while its last
+// token is valid.
+func (s *settings) handshakeHeader(ctx context.Context) (http.Header, *Error) {
+	last := s.lastHeader.Load()
+	if last == nil || !s.keyCanChange {
+		return s.header(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, tokenWait)
+	defer cancel()
+	header, err := s.header(ctx)
+	if err != nil && err.Retryable {
+		s.log.add(slog.LevelWarn, "trying the previous token", "error", err)
+		return *last, nil
+	}
+	return header, err
+}
+
 // dialHost races the addresses of a host name, as RFC 8305 describes. A net.Dialer does that only
 // between IPv4 and IPv6, and waits for seconds on a silent address within one family.
-func dialHost(ctx context.Context, network, address string) (net.Conn, error) {
-	host, port, err := net.SplitHostPort(address)
+func (s *settings) dialHost(ctx context.Context, network, address string) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
-	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
+	ips, err := s.addressesOf(ctx, host)
 	if err != nil {
 		return nil, err
+	}
+	return dialFirst(ctx, len(ips), func(ctx context.Context, i int) (net.Conn, error) {
+		return dialerOf(ips[i])(ctx, network, address)
+	})
+}
+
+// dialerOf returns a function that connects to ip instead of the host that it is given.
+func dialerOf(ip net.IPAddr) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		_, port, err := net.SplitHostPort(address)
+		if err != nil {
+			return nil, err
+		}
+		return (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(ip.String(), port))
+	}
+}
+
+// addressesOf returns the addresses in the order in which to try them.
+func (s *settings) addressesOf(ctx context.Context, host string) ([]net.IPAddr, error) {
+	ips, err := s.lookUp(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(ips, func(ip net.IPAddr) bool { return ip.String() == s.lastAddress.Load() }); i > 0 {
+		ips[0], ips[i] = ips[i], ips[0]
 	}
 	// A whole family may be unreachable, so the other one comes second.
 	isOtherFamily := func(ip net.IPAddr) bool { return (ip.IP.To4() == nil) != (ips[0].IP.To4() == nil) }
 	if i := slices.IndexFunc(ips, isOtherFamily); i > 1 {
 		ips[1], ips[i] = ips[i], ips[1]
 	}
-	return dialFirst(ctx, len(ips), func(ctx context.Context, i int) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(ips[i].String(), port))
-	})
+	return ips, nil
 }
 
 // dialFirst starts the next of count attempts when one fails or is slow, and returns the first success.
-func dialFirst(ctx context.Context, count int, dial func(context.Context, int) (net.Conn, error)) (net.Conn, error) {
+func dialFirst[C io.Closer](ctx context.Context, count int, dial func(context.Context, int) (C, error)) (none C, cause error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	connected, failures := make(chan net.Conn), make(chan error, count)
+	connected, failures := make(chan C), make(chan error, count)
 	attempt := func(i int) {
 		conn, err := dial(ctx, i)
 		if err != nil {
@@ -88,12 +131,16 @@ func dialFirst(ctx context.Context, count int, dial func(context.Context, int) (
 		case conn := <-connected:
 			return conn, nil
 		case err := <-failures:
+			// "localhost" often has an address where nothing listens. Another one's error says more.
+			if op := (*net.OpError)(nil); cause == nil || !errors.As(err, &op) || op.Op != "dial" {
+				cause = err
+			}
 			if failed++; failed == count {
-				return nil, err
+				return none, cause
 			}
 		case <-time.After(nextAddressAfter):
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return none, ctx.Err()
 		}
 	}
 }

@@ -27,7 +27,7 @@ type command struct {
 	Limit, Permits                        int
 	Metadata                              json.RawMessage
 	FencingToken                          uint64
-	Handle                                holdfast.Handle
+	Handle                                holdfast.ExportedLock
 }
 
 type fields = map[string]any
@@ -115,7 +115,7 @@ func perform(ctx context.Context, c command) (any, error) {
 	case "release":
 		return nil, target.(held).Release(ctx)
 	case "detach":
-		return target.(*holdfast.Lock).Detach()
+		return target.(*holdfast.Lock).Export()
 	}
 	return hold(ctx, target.(locker), c)
 }
@@ -188,7 +188,7 @@ func hold(ctx context.Context, client locker, c command) (tokens []uint64, err e
 	case "elect":
 		lock, err = client.Elect(ctx, c.Name, options...)
 	case "adopt":
-		lock, err = client.(*holdfast.Client).Adopt(ctx, c.Handle)
+		lock, err = client.(*holdfast.Client).Import(ctx, c.Handle)
 	case "acquireAll":
 		group, err := client.AcquireAll(ctx, c.Names, options...)
 		if err != nil {
