@@ -12,6 +12,7 @@ import { FOREVER, HeldLock } from './locks/held-lock.ts';
 import { type Host, systemHost } from './host.ts';
 import type { HttpServer } from './transport/http.ts';
 import { Keeper } from './locks/keeper.ts';
+import { withKeyFallback } from './transport/key-fallback.ts';
 import { type OpenLink, type OpenTransport, WebSocketLink } from './transport/link.ts';
 import { list, type ListOptions, type LockPage } from './listing.ts';
 import type { Lock, LockHandle, RenewOptions } from './locks/lock.ts';
@@ -124,7 +125,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
     const transport = options.transport ?? openWebSocket;
     const place = textOf('place', options.place ?? '', NAME_CHARACTERS_MAX);
     const timeoutMs = integerOf('timeoutMs', options.timeoutMs, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX) ?? TIMEOUT_MS;
-    const open: OpenLink = (url, events) => transport(host, url, apiKey, events);
+    const open: OpenLink = withKeyFallback(host, transport, apiKey, () => keeper.isNeeded());
     const patienceMs = Math.max(timeoutMs, PATIENCE_MS);
     const warnAfterMs = Math.min(timeoutMs, WARN_AFTER_MS);
     const settings = { urls, open, patienceMs, warnAfterMs, hasKeyFunction: typeof apiKey === 'function' };

@@ -71,6 +71,8 @@ export const TICK_MS = 250;
 export const PING_AFTER_TICKS = 4;
 /** When a link or a connection attempt has been silent this long, the client also tries another link. */
 export const SILENCE_MS = 2_000;
+/** How long an address of a host name may be silent before the next one is tried too. */
+export const NEXT_ADDRESS_MS = 250;
 /** A silent link or attempt is closed after this time, or after `timeoutMs` if that is longer. */
 export const PATIENCE_MS = 10_000;
 /** A wait or watch without a server warns after this time, or after `timeoutMs` if that is shorter. */
@@ -100,6 +102,8 @@ export const LINGER_AGAIN_MS = 3_000;
 export const REST_MS = 2_000;
 /** How long an `apiKey` function has to replace a token that the service no longer accepts. */
 export const NEW_KEY_MS = 5_000;
+/** How long a client with locks waits for its `apiKey` function before it tries the previous token. */
+export const KEY_WAIT_MS = 100;
 /** If the key is rejected again after this long, the client assumes that a different token was rejected. */
 export const KEY_MEMORY_MS = 60_000;
 /** A frame is sent as soon as it has this many calls, so that the server can start before the turn ends. */

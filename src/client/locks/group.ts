@@ -1,5 +1,6 @@
 /** Several locks that are held together. */
 import type { Lock, ReleaseOptions } from './lock.ts';
+import { lossSignal, refresh } from './loss-signal.ts';
 
 /** An array of locks that can be used as one. `await using` releases all of them. */
 export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
@@ -22,7 +23,7 @@ export function groupOf(locks: readonly Lock[]): LockGroup {
   });
   let signal: AbortSignal | undefined;
   // Created on demand, because reading the signal of a lock makes `close` wait for its holder.
-  const get = (): AbortSignal => (signal ??= firstLossOf(locks));
+  const get = (): AbortSignal => refresh((signal ??= firstLossOf(locks)));
   return Object.defineProperty(group as Omit<LockGroup, 'signal'>, 'signal', {
     get,
     enumerable: true,
@@ -30,14 +31,11 @@ export function groupOf(locks: readonly Lock[]): LockGroup {
   }) as LockGroup;
 }
 
-/** The jsdom of Jest 29 has no `AbortSignal.any`. */
 function firstLossOf(locks: readonly Lock[]): AbortSignal {
-  const aborter = new AbortController();
-  for (const { signal } of locks) {
-    if (signal.aborted) aborter.abort(signal.reason);
-    signal.addEventListener('abort', () => aborter.abort(signal.reason));
-  }
-  return aborter.signal;
+  const signals = locks.map(({ signal }) => signal);
+  const first = lossSignal(() => signals.find(({ aborted }) => aborted)?.reason);
+  for (const signal of signals) signal.addEventListener('abort', () => refresh(first));
+  return first;
 }
 
 /** Releases all locks, ignoring errors from locks that were already lost. */

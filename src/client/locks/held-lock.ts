@@ -21,6 +21,7 @@ import {
 } from '../errors.ts';
 import type { Keeper } from './keeper.ts';
 import type { KeptLock } from './kept-lock.ts';
+import { lossSignal, refresh } from './loss-signal.ts';
 import { verifySome } from './verifying.ts';
 import type { LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './lock.ts';
 import { checkOptions, keepMsOf, metadataJson, ttlOf, warnOnce } from '../options.ts';
@@ -71,11 +72,13 @@ export class HeldLock implements KeptLock {
   /** Why the last renewal failed. */
   #cause: HoldfastError | undefined;
   #release: Promise<void> | undefined;
-  #aborter: AbortController | undefined;
+  #signal: AbortSignal | undefined;
   #mayBeDowngraded = false;
   #users = 0;
   #wasChecked = false;
   #events: EventTarget | undefined;
+  #dueEvents: LockEvent[] | undefined;
+  #isLossReported = false;
 
   /** `call` is the granted acquire, the renewal that adopted the lock, or the request that opened the session. */
   constructor(keeper: Keeper, call: Call, response: OpResponse, { maxHoldMs, session }: HoldTerms) {
@@ -116,10 +119,11 @@ export class HeldLock implements KeptLock {
   }
 
   get signal(): AbortSignal {
-    this.#aborter ??= new AbortController();
-    this.#check();
-    if (this.#loss) this.#aborter.abort(this.#loss);
-    return this.#aborter.signal;
+    this.#signal ??= lossSignal(() => {
+      this.#check();
+      return this.#loss;
+    });
+    return refresh(this.#signal);
   }
 
   remainingMs(): number {
@@ -225,7 +229,7 @@ export class HeldLock implements KeptLock {
   // ---- called by the keeper
 
   get isInUse(): boolean {
-    return this.#wasChecked || this.#users > 0 || (this.#aborter ?? this.#events) !== undefined;
+    return this.#wasChecked || this.#users > 0 || (this.#signal ?? this.#events) !== undefined;
   }
 
   get isReleased(): boolean {
@@ -251,9 +255,10 @@ export class HeldLock implements KeptLock {
 
   act(now: number): void {
     if (now >= this.#deadline) return this.lose('expired');
-    if (now >= this.#dangerAt) this.#warn();
-    // A `danger` listener may have just released the lock.
-    if (this.#isOver) return;
+    if (now >= this.#dangerAt) {
+      this.#dangerAt = Infinity;
+      this.emit('danger');
+    }
     if (now >= this.#renewAt) this.renewSoon();
     this.#schedule();
   }
@@ -269,15 +274,13 @@ export class HeldLock implements KeptLock {
 
   lose(reason: LossReason): void {
     if (this.#isOver) return;
-    if (this.#dangerAt < Infinity) this.#warn();
-    // A `danger` listener may have just released the lock.
-    if (this.#isOver) return;
+    if (this.#dangerAt < Infinity) this.emit('danger');
     const overdue = reason === 'expired' ? this.#renewal : undefined;
     const cause = this.#cause ?? (overdue && this.#keeper.connection.timeoutOf(overdue));
     this.#loss = new LockLostError(this.name, reason, cause && { cause });
     this.#stopRenewing();
     this.#keeper.drop(this);
-    this.#aborter?.abort(this.#loss);
+    this.#keeper.notifySoon(this);
     this.#endLocks();
   }
 
@@ -289,7 +292,18 @@ export class HeldLock implements KeptLock {
 
   emit(event: LockEvent): void {
     for (const lock of this.#locks()) lock.emit(event);
-    this.#events?.dispatchEvent(new Event(event));
+    (this.#dueEvents ??= []).push(event);
+    this.#keeper.notifySoon(this);
+  }
+
+  notify(): void {
+    while (this.#dueEvents?.length) {
+      const event = this.#dueEvents.shift()!;
+      if (!this.#release) this.#events?.dispatchEvent(new Event(event));
+    }
+    if (!this.#loss || this.#isLossReported) return;
+    this.#isLossReported = true;
+    if (this.#signal) refresh(this.#signal);
   }
 
   // ---- internal
@@ -297,11 +311,6 @@ export class HeldLock implements KeptLock {
   /** Lost, released or detached. */
   get #isOver(): boolean {
     return (this.#loss ?? this.#release) !== undefined;
-  }
-
-  #warn(): void {
-    this.#dangerAt = Infinity;
-    this.emit('danger');
   }
 
   /** The locks of this session. */
@@ -314,6 +323,9 @@ export class HeldLock implements KeptLock {
   #check(): number {
     const now = this.#keeper.host.now();
     if (now >= this.#deadline) this.lose('expired');
+    // A lock that was granted after the last keep-alive may have a later deadline than its session.
+    if (this.session && now >= this.session.#deadline) this.session.lose('expired');
+    if (this.#loss) this.notify();
     return now;
   }
 
@@ -438,6 +450,7 @@ export class HeldLock implements KeptLock {
     this.#stopRenewing();
     this.#keeper.released(this);
     this.#endLocks();
+    if (this.name === '') this.#keeper.notify();
     if (this.#loss) {
       // The service may keep the claim for longer than this client trusted it.
       this.#abandon(giveUpAt);

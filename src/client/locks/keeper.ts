@@ -30,6 +30,7 @@ export class Keeper implements ConnectionEvents {
   /** `@eu-west:`, or empty. */
   readonly #prefix: string;
   readonly #locks = new Set<KeptLock>();
+  readonly #toNotify = new Set<KeptLock>();
   #timer: Timer | undefined;
   #timerAt = Infinity;
   #closing: Closing | undefined;
@@ -59,6 +60,21 @@ export class Keeper implements ConnectionEvents {
 
   drop(lock: KeptLock): void {
     this.#locks.delete(lock);
+  }
+
+  /** Listeners may block, so they run only when all losses of a timer or frame have been recorded. */
+  notifySoon(lock: KeptLock): void {
+    if (this.#toNotify.size === 0) void Promise.resolve().then(() => this.notify());
+    this.#toNotify.add(lock);
+  }
+
+  /** Sends the renewals that are due, and then calls the listeners. */
+  notify(): void {
+    if (this.#toNotify.size > 0) this.connection.flush();
+    for (const lock of this.#toNotify) {
+      this.#toNotify.delete(lock);
+      lock.notify();
+    }
   }
 
   /** The holder is done with the lock, which may have been lost before. */
@@ -101,6 +117,7 @@ export class Keeper implements ConnectionEvents {
     this.connection.beginClosing();
     for (const lock of held) lock.lose('closed');
     this.#arm();
+    this.notify();
     return this.#closing.done;
   }
 
@@ -123,5 +140,6 @@ export class Keeper implements ConnectionEvents {
     const now = this.host.now();
     for (const lock of this.find(({ dueAt }) => dueAt <= now)) if (this.#locks.has(lock)) lock.act(now);
     this.#arm();
+    this.notify();
   }
 }

@@ -20,7 +20,9 @@ export interface KeptLock extends Lock {
   renewSoon(): void;
   /** Limits the trust in the lock, because the service may set this TTL from now on. */
   expectTtl(ttlMs: number): void;
-  /** Marks the lock as lost and notifies its holder. */
+  /** Marks the lock as lost. Like `act` and `emit`, it calls no listener. */
   lose(reason: LossReason): void;
   emit(event: LockEvent): void;
+  /** Calls the listeners of the emitted events, and aborts the signal of a lost lock. */
+  notify(): void;
 }

@@ -64,7 +64,7 @@ export interface Lock extends AsyncDisposable {
   remainingMs(): number;
   /**
    * Throws a `LockLostError` if the lock is not held any more. It checks the clock, so
-   * it is right even after the event loop was blocked, when `signal` may be late.
+   * it is right even after the event loop was blocked. So is `signal.aborted`.
    */
   assertHeld(): void;
   /** Renews the lock now. Rejects with a `LockLostError` if it was lost. */

@@ -191,11 +191,12 @@ export class Connection {
 
   #queue(call: Call): void {
     const count = this.#unsent.push(call);
-    if (count === 1) this.#host.atTurnEnd(() => this.#flush());
-    if (count === FRAME_CALLS) this.#flush();
+    if (count === 1) this.#host.atTurnEnd(() => this.flush());
+    if (count === FRAME_CALLS) this.flush();
   }
 
-  #flush(): void {
+  /** Sends the queued calls without waiting for the end of the turn. */
+  flush(): void {
     const calls = this.#unsent;
     this.#unsent = [];
     if (this.#link) this.#send(calls, this.#link);

@@ -1,8 +1,8 @@
 /** Opens a WebSocket in Node with the package `ws`, which exposes the reason for a rejected handshake. */
 import type { IncomingMessage } from 'node:http';
-import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { IDLE_SOCKET_MS, REJECTION_CHARACTERS_MAX } from '../limits.ts';
+import { AddressRace } from './address-race.ts';
 import { type AnySocket, openAnySocket as openInBrowser } from './web-socket.ts';
 
 export function openInNode(
@@ -14,19 +14,17 @@ export function openInNode(
   // Jest's jsdom environment resolves `ws` to its stub for browsers, and has a WebSocket of its own.
   if (!WebSocket) return openInBrowser(url, protocols, apiKey, rejected);
   const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
-  const socket = new WebSocket(url, protocols, { headers, perMessageDeflate: false });
-  // Bun replaces `ws` with its own module, which lacks the events below and warns about listeners for them.
-  if (process.versions['bun']) return closedWhenIdle(socket);
-  let stream: Socket | undefined;
-  socket.on('upgrade', (response) => {
-    stream = response.socket;
-    Object.assign(socket, { requestId: response.headers['x-request-id'] });
-  });
-  socket.on('unexpected-response', async (_request, response) => {
-    rejected(response.statusCode ?? 0, await textOf(response));
-  });
-  const keepProcess = (isWanted: boolean): void => void (isWanted ? stream?.ref() : stream?.unref());
-  return Object.assign(socket, { keepProcess }) as unknown as AnySocket;
+  const options = { headers, perMessageDeflate: false, autoSelectFamily: true };
+  // Bun replaces `ws` with its own module, which lacks the handshake's events and warns about their listeners.
+  if (process.versions['bun']) return closedWhenIdle(new WebSocket(url, protocols, options));
+  return new AddressRace((lookup) =>
+    new WebSocket(url, protocols, { ...options, lookup }).on(
+      'unexpected-response',
+      async (_request, response) => {
+        rejected(response.statusCode ?? 0, await textOf(response));
+      },
+    ),
+  );
 }
 
 /** For a socket that always keeps the process alive. The next call opens a new one. */

@@ -1,6 +1,7 @@
-/** Reads JSON over HTTP, trying the servers in order until one responds. */
+/** Reads JSON over HTTP, from the first server that responds. The next is tried when one fails or is silent. */
 import type { ApiKey } from './api-key.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
+import { SILENCE_MS } from '../limits.ts';
 import { callHttp, type HttpServer, type SendHttp } from './http.ts';
 import { jsonOf, rejectionOf } from './socket.ts';
 
@@ -13,28 +14,35 @@ export async function readJson<T>(
 ): Promise<T> {
   const aborter = new AbortController();
   const { signal } = aborter;
-  // Aborting the request is not enough: an `apiKey` function may hang too.
-  const timedOut = new Promise<never>((_, reject) =>
-    signal.addEventListener('abort', () => reject(signal.reason)),
-  );
-  let url = '';
-  const timer = setTimeout(() => aborter.abort(new UnavailableError(`No response from ${url}`)), timeoutMs);
-  let failure: unknown;
-  for (const server of servers) {
-    ({ url } = server);
-    try {
-      const { status, text } = await Promise.race([timedOut, callHttp(server, path, { signal }, send)]);
-      const json = status === 200 && text !== '' && jsonOf(text);
-      if (!json) throw rejectionOf(url, status, text);
-      clearTimeout(timer);
-      return json as T;
-    } catch (error) {
-      failure = error;
-      if (signal.aborted || !(error as HoldfastError).retryable) break;
-    }
-  }
-  clearTimeout(timer);
-  throw failure;
+  const timers: ReturnType<typeof setTimeout>[] = [];
+  const untried = [...servers];
+  const open = new Set<HttpServer<ApiKey>>();
+  return new Promise<T>((resolve, reject) => {
+    const tryNext = async (): Promise<void> => {
+      const server = untried.shift();
+      if (!server || signal.aborted) return;
+      open.add(server);
+      timers.push(setTimeout(tryNext, Math.min(SILENCE_MS, timeoutMs / servers.length)));
+      try {
+        const { status, text } = await callHttp(server, path, { signal }, send);
+        const json = status === 200 && text !== '' && jsonOf(text);
+        if (!json) throw rejectionOf(server.url, status, text);
+        resolve(json as T);
+      } catch (error) {
+        open.delete(server);
+        if ((error as HoldfastError).retryable && open.size + untried.length > 0) void tryNext();
+        else reject(error);
+      }
+    };
+    // Aborting the requests is not enough: an `apiKey` function may hang too.
+    const giveUp = (): void =>
+      reject(new UnavailableError(`No response from ${[...open].map(({ url }) => url).join()}`));
+    timers.push(setTimeout(giveUp, timeoutMs));
+    void tryNext();
+  }).finally(() => {
+    for (const timer of timers) clearTimeout(timer);
+    aborter.abort();
+  });
 }
 
 /** Returns the options as a query string. The JSON round trip drops undefined values. */

@@ -250,6 +250,25 @@ describe('holdfast run', () => {
     expect(workspace.read('last')).toContain('processes that it left');
   });
 
+  it.skipIf(!HAS_PROC)(
+    'renews, and ends the command at a loss, while its standard error is full',
+    async () => {
+      const workspace = newWorkspace();
+      workspace.script('job', 'yes >&2 & await /proc/$!/stat "(yes) S"; echo $! >pid; wait');
+      workspace.script('all', 'holdfast run unread --ttl 6s --grace 1s -- ./job 2>&1 | await go now');
+      const started = workspace.start('./all', []);
+      await until(() => workspace.read('pid') !== '');
+      const client = live.client();
+      const endsAt = async () => performance.now() + (await client.get('unread')).holders[0].expiresInMs;
+      const first = await endsAt();
+      await until(async () => (await endsAt()) > first + 1_000);
+      await client.forceRelease('unread', { reason: 'test' });
+      await until(() => !isRunning(Number(workspace.read('pid'))));
+      workspace.script('go', 'now');
+      await started.exited;
+    },
+  );
+
   it('finds orphans by their process group when it starts the command without a shell', async () => {
     const workspace = newWorkspace();
     workspace.script('a=b', '(sleep 600 & echo $! >orphan)');

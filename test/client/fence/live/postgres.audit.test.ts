@@ -114,3 +114,16 @@ test('the table keeps tokens for the HTTP middleware', async () => {
   expect(await tokens.raise('account-1', 1)).toBe(Number.MAX_SAFE_INTEGER);
   await expect(tokens.raise('account-1', 0)).rejects.toThrow(RangeError);
 });
+
+test('neighbouring tokens of 16 digits, as after a restore, are told apart', async () => {
+  const highestToken = 1_798_441_234_567_891;
+  const update = (fencingToken: number) =>
+    fencedUpdate(holder, { table: 'Account', where: { id: 1 }, set: { owner: 'a' }, fencingToken });
+  await holder.query('BEGIN');
+  for (const fence of [update, (token: number) => fenceTransaction(holder, 'account-1', token)]) {
+    await fence(highestToken - 1);
+    await fence(highestToken);
+    await expect(fence(highestToken - 1)).rejects.toMatchObject({ highestToken });
+  }
+  await holder.query('ROLLBACK');
+});

@@ -124,3 +124,11 @@ test('the error for a string token says that it is a string', async () => {
   const writing = fencedCommand(redis, 'fence', '7' as unknown as number, ['SET', 'key', 1]);
   await expect(writing).rejects.toThrow('not the string "7"');
 });
+
+test('neighbouring tokens of 16 digits, as after a restore, are told apart', async () => {
+  const highestToken = 1_798_441_234_567_891;
+  const write = (token: number) => fencedCommand(redis, 'fence:account', token, ['SET', 'account', token]);
+  await write(highestToken - 1);
+  await write(highestToken);
+  await expect(write(highestToken - 1)).rejects.toMatchObject({ highestToken });
+});
