@@ -94,17 +94,33 @@ describe
       expect(await host.get('ready')).toBe('ready');
     });
 
-    test('a greenlet that waits for a lock, or for its loss, lets the others run', async (context) => {
-      const host = await start(`${GUNICORN} --worker-class gevent`, context);
-      const first = await witness.acquire(`${context.task.id}/leader`);
-      const leading = host.get('lead');
-      await untilState(first.name, { queueLength: 1 });
-      expect(await host.get('ready')).toBe('ready');
-      await first.release();
+    test("uWSGI's master keeps a lock across its forks, without fork hooks", async (context) => {
+      const host = await start(
+        `${UWSGI.replace('django_site', 'holding_master')} --master --processes 4`,
+        context,
+      );
+      for (const id of [1, 2, 3, 4]) await host.prints(`worker ${id} has <lost: True>`);
       expect(await host.get('work')).toBe('held');
-      await witness.forceRelease(first.name, { reason: 'test' });
-      expect(await leading).toBe('lost: True');
+      expect(await witness.get(`${context.task.id}/master`)).toMatchObject({ held: true });
     });
+
+    test.for([
+      ['gevent', `${GUNICORN} --worker-class gevent`],
+      ['eventlet', 'python -m eventlet_server PORT'],
+    ])(
+      'a greenlet of %s that waits for a lock, or for its loss, lets the others run',
+      async ([, line], context) => {
+        const host = await start(line, context);
+        const first = await witness.acquire(`${context.task.id}/leader`);
+        const leading = host.get('lead');
+        await untilState(first.name, { queueLength: 1 });
+        expect(await host.get('ready')).toBe('ready');
+        await first.release();
+        expect(await host.get('work')).toBe('held');
+        await witness.forceRelease(first.name, { reason: 'test' });
+        expect(await leading).toBe('lost: True');
+      },
+    );
 
     test('FastAPI requests that share a lock object release their own permits', async (context) => {
       const host = await start('uvicorn fastapi_app:app --host 127.0.0.1 --port PORT', context);

@@ -76,6 +76,9 @@ class Service:
     def next(self, op: str) -> Request:
         return self.requests[op].get(timeout=PATIENCE)
 
+    def tokens_of(self, op: str) -> set[str]:
+        return {request["lockToken"] for request in list(self.requests[op].queue)}
+
     def _handshake(self, socket: ServerConnection, handshake: Handshake) -> Response | None:
         return self.on_handshake(socket, handshake)
 

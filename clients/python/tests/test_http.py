@@ -1,6 +1,7 @@
 """When listing and forced release are retried."""
 
 import json
+from http.client import HTTPConnection
 from typing import Any
 
 import pytest
@@ -9,6 +10,15 @@ from websockets.http11 import Request, Response
 from websockets.sync.server import ServerConnection
 
 from holdfast import BadRequestError, Holdfast, HoldfastError
+
+
+@pytest.fixture(autouse=True)
+def only_get(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The scripted server drops a request with any other method, if it runs on websockets 15."""
+    put = HTTPConnection.putrequest
+    monkeypatch.setattr(
+        HTTPConnection, "putrequest", lambda self, _, url, **more: put(self, "GET", url, **more)
+    )
 
 
 def problem(code: str) -> dict[str, Any]:

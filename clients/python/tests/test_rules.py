@@ -268,9 +268,12 @@ def test_a_release_in_a_session_is_retried_until_it_works(
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux drops connects to a full listener")
-def test_a_silent_first_address_is_skipped(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("backlog", [0, 100], ids=["no connect", "no response"])
+def test_a_silent_first_address_is_skipped(
+    service: Service, backlog: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with ExitStack() as stack:
-        silent = stack.enter_context(sockets.create_server(("127.0.0.1", 0), backlog=0)).getsockname()
+        silent = stack.enter_context(sockets.create_server(("127.0.0.1", 0), backlog=backlog)).getsockname()
         stack.enter_context(sockets.create_connection(silent))
         working = ("127.0.0.1", int(service.url.rpartition(":")[2]))
         addresses = [(sockets.AF_INET, sockets.SOCK_STREAM, 6, "", one) for one in (silent, working)]

@@ -31,10 +31,6 @@ def at_point(number: int, handler: Callable[[], object]) -> Callable[[FrameType,
     return profile
 
 
-def tokens_of(service: Service, op: str) -> set[str]:
-    return {request["lockToken"] for request in list(service.requests[op].queue)}
-
-
 @pytest.mark.parametrize("form", ["with", "shared object", "group", "decorator", "session"])
 # Python ignores an exception in a generator that it discards.
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
@@ -69,7 +65,7 @@ def test_no_interrupt_leaves_a_lock_held(client: Holdfast, service: Service, for
         if len(errors) == number:
             break
     assert len(errors) > 50
-    until(lambda: tokens_of(service, "acquire") <= tokens_of(service, "release"))
+    until(lambda: service.tokens_of("acquire") <= service.tokens_of("release"))
 
 
 def test_no_cancellation_leaves_a_lock_held(service: Service) -> None:
@@ -86,7 +82,7 @@ def test_no_cancellation_leaves_a_lock_held(service: Service) -> None:
                 return
 
     asyncio.run(main())
-    until(lambda: tokens_of(service, "acquire") <= tokens_of(service, "release"))
+    until(lambda: service.tokens_of("acquire") <= service.tokens_of("release"))
 
 
 def test_a_signal_handler_that_blocks_delays_no_other_thread(client: Holdfast) -> None:

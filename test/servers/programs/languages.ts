@@ -12,6 +12,7 @@ export const PYTHON_HOSTS = [
   WEBSOCKETS,
   'celery==5.7.0',
   'django==5.2.20',
+  'eventlet==0.41.4',
   'fastapi==0.168.5',
   'gevent==26.9.0',
   'gunicorn==27.0.1',

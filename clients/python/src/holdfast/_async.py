@@ -53,6 +53,12 @@ class _Block:
         self._earlier_requests = 0
         if sys.version_info >= (3, 11) and self._task is not None:
             self._earlier_requests = self._task.cancelling()
+        if self._task is not None:
+            self._task.add_done_callback(self._forget)
+
+    def _forget(self, _task: object) -> None:
+        """If an interrupt skipped the exit, the task's traceback must not keep the lock reachable."""
+        self._task = None
 
     def cancel(self) -> None:
         if self._task is not None and not self._has_cancelled:
@@ -61,6 +67,8 @@ class _Block:
     def leave(self) -> bool:
         """Returns whether the loss, and nothing else, has cancelled the task."""
         task, self._task = self._task, None
+        if task is not None:
+            task.remove_done_callback(self._forget)
         if task is None or not self._has_cancelled:
             return False
         if sys.version_info >= (3, 11):
@@ -79,6 +87,7 @@ class _Awaiting(Held):
 
     async def release(self) -> None:
         """Raises `LockLostError` if the lock was lost before. If it is cancelled, the release goes on."""
+        self._entry.is_left = True
         try:
             for operation in self._release():
                 await operation.run_async()

@@ -34,6 +34,7 @@ from ._options import (
     urls_of,
 )
 from ._runtime import Runtime, Work
+from ._scopes import is_scoped
 from ._session import SessionClaim
 from ._values import Handle, Message
 
@@ -65,9 +66,13 @@ def _holding(
     core: Core, work: Work[Any], wrap: Wrap, undo: Callable[[Claim], object] = Claim.discard
 ) -> Operation:
     """Wraps the result on the runtime's thread, where no signal handler can make the caller lose it."""
+    is_call_scoped = is_scoped()
 
     async def wrapped() -> Any:
-        return wrap(await work())
+        held = wrap(await work())
+        for claim in held._claims:
+            claim.is_scoped = is_call_scoped
+        return held
 
     return Operation(core.runtime, wrapped, lambda held: [undo(claim) for claim in held._claims])
 

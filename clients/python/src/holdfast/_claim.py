@@ -43,6 +43,8 @@ class Grant(NamedTuple):
 class Claim:
     # The block that holds the claim.
     entry: Entry | None = None
+    # Whether the claim ends when the program can no longer reach it.
+    is_scoped = False
     # Whether the holder has checked for a loss, and so may react to one.
     is_observed = False
     # Whether the holder is done with the claim, even if it was lost before.
@@ -64,6 +66,8 @@ class Claim:
         self.runtime = connection.runtime
         # Called after a loss, on any thread and perhaps twice. They must not block.
         self.listeners: set[Callable[[], None]] = set()
+        # For the lock object, and for its group: a weak reference, and the entry that its release marks.
+        self.holders: list[tuple[Callable[[], object], Entry]] = []
         self._connection = connection
         self._held = held
         # No copy of the acquire can arrive later, so the service need not remember the release.
@@ -144,7 +148,14 @@ class Claim:
         return self.is_observed or self.entry is not None
 
     def is_unwanted(self) -> bool:
-        return self.is_left or (self.entry is not None and self.entry.is_over())
+        if self.is_left or (self.entry is not None and self.entry.is_over()):
+            return True
+        is_dropped = self.is_scoped
+        for holder, entry in self.holders:
+            if entry.is_left:
+                return True
+            is_dropped = is_dropped and holder() is None
+        return is_dropped
 
     def keep(self) -> None:
         self._held[self.token] = self

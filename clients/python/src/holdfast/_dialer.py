@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
+from functools import partial
 
 from . import _limits as limits
 from ._errors import HoldfastError, UnavailableError
 from ._key import Key
-from ._link import Link
+from ._link import Address, Link, addresses_of
 from ._loop import now
 from ._runtime import Runtime, jitter
 
@@ -95,9 +96,11 @@ class Dialer:
     async def _open(self, url: str, delay: float) -> Link:
         await asyncio.sleep(delay)
         key = self._settings.key
-        token = await key.current(self._runtime.start_user_code)
+        token = await key.current(self._runtime)
         try:
-            link = await Link.open(url, token, self._settings.tls, self._runtime.log.for_websockets)
+            link = await _race(
+                url, partial(Link.open, url, token, self._settings.tls, self._runtime.log.for_websockets)
+            )
         except HoldfastError as error:
             if error.code == "unauthenticated":
                 key.accepted = None
@@ -141,6 +144,30 @@ class Dialer:
             return False
         # Even the first token may have expired on its way.
         return rejected_at is None or (self._was_accepted and now() - rejected_at < limits.NEW_KEY)
+
+
+async def _race(url: str, open_link: Callable[[Address], Coroutine[None, None, Link]]) -> Link:
+    """Races whole handshakes, because the kernel also accepts connections for a frozen server."""
+    untried = await addresses_of(url)
+    attempts: set[asyncio.Task[Link]] = set()
+    try:
+        while True:
+            if untried:
+                attempts.add(asyncio.create_task(open_link(untried.pop(0))))
+            done, _ = await asyncio.wait(
+                attempts, timeout=limits.NEXT_ADDRESS, return_when=asyncio.FIRST_COMPLETED
+            )
+            for attempt in done:
+                attempts.remove(attempt)
+                error = attempt.exception()
+                cause = error and error.__cause__
+                # An address that refuses the connection must not hide the response of another.
+                is_unreachable = isinstance(cause, OSError) and not isinstance(cause, ssl.SSLError)
+                if not is_unreachable or not (attempts or untried):
+                    return attempt.result()
+    finally:
+        for attempt in attempts:
+            _discard(attempt)
 
 
 def _discard(attempt: asyncio.Task[Link]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -65,6 +66,8 @@ class Held:
     def __init__(self, claims: Sequence[Claim]) -> None:
         self._claims = claims
         self._entry = Entry()
+        for claim in claims:
+            claim.holders.append((weakref.ref(self), self._entry))
 
     def remaining(self) -> float:
         """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""

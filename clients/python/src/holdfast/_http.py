@@ -47,6 +47,10 @@ class HttpCall:
                     # A second copy of a forced release could end the claim of the next holder.
                     if self._is_sent and self._method != "GET":
                         raise _unknown_outcome(error) from error
+                    if error.code == "unauthenticated" and self._settings.key.accepted is not None:
+                        # The previous token may have stood in for a slow function.
+                        self._settings.key.accepted = None
+                        continue
                     pause = error.retry_after / 2 + min(backoff(tries), limits.BACKOFF_WAITING_MAX)
                     if not error.retryable or now() + pause + limits.TICK >= self._give_up_at:
                         raise
@@ -58,9 +62,9 @@ class HttpCall:
 
     async def _attempt(self, link: Link) -> Message:
         async def exchange() -> Message:
-            start = self._connection.runtime.start_user_code
-            key = await self._settings.key.current(start)
-            return await off_loop(start, partial(self._exchange, link, key))
+            runtime = self._connection.runtime
+            key = await self._settings.key.current(runtime)
+            return await off_loop(runtime.start_user_code, partial(self._exchange, link, key))
 
         self._is_sent = False
         exchanging = asyncio.create_task(exchange())

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import logging
 from collections.abc import Awaitable, Callable
 from functools import partial
 
 from . import _limits as limits
-from ._errors import BadRequestError, unavailable_error
+from ._errors import BadRequestError, UnavailableError, unavailable_error
 from ._loop import off_loop
 from ._options import key_of
-from ._threads import Starter
+from ._runtime import Runtime
 
 KeyFunction = Callable[[], str | Awaitable[str]]
 
@@ -20,21 +21,27 @@ class Key:
     def __init__(self, given: str | KeyFunction | None) -> None:
         self.given = given if callable(given) else key_of("api_key", "" if given is None else given)
         self.can_change = callable(given)
-        # The token with which a server last accepted this client, until one rejects it.
+        # The token with which a server last accepted this client, or a newer one, until one rejects it.
         self.accepted: str | None = None
         # An async function runs on the loop from which the client was last called.
         self.loop: asyncio.AbstractEventLoop | None = None
 
-    async def current(self, start: Starter) -> str:
-        """A slow function must not delay renewals while its last token is still good."""
+    async def current(self, runtime: Runtime) -> str:
+        """A function that is slow or fails must not delay renewals while its last token is still good."""
         if not callable(self.given):
             return self.given
-        asking = asyncio.create_task(off_loop(start, partial(self._ask, self.given)))
+        asking = asyncio.create_task(off_loop(runtime.start_user_code, partial(self._ask, self.given)))
         # asyncio would log an error that nobody reads.
         asking.add_done_callback(lambda task: task.cancelled() or task.exception())
         try:
             await asyncio.wait([asking], timeout=limits.KEY_WAIT)
-            return await asking if asking.done() or self.accepted is None else self.accepted
+            if self.accepted is None or (
+                asking.done() and not isinstance(asking.exception(), UnavailableError)
+            ):
+                return await asking
+            cause = asking.exception() if asking.done() else "The api_key function is slow"
+            runtime.log.routine(logging.WARNING, f"{cause}. Holdfast tries the previous token")
+            return self.accepted
         finally:
             asking.cancel()
 
@@ -48,7 +55,11 @@ class Key:
         if inspect.iscoroutine(key):
             key.close()
             raise BadRequestError("an async api_key function needs AsyncHoldfast")
-        return key_of("the result of the api_key function", key)
+        token = key_of("the result of the api_key function", key)
+        # A late result serves the next attempt. A gateway's rejection of the old token is not recognized.
+        if self.accepted is not None:
+            self.accepted = token
+        return token
 
 
 def _result_of(key: Awaitable[str], loop: asyncio.AbstractEventLoop) -> str:

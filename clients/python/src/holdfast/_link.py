@@ -8,14 +8,20 @@ import logging
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
+from ipaddress import ip_address
+from socket import SOCK_STREAM
+from typing import Any
 
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.typing import Subprotocol
+from websockets.uri import parse_uri
 
 from . import _limits as limits
 from ._errors import HoldfastError, problem_of, unavailable_error
 from ._values import Message
+
+Address = tuple[str, int]
 
 # The ids of calls begin at 1.
 PING: Message = {"id": 0, "op": "ping"}
@@ -34,7 +40,7 @@ class _ConnectWithoutRedirects(connect):
 class Link:
     def __init__(self, url: str, socket: ClientConnection) -> None:
         self.url = url
-        self.address: tuple[str, int] = socket.remote_address[:2]
+        self.address: Address = socket.remote_address[:2]
         self.has_sent_once = socket.subprotocol == _PROTOCOLS[0]
         self._socket = socket
         self._unsent: list[Message] = []
@@ -42,7 +48,9 @@ class Link:
         self._tasks: list[asyncio.Task[None]] = []
 
     @classmethod
-    async def open(cls, url: str, key: str, tls: ssl.SSLContext | None, logger: logging.Logger) -> Link:
+    async def open(
+        cls, url: str, key: str, tls: ssl.SSLContext | None, logger: logging.Logger, address: Address
+    ) -> Link:
         """Returns once the server has responded to a ping. Raises only `HoldfastError`."""
         link = None
         try:
@@ -57,7 +65,8 @@ class Link:
                 ping_interval=None,
                 max_size=limits.RECEIVED_BYTES_MAX,
                 logger=logger,
-                happy_eyeballs_delay=limits.NEXT_ADDRESS,
+                host=address[0],
+                port=address[1],
             )
             link = cls(url, socket)
             await socket.send(_encode(PING))
@@ -110,6 +119,26 @@ class Link:
                 requests, self._unsent = self._unsent, []
                 for at in range(0, len(requests), limits.FRAME_REQUESTS):
                     await self._socket.send(_encode(requests[at : at + limits.FRAME_REQUESTS]))
+
+
+async def addresses_of(url: str) -> list[Address]:
+    """Returns them in the order in which to try them. Raises only `HoldfastError`."""
+    try:
+        server = parse_uri(url)
+        with suppress(ValueError):
+            return [(str(ip_address(server.host)), server.port)]
+        first, *later = await asyncio.get_running_loop().getaddrinfo(
+            server.host, server.port, type=SOCK_STREAM
+        )
+    except Exception as error:
+        raise _broken(url, error) from error
+    # A whole family may be unreachable, so the other one comes second.
+    other = [info for info in later if info[0] != first[0]][:1]
+    return list(dict.fromkeys(_address_of(*info[4]) for info in (first, *other, *later)))
+
+
+def _address_of(host: Any, port: Any, _flow: object = 0, scope: object = 0) -> Address:
+    return f"{host}%{scope}" if scope else host, port
 
 
 def _broken(url: str, cause: Exception) -> HoldfastError:

@@ -30,8 +30,15 @@ else:
 # Not epoll or kqueue: a child process would share their state with its parent.
 if TYPE_CHECKING or hasattr(selectors, "PollSelector"):
     _BaseSelector = selectors.PollSelector
-else:
+elif sys.platform == "win32":
     _BaseSelector = selectors.SelectSelector
+else:
+
+    class _BaseSelector(selectors._PollLikeSelector):
+        """eventlet has removed `PollSelector`."""
+
+        _EVENT_READ = unpatched("select", "POLLIN")
+        _EVENT_WRITE = unpatched("select", "POLLOUT")
 
 
 def settle(future: asyncio.Future[T], result: T) -> None:

@@ -20,6 +20,7 @@ from functools import partial
 from typing import Any, Generic, Protocol, TypeVar
 
 from . import _limits as limits
+from . import _uwsgi
 from ._errors import UnavailableError
 from ._log import Log
 from ._loop import Loop, now, settle
@@ -47,7 +48,7 @@ class Mailbox:
         if self._woken_after == drains:
             return
         try:
-            self.loop.call_soon_threadsafe(self._drain)
+            self._wake()
         except RuntimeError:
             # Nobody is left to notify on a loop that was closed.
             if not self.loop.is_closed():
@@ -55,10 +56,27 @@ class Mailbox:
         # Set last, so that nobody relies on a wakeup that a signal handler delays or prevents.
         self._woken_after = drains
 
+    def _wake(self) -> None:
+        self.loop.call_soon_threadsafe(self._drain)
+
     def _drain(self) -> None:
         self._drains += 1
         for _ in range(len(self._functions)):
             self._functions.popleft()()
+
+
+class _CallersMailbox(Mailbox):
+    """A signal handler can abort a drain here. A second one follows, and may repeat a function."""
+
+    def _wake(self) -> None:
+        super()._wake()
+        super()._wake()
+
+    def _drain(self) -> None:
+        self._drains += 1
+        for _ in range(len(self._functions)):
+            self._functions[0]()
+            self._functions.popleft()
 
 
 _callers = threading.local()
@@ -69,7 +87,7 @@ def callers_mailbox() -> Mailbox:
     loop = asyncio.get_running_loop()
     mailbox: Mailbox | None = getattr(_callers, "mailbox", None)
     if mailbox is None or mailbox.loop is not loop:
-        mailbox = _callers.mailbox = Mailbox(loop)
+        mailbox = _callers.mailbox = _CallersMailbox(loop)
     return mailbox
 
 
@@ -119,6 +137,7 @@ class Runtime:
         self._mailbox = Mailbox(self.loop)
         self._pid = os.getpid()
         self.loop.set_exception_handler(self._report)
+        _uwsgi.pause_at_forks(self.post)
         start_thread(self._serve, "holdfast")
 
     @property
@@ -143,7 +162,7 @@ class Runtime:
             self._mailbox.post(job.start)
             while not done.wait():
                 pass
-            if _is_uwsgi_master():
+            if _uwsgi.is_master():
                 self._come_to_rest()
             return job.task.result()
         except BaseException:
@@ -158,12 +177,12 @@ class Runtime:
         try:
             self._mailbox.post(job.start)
             await done
-            if _is_uwsgi_master():
+            if _uwsgi.is_master():
                 self._come_to_rest()
+            return job.task.result()
         except BaseException:
             self.post(job.abandon)
             raise
-        return job.task.result()
 
     async def finish(self) -> None:
         give_up_at = now() + limits.FINISH
@@ -188,7 +207,7 @@ class Runtime:
         self.post(partial(self.log.warning, f"Holdfast: {context['message']}\n{trace}"))
 
     def _come_to_rest(self) -> None:
-        """uWSGI forks without the GIL. If the runtime's thread has it at that moment, the worker hangs."""
+        """Leaves no idle socket for uWSGI's workers to inherit, and no log thread that may have the GIL."""
 
         def hang_up() -> None:
             for connection in list(self.active):
@@ -203,11 +222,6 @@ class Runtime:
             time.sleep(limits.POLL)
             if self.active or (self.loop.selector.is_idle and not self.log.is_writing):
                 return
-
-
-def _is_uwsgi_master() -> bool:
-    worker_id = getattr(sys.modules.get("uwsgi"), "worker_id", None)
-    return worker_id is not None and worker_id() == 0 and sys.modules["uwsgi"].mule_id() == 0
 
 
 # By process id. It has no mutex, which a fork could copy in its locked state.

@@ -50,6 +50,7 @@ class _Blocking(Held):
 
     def release(self) -> None:
         """Raises `LockLostError` if the lock was lost before. A second release does nothing."""
+        self._entry.is_left = True
         try:
             for operation in self._release():
                 operation.run()
