@@ -24,7 +24,7 @@ func TestALateWriteIsRejected(t *testing.T) {
 	writes := []struct {
 		fence uint64
 		want  error
-	}{{1, nil}, {1 << 40, nil}, {1 << 40, nil}, {1, ErrStale}}
+	}{{1, nil}, {1<<53 - 1, nil}, {1<<53 - 1, nil}, {1<<53 - 2, ErrStale}}
 	for balance, write := range writes {
 		if err := SetBalance(context.Background(), db, write.fence, 7, balance); !errors.Is(err, write.want) {
 			t.Fatalf("write %d: got %v, want %v", balance, err, write.want)

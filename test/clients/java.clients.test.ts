@@ -10,6 +10,7 @@ import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { type HoldfastServer, pause, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { classPathOf, copyJavaSources, MAVEN_FLAGS, QUICK_JAVA } from '../servers/programs/java.ts';
+import { startRestored } from './restored-server.ts';
 import { javaMissing, run } from './toolchains.ts';
 import { until } from '../patience.ts';
 
@@ -67,7 +68,7 @@ function startApplication(url: string, { onTestFinished }: TestContext) {
 describe.skipIf(javaMissing).concurrent('Java', { timeout: 300_000 }, () => {
   beforeAll(async () => {
     folder = await temporaryFolder();
-    server = await startHoldfast({ folder: folder.path, args: ['--allow-host', 'locks.test'] });
+    server = await startRestored(folder.path, ['--allow-host', 'locks.test']);
     await copyJavaSources(folder.path);
     const build = ['mvn', ...MAVEN_FLAGS, '-Plint', 'verify'];
     report = await run(folder.path, build, { HOLDFAST_TEST_URL: server.url });
@@ -91,7 +92,7 @@ describe.skipIf(javaMissing).concurrent('Java', { timeout: 300_000 }, () => {
     await writeFile(join(folder.path, 'Guide.java'), programOf(guide));
     await run(folder.path, [...java, 'com.sun.tools.javac.Main', '-proc:none', 'Guide.java']);
     expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
-      expect.stringMatching(/^saving with fencing token \d+$/),
+      expect.stringMatching(/^saving with fencing token \d{16}$/),
       'continuing export',
       '2 machines',
       'written',

@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { cacheFolder } from '../../src/cli/dev/programs/provide.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
-import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { type HoldfastServer, ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { startPostgres } from '../servers/postgres.ts';
+import { startRestored } from './restored-server.ts';
 import {
   DRIVERS,
   GO_CLIENT,
@@ -26,7 +27,7 @@ let server: HoldfastServer;
 
 beforeAll(async () => {
   folder = await temporaryFolder();
-  server = await startHoldfast({ folder: folder.path });
+  server = await startRestored(folder.path);
 });
 
 afterAll(async () => {
@@ -77,7 +78,7 @@ describe.skipIf(pythonMissing).concurrent('Python', SUITE, () => {
       return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });
     };
     expect((await outputOf('docs/guides/python.md', 'test_send_all()')).split('\n')).toEqual([
-      expect.stringMatching(/^saving order-1 with fencing token \d+$/),
+      expect.stringMatching(/^saving order-1 with fencing token \d{16}$/),
       'building with one of 10 permits',
       'continuing export',
       "[('index/a', 'exclusive'), ('index/b', 'shared')]",
@@ -123,7 +124,7 @@ describe.skipIf(goMissing).concurrent('Go', SUITE, () => {
       rest.replaceAll(/"(export|order-2|machine-7?)"/g, '"go-$1"'),
     );
     await run(module, ['sh', '-ec', `go mod init example\n${install}`], { CHECKOUT: ROOT });
-    expect(await run(module, ['go', 'run', '.'])).toMatch(/^saving with fencing token \d+\n$/);
+    expect(await run(module, ['go', 'run', '.'])).toMatch(/^saving with fencing token \d{16}\n$/);
     expect(await run(module, ['go', 'run', './fragments'])).toMatch(
       /^there is no leader\ncontinuing go-export\nworker-7 holds go-machine-7\nheld by billing true\norder-3 \d+\n$/,
     );

@@ -5,9 +5,10 @@ import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'v
 import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { Relay } from '../client/live/relay.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { type HoldfastServer, temporaryFolder } from '../servers/holdfast.ts';
 import { buildDrivers, type Client, Driver, type Held, type Language, LANGUAGES } from './driver.ts';
 import { until } from '../patience.ts';
+import { startRestored } from './restored-server.ts';
 
 /** A wait that ends only with its grant. */
 export const WAIT = { waitMs: 3_600_000 };
@@ -26,7 +27,7 @@ class Stage {
     this.authority = await createAuthority(Date.now());
     this.caFile = join(this.folder.path, 'ca.pem');
     await writeFile(this.caFile, this.authority.cert);
-    [this.server] = await Promise.all([startHoldfast({ folder: this.folder.path }), buildDrivers()]);
+    [this.server] = await Promise.all([startRestored(this.folder.path), buildDrivers()]);
     this.witness = new Holdfast({ url: this.server.url, ttlMs: 600_000, timeoutMs: 120_000 });
     const present = LANGUAGES.filter(({ isMissing }) => !isMissing);
     this.drivers = present.map(({ language }) => new Driver(language, this.caFile));

@@ -149,3 +149,35 @@ scenario('an invalid name fails alone, even in a wait', async ({ client, name })
   const readUntil = await client.watch('..');
   await expect(readUntil(() => true)).rejects.toMatchObject({ code: 'bad_request' });
 });
+
+scenario('fencing tokens of 16 digits stay exact in every call', async ({ client, witness, name }) => {
+  const lock = await client.acquire(name);
+  const [{ fencingToken }] = (await witness.get(name)).holders;
+  expect(String(fencingToken)).toHaveLength(16);
+  const handle = await lock.detach();
+  const states = [
+    await client.get(name),
+    (await client.list({ prefix: name })).find((one) => one.name === name)!,
+  ];
+  for (const one of [lock, handle, await client.adopt(handle), ...states.map(({ holders }) => holders[0])]) {
+    expect(one.fencingToken).toBe(fencingToken);
+  }
+  await (
+    await client.watch(name)
+  )(({ holders }) => holders[0].fencingToken === fencingToken);
+  for (const offset of [-1, 0, 1])
+    expect(await client.verify(name, fencingToken + offset)).toBe(offset === 0);
+  expect(await client.forceRelease(name, 'test', fencingToken)).toBe(1);
+});
+
+scenario('a release ends its own claim, however often it is called', async ({ client, witness, name }) => {
+  const acquire = () => client.acquire(name, { limit: 3 });
+  const [first, second, third] = [await acquire(), await acquire(), await acquire()];
+  await second.release();
+  await second.release();
+  const { holders } = await witness.get(name);
+  expect(holders.map(({ fencingToken }) => fencingToken).toSorted()).toEqual([
+    first.fencingToken,
+    third.fencingToken,
+  ]);
+});

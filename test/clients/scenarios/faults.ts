@@ -1,4 +1,7 @@
 /** Faults between one client and its server. The client's "I hold it" must end before the server's. */
+import { execFileSync } from 'node:child_process';
+import { closeSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'vitest';
 import { Relay } from '../../client/live/relay.ts';
 import { pause } from '../../servers/holdfast.ts';
@@ -155,5 +158,25 @@ for (const call of ['elect', 'watch'] as const) {
     await until(() => driver.stderr.includes(new URL(relay.url).host, before), EVENTUALLY);
     relay.ownResponse = undefined;
     await result;
+  });
+}
+
+for (const fault of ['fails', 'hangs']) {
+  scenario(`a token function that ${fault} does not prevent a reconnect`, async (scene) => {
+    const { driver, relay, witness, name, onTestFinished } = scene;
+    const tokenFile = join(stage.folder.path, `token-${name}`);
+    writeFileSync(tokenFile, '');
+    const client = await driver.client({ urls: [relay.url], tokenFile });
+    onTestFinished(() => client.close());
+    const lock = await client.acquire(name);
+    rmSync(tokenFile);
+    if (fault === 'hangs') {
+      execFileSync('mkfifo', [tokenFile]);
+      onTestFinished(() => closeSync(openSync(tokenFile, 'r+')));
+    }
+    relay.reset();
+    await witness.forceRelease(name, { reason: 'test' });
+    // Only a renewal over a new connection can find this out.
+    expect(await lock.lost()).toBe('not_held');
   });
 }

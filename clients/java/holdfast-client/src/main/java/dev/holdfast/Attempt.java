@@ -61,7 +61,7 @@ final class Attempt {
 
   private void lookUp() {
     try {
-      String key = settings.credentials().key();
+      String key = settings.credentials().keyForHandshake(settings.patienceMs());
       List<InetAddress> found = List.of(InetAddress.getAllByName(endpoint.host()));
       loop.post(
           () -> {
@@ -98,6 +98,9 @@ final class Attempt {
 
   private void failed(Link tried, String key, HoldfastException failure) {
     opening.remove(tried);
+    if (failure.code().equals("unauthenticated")) {
+      settings.credentials().forgetLast();
+    }
     // "localhost" often has an address where nothing listens. The other's error says more.
     if (bestError == null || !(failure.getCause() instanceof SocketException)) {
       bestError = failure;

@@ -96,6 +96,9 @@ public final class Limits {
   /** Concurrent calls of a token function, each of which keeps a thread if it hangs. */
   public static final int TOKEN_CALLS_MAX = 16;
 
+  /** How long a reconnect waits for the token function before it tries the previous token. */
+  public static final long TOKEN_WAIT_MS = 100;
+
   /** So many requests of the greatest length fit into the service's frame of 1 MiB. */
   public static final int FRAME_REQUESTS_MAX = 64;
 
