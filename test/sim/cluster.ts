@@ -2,16 +2,18 @@
  * A whole cluster in one thread: model stores, machines that run processes, and the
  * network between processes and clients.
  */
+import type { Quota } from '../../src/platform/config/access/allowances.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { openCluster } from '../../src/storage/slots/bootstrap.ts';
 import { parseHashKey, type HashKey } from '../../src/storage/slots/hash.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { PlaceRegions } from '../../src/storage/slots/places.ts';
+import type { ShardPosition } from '../../src/storage/slots/positions.ts';
 import type { ClusterRecord } from '../../src/storage/slots/records.ts';
 import { shardOf } from '../../src/storage/slots/rendezvous.ts';
 import type { SentFrame, Transport, Way } from './actors/client.ts';
 import type { ClientConnection, Frame } from './actors/client-connection.ts';
-import type { Rule, Violation } from './checks/history.ts';
+import type { EventRecord, Rule, Violation } from './checks/history.ts';
 import { CALM, ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import { INVALID, ModelStore } from './world/model-store.ts';
 import { CALM_PEERS, type PeerFaults, PeerNetwork } from './world/peer-network.ts';
@@ -68,6 +70,14 @@ export interface ClusterOptions {
   readonly honestClocks: boolean;
   /** By store name. Each machine is its own region. Undefined if there are no places. */
   readonly places: ReadonlyMap<string, PlaceRegions> | undefined;
+  readonly quotas?: readonly Quota[] | undefined;
+  readonly recordsPositions?: boolean;
+}
+
+/** A store that goes back in time, and whether an operator has accepted it since. */
+export interface RestoredStore {
+  readonly store: ModelStore;
+  isAccepted: boolean;
 }
 
 /** Starts a fault-free cluster on two stores, with one single-worker process on each machine. */
@@ -116,6 +126,10 @@ export class Cluster {
   readonly violations: Violation[] = [];
   /** The store that has lost everything. */
   lost: ModelStore | undefined;
+  restored: RestoredStore | undefined;
+  /** Share of the new processes that read only older formats. */
+  olderShare = 0;
+  readonly events: EventRecord[] = [];
   /** Closed connections of clients, and when they closed. `killedAt` has only those whose process is dead. */
   readonly closedAt = new Map<number, number>();
   readonly killedAt = new Map<number, number>();
@@ -125,6 +139,8 @@ export class Cluster {
   private id = '';
   /** The target assignment of slots to stores. */
   private targets: HomeTargets;
+  /** By machine: the position files in its data folder. */
+  private readonly positions: Map<string, ShardPosition>[] = [];
   private incarnations = 0;
   private lastWire = 0;
   private readonly wires = new Set<ClientWire>();
@@ -213,8 +229,10 @@ export class Cluster {
       requestTimeoutMs: this.options.requestTimeoutMs,
       slowHop: this.options.slowHop,
       honestClocks: this.options.honestClocks,
+      isOlder: this.random.fork(`version of ${id}`).chance(this.olderShare),
+      positions: this.options.recordsPositions ? (this.positions[machine] ??= new Map()) : undefined,
       complain: (text) => {
-        if (this.lost !== undefined && text.includes('the shard is halted')) return;
+        if ((this.lost ?? this.restored) !== undefined && text.includes('the shard is halted')) return;
         // A term may resign because of a fault, but never because of its own invalid commit.
         if (text.includes('the worker begins a new term') && !text.includes(INVALID)) return;
         this.violate(
@@ -225,6 +243,15 @@ export class Cluster {
     });
     this.machines[machine] = process;
     this.setTargets(process);
+    if (this.options.quotas !== undefined) process.front.core.setQuotas(this.options.quotas);
+  }
+
+  /** Runs `work` on the main thread of a random process, as its HTTP handler would, if that process serves. */
+  inFront(random: Random, work: (process: SimProcess) => void): void {
+    const process = random.pick(this.machines);
+    if (process === undefined) return;
+    const run = (): void => void (process.state === 'serving' && work(process));
+    this.scheduler.after(0, `${process.id} receives a side request`, run, process.domain);
   }
 
   /** An operator changes the weights of the stores. The processes learn of it at different times. */
@@ -303,6 +330,7 @@ export class Cluster {
     }
     this.setStoreFaults({ ...CALM });
     this.clientNetwork = CALM_CLIENTS;
+    this.olderShare = 0;
     this.network.heal();
     for (const process of this.processes) {
       process.clock.go();
@@ -420,7 +448,9 @@ export class Cluster {
     this.reach(random, wire, label, extraMs, (alive) => {
       // No process is listening there. A load balancer reports that at once.
       if (!alive) return void requests.forEach((_, index) => reply(index, rejection('draining'), false));
-      wire.connection ??= process!.connect();
+      wire.connection ??= process!.front.connect((event) =>
+        this.events.push({ ...event, at: scheduler.now }),
+      );
       wire.connection.receive(frame);
     });
     return frame;

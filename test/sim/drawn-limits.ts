@@ -15,6 +15,8 @@ const CHOICES: LimitChoices = {
   checkpointCycleMs: [DEFAULTS.checkpointCycleMs, 1_000],
   journalTrimBytes: [DEFAULTS.journalTrimBytes, 2_000, 100],
   journalTrimEntries: [DEFAULTS.journalTrimEntries, 2],
+  listRowsMax: [DEFAULTS.listRowsMax, 3],
+  listPageBytesMax: [DEFAULTS.listPageBytesMax, 300],
   takeoverStepBytes: [DEFAULTS.takeoverStepBytes, 500],
 };
 

@@ -9,7 +9,7 @@ import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import type { Log } from '../../src/platform/log.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import type { OpenWire } from '../../src/cluster/peers/wire.ts';
-import { ClientConnection, type ConnectionHost } from './actors/client-connection.ts';
+import { ClientConnection, type ConnectionHost, type OnEvent } from './actors/client-connection.ts';
 import { ForwardAudit } from './checks/forward-audit.ts';
 import type { Called, CalledWire } from './world/peer-network.ts';
 import type { Random } from './world/random.ts';
@@ -91,8 +91,8 @@ export class Front implements ConnectionHost {
   }
 
   /** A client connects. */
-  connect(): ClientConnection {
-    const client = new ClientConnection(this);
+  connect(onEvent: OnEvent): ClientConnection {
+    const client = new ClientConnection(this, onEvent);
     this.clients.push(client);
     return client;
   }

@@ -8,6 +8,7 @@ import { EvictionFaults } from './eviction-faults.ts';
 import type { ModelStore } from './world/model-store.ts';
 import { declareStoreLost } from './actors/operator.ts';
 import { type Faults, type Profile, STORM } from './profiles.ts';
+import { restoreOlderCopy } from './restore-fault.ts';
 import type { Random } from './world/random.ts';
 
 /**
@@ -123,6 +124,14 @@ export class Nemesis {
         return this.cutRegion(machine);
       case 'lose':
         return this.lose(store);
+      case 'restore':
+        return restoreOlderCopy(
+          this.cluster,
+          store,
+          random,
+          () => this.up(store.name),
+          () => this.over,
+        );
       case 'cutPeers':
         return this.cutPeers(machine);
       case 'isolate':
@@ -189,6 +198,9 @@ export class Nemesis {
           process.clock.go();
           process.disturbed();
         });
+      case 'reloadQuotas':
+        process.front.core.setQuotas([]);
+        return process.front.core.setQuotas(this.cluster.options.quotas!);
       case 'jumpWall':
         return process.clock.jumpWall(random.between(-1e8, 1e8));
       case 'jumpClock':

@@ -15,7 +15,8 @@ import type { LeaseKeeper } from '../../src/storage/store.ts';
 import type { HashKey } from '../../src/storage/slots/hash.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { PlaceRegions } from '../../src/storage/slots/places.ts';
-import type { ClientConnection } from './actors/client-connection.ts';
+import type { ShardPosition } from '../../src/storage/slots/positions.ts';
+import { type PositionFiles, ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
 import { Front } from './front.ts';
 import { ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import type { ModelStore } from './world/model-store.ts';
@@ -48,6 +49,10 @@ export interface ProcessOptions {
   /** Probability per message between threads that it is slow. */
   readonly slowHop: number;
   readonly honestClocks: boolean;
+  /** Its terms say that they read only the formats of the first release. */
+  readonly isOlder: boolean;
+  /** The position files of its machine, by shard id. If undefined, no positions are recorded. */
+  readonly positions: Map<string, ShardPosition> | undefined;
   /** Called for every error in the code under test. */
   readonly complain: (text: string) => void;
 }
@@ -89,7 +94,7 @@ export class SimProcess implements Station {
 
   private readonly scheduler: Scheduler;
   private readonly random: Random;
-  private readonly options: ProcessOptions;
+  readonly options: ProcessOptions;
   private readonly leases = new Map<
     string,
     { worker: number; connection: ModelConnection; lease: string; seen: number; still: number }
@@ -126,11 +131,6 @@ export class SimProcess implements Station {
 
   get alive(): boolean {
     return this.state !== 'gone';
-  }
-
-  /** A client connects. */
-  connect(): ClientConnection {
-    return this.front.connect();
   }
 
   /** Another process connects. */
@@ -253,12 +253,13 @@ export class SimProcess implements Station {
     const random = this.random.fork(`${name}>${store.name}`);
     const connection = new ModelConnection(this.scheduler, random, store, name, host, this.options.faults);
     connection.isNear = this.options.places !== undefined;
+    connection.isOlder = this.options.isOlder;
     this.connections.push(connection);
     return connection;
   }
 
   private makeWorker(index: number, keepers: readonly ModelConnection[]): SimWorker {
-    const { stores, workers, slots, requestTimeoutMs, places } = this.options;
+    const { stores, workers, slots, requestTimeoutMs, places, positions } = this.options;
     const domain = new Domain(`${this.id}.${index}`, this.process);
     const connections = stores.map((store) => this.openConnection(store, String(index), domain));
     const random = this.random.fork(`lane ${index}`);
@@ -267,12 +268,19 @@ export class SimProcess implements Station {
       new SharedArrayBuffer(WorkerCounters.bytes(names.length)),
       [...names].sort(),
     );
+    const files: PositionFiles | undefined = positions && {
+      read: async (id) => positions.get(id),
+      write: async (position) => void positions.set(position.id, position),
+    };
     const worker = new WorkerLoop({
       worker: index,
       workers,
       process: this.front.core.settings.identity,
       stores: connections,
       places,
+      ...(files && {
+        positions: new ShardPositions(connections, files, this.clock.for(domain), () => random.hex(8)),
+      }),
       slots,
       clock: this.clock.for(domain),
       keeper: this.keeperOf(index, keepers),

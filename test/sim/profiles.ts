@@ -60,6 +60,10 @@ export interface Faults {
   readonly killMover?: number;
   /** At most once per run: a store loses everything, and an operator declares it lost. */
   readonly lose?: number;
+  /** At most once per run: a store is replaced by an older copy, and an operator accepts it. */
+  readonly restore?: number;
+  /** A process drops its quotas and gets them again, so its workers count anew. */
+  readonly reloadQuotas?: number;
   readonly stopClock?: number;
   readonly jumpWall?: number;
   readonly jumpClock?: number;
@@ -116,8 +120,12 @@ export interface Profile {
   readonly limits?: LimitChoices;
   /** Number of slots whose checkpoints have several chunks. */
   readonly largeSlots?: number;
-  /** Adds atomic batches, watches, cached reads, and clients that wrongly say "sent once". */
+  /** Adds atomic batches, watches, listings, cached reads, and clients that wrongly say "sent once". */
   readonly hasSideLoad?: boolean;
+  /** Limits the side load, and counts the usage of all clients. */
+  readonly hasQuotas?: boolean;
+  /** Share of the processes that read only older formats. They are upgraded when the faults end. */
+  readonly olderShare?: number;
 }
 
 const FLAKY_STORE: NetworkFaults = {
@@ -529,6 +537,36 @@ export const PROFILES = {
     peers: FLAKY_PEERS,
     hasSideLoad: true,
     limits: { unconfirmedMs: [1_000] },
+  },
+  /** Slots take their usage from worker to worker. */
+  quotas: {
+    faults: { kill: 1, stop: 2, join: 2, endLease: 3, outage: 1, deaf: 1, reweigh: 2, reloadQuotas: 1 },
+    everyMs: 1_000,
+    store: FLAKY_STORE,
+    clients: FLAKY_CLIENTS,
+    peers: CALM_PEERS,
+    sessions: 1,
+    hasSideLoad: true,
+    hasQuotas: true,
+    limits: { unconfirmedMs: [1_000] },
+  },
+  /** A store goes back in time, while slots change their owners and stores. */
+  restores: {
+    faults: { restore: 6, reweigh: 4, killMover: 1, kill: 1, stop: 1, endLease: 2, pauseWorker: 1 },
+    everyMs: 700,
+    store: FLAKY_STORE,
+    clients: FLAKY_CLIENTS,
+    peers: CALM_PEERS,
+  },
+  /** Processes of two versions come and go. */
+  upgrades: {
+    faults: { stop: 3, join: 3, kill: 1, endLease: 1, reweigh: 3 },
+    everyMs: 1_000,
+    store: CALM,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    waits: 0.3,
+    olderShare: 0.4,
   },
 } as const satisfies Record<string, Profile>;
 

@@ -28,6 +28,10 @@ import { Random } from './world/random.ts';
 import { read } from './actors/reader.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { checkStores } from './checks/store-audit.ts';
+import { checkFormats } from './checks/format-audit.ts';
+import { QUOTAS } from './checks/quota-check.ts';
+import { checkNumbersRise } from './checks/restore-audit.ts';
+import { list } from './actors/lister.ts';
 import { SessionActor } from './actors/session-actor.ts';
 import {
   COOL,
@@ -102,7 +106,7 @@ const SETTLE_MS = LIMITS.leaseTtlMs + 4_000;
 /** The longest time for an op when there are no faults. */
 const SERVED_MS = 1_500;
 const WELL_MS = 3_000;
-/** The time for a store that has lost everything: the longest TTL, and several tries to declare it lost. */
+/** The time for a store that was lost or restored: the longest TTL, and several tries to repair it. */
 const REPLACED_MS = PIPED_TTL_MS_MAX + 30_000;
 /** How often to check whether a stopping process is gone. */
 const STOP_LOOK_MS = 100;
@@ -145,39 +149,54 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
     slowHop: profile.slowHop ?? SLOW_HOP,
     honestClocks: jumpClock === undefined && stopClock === undefined,
     places: profile.places && new Map(Object.entries(profile.places)),
+    quotas: profile.hasQuotas ? QUOTAS : undefined,
+    recordsPositions: profile.faults.restore !== undefined,
   });
+  cluster.olderShare = profile.olderShare ?? 0;
   await cluster.begin();
   watchEvictions(cluster, evictions === 'justified');
-  const history = new History(cluster.closedAt, cluster.killedAt);
+  const history = new History(cluster.closedAt, cluster.killedAt, cluster.events);
   const clients = load(cluster, random, profile, history);
   if (profile.hasSideLoad) new SideLoad(cluster, clients[0]);
   const wellFrom = await live(cluster, clients, random, profile, history);
   const restAt = scheduler.now;
   const final = await readAllBack(cluster, random, history);
   cluster.finish();
+  const violations = [...check(cluster, name, history, { wellFrom, restAt }), ...final];
+  return report(seed, name, cluster, history, violations);
+}
+
+function check(
+  cluster: Cluster,
+  name: ProfileName,
+  history: History,
+  times: { wellFrom: number; restAt: number },
+): Violation[] {
+  const profile: Profile = PROFILES[name];
+  const { scheduler, stores } = cluster;
   const defects: Violation[] = [];
   for (const { at, label, error } of scheduler.crashes) {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     defects.push({ rule: 'defect', text: `event "${label}" at ${at.toFixed(1)} threw ${text}` });
   }
-  const honestClocks = jumpClock === undefined;
+  const honestClocks = profile.faults.jumpClock === undefined;
   const { requestTimeoutMs } = cluster.options;
-  const violations = [
+  const wasRestored = cluster.restored !== undefined;
+  const audit = {
+    honestClocks,
+    prompt: profile.prompt ?? false,
+    still: name === 'calm',
+    resumedMs: profile.resumedMs,
+    attentive: Object.keys(profile.faults).every((fault) => ATTENTIVE.has(fault)),
+    ...times,
+  };
+  return [
     ...defects,
     ...cluster.violations,
-    ...checkHistory(history, { honestClocks, requestTimeoutMs }),
-    ...checkStores(cluster.stores, history, {
-      honestClocks,
-      prompt: profile.prompt ?? false,
-      still: name === 'calm',
-      resumedMs: profile.resumedMs,
-      attentive: Object.keys(profile.faults).every((fault) => ATTENTIVE.has(fault)),
-      wellFrom,
-      restAt,
-    }),
-    ...final,
+    ...checkHistory(history, { honestClocks, requestTimeoutMs, wasRestored }),
+    ...(wasRestored ? checkNumbersRise(stores) : checkStores(stores, history, audit)),
+    ...(profile.olderShare === undefined ? [] : stores.flatMap(checkFormats)),
   ];
-  return report(seed, name, cluster, history, violations);
 }
 
 function load(cluster: Cluster, random: Random, profile: Profile, history: History): Client[] {
@@ -218,13 +237,16 @@ function load(cluster: Cluster, random: Random, profile: Profile, history: Histo
     force(client, FORCED, FORCE_EVERY_MS);
     clients.push(client);
   }
-  for (let i = 0; i < kind.pipers; i++) {
+  // Pipers test the order of ops, which isn't checked after a restore. Their long TTLs would only prolong its wait.
+  const pipers = profile.faults.restore === undefined ? kind.pipers : 0;
+  for (let i = 0; i < pipers; i++) {
     const client = join(`q${i}`);
     pipe(client, `pipe/${i}`, BURST_EVERY_MS);
     clients.push(client);
   }
   for (let i = 0; i < (profile.largeSlots ?? 0); i++) keepLarge(clients[i], `large${i}`);
   if (profile.hasSideLoad) read(clients[1], HOT, 2 * READ_EVERY_MS, OpFlag.cached);
+  if (profile.hasSideLoad) list(cluster, clients[2]);
   return clients;
 }
 
@@ -250,7 +272,8 @@ async function live(
   cluster.heal();
   widenLimits();
   for (let machine = 0; machine < cluster.options.machines; machine++) {
-    if (cluster.machines[machine]?.state === 'stopping') cluster.kill(machine);
+    const process = cluster.machines[machine];
+    if (process?.state === 'stopping' || process?.options.isOlder) cluster.kill(machine);
     if (cluster.machines[machine] === undefined) cluster.start(machine);
   }
   await replaced(cluster);
@@ -272,17 +295,18 @@ async function live(
   return wellFrom;
 }
 
-/** Waits until a store that has lost everything is served again. */
+/** Waits until a store that was lost or restored is served again. */
 async function replaced(cluster: Cluster): Promise<void> {
-  const { scheduler, lost } = cluster;
+  const { scheduler, lost, restored } = cluster;
+  const store = lost ?? restored?.store;
+  if (store === undefined) return;
   const latest = scheduler.now + REPLACED_MS;
   const isServed = () =>
-    lost!.log.some(({ by }) => by === LOSS) &&
-    lost!.get(CLUSTER_KEY) !== undefined &&
-    lost!.get(HALTED_KEY) === undefined;
-  while (lost !== undefined && !isServed() && scheduler.now < latest)
-    await go(cluster, scheduler.now + 1_000);
-  if (lost !== undefined && !isServed()) cluster.violate('liveness', `${lost.name} was not replaced`);
+    (restored?.isAccepted ?? store.log.some(({ by }) => by === LOSS)) &&
+    store.get(CLUSTER_KEY) !== undefined &&
+    store.get(HALTED_KEY) === undefined;
+  while (!isServed() && scheduler.now < latest) await go(cluster, scheduler.now + 1_000);
+  if (!isServed()) cluster.violate('liveness', `${store.name} was not replaced`);
 }
 
 /**
@@ -306,7 +330,8 @@ function hangUpNowAndThen(client: Client, until: number): void {
 
 function checkServed(cluster: Cluster, op: OpRecord): void {
   const servedMs = op.target.waitMs + SERVED_MS;
-  if (op.seen !== undefined && op.seen.status < 500 && op.endedAt - op.sentAt <= servedMs) return;
+  const isDecided = op.seen !== undefined && op.seen.status < 500 && op.seen.code !== 'mixed_versions';
+  if (isDecided && op.endedAt - op.sentAt <= servedMs) return;
   cluster.violate('liveness', `${SETTLE_MS} ms after the last fault: ${describe(op)}`);
 }
 

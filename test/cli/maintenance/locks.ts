@@ -62,10 +62,14 @@ export function verifiedFiles(backup: string): string[] {
 }
 
 /** Checks that the locks "kept" are held, and that the locks "lost" get higher tokens than in `lost`. */
-export async function expectRestored(server: HoldfastServer, lost: readonly Result[]): Promise<Result[]> {
-  await until(async () => expect(await statusesOf(await acquireAll(server, 'kept'))).toEqual([409]));
+export async function expectRestored(
+  server: HoldfastServer,
+  lost: readonly Result[],
+  prefix = '',
+): Promise<Result[]> {
+  await until(async () => expect(await statusesOf(await acquireAll(server, `${prefix}kept`))).toEqual([409]));
   await server.serving();
-  const again = await acquireAll(server, 'lost');
+  const again = await acquireAll(server, `${prefix}lost`);
   expect(again).toHaveLength(lost.length);
   for (const [i, { fencingToken }] of again.entries())
     expect(fencingToken).toBeGreaterThan(lost[i].fencingToken!);

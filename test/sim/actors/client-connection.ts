@@ -9,9 +9,19 @@ import type { OpenRequest, Coordinator, Responder } from '../../../src/api/multi
 import { coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
 import type { FrontCore } from '../../../src/api/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { Op } from '../../../src/platform/op.ts';
+import { Op, OpFlag } from '../../../src/platform/op.ts';
 import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
-import { fillOp, readReply, rejection, type Reply, type Request } from './request.ts';
+import { NO_REQUEST } from '../../../src/worker/responses/notification-writer.ts';
+import {
+  fillOp,
+  readEvent,
+  readReply,
+  rejection,
+  type Reply,
+  type Request,
+  tokenHex,
+  wantsEvents,
+} from './request.ts';
 
 /** What a connection needs from its front. */
 export interface ConnectionHost {
@@ -24,6 +34,8 @@ export interface ConnectionHost {
   forwardedAt(connection: number, id: number): number | undefined;
   complain(text: string): void;
 }
+
+export type OnEvent = (event: ReturnType<typeof readEvent>) => void;
 
 /** Requests that arrived together, and how to reply to them. */
 export interface Frame {
@@ -73,10 +85,14 @@ export class ClientConnection implements Connection {
   /** The waits among the pending ops, by id. */
   private readonly untracked = new Map<number, { frame: Frame; index: number; attempt: number }>();
   private rejected: { id: number; code: ErrorCode }[] = [];
+  private readonly onEvent: OnEvent;
+  /** The tokens, as hex, whose events this connection has asked for. */
+  private readonly listensTo = new Set<string>();
   private lastId = 0;
   private closed = false;
 
-  constructor(host: ConnectionHost) {
+  constructor(host: ConnectionHost, onEvent: OnEvent) {
+    this.onEvent = onEvent;
     this.host = host;
     this.core = host.core;
     this.number = this.core.connections.add(this);
@@ -99,6 +115,11 @@ export class ClientConnection implements Connection {
         continue;
       }
       op.receivedAt = receivedAt;
+      if ((request.op === 'acquire' || request.op === 'renew') && wantsEvents(request.token)) {
+        op.flags |= OpFlag.events;
+        op.origin = this.number;
+        this.listensTo.add(tokenHex(request.token));
+      }
       const text = `${request.op} ${request.name || request.session} ${request.token}`;
       const taker = coordinatorOf(op, this.core.coordinators);
       const longer = { receivedAt, longerMs: this.longerMs(request), text, reply };
@@ -136,6 +157,13 @@ export class ClientConnection implements Connection {
     const { view } = source;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
       const id = view.getUint32(next + 4, true);
+      if (id === NO_REQUEST) {
+        const event = readEvent(source, next);
+        if (event.token !== '' && !this.listensTo.has(event.token))
+          this.host.complain(`connection ${this.number} got the token of another client for ${event.name}`);
+        this.onEvent(event);
+        continue;
+      }
       const response = readReply(source, next);
       const pending = this.end(id, `status ${response.status}`);
       if (pending === undefined) continue;

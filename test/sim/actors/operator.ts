@@ -1,11 +1,11 @@
-/**
- * An operator who declares a store lost, and retries until the store has its slots back. The command often
- * dies halfway.
- */
-import { sleep } from '../../../src/platform/clock.ts';
+/** An operator who repairs a store, and retries until that has worked. The command often dies halfway. */
+import { waitForLocks } from '../../../src/cluster/admin/lost-locks.ts';
 import { declareLost } from '../../../src/cluster/admin/lost-shard.ts';
-import { CLUSTER_KEY, decodeClusterRecord } from '../../../src/storage/slots/records.ts';
-import type { Cluster } from '../cluster.ts';
+import { acceptRestored } from '../../../src/cluster/admin/restored-shard.ts';
+import { type Clock, sleep } from '../../../src/platform/clock.ts';
+import { CLUSTER_KEY, decodeClusterRecord, HALTED_KEY } from '../../../src/storage/slots/records.ts';
+import type { ShardStore } from '../../../src/storage/store.ts';
+import type { Cluster, RestoredStore } from '../cluster.ts';
 import { ModelConnection } from '../world/model-connection.ts';
 import type { ModelStore } from '../world/model-store.ts';
 import type { Random } from '../world/random.ts';
@@ -14,35 +14,62 @@ import { SimClock } from '../world/sim-clock.ts';
 
 const AGAIN_MS = 200;
 
+/** The operator never states the clients' TTLs, because the other stores have recorded them. */
+interface Repair {
+  isDone(): boolean;
+  attempt(
+    store: ShardStore,
+    others: readonly ShardStore[],
+    options: { id: string; clock: Clock },
+  ): Promise<unknown>;
+}
+
 export function declareStoreLost(cluster: Cluster, store: ModelStore, random: Random): void {
+  operate(cluster, store, random, {
+    isDone: () => {
+      const record = store.get(CLUSTER_KEY);
+      return record !== undefined && decodeClusterRecord(record.value).born;
+    },
+    attempt: (lost, others, options) =>
+      declareLost(lost, undefined, others, { ...options, longestTtlMs: undefined }),
+  });
+}
+
+/** Does what `holdfast shards restored` does, once the workers have halted the store. */
+export function acceptStore(cluster: Cluster, restored: RestoredStore, random: Random): void {
+  operate(cluster, restored.store, random, {
+    isDone: () => restored.isAccepted,
+    attempt: async (store, others, options) => {
+      if ((await store.get(HALTED_KEY)) === undefined) throw new Error(`${store.name} is not halted`);
+      const { waitMs } = await waitForLocks(store, others, undefined);
+      await acceptRestored(store, others, { ...options, waitMs });
+      restored.isAccepted = true;
+    },
+  });
+}
+
+function operate(cluster: Cluster, store: ModelStore, random: Random, repair: Repair): void {
   const { scheduler, stores } = cluster;
   const domain = new Domain(`operator ${random.hex(2)}`);
   const clock = new SimClock(scheduler, random.fork('clock'), 1).for(domain);
-  const connections = [store, ...stores.filter((one) => one !== store)].map((one) => {
+  const [own, ...others] = [store, ...stores.filter((one) => one !== store)].map((one) => {
     const of = random.fork(one.name);
     return new ModelConnection(scheduler, of, one, domain.name, { domain, clock }, cluster.storeFaults);
   });
-  const [lost, ...others] = connections;
-  const isDone = (): boolean => {
-    const record = store.get(CLUSTER_KEY);
-    return record !== undefined && decodeClusterRecord(record.value).born;
-  };
-  const declare = async (): Promise<void> => {
-    while (!isDone()) {
-      // The operator does not know the clients' TTLs, but the other stores have recorded them.
-      const options = { longestTtlMs: undefined, id: random.hex(8), clock };
+  const retry = async (): Promise<void> => {
+    while (!repair.isDone()) {
       try {
-        await declareLost(lost, undefined, others, options);
+        await repair.attempt(own, others, { id: random.hex(8), clock });
       } catch (error) {
         scheduler.note(`${domain.name}: ${String(error)}`);
         await sleep(clock, AGAIN_MS);
       }
     }
   };
-  scheduler.after(0, `${domain.name} declares ${store.name} lost`, () => void declare(), domain);
+  scheduler.after(0, `${domain.name} repairs ${store.name}`, () => void retry(), domain);
   scheduler.after(random.between(0, 4_000), `${domain.name} ends`, () => {
-    if (isDone()) return;
+    if (repair.isDone()) return;
     domain.kill();
-    declareStoreLost(cluster, store, random.fork('again'));
+    operate(cluster, store, random.fork('again'), repair);
   });
 }

@@ -13,7 +13,14 @@ import {
   Section,
 } from '../../../src/protocol/binary/response.ts';
 import { decodeText } from '../../../src/protocol/field-checks.ts';
-import type { OpName, SessionOpName, Shown, Target } from '../checks/history.ts';
+import {
+  type EventRecord,
+  type OpName,
+  type SessionOpName,
+  type Shown,
+  SIDE_PREFIX,
+  type Target,
+} from '../checks/history.ts';
 
 export interface Request extends Target {
   readonly op: OpName | SessionOpName;
@@ -59,7 +66,15 @@ const KINDS: Readonly<Record<OpName | SessionOpName, number>> = {
 };
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
+/** The principal of the requests for the side load's locks. Other requests have none. */
+export const SIDE_PRINCIPAL = 'side';
+
 const response = new OpResponse();
+
+/** About half of all claims ask for events. */
+export function wantsEvents(token: string): boolean {
+  return token.charCodeAt(token.length - 1) % 2 === 0;
+}
 
 /** Sets all fields of the op that the client chooses. */
 export function fillOp(op: Op, request: Request): void {
@@ -69,8 +84,9 @@ export function fillOp(op: Op, request: Request): void {
   const token = tokenBytes(request.token);
   const owner = Buffer.from(request.op === 'acquire' ? request.owner : '');
   const metadata = Buffer.from(request.metadata);
+  const principal = Buffer.from(request.name.startsWith(SIDE_PREFIX) ? SIDE_PRINCIPAL : '');
   op.makePlain();
-  op.bytes = Buffer.concat([key, token, owner, metadata, session]);
+  op.bytes = Buffer.concat([key, token, owner, metadata, session, principal]);
   op.kind = KINDS[request.op];
   op.flags = request.flags & OpFlag.full;
   // Only for tokens that a server could have created, and only in ops in which servers create them.
@@ -96,6 +112,18 @@ export function fillOp(op: Op, request: Request): void {
   op.lockDelayMs = request.lockDelayMs;
   op.sessionAt = op.metadataAt + metadata.length;
   op.sessionLength = isLock ? session.length : 0;
+  op.principalAt = op.sessionAt + session.length;
+  op.principalLength = principal.length;
+}
+
+export function readEvent(source: ResponseBytes, at: number): Omit<EventRecord, 'at'> {
+  readResponse(source, at, response);
+  const { status, sections, tokenAt, tokenLength } = response;
+  const token =
+    sections & Section.token
+      ? Buffer.from(source.bytes.subarray(tokenAt, tokenAt + tokenLength)).toString('hex')
+      : '';
+  return { status, token, name: decodeText(response.detailBytes, response.detailAt, response.detailLength) };
 }
 
 /** Reads the response at `at`. */

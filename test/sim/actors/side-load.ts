@@ -5,6 +5,7 @@
 import type { BatchResponder, OpenRequest } from '../../../src/api/multi-step/coordination.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { type Claim, PLAIN, SIDE_PREFIX } from '../checks/history.ts';
+import { checkQuotas } from '../checks/quota-check.ts';
 import type { Cluster } from '../cluster.ts';
 import type { SimProcess } from '../process.ts';
 import type { Client, Submission } from './client.ts';
@@ -34,10 +35,13 @@ export class SideLoad {
   constructor(cluster: Cluster, client: Client) {
     this.cluster = cluster;
     this.client = client;
-    this.repeat(() => this.releaseCarelessly());
-    this.repeat(() => this.inProcess((process) => this.acquireAtomically(process)));
     this.repeat(
-      () => this.inProcess((process) => this.watch(process)),
+      () => this.releaseCarelessly(),
+      () => cluster.options.quotas && checkQuotas(cluster, client),
+    );
+    this.repeat(() => cluster.inFront(client.random, (process) => this.acquireAtomically(process)));
+    this.repeat(
+      () => cluster.inFront(client.random, (process) => this.watch(process)),
       () => this.endWatches(),
     );
   }
@@ -116,14 +120,6 @@ export class SideLoad {
     fillOp(op, this.client.request(submission));
     op.receivedAt = process.clock.now();
     return op;
-  }
-
-  /** Runs `work` on the main thread of a serving process, as its HTTP handler would. */
-  private inProcess(work: (process: SimProcess) => void): void {
-    const process = this.client.random.pick(this.cluster.machines);
-    if (process === undefined) return;
-    const run = (): void => void (process.state === 'serving' && work(process));
-    this.cluster.scheduler.after(0, `${process.id} receives a side request`, run, process.domain);
   }
 
   private repeat(work: () => void, atRest: () => void = () => undefined): void {

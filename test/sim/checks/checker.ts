@@ -12,6 +12,8 @@ export interface CheckOptions {
   /** False: the clocks of owners jumped, so claims may have ended early. */
   readonly honestClocks: boolean;
   readonly requestTimeoutMs?: number;
+  /** A store went back in time, so claims may have vanished, or returned after their release. */
+  readonly wasRestored?: boolean;
 }
 
 /** Allows for rounding of floats: two true times that are closer than this count as equal. */
@@ -33,6 +35,7 @@ export function checkHistory(history: History, options: CheckOptions): Violation
     if (ops.length === 0) continue;
     checkFencing(name, ops, violations);
     checkRetries(name, ops, violations);
+    if (options.wasRestored) continue;
     checkStale(name, ops, claims, violations);
     checkLinearizable(name, ops, claims, options, violations);
   }

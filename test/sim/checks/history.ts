@@ -133,7 +133,26 @@ export interface Claim {
   beliefs: { from: number; until: number }[];
 }
 
+/** An event about a claim, as it reached the connection of a client. */
+export interface EventRecord {
+  readonly at: number;
+  readonly status: number;
+  readonly name: string;
+  /** As hex; '' for `contended`. */
+  readonly token: string;
+}
+
+/** All pages of one listing. */
+export interface ListingRecord {
+  readonly sentAt: number;
+  /** Infinity: the last page never came. */
+  endedAt: number;
+  readonly locks: { readonly name: string; readonly holders: readonly Shown[] }[];
+}
+
 export class History {
+  readonly events: readonly EventRecord[];
+  readonly listings: ListingRecord[] = [];
   readonly ops: OpRecord[] = [];
   readonly sessionOps: SessionRecord[] = [];
   /** Claims that a late copy of an acquire created after a careless release. */
@@ -148,7 +167,9 @@ export class History {
   constructor(
     closedAt: ReadonlyMap<number, number> = new Map(),
     killedAt: ReadonlyMap<number, number> = new Map(),
+    events: readonly EventRecord[] = [],
   ) {
+    this.events = events;
     this.closedAt = closedAt;
     this.killedAt = killedAt;
   }
@@ -179,6 +200,10 @@ export type Rule =
   | 'one home'
   | 'durability'
   | 'audit trail'
+  | 'events'
+  | 'listing'
+  | 'quota'
+  | 'formats'
   | 'answered'
   | 'liveness'
   | 'defect';

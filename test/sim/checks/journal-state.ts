@@ -27,6 +27,8 @@ export interface Grant {
   /** When the slot was last taken over without a handover. Every TTL starts again then. */
   takenOverAt: number;
   endedAt: number;
+  /** The slot had one owner from the grant to the end. */
+  isEndedByGrantor?: boolean;
   reason: 'released' | 'expired' | 'forced' | 'session' | '';
 }
 
@@ -297,10 +299,11 @@ export class JournalState {
     for (const holder of onlyOne ? [row] : [...row.lock.holders]) this.endHolder(holder, 'forced', by);
   }
 
-  private endHolder(row: Row, reason: Grant['reason'], { at }: Writer): void {
+  private endHolder(row: Row, reason: Grant['reason'], { at, since }: Writer): void {
     const { lock, number, lockDelayMs } = row;
     row.grant!.endedAt = at;
     row.grant!.reason = reason;
+    row.grant!.isEndedByGrantor = since === row.grant!.bySince;
     lock.holders.delete(row);
     this.rows.delete(`${lock.slot} ${number}`);
     // Nobody has relied on a claim whose batch was never confirmed.

@@ -38,6 +38,7 @@ import { readTrail } from '../../../src/lock/journal/trail.ts';
 import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
 import { tokenHex } from '../actors/request.ts';
 import { checkWaits } from './waits-audit.ts';
+import { checkEvents, checkListings } from './reports-audit.ts';
 
 /** The parts of a store that the audit needs. */
 export type AuditedStore = Pick<ModelStore, 'name' | 'log'>;
@@ -92,7 +93,14 @@ export function checkStores(
     });
   }
   checkWaits(locks.waits, locks.idles, [...grants.values()], history, options, violations);
-  return violations;
+  return [...violations, ...checkEvents(locks, history, options), ...checkListings(grants, history, options)];
+}
+
+/** The writes of all stores, in the order in which they were applied. */
+export function writesOf(stores: readonly AuditedStore[]): { name: string; applied: Applied }[] {
+  return stores
+    .flatMap(({ name, log }) => log.map((applied) => ({ name, applied })))
+    .sort((a, b) => a.applied.at - b.applied.at);
 }
 
 class StoreAudit {
@@ -123,8 +131,7 @@ class StoreAudit {
   }
 
   run(stores: readonly AuditedStore[]): JournalState {
-    const all = stores.flatMap(({ name, log }) => log.map((applied) => ({ name, applied })));
-    for (const { name, applied } of all.sort((a, b) => a.applied.at - b.applied.at)) {
+    for (const { name, applied } of writesOf(stores)) {
       this.store = name;
       this.apply(applied);
     }

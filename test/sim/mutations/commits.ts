@@ -50,6 +50,14 @@ export const COMMIT_MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
+    name: 'a term that is denied access keeps its slots',
+    file: 'src/worker/ownership/failure-streak.ts',
+    find: 'DENIALS.has(fault.reason) || ',
+    replace: '',
+    profile: 'rejections',
+    seeds: 60,
+  },
+  {
     name: 'a term resigns during an outage',
     file: 'src/worker/ownership/failure-streak.ts',
     find: '(this.isStoreWritable && !fault.noSpace)',

@@ -10,6 +10,8 @@ import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
 import { PIPELINE_MUTATIONS } from './pipeline.ts';
+import { REPORT_MUTATIONS } from './reports.ts';
+import { RESTORE_MUTATIONS } from './restores.ts';
 import { SENT_ONCE_MUTATIONS } from './sent-once.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
 
@@ -444,5 +446,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MOVE_MUTATIONS,
   ...EVICTION_MUTATIONS,
   ...COMMIT_MUTATIONS,
+  ...REPORT_MUTATIONS,
+  ...RESTORE_MUTATIONS,
   ...SENT_ONCE_MUTATIONS,
 ];

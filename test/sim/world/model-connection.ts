@@ -86,6 +86,8 @@ export class ModelConnection implements ShardStore {
   committed: ((termKey: string) => void) | undefined;
   /** Simulates a member in the same region that serves reads with the maximum allowed staleness. */
   isNear = false;
+  /** Term records lose their list of formats, so the client appears to be of the first release. */
+  isOlder = false;
   /** Errors of the client, such as a write to the bytes of an unfinished commit. */
   readonly misuses: string[] = [];
 
@@ -184,10 +186,17 @@ export class ModelConnection implements ShardStore {
   txn(txn: Txn): Promise<TxnResult> {
     const sent: Txn = {
       compares: [...txn.compares],
-      changes: txn.changes.map(copyOf),
+      changes: txn.changes.map((change) =>
+        'put' in change && change.put.startsWith('holdfast/term/')
+          ? { ...change, value: this.termRecord(change.value) }
+          : copyOf(change),
+      ),
       orElseGet: [...(txn.orElseGet ?? [])],
     };
-    const apply = () => this.store.txn(sent, this.client);
+    const apply = () => {
+      for (const change of sent.changes) if ('put' in change) this.checkAccess(change.put);
+      return this.store.txn(sent, this.client);
+    };
     if (sent.changes.length === 0) return this.call('txn', LIMITS.callTimeoutMs, apply);
     return this.write('txn', LIMITS.callTimeoutMs, apply);
   }
@@ -200,12 +209,12 @@ export class ModelConnection implements ShardStore {
     const sent: Txn = {
       compares: [{ key: termKey, modRevision: expectedRevision }],
       changes: [
-        { put: termKey, value: new Uint8Array(commit.termValue), keepLease: true },
+        { put: termKey, value: this.termRecord(commit.termValue), keepLease: true },
         { put: journalKey, value: entry },
         ...commit.changes.map(copyOf),
       ] as Txn['changes'],
     };
-    const expectedValue = commit.expectedValue && new Uint8Array(commit.expectedValue);
+    const expectedValue = commit.expectedValue && this.termRecord(commit.expectedValue);
     if (expectedValue !== undefined && !this.engine.isShared)
       this.misuses.push(`commit of ${journalKey} compares a value on an embedded store`);
     const values = commit.changes.flatMap((change) => ('put' in change ? [change.value] : []));
@@ -228,6 +237,15 @@ export class ModelConnection implements ShardStore {
     return reply;
   }
 
+  private termRecord(value: Uint8Array): Uint8Array {
+    if (!this.isOlder) return new Uint8Array(value);
+    return Buffer.from(
+      Buffer.from(value)
+        .toString()
+        .replace(/"formats":\{.*?\},/, ''),
+    );
+  }
+
   private obstacleTo(termKey: string, values: readonly Uint8Array[]): ShardError | undefined {
     const bytes = values.reduce((sum, { length }) => sum + length, 0);
     if (bytes <= this.store.commitBytesMax) return this.store.barredTerms.get(termKey);
@@ -242,7 +260,16 @@ export class ModelConnection implements ShardStore {
   }
 
   confirm(termKey: string): Promise<number> {
-    return this.call('confirm', LIMITS.commitTimeoutMs, () => this.store.modRevision(termKey));
+    return this.call('confirm', LIMITS.commitTimeoutMs, () => {
+      this.checkAccess(termKey);
+      return this.store.modRevision(termKey);
+    });
+  }
+
+  /** A term that is denied access can't read or rewrite its key either. */
+  private checkAccess(key: string): void {
+    const error = this.store.barredTerms.get(key);
+    if (error?.reason === 'not_allowed') throw error;
   }
 
   grantLease(ttlMs: number): Promise<string> {

@@ -241,6 +241,12 @@ export class ModelStore {
     };
   }
 
+  /** Takes the store down, and makes all watches notice it. */
+  breakWatches(): void {
+    this.down = true;
+    for (const watcher of this.watchers) watcher([], this.revision);
+  }
+
   /** Replaces the store with an empty one. If the store is down, all watches break. */
   lose(): void {
     for (const watcher of this.watchers) watcher([], this.revision);

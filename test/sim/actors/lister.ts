@@ -1,0 +1,44 @@
+/** Lists all locks again and again, in small pages that it requests from random processes. */
+import { FULL_ACCESS } from '../../../src/api/auth/identity.ts';
+import type { Exchange } from '../../../src/api/http/exchange.ts';
+import { submitListing } from '../../../src/api/http/handlers/listing.ts';
+import type { HttpContext } from '../../../src/api/http/handlers/ops.ts';
+import type { ListingRecord } from '../checks/history.ts';
+import type { Cluster } from '../cluster.ts';
+import type { Client } from './client.ts';
+
+const EVERY_MS = 500;
+
+export function list(cluster: Cluster, client: Client): void {
+  client.after(client.random.delay(EVERY_MS), () => {
+    if (client.stopped) return;
+    const listing: ListingRecord = { sentAt: client.now, endedAt: Infinity, locks: [] };
+    client.history.listings.push(listing);
+    requestPage(cluster, client, listing, '');
+    list(cluster, client);
+  });
+}
+
+/** After a rejection, the listing stays incomplete. */
+function requestPage(cluster: Cluster, client: Client, listing: ListingRecord, cursor: string): void {
+  const exchange: Partial<Exchange> = {
+    query: `limit=${client.random.pick([1, 5, 100])}${cursor}`,
+    identity: FULL_ACCESS,
+    problems: [],
+    guard: (work) => work(),
+    fault: () => undefined,
+    json: (_, body) => {
+      const { locks, nextCursor } = JSON.parse(String(body)) as Pick<ListingRecord, 'locks'> & {
+        nextCursor?: string;
+      };
+      listing.locks.push(...locks);
+      if (nextCursor === undefined) listing.endedAt = client.now;
+      else requestPage(cluster, client, listing, `&cursor=${nextCursor}`);
+    },
+  };
+  cluster.inFront(client.random, ({ front }) => {
+    const { routing, connections, settings } = front.core;
+    const { clock, requestTimeoutMs } = settings;
+    submitListing({ routing, connections, clock, requestTimeoutMs } as HttpContext, exchange as Exchange);
+  });
+}

@@ -1,0 +1,61 @@
+/** Faults in quotas, events and listings (mutations.ts). */
+import type { Mutation } from './mutation.ts';
+
+export const REPORT_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'a lost slot still counts toward the quotas',
+    file: 'src/worker/slot-registry.ts',
+    find: 'claims.countIn(undefined)',
+    replace: 'claims',
+    profile: 'quotas',
+    seeds: 30,
+  },
+  {
+    name: 'the quotas ignore what other workers have granted',
+    file: 'src/worker/quotas.ts',
+    find: ' - locks - waiters',
+    replace: '',
+    profile: 'quotas',
+    seeds: 30,
+  },
+  {
+    name: 'the quotas reject the retry of a granted acquire',
+    file: 'src/worker/quotas.ts',
+    find: ' && !isRetry(slot, op)',
+    replace: '',
+    profile: 'quotas',
+    seeds: 30,
+  },
+  {
+    name: 'a released claim gets the event "lost"',
+    file: 'src/lock/endings.ts',
+    find: ' && reason !== EndReason.released',
+    replace: '',
+    profile: 'calm',
+    seeds: 30,
+  },
+  {
+    name: 'the event "lost" is not sent for expired claims',
+    file: 'src/lock/endings.ts',
+    find: 'reason !== EndReason.released',
+    replace: 'reason === EndReason.forced',
+    profile: 'calm',
+    seeds: 30,
+  },
+  {
+    name: 'a listing ignores slots that no page covers',
+    file: 'src/api/http/handlers/listing.ts',
+    find: 'if (this.hasGap(next))',
+    replace: 'if (false)',
+    profile: 'side',
+    seeds: 30,
+  },
+  {
+    name: 'a listing repeats the lock at its cursor',
+    file: 'src/worker/responses/listing.ts',
+    find: 'after) > 0',
+    replace: 'after) >= 0',
+    profile: 'calmSide',
+    seeds: 30,
+  },
+];

@@ -1,0 +1,53 @@
+/** Faults around older data and older versions (mutations.ts). */
+import type { Mutation } from './mutation.ts';
+
+export const RESTORE_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'a restored store keeps its counters',
+    file: 'src/cluster/admin/restored-shard.ts',
+    find: 'slot.counter < floor ? floor : slot.counter + RAISE',
+    replace: 'slot.counter',
+    profile: 'restores',
+    seeds: 30,
+  },
+  {
+    name: 'a restored store is served as soon as it is accepted',
+    file: 'src/worker/maintenance/older-copy.ts',
+    find: 'this.haltedSince + waitMs',
+    replace: 'now',
+    profile: 'restores',
+    seeds: 30,
+  },
+  {
+    name: 'new processes do not notice a restored store',
+    file: 'src/worker/maintenance/older-copy.ts',
+    find: 'if (newer !== undefined)',
+    replace: 'if (false)',
+    profile: 'restores',
+    seeds: 30,
+  },
+  {
+    name: 'a restored store keeps the slots that have left it',
+    file: 'src/cluster/admin/restored-shard.ts',
+    find: ' || location.record !== undefined',
+    replace: '',
+    profile: 'restores',
+    seeds: 30,
+  },
+  {
+    name: 'permits are granted beside an older version',
+    file: 'src/storage/slots/formats.ts',
+    find: 'Math.min(claims, formats.claims ?? 1)',
+    replace: 'claims',
+    profile: 'upgrades',
+    seeds: 30,
+  },
+  {
+    name: 'slots move beside an older version',
+    file: 'src/worker/handover/shard-moves.ts',
+    find: 'writableFormats(terms).moves === 0',
+    replace: 'false',
+    profile: 'upgrades',
+    seeds: 30,
+  },
+];

@@ -1,0 +1,56 @@
+/**
+ * Replaces a store with an older copy of itself, at most once per run:
+ *
+ *   copy ─► more traffic ─► down ─► the copy starts ─► halted by the workers ─► accepted by an operator
+ *
+ * In some runs all processes restart meanwhile, so that only the recorded positions reveal the restore. In
+ * others the copy gets a higher revision, so that only what running processes remember reveals it.
+ */
+import { decodePosition, positionKey } from '../../src/storage/slots/positions.ts';
+import { acceptStore } from './actors/operator.ts';
+import type { Cluster } from './cluster.ts';
+import type { ModelStore } from './world/model-store.ts';
+import type { Random } from './world/random.ts';
+
+/** As with `etcdutl snapshot restore --bump-revision`. */
+const BUMP = 1_000_000;
+
+/**
+ * @param up ends the outage of the store
+ * @param isOver whether the time of faults is over
+ */
+export function restoreOlderCopy(
+  cluster: Cluster,
+  store: ModelStore,
+  random: Random,
+  up: () => void,
+  isOver: () => boolean,
+): void {
+  const { scheduler, machines, stores } = cluster;
+  const restored = { store, isAccepted: false };
+  const goBack = store.snapshot();
+  // The copy's revision rises as its leases expire. By design, it may go unnoticed unless a position is beyond that.
+  const revisionMax = store.revision + store.leases.length;
+  const isOutdatedBy = (other: ModelStore): boolean => {
+    const position = other.get(positionKey(store.name));
+    return position !== undefined && decodePosition(position.value).revision > revisionMax;
+  };
+  const variant = random.pick(['plain', 'restarted', 'bumped']);
+  const startCopy = (): void => {
+    store.breakWatches();
+    goBack();
+    if (variant === 'bumped') store.compact((store.revision += BUMP));
+    for (const machine of variant === 'restarted' ? machines.keys() : []) {
+      cluster.kill(machine);
+      cluster.start(machine);
+    }
+    up();
+    acceptStore(cluster, restored, random.fork('operator'));
+  };
+  scheduler.after(random.between(1_000, 6_000), `${store.name} may stop`, () => {
+    if (isOver() || cluster.restored !== undefined || !stores.some(isOutdatedBy)) return;
+    cluster.restored = restored;
+    store.down = true;
+    scheduler.after(random.between(0, 2_000), `${store.name} starts on its copy (${variant})`, startCopy);
+  });
+}
