@@ -29,3 +29,6 @@ it('a client that wrongly says "sent once" causes unused claims, which expire on
   expect(violations).toEqual([]);
   expect(history.revived).toBeGreaterThan(0);
 });
+
+it('a wait with permits does not time out early when an older process joins', () =>
+  expectSeedsPass(7, 1, 'upgrades'));

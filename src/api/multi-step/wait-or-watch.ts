@@ -126,13 +126,14 @@ export class WaitOrWatch implements OpenRequest {
 
   /** Whether to try again after an attempt that ended with `code`. */
   mayTryAgainAfter(code: ErrorCode): boolean {
-    return TEMPORARY.has(code) || (code === 'overloaded' && this.isResumed);
+    // These rejections say nothing about an earlier attempt, which may be queued or granted.
+    return TEMPORARY.has(code) || (this.isResumed && (code === 'overloaded' || code === 'mixed_versions'));
   }
 
   /** The final response when the time is up. */
   get finalCode(): ErrorCode {
     if (this.kind === Kind.watch) return this.code === 'outcome_unknown' ? 'shard_unavailable' : this.code;
     if (this.isUnknown) return 'outcome_unknown';
-    return this.wasRegistered ? 'wait_timeout' : this.code;
+    return this.wasRegistered && this.code !== 'mixed_versions' ? 'wait_timeout' : this.code;
   }
 }
