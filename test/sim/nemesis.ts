@@ -125,13 +125,7 @@ export class Nemesis {
       case 'lose':
         return this.lose(store);
       case 'restore':
-        return restoreOlderCopy(
-          this.cluster,
-          store,
-          random,
-          () => this.up(store.name),
-          () => this.over,
-        );
+        return this.restore(store);
       case 'cutPeers':
         return this.cutPeers(machine);
       case 'isolate':
@@ -270,6 +264,11 @@ export class Nemesis {
       this.up(store.name);
       declareStoreLost(this.cluster, store, this.random.fork('operator'));
     });
+  }
+
+  private restore(store: ModelStore): void {
+    const up = (): void => this.up(store.name);
+    restoreOlderCopy(this.cluster, store, this.random, up, () => this.over);
   }
 
   private killMover(): void {

@@ -29,7 +29,7 @@ import { read } from './actors/reader.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { checkStores } from './checks/store-audit.ts';
 import { checkFormats } from './checks/format-audit.ts';
-import { QUOTAS } from './checks/quota-check.ts';
+import { QUOTAS } from './actors/quota-probe.ts';
 import { checkNumbersRise } from './checks/restore-audit.ts';
 import { list } from './actors/lister.ts';
 import { SessionActor } from './actors/session-actor.ts';

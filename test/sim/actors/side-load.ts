@@ -5,7 +5,7 @@
 import type { BatchResponder, OpenRequest } from '../../../src/api/multi-step/coordination.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { type Claim, PLAIN, SIDE_PREFIX } from '../checks/history.ts';
-import { checkQuotas } from '../checks/quota-check.ts';
+import { checkQuotas } from './quota-probe.ts';
 import type { Cluster } from '../cluster.ts';
 import type { SimProcess } from '../process.ts';
 import type { Client, Submission } from './client.ts';

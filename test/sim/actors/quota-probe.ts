@@ -2,10 +2,10 @@
 import { RowKind } from '../../../src/lock/table/row-kinds.ts';
 import type { Quota } from '../../../src/platform/config/access/allowances.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import type { Client } from '../actors/client.ts';
-import { SIDE_PRINCIPAL } from '../actors/request.ts';
+import type { Client } from './client.ts';
+import { SIDE_PRINCIPAL } from './request.ts';
 import type { Cluster } from '../cluster.ts';
-import { type Claim, SIDE_PREFIX } from './history.ts';
+import { type Claim, SIDE_PREFIX } from '../checks/history.ts';
 
 const SIDE_LOCKS = 3;
 const AMPLE = 1_000_000;
