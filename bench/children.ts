@@ -11,6 +11,7 @@ import type { ProfileName } from '../loadtest/schedule/profile.ts';
 import type { LoadResult, Protocol } from '../loadtest/results/result.ts';
 import type { CeilingResult, CeilingSettings } from './ceiling/main.ts';
 import { CpuSampler, type ProcessCpu } from '../loadtest/cpu.ts';
+import { stealFromNow } from './runner/steal.ts';
 
 const LOAD_DRIVER = new URL('../loadtest/main.js', import.meta.url);
 const CEILING = new URL('./ceiling/main.js', import.meta.url);
@@ -19,6 +20,8 @@ export interface Measured<T> {
   readonly result: T;
   /** Cores by label; `load` is the program itself. */
   readonly cpu: ReadonlyMap<string, ProcessCpu>;
+  /** The share of steal time while the program ran. */
+  readonly steal: number;
 }
 
 export interface LoadRun {
@@ -91,8 +94,7 @@ export async function runLoadDriver(
   if (run.isSpinning === true) args.push('--spin');
   if (run.usesSentOnce === false) args.push('--no-sent-once');
   const env = { ...process.env, ...(run.caFile !== undefined && { NODE_EXTRA_CA_CERTS: run.caFile }) };
-  const window = (result: LoadResult): [number, number] => [result.fromWallMs, result.toWallMs];
-  return runProgram<LoadResult>(LOAD_DRIVER, args, others, window, signal, env);
+  return runProgram<LoadResult>(LOAD_DRIVER, args, others, signal, env);
 }
 
 /** Runs the ceiling. `others` and `signal` work as in `runLoadDriver`. */
@@ -101,15 +103,13 @@ export async function runCeilingProgram(
   others: ReadonlyMap<string, number>,
   signal?: AbortSignal,
 ): Promise<Measured<CeilingResult>> {
-  const window = (result: CeilingResult): [number, number] => [result.fromWallMs, result.toWallMs];
-  return runProgram<CeilingResult>(CEILING, [JSON.stringify(settings)], others, window, signal);
+  return runProgram<CeilingResult>(CEILING, [JSON.stringify(settings)], others, signal);
 }
 
-async function runProgram<T>(
+async function runProgram<T extends LoadResult | CeilingResult>(
   url: URL,
   args: readonly string[],
   others: ReadonlyMap<string, number>,
-  windowOf: (result: T) => [number, number],
   signal: AbortSignal | undefined,
   env = process.env,
 ): Promise<Measured<T>> {
@@ -118,6 +118,7 @@ async function runProgram<T>(
   const child = spawn(process.execPath, [program, ...args], { env, stdio: ['ignore', 'pipe', 'inherit'] });
   killAtExit(child);
   const sampler = new CpuSampler(new Map([...others, ['load', child.pid!]]));
+  const steal = stealFromNow();
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
   const end = (): void => void child.kill('SIGKILL');
@@ -128,7 +129,7 @@ async function runProgram<T>(
   signal?.throwIfAborted();
   if (output === '') throw new Error(`${program} exited with ${code} and no result`);
   const result = JSON.parse(output) as T;
-  return { result, cpu: sampler.between(...windowOf(result)) };
+  return { result, cpu: sampler.between(result.fromWallMs, result.toWallMs), steal: steal() };
 }
 
 /** The total size of the files under a folder. */

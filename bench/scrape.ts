@@ -1,5 +1,7 @@
 /** Reads values from a server's Prometheus metrics. */
 
+export const CACHED_READS = ['holdfast_cache_hits_total', 'holdfast_cache_misses_total'];
+
 /** The sum of one sample name over all label sets; 0 if it is absent. */
 export async function scrapeSum(url: string, sample: string): Promise<number> {
   return sumOf(await metricsOf(url), sample);

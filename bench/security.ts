@@ -43,7 +43,7 @@ export async function startSecured(
   const keys = [{ id, hash, principal: PRINCIPAL, rights: ['lock', 'read'] }];
   await writeFile(keysFile, JSON.stringify({ keys, limits: LIMITS }));
   const args = ['--tls-cert', tls.cert, '--tls-key', tls.key, '--keys', keysFile, ...(options.args ?? [])];
-  const server = cluster.stopLater(await spawnHoldfast({ ...options, folder, etcd, args }));
+  const server = cluster.stopLater(await spawnHoldfast({ etcd, ...options, folder, args }));
   const dispatcher = new Agent({ connect: { ca: await readFile(tls.ca) } });
   const headers = { authorization: `Bearer ${key}` };
   const target: Target = {

@@ -6,12 +6,14 @@ import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { CoresSampler } from './cores.ts';
 import type { LoadOrder } from './load.ts';
 import type { LoopResult } from './measure.ts';
+import { stealFromNow } from '../runner/steal.ts';
 
 export interface Measured extends LoopResult {
   /** By label; `load` is the load process. */
   readonly cores: Readonly<Record<string, number>>;
   /** For Holdfast only: the cores used by its busiest thread other than the main thread. */
   readonly workerCores?: number | undefined;
+  readonly steal?: number;
 }
 
 /** Extra time for the load to connect, prepare its names and wait for outstanding responses. */
@@ -38,6 +40,7 @@ export async function runLoad(
   const timer = setTimeout(() => child.kill('SIGKILL'), order.warmupMs + order.ms + EXTRA_MS);
   const abort = (): void => void child.kill('SIGKILL');
   signal.addEventListener('abort', abort);
+  const steal = stealFromNow();
   let output = '';
   let errors = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
@@ -58,5 +61,5 @@ export async function runLoad(
   const result = JSON.parse(output) as LoopResult;
   const { fromWallMs, toWallMs } = result;
   const workerCores = threads.between(fromWallMs, toWallMs).get('holdfast')?.others[0];
-  return { ...result, cores: sampler.between(fromWallMs, toWallMs), workerCores };
+  return { ...result, cores: sampler.between(fromWallMs, toWallMs), workerCores, steal: steal() };
 }

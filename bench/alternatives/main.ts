@@ -9,10 +9,10 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command, Option } from 'commander';
+import { Option } from 'commander';
 import { machine } from '../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { membersOption, membersText, type Members } from '../etcd-members.ts';
 import { FRONT_P95_MS, FRONT_TIMES, FRONTS, frontVerdicts } from './fronts.ts';
 import { NOT_COMPARED, ALTERNATIVES, REFERENCE } from './list.ts';
@@ -25,11 +25,13 @@ import {
   exitCodeOf,
   figureCells,
   figuresOf,
-  markdown,
   guaranteeCells,
   verdicts,
   type Figures,
 } from './table.ts';
+import { markdownTable } from '../../loadtest/report/text.ts';
+import { interleave } from '../runner/interleave.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 interface Options extends Times {
   readonly runs: number;
@@ -55,21 +57,22 @@ function comparisonOf({ fronts, release }: Options) {
   return { all: ALTERNATIVES, defaults: {}, judge: verdicts, absent: NOT_COMPARED };
 }
 
+const command = scenarioCommand('peers');
+
 function readOptions(): Options {
   const keys = ALTERNATIVES.map(({ key }) => key);
-  const command = new Command('peers')
-    .description(`Compares Holdfast with other lock services.\n\nAlternatives:\n  ${keys.join(', ')}`)
-    .option('--runs <n>', 'runs of each alternative, interleaved', Number, 3)
-    .option('--seconds <s>', 'measured time at saturation', Number, 10)
+  command
+    .option('--runs <n>', 'runs of each alternative, interleaved', number, 3)
+    .option('--seconds <s>', 'measured time at saturation', number, 10)
     .option(
       '--sweep-seconds <s>',
       'measured time of each step of the concurrency sweep; 0 skips the sweep',
-      Number,
+      number,
       2,
     )
-    .option('--rate <ops/s>', 'common rate at which latencies are compared', Number, 500)
-    .option('--rate-seconds <s>', 'measured time at the common rate; 0 skips it', Number, 5)
-    .option('--warmup-seconds <s>', 'warm-up before each measurement', Number, 3)
+    .option('--rate <ops/s>', 'common rate at which latencies are compared', number, 500)
+    .option('--rate-seconds <s>', 'measured time at the common rate; 0 skips it', number, 5)
+    .option('--warmup-seconds <s>', 'warm-up before each measurement', number, 3)
     .option('--only <name,…>', 'measure only these alternatives', (text) => text.split(','), keys)
     .option('--fronts', 'compare the HTTP and JSON front ends instead (about five minutes)', false)
     .addOption(
@@ -108,12 +111,10 @@ async function measure(
     paced: [],
     missing: undefined,
   }));
-  for (let run = 0; run < options.runs; run++) {
-    for (const [i, runs] of all.entries()) {
-      say(`run ${run + 1} of ${options.runs}, ${i + 1} of ${all.length}: ${runs.peer.name}`);
-      await session.run(runs, join(folder, `${runs.peer.key}-${run}`));
-    }
-  }
+  await interleave(all, options.runs, (runs, run) => {
+    say(`run ${run + 1} of ${options.runs}: ${runs.peer.name}`);
+    return session.run(runs, join(folder, `${runs.peer.key}-${run}`));
+  });
   return all;
 }
 
@@ -148,7 +149,7 @@ function textOf(
     ...missing.map((row) => `!! NOT MEASURED: ${row.name}: ${row.missing}`),
     ...failed.map((row) => `!! FAILED: ${row.name}: ${JSON.stringify(row.failures)}`),
     ...absent.map(({ name, why }) => `!! NOT COMPARED: ${name}: ${why}`),
-    ...(options.markdown ? ['', markdown(figures), '', markdown(guarantees)] : []),
+    ...(options.markdown ? ['', markdownTable(figures), '', markdownTable(guarantees)] : []),
   ];
   return lines.join('\n');
 }
@@ -175,7 +176,7 @@ async function writeReports(
   say(`written to ${out}: peers.json, peers.svg, peers.html`);
 }
 
-async function run(options: Options, cluster: Cluster): Promise<void> {
+async function run(options: Options, cluster: Cluster): Promise<object> {
   const alternatives = comparisonOf(options).all.filter(({ key }) => options.only.includes(key));
   const { folder } = cluster;
   // PostgreSQL runs as another user and keeps its data under this folder.
@@ -184,13 +185,14 @@ async function run(options: Options, cluster: Cluster): Promise<void> {
   const session = new Session(options, say);
   cluster.stopLater({ stop: () => session.end() });
   const all = await measure(options, alternatives, session, folder);
-  if (session.isEnded) return;
+  if (session.isEnded) return {};
   const rows = figuresOf(all, REFERENCE);
   const line = host.map(([name, value]) => `${name}: ${value}`).join('; ');
   process.stdout.write(`${textOf(options, alternatives, rows, line)}\n`);
   await writeReports(options, alternatives, all, rows, host);
   process.exitCode = exitCodeOf(rows, process.env['CI'] === 'true');
+  return { options, rows };
 }
 
 const options = readOptions();
-await runWithCluster('peers', (cluster) => run(options, cluster));
+await runScenario(command, (cluster) => run(options, cluster));

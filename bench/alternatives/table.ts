@@ -1,9 +1,9 @@
 /** Summarises the runs for printing: medians, Holdfast's lead over each alternative, and the targets. */
-import { median } from '../../loadtest/results/median.ts';
-import { aligned as alignedBy, markdownRow } from '../../loadtest/report/text.ts';
+import { aligned as alignedBy, digits, whole } from '../../loadtest/report/text.ts';
 import type { Measured } from './child.ts';
 import type { Alternative } from './alternative.ts';
 import type { AlternativeRuns } from './session.ts';
+import { median } from '../runner/statistics.ts';
 
 /** One row of the table. Each number is the median over the runs. */
 export interface Figures {
@@ -163,21 +163,6 @@ export function exitCodeOf(rows: readonly Figures[], isComplete: boolean): numbe
  */
 export function aligned(cells: Cells): string {
   return alignedBy(cells, (row, column) => row[1] !== 'NOT MEASURED' || column <= 1);
-}
-
-export function markdown([head, ...rows]: Cells): string {
-  return [markdownRow(head), `|${head.map(() => '---').join('|')}|`, ...rows.map(markdownRow)].join('\n');
-}
-
-function whole(value: number): string {
-  return Number.isNaN(value) ? NAN_MARK : Math.round(value).toLocaleString('en-US');
-}
-
-/** Formats with three significant digits. */
-function digits(value: number): string {
-  if (Number.isNaN(value)) return NAN_MARK;
-  if (value >= 100) return value.toFixed(0);
-  return value >= 10 ? value.toFixed(1) : value.toFixed(2);
 }
 
 function percent(part: number): string {

@@ -4,11 +4,14 @@
  * of the client itself. It then uses a local server with the embedded store, alternating with the load
  * driver. Finally it measures the cost of renewing 10,000 held locks.
  */
-import { Command } from 'commander';
 import { Holdfast } from '../../src/client/index.ts';
-import { pause, startHoldfast, temporaryFolder, type HoldfastServer } from '../../test/servers/holdfast.ts';
-import { runLoadDriver } from '../children.ts';
+import { pause } from '../../test/servers/holdfast.ts';
 import { hostWithoutService } from '../worker/fake-link.ts';
+import { digits } from '../../loadtest/report/text.ts';
+import { compare, type Metrics } from '../runner/interleave.ts';
+import { measureLoad } from '../runner/load.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { type RunningSystem, startSystem } from '../runner/system.ts';
 
 interface Options {
   readonly callers: number;
@@ -23,15 +26,15 @@ const WARMUP_SECONDS = 2;
 /** The number of locks that each caller cycles through. */
 const NAMES = 64;
 
-const options: Options = new Command('bench:client')
-  .option('--callers <n>', 'concurrent callers, each holding one lock at a time', Number, 1_000)
-  .option('--held <n>', 'held locks in the renewal measurement', Number, 10_000)
-  .option('--ttl <ms>', 'TTL of the held locks', Number, 30_000)
-  .option('--seconds <s>', 'measured time of each run', Number, 10)
-  .option('--runs <n>', 'runs, alternating with the load driver', Number, 3)
-  .option('--rate <ops/s>', 'rate that the load driver offers', Number, 200_000)
-  .parse()
-  .opts();
+const command = scenarioCommand('client')
+  .option('--callers <n>', 'concurrent callers, each holding one lock at a time', number, 1_000)
+  .option('--held <n>', 'held locks in the renewal measurement', number, 10_000)
+  .option('--ttl <ms>', 'TTL of the held locks', number, 30_000)
+  .option('--seconds <s>', 'measured time of each run', number, 10)
+  .option('--runs <n>', 'runs, alternating with the load driver', number, 3)
+  .option('--rate <ops/s>', 'rate that the load driver offers', number, 200_000)
+  .parse();
+const options = command.opts<Options>();
 
 /** Measures this process's CPU usage during `work`, in microseconds and in cores. */
 async function measured(
@@ -44,7 +47,7 @@ async function measured(
   return { cpuUs: user + system, cores: (user + system) / 1e6 / seconds, seconds };
 }
 
-async function takeAndRelease(who: string, holdfast: Holdfast): Promise<void> {
+async function takeAndRelease(holdfast: Holdfast): Promise<Metrics> {
   let count = 0;
   const over = new AbortController();
   const caller = async (i: number): Promise<void> => {
@@ -62,29 +65,17 @@ async function takeAndRelease(who: string, holdfast: Holdfast): Promise<void> {
   over.abort();
   await Promise.all(callers);
   await holdfast.close();
-  say(
-    `${who.padEnd(12)} ${perSecond(locks / seconds)} locks/s taken and released (${perSecond((2 * locks) / seconds)} ops/s), ` +
-      `${(cpuUs / locks).toFixed(1)} µs of CPU time per lock, ${cores.toFixed(2)} cores`,
-  );
+  return { opsPerSecond: (2 * locks) / seconds, cpuUsPerLock: cpuUs / locks, cores };
 }
 
-async function drive(server: HoldfastServer): Promise<void> {
+async function drive(system: RunningSystem): Promise<Metrics> {
   const { rate, seconds } = options;
-  const run = {
-    url: server.wsUrl,
-    workload: 'acquire-release',
-    rate,
-    seconds,
-    warmupSeconds: WARMUP_SECONDS,
-  };
-  const { result, cpu } = await runLoadDriver(run, new Map([['holdfast', server.pid]]));
-  const cores = cpu.get('load')!.total.toFixed(2);
-  say(
-    `load driver  ${perSecond(result.achieved)} ops/s of ${perSecond(result.offered)} offered, ${cores} cores`,
-  );
+  const load = { workload: 'acquire-release', rate, seconds, warmupSeconds: WARMUP_SECONDS };
+  const { achieved, cores } = (await measureLoad(system, load)).figures;
+  return { opsPerSecond: achieved, cpuUsPerLock: (2e6 * cores.load) / achieved, cores: cores.load };
 }
 
-async function hold({ url }: HoldfastServer): Promise<void> {
+async function hold(url: string): Promise<number> {
   await using holdfast = new Holdfast({ url, ttlMs: options.ttl });
   const names = Array.from({ length: options.held }, (_, i) => `held/${i}`);
   const locks = await Promise.all(names.map((name) => holdfast.acquire(name)));
@@ -92,29 +83,20 @@ async function hold({ url }: HoldfastServer): Promise<void> {
   await pause(options.ttl / 2);
   const { cores } = await measured(() => pause(Math.max(options.ttl, options.seconds * 1_000)));
   for (const lock of locks) lock.assertHeld();
-  say(
-    `held locks   ${perSecond(locks.length)} with a TTL of ${options.ttl} ms: ${(100 * cores).toFixed(2)} % of a core`,
+  console.log(
+    `${locks.length} held locks with a TTL of ${options.ttl} ms: ${digits(100 * cores)} % of a core`,
   );
+  return cores;
 }
 
-function perSecond(value: number): string {
-  return Math.round(value).toLocaleString('en');
-}
-
-function say(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
-await takeAndRelease('client alone', new Holdfast({ url: 'http://nowhere' }, hostWithoutService()));
-const folder = await temporaryFolder();
-const server = await startHoldfast({ folder: folder.path });
-try {
-  for (let i = 0; i < options.runs; i++) {
-    await drive(server);
-    await takeAndRelease('client', new Holdfast({ url: server.url }));
-  }
-  await hold(server);
-} finally {
-  await server.stop();
-  await folder.remove();
-}
+await runScenario(command, async (cluster) => {
+  const alone = await compare(['client alone'], 1, () =>
+    takeAndRelease(new Holdfast({ url: 'http://nowhere' }, hostWithoutService())),
+  );
+  const system = await startSystem(cluster, { store: 'embedded' });
+  const { url } = system.targets[0].server;
+  const rows = await compare(['load driver', 'client'], options.runs, (name) =>
+    name === 'client' ? takeAndRelease(new Holdfast({ url })) : drive(system),
+  );
+  return { rows: [...alone, ...rows], renewalCores: await hold(url) };
+});

@@ -2,13 +2,13 @@
  * `npm run bench:console`: measures the CPU usage of a server with many held locks while viewers open and
  * watch a console page, and without viewers before and after.
  */
-import { Command } from 'commander';
 import type { Browser, BrowserContext } from 'playwright-core';
 import { CpuSampler } from '../../loadtest/cpu.ts';
 import { openChromium } from '../../test/servers/programs/chromium.ts';
-import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { type HoldfastServer, pause } from '../../test/servers/holdfast.ts';
 import { runLoadDriver } from '../children.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 interface Options {
   readonly locks: number;
@@ -20,7 +20,12 @@ interface Options {
 const PAGES = { overview: '', locks: '#/locks', owner: '#/locks?owner=nobody', contention: '#/contention' };
 type PageName = keyof typeof PAGES;
 
-async function run({ locks, viewers, seconds, only }: Options, cluster: Cluster): Promise<void> {
+async function run({ locks, viewers, seconds, only }: Options, cluster: Cluster): Promise<object> {
+  const rows: { what: string; cores: number }[] = [];
+  const say = (what: string, cores: number): void => {
+    rows.push({ what, cores });
+    console.log(`${what}: ${(cores * 100).toFixed(2)} % of a core`);
+  };
   const server = await cluster.startHoldfast();
   const browser = await openChromium();
   if (browser === undefined) throw new Error('there is no browser');
@@ -42,10 +47,7 @@ async function run({ locks, viewers, seconds, only }: Options, cluster: Cluster)
     for (const view of views) await view.close();
   }
   await measureIdle();
-}
-
-function say(what: string, cores: number): void {
-  process.stdout.write(`${what}: ${(cores * 100).toFixed(2)} % of a core\n`);
+  return { rows };
 }
 
 /** Opens each page in its own browser context, as if on a separate machine. */
@@ -67,11 +69,11 @@ async function coresDuring(server: HoldfastServer, work: () => Promise<void>): P
   return sampler.between(from, Infinity).get('server')!.total;
 }
 
-const options = new Command('console')
-  .option('--locks <n>', 'held locks', Number, 100_000)
-  .option('--viewers <n>', 'pages that are open at once', Number, 10)
-  .option('--seconds <s>', 'measured time per page', Number, 50)
+const command = scenarioCommand('console')
+  .option('--locks <n>', 'held locks', number, 100_000)
+  .option('--viewers <n>', 'pages that are open at once', number, 10)
+  .option('--seconds <s>', 'measured time per page', number, 50)
   .option('--only <page,…>', Object.keys(PAGES).join(', '), (text) => text.split(','), Object.keys(PAGES))
-  .parse()
-  .opts<Options>();
-await runWithCluster('console', (cluster) => run(options, cluster));
+  .parse();
+const options = command.opts<Options>();
+await runScenario(command, (cluster) => run(options, cluster));

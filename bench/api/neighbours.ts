@@ -7,9 +7,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
-import { runWithCluster } from '../../test/servers/cluster.ts';
 import { pause } from '../../test/servers/holdfast.ts';
-import { latencyOf, newHistogram } from '../../loadtest/results/latency.ts';
+import { compare } from '../runner/interleave.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { median, quantile } from '../runner/statistics.ts';
 
 const NEIGHBOURS = 999;
 const PER_SECOND = 5;
@@ -18,7 +19,7 @@ const FRAME_EVERY_MS = 500;
 const TURN_MS = 10_000;
 const ASK_EVERY_MS = 5;
 
-const turns = Number(process.argv[2] ?? 3);
+const command = scenarioCommand('neighbours').argument('[turns]', 'turns of each kind', number, 3).parse();
 const keys = Array.from({ length: NEIGHBOURS + 1 }, makeKey);
 const [own, ...others] = keys;
 
@@ -57,14 +58,14 @@ class Caller {
   }
 }
 
-await runWithCluster('neighbours', async (cluster) => {
+await runScenario(command, async (cluster) => {
   const file = join(cluster.folder, 'keys.yaml');
   const entries = keys.map(({ id, hash }) => ({ id, hash, principal: id, rights: ['lock'] }));
   const limits = [{ principal: own.id, requestsPerSecond: 10_000 }];
   writeFileSync(file, JSON.stringify({ keys: entries, limits }));
   const args = ['--keys', file, '--rate-limit', String(PER_SECOND)];
   const server = await cluster.startHoldfast({ args, apiKey: own.key });
-  const sockets = [];
+  const sockets: Caller[] = [];
   for (const other of others) sockets.push(await Caller.open(server.wsUrl, other));
   const mine = await Caller.open(server.wsUrl, own);
   let [requests, rejected] = [0, 0];
@@ -78,24 +79,21 @@ await runWithCluster('neighbours', async (cluster) => {
       await pause(FRAME_EVERY_MS);
     }
   };
-  const measured = { alone: newHistogram(), beside: newHistogram() };
-  for (let turn = 0; turn < 2 * turns; turn++) {
-    const kind = turn % 2 === 0 ? 'alone' : 'beside';
+  const rows = await compare(['alone', 'beside'], command.processedArgs[0] as number, async (kind) => {
+    const times: number[] = [];
     const until = performance.now() + TURN_MS;
     const floods = kind === 'alone' ? [] : sockets.map((socket, i) => flood(until, socket, i));
     while (performance.now() < until) {
       const from = performance.now();
       const [{ status, lockToken }] = await mine.request({ op: 'acquire', name: 'mine' });
-      measured[kind].recordValue(Math.round((performance.now() - from) * 1_000));
+      times.push(performance.now() - from);
       if (status !== 201) throw new Error(`the acquire returned ${status}`);
       await mine.request({ op: 'release', name: 'mine', lockToken });
       await pause(ASK_EVERY_MS);
     }
     await Promise.all(floods);
-  }
+    return { p50Ms: median(times), p95Ms: quantile(times, 0.95), p99Ms: quantile(times, 0.99) };
+  });
   console.log(`the others: ${requests} requests, ${rejected} rejected`);
-  for (const [kind, histogram] of Object.entries(measured)) {
-    const { p50Ms, p95Ms, p99Ms } = latencyOf(histogram);
-    console.log(`${kind}: P50 ${p50Ms.toFixed(2)}  P95 ${p95Ms.toFixed(2)}  P99 ${p99Ms.toFixed(2)} ms`);
-  }
+  return { rows, requests, rejected };
 });

@@ -4,6 +4,8 @@
  */
 import { Identity } from '../../src/api/auth/identity.ts';
 import { TokenBucket } from '../../src/api/admission/token-bucket.ts';
+import { compare } from '../runner/interleave.ts';
+import { runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 const PRINCIPALS = 1_000;
 const ROUNDS = 20_000;
@@ -28,7 +30,8 @@ function nsPerRequest(frame: number): number {
   return Number(process.hrtime.bigint() - from) / (ROUNDS * PRINCIPALS * frame);
 }
 
-for (const frame of [1, 64]) {
-  const runs = Array.from({ length: RUNS }, () => nsPerRequest(frame)).sort((a, b) => a - b);
-  console.log(`${frame} requests per frame: ${runs[RUNS >> 1].toFixed(2)} ns per request`);
-}
+await runScenario(scenarioCommand('rates').parse(), async () => ({
+  rows: await compare(['1 per frame', '64 per frame'], RUNS, (name) => ({
+    ns: nsPerRequest(parseInt(name)),
+  })),
+}));

@@ -1,14 +1,8 @@
-/**
- * `npm run bench:sink`: how many events per second `holdfast audit sink` moves from Kafka to PostgreSQL.
- *
- *   npm run bench:sink -- [events] [seconds]             peak rate, with all events already in Kafka
- *   npm run bench:sink -- 0 [seconds] [events/s]         whether it keeps up with a steady rate
- */
+/** `npm run bench:sink`: how many events per second `holdfast audit sink` moves from Kafka to PostgreSQL. */
 import { spawn } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
-import { chmod, mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Client } from 'pg';
@@ -22,8 +16,14 @@ import { chained } from '../../test/servers/audit-events.ts';
 import { TestKafka } from '../../test/servers/kafka.ts';
 import { startPostgres } from '../../test/servers/postgres.ts';
 import { CoresSampler } from '../alternatives/cores.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
-const [events = '2000000', seconds = '25', rate = '0'] = process.argv.slice(2);
+const command = scenarioCommand('sink')
+  .argument('[events]', 'events that are in Kafka at the start, to measure the peak rate', number, 2_000_000)
+  .argument('[seconds]', 'measured time', number, 25)
+  .argument('[events/s]', 'a steady rate of further events, to see whether the sink keeps up', number, 0)
+  .parse();
+const [events, seconds, rate] = command.processedArgs as number[];
 const WARMUP_MS = 5_000;
 const CHUNK = 20_000;
 const SLOTS = 4_096;
@@ -53,13 +53,8 @@ function eventOf(i: number): ChainedEvent {
   return chained(event);
 }
 
-const folder = await mkdtemp(join(tmpdir(), 'holdfast-bench-sink-'));
-await chmod(folder, 0o711);
-const settings = ['shared_buffers=1GB', 'max_wal_size=8GB', 'synchronous_commit=on'];
-const [kafka, postgres] = await Promise.all([TestKafka.start(), startPostgres(folder, settings)]);
-const producer = new KafkaProducer({ brokers: [kafka.address], ca: undefined, login: undefined });
 let sent = 0;
-async function send(upTo: number): Promise<void> {
+async function send(producer: KafkaProducer, upTo: number): Promise<void> {
   while (sent < upTo) {
     const count = Math.min(CHUNK, upTo - sent);
     const from = sent;
@@ -67,63 +62,71 @@ async function send(upTo: number): Promise<void> {
     sent += count;
   }
 }
-await send(Number(events));
-
-const metrics = `127.0.0.1:${(await freePorts(1))[0]}`;
-const args = ['audit', 'sink', '--kafka', kafka.address, '--postgres', postgres.url, '--metrics', metrics];
-const sink = spawn(process.execPath, [join(ROOT, 'dist', 'cli', 'main.js'), ...args], { stdio: 'inherit' });
-killAtExit(sink);
 
 /** How many events the sink has sent to PostgreSQL. */
-async function moved(): Promise<number> {
+async function moved(metrics: string): Promise<number> {
   const text = await fetch(`http://${metrics}/metrics`).then((response) => response.text(), String);
   return Number(/^holdfast_sink_events_total (\d+)/m.exec(text)?.[1] ?? 0);
 }
 
 const feeding = new AbortController();
-async function feed(): Promise<void> {
+async function feed(producer: KafkaProducer): Promise<void> {
   const from = Date.now();
   const before = sent;
   while (!feeding.signal.aborted) {
-    await send(before + Math.floor(((Date.now() - from) / 1_000) * Number(rate)));
+    await send(producer, before + Math.floor(((Date.now() - from) / 1_000) * rate));
     await pause(20);
   }
 }
-const fed = Number(rate) > 0 ? feed() : undefined;
-while ((await moved()) === 0) await pause(100);
-await pause(WARMUP_MS);
 
-const pids = new Map([
-  ['sink', sink.pid!],
-  ['Kafka', kafka.pid!],
-  ['PostgreSQL', postgres.pid!],
-]);
-const cores = new CoresSampler(pids);
-const [started, before] = [Date.now(), await moved()];
-const lagBefore = sent - before;
-await pause(Number(seconds) * 1_000);
-const [ended, after] = [Date.now(), await moved()];
-const lag = sent - after;
-cores.stop();
-const perSecond = (after - before) / ((ended - started) / 1_000);
-const shares = Object.entries(cores.between(started, ended));
-const used = shares.map(
-  ([name, share]) => `${name} ${share.toFixed(2)} (${((share * 1e6) / perSecond).toFixed(1)} µs per event)`,
-);
-process.stdout.write(`${Math.round(perSecond)} events/s for ${seconds} s  cores: ${used.join(', ')}\n`);
-if (fed !== undefined) process.stdout.write(`backlog: ${lagBefore} at first, ${lag} at the end\n`);
-else if (lag === 0) process.stdout.write('all events were moved before the end: use more events\n');
+await runScenario(command, async (cluster) => {
+  await chmod(cluster.folder, 0o711);
+  const settings = ['shared_buffers=1GB', 'max_wal_size=8GB', 'synchronous_commit=on'];
+  const kafka = cluster.stopLater(await TestKafka.start());
+  const postgres = cluster.stopLater(await startPostgres(cluster.folder, settings));
+  const producer = new KafkaProducer({ brokers: [kafka.address], ca: undefined, login: undefined });
+  await send(producer, events);
 
-feeding.abort();
-await fed;
-await producer.close();
-while ((await moved()) < sent) await pause(100);
-const client = new Client({ connectionString: postgres.url });
-await client.connect();
-const { rows } = await client.query<{ n: string }>('SELECT count(*) AS n FROM holdfast_audit.events');
-process.stdout.write(`PostgreSQL has ${rows[0].n} of ${sent} events\n`);
-await client.end();
-sink.kill('SIGTERM');
-await once(sink, 'exit');
-await Promise.all([kafka.stop(), postgres.stop()]);
-await rm(folder, { recursive: true, force: true });
+  const metrics = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const args = ['audit', 'sink', '--kafka', kafka.address, '--postgres', postgres.url, '--metrics', metrics];
+  const sink = spawn(process.execPath, [join(ROOT, 'dist', 'cli', 'main.js'), ...args], { stdio: 'inherit' });
+  killAtExit(sink);
+
+  const fed = rate > 0 ? feed(producer) : undefined;
+  while ((await moved(metrics)) === 0) await pause(100);
+  await pause(WARMUP_MS);
+
+  const pids = new Map([
+    ['sink', sink.pid!],
+    ['Kafka', kafka.pid!],
+    ['PostgreSQL', postgres.pid!],
+  ]);
+  const cores = new CoresSampler(pids);
+  const [started, before] = [Date.now(), await moved(metrics)];
+  const lagBefore = sent - before;
+  await pause(seconds * 1_000);
+  const [ended, after] = [Date.now(), await moved(metrics)];
+  const lag = sent - after;
+  cores.stop();
+  const perSecond = (after - before) / ((ended - started) / 1_000);
+  const shares = Object.entries(cores.between(started, ended));
+  const used = shares.map(
+    ([name, share]) => `${name} ${share.toFixed(2)} (${((share * 1e6) / perSecond).toFixed(1)} µs per event)`,
+  );
+  process.stdout.write(`${Math.round(perSecond)} events/s for ${seconds} s  cores: ${used.join(', ')}\n`);
+  if (fed !== undefined) process.stdout.write(`backlog: ${lagBefore} at first, ${lag} at the end\n`);
+  else if (lag === 0) process.stdout.write('all events were moved before the end: use more events\n');
+
+  feeding.abort();
+  await fed;
+  await producer.close();
+  while ((await moved(metrics)) < sent) await pause(100);
+  const client = new Client({ connectionString: postgres.url });
+  await client.connect();
+  const { rows } = await client.query<{ n: string }>('SELECT count(*) AS n FROM holdfast_audit.events');
+  process.stdout.write(`PostgreSQL has ${rows[0].n} of ${sent} events\n`);
+  await client.end();
+  sink.kill('SIGTERM');
+  await once(sink, 'exit');
+  return { perSecond, cores: Object.fromEntries(shares), lagBefore, lag, sent, stored: Number(rows[0].n) };
+});

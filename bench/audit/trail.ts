@@ -1,11 +1,8 @@
 /**
  * Measures the audit thread's CPU time per event, for the log and for Kafka. Reading from the
  * shards and sending are excluded.
- *
- *   node build/bench/audit/trail.js [seconds]
  */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createRecordsBatch } from '@platformatic/kafka';
 import { Chain, type ChainedEvent } from '../../src/audit/chain.ts';
@@ -13,8 +10,14 @@ import { AuditLog } from '../../src/audit/log/log.ts';
 import { messageOf } from '../../src/audit/kafka/message.ts';
 import { ByteWriter } from '../../src/lock/journal/codec.ts';
 import { TRAIL_VERSION, TrailKind, TrailMore } from '../../src/lock/journal/trail.ts';
+import { compare } from '../runner/interleave.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
-const [rounds = '12'] = process.argv.slice(2);
+const command = scenarioCommand('trail')
+  .argument('[seconds]', 'seconds of events, of which the first three are not measured', number, 12)
+  .option('--runs <n>', 'runs for each destination', number, 1)
+  .parse();
+const [rounds] = command.processedArgs as [number];
 const SLOTS = 4_096;
 const NAMES = 65_536;
 const EVENTS_PER_SECOND = 66_667;
@@ -39,14 +42,14 @@ function nextEntry(): Uint8Array {
     const half = EVENTS_PER_ENTRY / 2;
     const name = (Math.floor(count / EVENTS_PER_ENTRY) * half + (i % half)) % NAMES;
     const slot = (name * 2_654_435_761) % SLOTS;
-    const number = ++numbers[slot];
+    const sequence = ++numbers[slot];
     const isEnd = i >= half;
-    if (!isEnd) fences[name] = number;
+    if (!isEnd) fences[name] = sequence;
     out.u8(isEnd ? TrailKind.released : TrailKind.granted);
     out.varint(slot);
-    out.varint(number);
+    out.varint(sequence);
     out.u8(TrailMore.address);
-    out.varint(number - fences[name]);
+    out.varint(sequence - fences[name]);
     out.varint(isEnd ? 4_998 : 30_000);
     const key = Buffer.from(`order-${String(name).padStart(8, '0')}`);
     out.varint(key.length);
@@ -69,7 +72,7 @@ async function measure(
   count = 0;
   let us = 0;
   let events = 0;
-  for (let round = 1; round <= Number(rounds); round++) {
+  for (let round = 1; round <= rounds; round++) {
     const entries = Array.from({ length: Math.ceil(EVENTS_PER_SECOND / EVENTS_PER_ENTRY) }, nextEntry);
     const from = process.cpuUsage();
     for (let at = 0; at < entries.length; at += ENTRIES_AT_ONCE) {
@@ -85,27 +88,37 @@ async function measure(
   return us / events;
 }
 
-const folder = await mkdtemp(join(tmpdir(), 'holdfast-bench-trail-'));
-const log = AuditLog.open(folder, IDENTITY.cluster, { days: 30, bytesMax: 2 ** 30 });
-const ofLog = await measure(
-  (entries, chain) => {
-    for (const entry of entries) chain.stream('s0', entry, log);
-  },
-  async (round, chain) => {
-    if (round % SECONDS_PER_GROUP === 0 || log.isBufferFull)
-      await log.write({ heads: chain.takeChanged(), positions: { s0: round } }, Date.now());
-  },
-);
-await log.close();
-await rm(folder, { recursive: true });
+async function ofLog(folder: string): Promise<number> {
+  await mkdir(folder);
+  const log = AuditLog.open(folder, IDENTITY.cluster, { days: 30, bytesMax: 2 ** 30 });
+  const us = await measure(
+    (entries, chain) => {
+      for (const entry of entries) chain.stream('s0', entry, log);
+    },
+    async (round, chain) => {
+      if (round % SECONDS_PER_GROUP === 0 || log.isBufferFull)
+        await log.write({ heads: chain.takeChanged(), positions: { s0: round } }, Date.now());
+    },
+  );
+  await log.close();
+  await rm(folder, { recursive: true });
+  return us;
+}
 
-const ofKafka = await measure(
-  (entries, chain) => {
-    const events: ChainedEvent[] = [];
-    for (const entry of entries) chain.add('s0', entry, events);
-    chain.takeChanged();
-    void createRecordsBatch(events.map(messageOf), { compression: 'lz4' }).buffer;
-  },
-  async () => {},
-);
-console.log(`CPU time per event: ${ofLog.toFixed(2)} µs for the log, ${ofKafka.toFixed(2)} µs for Kafka`);
+function ofKafka(): Promise<number> {
+  return measure(
+    (entries, chain) => {
+      const events: ChainedEvent[] = [];
+      for (const entry of entries) chain.add('s0', entry, events);
+      chain.takeChanged();
+      void createRecordsBatch(events.map(messageOf), { compression: 'lz4' }).buffer;
+    },
+    async () => {},
+  );
+}
+
+await runScenario(command, async ({ folder }) => ({
+  rows: await compare(['log', 'kafka'], command.opts<{ runs: number }>().runs, async (name) => ({
+    cpuUsPerEvent: await (name === 'log' ? ofLog(join(folder, 'log')) : ofKafka()),
+  })),
+}));

@@ -8,17 +8,18 @@
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Command, Option } from 'commander';
-import type { LoadResult } from '../../loadtest/results/result.ts';
+import { Option } from 'commander';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
-import type { Processes } from '../../test/servers/processes.ts';
-import { type Measured, runLoadDriver } from '../children.ts';
 import { scrape } from '../scrape.ts';
 import { FAULTY, type FaultyRedis } from './faults.ts';
 import { locks, type LocksOptions } from './locks.ts';
 import { Releases } from './releases.ts';
+import { measureLoad } from '../runner/load.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { quantile } from '../runner/statistics.ts';
+import { startSystem } from '../runner/system.ts';
 
 interface CheckOptions {
   readonly rate: number;
@@ -32,17 +33,14 @@ const SOCKETS = 12;
 const CHECKED = join(ROOT, 'bench', 'cache', 'checked.yaml');
 const PROMISED_MS = 1_000;
 
-async function check(cluster: Cluster, options: CheckOptions): Promise<boolean> {
-  await cluster.startShards(1);
+async function check(cluster: Cluster, options: CheckOptions): Promise<object> {
+  const { rate, seconds } = options;
   const redis = cluster.stopLater(await FAULTY[options.redis](cluster.folder));
-  const processes = await cluster.startProcesses(PROCESSES, {
-    args: ['--redis', redis.url, '--cache-check', '1'],
-  });
-  const urls = processes.places.map(({ url }) => url);
+  const args = ['--redis', redis.url, '--cache-check', '1'];
+  const system = await startSystem(cluster, { processes: PROCESSES, args });
+  const urls = system.targets.map(({ server }) => server.url);
   const releases = new Releases(urls);
-  const pids = new Map(processes.places.map(({ name, server }) => [name, server.pid]));
-  for (const [name, pid] of [...cluster.etcdPids]) pids.set(name, pid);
-  const load = drive(processes, options, pids);
+  const load = measureLoad(system, { workload: CHECKED, rate, seconds, warmupSeconds: 3, sockets: SOCKETS });
   const isOver = load.then(
     () => true,
     () => true,
@@ -64,7 +62,7 @@ async function failInTurns({ faults }: FaultyRedis, everyS: number, isOver: Prom
   }
 }
 
-async function report(urls: readonly string[], { staleMs, failures }: Releases): Promise<boolean> {
+async function report(urls: readonly string[], { staleMs, failures }: Releases): Promise<object> {
   const counts = new Map<string, number>();
   for (const name of ['hits', 'misses', 'errors', 'checks']) {
     for (const url of urls) {
@@ -73,46 +71,33 @@ async function report(urls: readonly string[], { staleMs, failures }: Releases):
     }
   }
   for (const [name, count] of counts) process.stdout.write(`${name} ${count}\n`);
-  const sorted = staleMs.toSorted((a, b) => a - b);
-  const at = (part: number): string => (sorted[Math.floor((sorted.length - 1) * part)] ?? 0).toFixed(1);
+  const at = (part: number): string => (quantile(staleMs, part) || 0).toFixed(1);
   process.stdout.write(
     `from a release to the last cached read with the old holder: P50 ${at(0.5)}  P99 ${at(0.99)}  max ${at(1)} ms ` +
-      `(${sorted.length} releases, ${failures} failed)\n`,
+      `(${staleMs.length} releases, ${failures} failed)\n`,
   );
   const wrong = (counts.get('checks{result="different"}') ?? 0) + (counts.get('checks{result="old"}') ?? 0);
-  return wrong === 0 && Number(at(1)) <= PROMISED_MS;
+  if (wrong > 0 || Number(at(1)) > PROMISED_MS) process.exitCode = 1;
+  return { counts: Object.fromEntries(counts), staleMs, failures };
 }
 
-async function drive(
-  { places }: Processes,
-  { rate, seconds }: CheckOptions,
-  pids: ReadonlyMap<string, number>,
-): Promise<Measured<LoadResult>> {
-  const url = places.map(({ wsUrl }) => wsUrl).join(',');
-  const run = { url, workload: CHECKED, rate, seconds, warmupSeconds: 3, sockets: SOCKETS };
-  return runLoadDriver(run, pids);
-}
-
-const program = new Command('cache').description('Tests the guarantees and the cost of cached reads.');
-const run = (work: (cluster: Cluster) => Promise<boolean>) => async (): Promise<void> => {
-  process.exitCode = (await runWithCluster('cache', work)) ? 0 : 1;
-};
+const program = scenarioCommand('cache');
 program
   .command('check')
   .description('compare every cached read with the owner while faults are injected into Redis')
-  .option('--rate <ops/s>', 'total rate; 95 % are cached reads', Number, 110_000)
-  .option('--seconds <s>', 'duration', Number, 60)
-  .option('--every <s>', 'time between two faults', Number, 4)
+  .option('--rate <ops/s>', 'total rate; 95 % are cached reads', number, 110_000)
+  .option('--seconds <s>', 'duration', number, 60)
+  .option('--every <s>', 'time between two faults', number, 4)
   .addOption(new Option('--redis <kind>', 'Redis topology').choices(Object.keys(FAULTY)).default('server'))
-  .action((options: CheckOptions) => run((cluster) => check(cluster, options))());
+  .action((options: CheckOptions) => runScenario(program, (cluster) => check(cluster, options)));
 program
   .command('locks')
   .description('compare acquires and releases with and without a cache')
-  .option('--rate <ops/s>', 'acquires and releases', Number, 20_000)
-  .option('--reads <ops/s>', 'concurrent cached reads; 0 for none', Number, 2_000)
-  .option('--read-names <n>', 'how many of the locks are read', Number, 512)
-  .option('--seconds <s>', 'duration of each turn', Number, 3)
-  .option('--turns <n>', 'turns per cluster, half of them in each start order', Number, 24)
-  .option('--warmup <s>', 'warm-up of each cluster', Number, 20)
-  .action((options: LocksOptions) => run((cluster) => locks(cluster, options))());
+  .option('--rate <ops/s>', 'acquires and releases', number, 20_000)
+  .option('--reads <ops/s>', 'concurrent cached reads; 0 for none', number, 2_000)
+  .option('--read-names <n>', 'how many of the locks are read', number, 512)
+  .option('--seconds <s>', 'duration of each turn', number, 3)
+  .option('--turns <n>', 'turns per cluster, half of them in each start order', number, 24)
+  .option('--warmup <s>', 'warm-up of each cluster', number, 20)
+  .action((options: LocksOptions) => runScenario(program, (cluster) => locks(cluster, options)));
 await program.parseAsync();

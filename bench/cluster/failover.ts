@@ -7,7 +7,6 @@ import { Child } from '../../src/cli/dev/servers/children.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import type { HeldLocks } from '../../test/chaos/held-locks.ts';
-import { quantile } from '../../test/chaos/pauses.ts';
 import { Steady } from '../../test/chaos/steady.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { pause } from '../../test/servers/holdfast.ts';
@@ -15,6 +14,10 @@ import { Owners } from '../../test/servers/owners.ts';
 import type { ManagedProcess, Processes } from '../../test/servers/processes.ts';
 import { runLoadDriver } from '../children.ts';
 import { scrapeSum } from '../scrape.ts';
+import { interleave } from '../runner/interleave.ts';
+import { median, quantile, sum } from '../runner/statistics.ts';
+import { whole } from '../../loadtest/report/text.ts';
+import { stealFromNow } from '../runner/steal.ts';
 
 export interface Figure {
   readonly what: string;
@@ -22,6 +25,10 @@ export interface Figure {
   readonly unit: 'ms' | '';
   /** Infinity if there is no target. */
   readonly target: number;
+  /** For the median of a failover: its description, and the time and the steal time of each run. */
+  readonly fault?: string;
+  readonly times?: number[];
+  readonly steals?: number[];
 }
 
 /** The targets are for 100,000 locks. Beyond that, one target applies, which is set for ten million. */
@@ -65,22 +72,25 @@ export async function failover(
   load?: Load,
 ): Promise<Figure[]> {
   const { medianMs, worstMs, begin, end } = FAULTS[fault];
-  const title = FAULTS[fault].title + (load ? ` after ${load.seconds} s at ${load.rate} ops/s` : '');
+  const title =
+    FAULTS[fault].title + (load ? ` after ${load.seconds} s at ${whole(load.rate)} ops/s` : ' while idle');
   const { places } = processes;
   const times: number[] = [];
+  const steals: number[] = [];
   for (let run = 0; run < runs; run++) {
     const victim = places[run % places.length];
     const owners = await Owners.read(cluster.endpoints);
     const names = held.onePerSlot(owners).filter((name) => owners.addressOf(name) === victim.address);
     const { wsUrl } = places[(run + 1) % places.length];
     const strike = async (): Promise<number> => {
-      const from = performance.now();
+      const [from, steal] = [performance.now(), stealFromNow()];
       begin(victim);
       await held.renew(wsUrl, names);
+      steals.push(steal());
       return performance.now() - from;
     };
     times.push(await (load ? underLoad(load, wsUrl, strike) : strike()));
-    say(`${title} of ${victim.name}: ${names.length} slots served after ${times[run].toFixed(0)} ms`);
+    say(`${victim.name}, ${title}: ${names.length} slots served after ${times[run].toFixed(0)} ms`);
     await end(victim);
     await processes.settled();
   }
@@ -90,7 +100,7 @@ export async function failover(
     unit: 'ms',
     target: held.count > FEW_LOCKS ? MANY_LOCKS_MS : targetMs * (load ? LOADED_FACTOR : 1),
   });
-  return [figure('median', 0.5, medianMs), figure('worst', 1, worstMs)];
+  return [{ ...figure('median', 0.5, medianMs), fault: title, times, steals }, figure('worst', 1, worstMs)];
 }
 
 async function underLoad(
@@ -122,18 +132,16 @@ export async function restart(
   runs: number,
 ): Promise<Figure[]> {
   const names = held.onePerSlot(await Owners.read(cluster.endpoints));
-  const times = { stop: [] as number[], kill: [] as number[] };
-  for (let run = 0; run < runs; run++) {
-    for (const how of ['stop', 'kill'] as const) {
-      await target[how]();
-      const from = performance.now();
-      await target.start();
-      await held.renew(target.wsUrl, names);
-      times[how].push(performance.now() - from);
-      say(`restart after ${how}: all slots served after ${times[how][run].toFixed(0)} ms`);
-    }
-  }
-  const [clean, crash] = [quantile(times.stop, 0.5), quantile(times.kill, 0.5)];
+  const times = await interleave(['stop', 'kill'] as const, runs, async (how) => {
+    await target[how]();
+    const from = performance.now();
+    await target.start();
+    await held.renew(target.wsUrl, names);
+    const ms = performance.now() - from;
+    say(`restart after ${how}: all slots served after ${ms.toFixed(0)} ms`);
+    return ms;
+  });
+  const [clean, crash] = times.map(median);
   return [
     { what: `restart after SIGTERM, median of ${runs}`, value: clean, unit: 'ms', target: Infinity },
     { what: `restart after kill -9, median of ${runs}`, value: crash, unit: 'ms', target: clean + 500 },
@@ -148,7 +156,7 @@ export async function overload(
 ): Promise<Figure[]> {
   const evictions = async (): Promise<number> => {
     const counts = await Promise.all(places.map(({ url }) => scrapeSum(url, 'holdfast_evictions_total')));
-    return counts.reduce((sum, count) => sum + count, 0);
+    return sum(counts);
   };
   const before = await evictions();
   say(`${busyLoops} busy loops for ${busySeconds} s`);

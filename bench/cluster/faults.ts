@@ -12,17 +12,17 @@
  * It exits with 1 if there was a violation. test/chaos/processes.etcd.test.ts runs a short version of
  * `events`.
  */
-import { writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { Command, InvalidArgumentError } from 'commander';
+import { InvalidArgumentError } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
 import { printToStderr } from '../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EventReport, Faults, faultTable } from '../../test/chaos/faults.ts';
 import { HeldLocks } from '../../test/chaos/held-locks.ts';
-import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import type { Processes } from '../../test/servers/processes.ts';
 import { failover, type Figure, figureLine, overload, restart } from './failover.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 const PARTS = ['kill', 'freeze', 'loaded', 'events', 'busy', 'restart'];
 
@@ -45,7 +45,6 @@ interface Options {
   readonly away: number;
   readonly calm: number;
   readonly short: boolean;
-  readonly json: string | undefined;
 }
 
 const CONTENDED = 60;
@@ -72,38 +71,32 @@ function parseParts(text: string): string[] {
   throw new InvalidArgumentError(`The parts are ${PARTS.join(', ')}.`);
 }
 
-function readOptions(): Options {
-  return new Command('faults')
-    .option('--only <parts>', `some of ${PARTS.join(', ')}`, parseParts, [
-      'kill',
-      'freeze',
-      'loaded',
-      'events',
-      'restart',
-    ])
-    .option('--held <n>', 'locks that are held all the time', Number, 100_000)
-    .option('--runs <n>', 'repetitions of kill, freeze, loaded and restart', Number, 5)
-    .option('--load-rate <ops/s>', 'load in the part loaded', Number, 66_667)
-    .option('--load-seconds <s>', 'how long it runs before each kill', Number, 70)
-    .option('--program <folder>', 'measure another built checkout, such as a release', (path) =>
-      resolve(path),
-    )
-    .option('--busy-loops <n>', 'competing processes in the part busy', Number, 4)
-    .option('--busy-seconds <s>', 'duration of the part busy', Number, 600)
-    .option('--processes <n>', 'Holdfast processes', Number, 3)
-    .option('--shards <n>', 'etcd clusters', Number, 2)
-    .option('--members <n>', 'members of each etcd cluster, 1 or 3; the part events needs 3', Number, 3)
-    .option('--rate <n>', 'locks acquired and released per second in the background', Number, 500)
-    .option('--groups <n>', 'slots whose pauses are measured separately', Number, 96)
-    .option('--contenders <n>', `clients that compete for ${CONTENDED} locks`, Number, 180)
-    .option('--down <s>', 'how long a killed server stays down', Number, 8)
-    .option('--away <s>', 'how long the etcd member stays down', Number, 15)
-    .option('--calm <s>', 'quiet time before and after each event', Number, 3)
-    .option('--short', 'kill only one process instead of each in turn', false)
-    .option('--json <file>', 'write the results to this file')
-    .parse()
-    .opts<Options>();
-}
+const command = scenarioCommand('faults')
+  .option('--only <parts>', `some of ${PARTS.join(', ')}`, parseParts, [
+    'kill',
+    'freeze',
+    'loaded',
+    'events',
+    'restart',
+  ])
+  .option('--held <n>', 'locks that are held all the time', number, 100_000)
+  .option('--runs <n>', 'repetitions of kill, freeze, loaded and restart', number, 5)
+  .option('--load-rate <ops/s>', 'load in the part loaded', number, 66_667)
+  .option('--load-seconds <s>', 'how long it runs before each kill', number, 70)
+  .option('--program <folder>', 'measure another built checkout, such as a release', (path) => resolve(path))
+  .option('--busy-loops <n>', 'competing processes in the part busy', number, 4)
+  .option('--busy-seconds <s>', 'duration of the part busy', number, 600)
+  .option('--processes <n>', 'Holdfast processes', number, 3)
+  .option('--shards <n>', 'etcd clusters', number, 2)
+  .option('--members <n>', 'members of each etcd cluster, 1 or 3; the part events needs 3', number, 3)
+  .option('--rate <n>', 'locks acquired and released per second in the background', number, 500)
+  .option('--groups <n>', 'slots whose pauses are measured separately', number, 96)
+  .option('--contenders <n>', `clients that compete for ${CONTENDED} locks`, number, 180)
+  .option('--down <s>', 'how long a killed server stays down', number, 8)
+  .option('--away <s>', 'how long the etcd member stays down', number, 15)
+  .option('--calm <s>', 'quiet time before and after each event', number, 3)
+  .option('--short', 'kill only one process instead of each in turn', false)
+  .parse();
 
 async function events(options: Options, cluster: Cluster, processes: Processes): Promise<Faults> {
   const faults = new Faults({
@@ -137,7 +130,7 @@ function eventLines(options: Options, { reports, claims }: Faults, { places }: P
   ];
 }
 
-async function run(options: Options, cluster: Cluster): Promise<boolean> {
+async function run(options: Options, cluster: Cluster): Promise<object> {
   const { only, runs, members, program } = options;
   await cluster.startShards(options.shards, { members });
   const processes = await cluster.startProcesses(options.processes, program ? { program } : {});
@@ -164,11 +157,8 @@ async function run(options: Options, cluster: Cluster): Promise<boolean> {
   ];
   process.stdout.write(`\n${lines.join('\n')}\n`);
   const { reports = [], claims = 0 } = faults ?? {};
-  if (options.json !== undefined) {
-    await writeFile(options.json, JSON.stringify({ options, figures, claims, reports }, null, 2));
-  }
-  return reports.every(({ violations }) => violations.length === 0);
+  if (reports.some(({ violations }) => violations.length > 0)) process.exitCode = 1;
+  return { figures, claims, reports };
 }
 
-const options = readOptions();
-process.exitCode = (await runWithCluster('faults', (cluster) => run(options, cluster))) ? 0 : 1;
+await runScenario(command, (cluster) => run(command.opts<Options>(), cluster));

@@ -3,14 +3,14 @@
  * take meanwhile, and what clients notice. Under constant load, slots move to a third shard and back. The
  * servers and the load share this machine.
  */
-import { Command } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
 import { aligned } from '../../loadtest/report/text.ts';
 import { failuresOf } from '../../loadtest/results/result.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { type Cluster, runWithCluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { runLoadDriver } from '../children.ts';
+import { number, numbers, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 interface Options {
   readonly rates: readonly number[];
@@ -61,7 +61,7 @@ async function call(url: string, path: string, body?: object): Promise<{ slotsTo
   return (await response.json()) as { slotsToMove: number };
 }
 
-async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promise<void> {
+async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promise<object> {
   await cluster.startShards(3);
   const { url } = await cluster.startHoldfast({ etcd: cluster.endpoints.slice(0, 2) });
   const rows: string[][] = [
@@ -87,13 +87,13 @@ async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promis
     rows.push([String(rate), slots, ...times, ...responses]);
   }
   process.stdout.write(`${aligned(rows)}\n${processors()}\n`);
+  return { head: rows[0], rows: rows.slice(1) };
 }
 
-const numbers = (text: string): number[] => text.split(',').map(Number);
-const options = new Command('moves')
+const command = scenarioCommand('moves')
   .option('--rates <ops/s,…>', 'load rates; the slots move once per rate', numbers, [1_000, 10_000, 50_000])
-  .option('--speed <n>', 'maximum slots moved per second', Number, 200)
-  .option('--seconds <s>', 'duration of each load', Number, 8)
-  .parse()
-  .opts<Options>();
-await runWithCluster('moves', (cluster) => run(options, cluster));
+  .option('--speed <n>', 'maximum slots moved per second', number, 200)
+  .option('--seconds <s>', 'duration of each load', number, 8)
+  .parse();
+const options = command.opts<Options>();
+await runScenario(command, (cluster) => run(options, cluster));

@@ -3,8 +3,8 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command } from 'commander';
 import { drawGraph, drawTable, readPanels } from './draw.ts';
+import { runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 interface Flags {
   readonly prometheus: string;
@@ -14,8 +14,7 @@ interface Flags {
   readonly out: string;
 }
 
-const { prometheus, url, minutes, window, out } = new Command('panels')
-  .description('Draws the panels of deploy/grafana as SVG.')
+const command = scenarioCommand('panels')
   .option(
     '--prometheus <url>',
     'URL of the Prometheus that `holdfast up --observe` starts',
@@ -25,15 +24,19 @@ const { prometheus, url, minutes, window, out } = new Command('panels')
   .option('--minutes <number>', 'time range to draw', '5')
   .option('--window <duration>', 'window for rates: four times the scrape interval', '40s')
   .option('--out <folder>', 'output folder', 'reports/panels')
-  .parse()
-  .opts<Flags>();
+  .parse();
+const { prometheus, url, minutes, window, out } = command.opts<Flags>();
 
 mkdirSync(out, { recursive: true });
 const to = Date.now() / 1_000;
 const span = { prometheus, from: to - Number(minutes) * 60, to, window };
-for (const panel of readPanels()) {
-  const name = panel.title.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-');
-  const picture = await (panel.type === 'table' ? drawTable(panel, url) : drawGraph(panel, span));
-  writeFileSync(join(out, `${name}.svg`), picture);
-  process.stdout.write(`${join(out, name)}.svg\n`);
-}
+await runScenario(command, async () => {
+  const panels = readPanels();
+  for (const panel of panels) {
+    const name = panel.title.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-');
+    const picture = await (panel.type === 'table' ? drawTable(panel, url) : drawGraph(panel, span));
+    writeFileSync(join(out, `${name}.svg`), picture);
+    process.stdout.write(`${join(out, name)}.svg\n`);
+  }
+  return { panels: panels.map(({ title }) => title) };
+});

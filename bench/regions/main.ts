@@ -4,16 +4,17 @@
  * nothing else running. It then runs several services in parallel while regions are cut off, killed and
  * restored. Needs root and Linux; see network.ts.
  */
-import { Command, Option } from 'commander';
+import { Option } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
 import { Exit } from '../../src/cli/exit.ts';
-import { type Cluster, runWithCluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { FAULTS } from './faults.ts';
 import { missing, REGIONS } from './network.ts';
 import { markdown, type Report, write } from './report.ts';
 import { QUIET } from './quiet.ts';
 import type { Figure, Scenario } from './scenario.ts';
 import { RegionalService } from './service.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 interface Options {
   readonly only: string;
@@ -25,21 +26,21 @@ interface Options {
 
 const GROUPS: Readonly<Record<string, readonly Scenario[]>> = { quiet: QUIET, faults: FAULTS };
 const names = [...Object.keys(GROUPS), ...[...QUIET, ...FAULTS].map(({ name }) => name)];
-const options = new Command('bench:regions')
+const command = scenarioCommand('regions')
   .addOption(
     new Option('--only <names>', `scenarios or groups to run: ${names.join(', ')}`).default('quiet,faults'),
   )
-  .option('--runs <n>', 'runs of each scenario', Number, 1)
-  .option('--seconds <s>', 'duration of the random faults', Number, 600)
+  .option('--runs <n>', 'runs of each scenario', number, 1)
+  .option('--seconds <s>', 'duration of the random faults', number, 600)
   .option(
     '--at-once <n>',
     'services that run fault scenarios in parallel; too many will miss the timing targets',
-    Number,
+    number,
     2,
   )
   .option('--out <folder>', 'output folder for regions.md and regions.json', 'reports/regions')
-  .parse()
-  .opts<Options>();
+  .parse();
+const options = command.opts<Options>();
 
 const figures: Figure[] = [];
 const failures: string[] = [];
@@ -106,7 +107,10 @@ if (lacks !== undefined) {
   process.stderr.write(`cannot create network namespaces on this machine; missing: ${lacks}\n`);
   process.exit(Exit.unavailable);
 }
-const report = await runWithCluster('regions', measure);
-write(options.out, report);
-process.stdout.write(markdown(report));
-process.exitCode = report.failures.length === 0 ? 0 : 1;
+await runScenario(command, async (cluster) => {
+  const report = await measure(cluster);
+  write(options.out, report);
+  process.stdout.write(markdown(report));
+  process.exitCode = report.failures.length === 0 ? 0 : 1;
+  return report;
+});

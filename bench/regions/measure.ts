@@ -3,12 +3,7 @@ import { type Holdfast, HoldfastError, LockHeldError } from '../../src/client/in
 import type { Held } from '../../test/chaos/checker.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 
-/** @param sorted latencies in ascending order */
-export function percentile(sorted: readonly number[], share: number): number {
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
-}
-
-/** Latencies of acquires of free locks, sorted, in ms. Each caller has one lock at a time. */
+/** Latencies of acquires of free locks, in ms. Each caller has one lock at a time. */
 export async function acquireTimes(
   holdfast: Holdfast,
   { prefix, callers, ms }: { readonly prefix: string; readonly callers: number; readonly ms: number },
@@ -25,7 +20,7 @@ export async function acquireTimes(
     }
   };
   await Promise.all(Array.from({ length: callers }, (_, caller) => work(caller)));
-  return times.sort((a, b) => a - b);
+  return times;
 }
 
 /** Acquires locks continuously with a few sequential callers, and records the time of each grant. */

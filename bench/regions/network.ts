@@ -1,20 +1,23 @@
 /**
  * Three regions on one machine: network namespaces, connected by links with the delays of real regions.
- * `vde-wirefilter` delays the packets, because not every kernel has netem.
+ * Each end of a link is a tap device on a VDE switch, and the runner's relay carries the packets between them.
  *
  *   link: up ─ cut: packets are silently dropped ─► cut ─ heal ─► up
  *
  * Needs root, `ip` (package iproute2) and /dev/net/tun. Debian's package vde2 is unpacked once
  * into the cache.
  */
-import { execFile, execFileSync } from 'node:child_process';
+import { type ChildProcess, execFile, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { Child } from '../../src/cli/dev/servers/children.ts';
 import { unpackPackage } from '../../src/cli/dev/programs/debian-package.ts';
 import { cacheFolder, printToStderr } from '../../src/cli/dev/programs/provide.ts';
-import { Namespace } from '../scale/measure/namespace.ts';
+import { Namespace } from './namespace.ts';
+import { startRelay } from '../runner/delay.ts';
+import { median } from '../runner/statistics.ts';
 
 export const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 export type Region = (typeof REGIONS)[number];
@@ -36,7 +39,7 @@ const PROBE = `
       times.push(performance.now() - from);
       socket.destroy();
       if (times.length < 15) next();
-      else process.stdout.write(String(times.sort((a, b) => a - b)[7]));
+      else process.stdout.write(JSON.stringify(times));
     });
   };
   next();`;
@@ -70,7 +73,7 @@ export class Network {
   private readonly namespaces = new Map<Region, Namespace>();
   private readonly switches: Child[] = [];
   /** The delay process of each link, keyed like "us-east us-west". A cut link has none. */
-  private readonly lines = new Map<string, Child>();
+  private readonly lines = new Map<string, ChildProcess>();
   /** When the oldest cut that is not healed began. */
   private cutAt: number | undefined;
   /**
@@ -120,7 +123,7 @@ export class Network {
     const lines = [...this.lines].filter(([key]) => key.split(' ').includes(region));
     for (const [key, child] of lines) {
       this.lines.delete(key);
-      await child.stop(STOP_MS, 'SIGKILL');
+      if (child.kill('SIGKILL')) await once(child, 'exit');
     }
   }
 
@@ -132,8 +135,9 @@ export class Network {
     for (const [one, other, ms] of DISTANCES) {
       const key = `${one} ${other}`;
       if (this.lines.has(key)) continue;
-      const ends = `${this.socket(one, other)}:${this.socket(other, one)}`;
-      this.lines.set(key, this.start(['wirefilter', '-v', ends, '-d', String(ms / 2)]));
+      const plug = join(this.programs, 'usr/bin/vde_plug');
+      const commands = [this.socket(one, other), this.socket(other, one)].map((socket) => [plug, socket]);
+      this.lines.set(key, startRelay({ roundTripMs: ms, commands }, this.env));
     }
   }
 
@@ -141,12 +145,12 @@ export class Network {
   async measure(from: Region, to: Region): Promise<number> {
     const [command, ...args] = [...this.inside(from), process.execPath, '-e', PROBE, addressOf(to)];
     const { stdout } = await promisify(execFile)(command, args);
-    return Number(stdout);
+    return median(JSON.parse(stdout) as number[]);
   }
 
   async stop(): Promise<void> {
-    const all = [...this.lines.values(), ...this.switches];
-    await Promise.all(all.map((child) => child.stop(STOP_MS)));
+    for (const line of this.lines.values()) line.kill();
+    await Promise.all(this.switches.map((child) => child.stop(STOP_MS)));
     for (const namespace of this.namespaces.values()) namespace.remove();
   }
 
@@ -154,8 +158,10 @@ export class Network {
   private async plug(region: Region, other: Region): Promise<void> {
     const device = `to-${other}`;
     const socket = this.socket(region, other);
-    const { command } = this.namespaces.get(region)!;
-    this.switches.push(this.start(['vde_switch', '-s', socket, '-tap', device], command));
+    const program = join(this.programs, 'usr/bin/vde_switch');
+    const [command, ...args] = [...this.inside(region), program, '-s', socket, '-tap', device];
+    // The VDE programs exit when their standard input closes, so they never outlive this process.
+    this.switches.push(new Child({ command, args, env: this.env, stdio: ['pipe', 'ignore', 'ignore'] }));
     const until = Date.now() + READY_MS;
     while (!existsSync(join(socket, 'ctl'))) {
       if (Date.now() > until)
@@ -170,16 +176,9 @@ export class Network {
     return join(this.folder, `${region}-${other}`);
   }
 
-  /** These programs exit when their standard input closes, so they never outlive this process. */
-  private start([name, ...args]: readonly string[], prefix: readonly string[] = []): Child {
-    const [command, ...rest] = [...prefix, join(this.programs, 'usr/bin', name), ...args];
-    const libraries = join(
-      this.programs,
-      'usr/lib',
-      `${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`,
-    );
-    const env = { ...process.env, LD_LIBRARY_PATH: libraries };
-    return new Child({ command, args: rest, env, stdio: ['pipe', 'ignore', 'ignore'] });
+  private get env(): NodeJS.ProcessEnv {
+    const platform = `${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`;
+    return { ...process.env, LD_LIBRARY_PATH: join(this.programs, 'usr/lib', platform) };
   }
 }
 

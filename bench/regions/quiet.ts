@@ -3,10 +3,12 @@
  */
 import { LockHeldError } from '../../src/client/index.ts';
 import { pause } from '../../test/servers/holdfast.ts';
-import { acquireTimes, percentile, Steady } from './measure.ts';
+import { acquireTimes, Steady } from './measure.ts';
 import { REGIONS, type Region } from './network.ts';
 import { type Figure, fresh, type Scenario } from './scenario.ts';
 import { HOME, type RegionalService } from './service.ts';
+import { interleave } from '../runner/interleave.ts';
+import { median, quantile } from '../runner/statistics.ts';
 
 const AWAY: readonly Region[] = ['us-west', 'eu-west'];
 const SAMPLE_MS = 6_000;
@@ -38,9 +40,8 @@ async function regional(service: RegionalService): Promise<Figure[]> {
   const plain = service.client(region, { url: await service.plainUrl(region) });
   const placed = service.client(region, { place: region });
   const sample = async (client: typeof plain): Promise<number> =>
-    percentile(await acquireTimes(client, { prefix: fresh('near'), callers: 1, ms: 2_000 }), 0.5);
-  const differences: number[] = [];
-  for (let i = 0; i < 4; i++) differences.push(-(await sample(plain)) + (await sample(placed)));
+    quantile(await acquireTimes(client, { prefix: fresh('near'), callers: 1, ms: 2_000 }), 0.5);
+  const [without, placedMs] = await interleave([plain, placed], 4, sample);
   await service.network.cut(region);
   const steady = new Steady(placed, fresh('alone'));
   await pause(SAMPLE_MS);
@@ -50,10 +51,7 @@ async function regional(service: RegionalService): Promise<Figure[]> {
   return [
     {
       what: 'regional acquire at home, P50, compared with a cluster without places',
-      value: percentile(
-        differences.sort((a, b) => a - b),
-        0.5,
-      ),
+      value: median(placedMs.map((ms, run) => ms - without[run])),
       unit: 'ms',
       max: 1,
     },
@@ -74,7 +72,7 @@ async function latency(service: RegionalService): Promise<Figure[]> {
     const times = await acquireTimes(client, { prefix: fresh('far'), callers, ms: SAMPLE_MS });
     await client.close();
     const what = `global acquire in ${region}, ${callers} at once, P${100 * share}`;
-    figures.push({ what, value: percentile(times, share), unit: 'ms', max });
+    figures.push({ what, value: quantile(times, share), unit: 'ms', max });
   };
   await measure(HOME, 1, 0.5, 80);
   for (const region of AWAY) await measure(region, 1, 0.5, 160);
@@ -87,7 +85,7 @@ async function remote(service: RegionalService): Promise<Figure[]> {
   const times = await acquireTimes(client, { prefix: fresh('remote'), callers: 1, ms: SAMPLE_MS });
   await client.close();
   const roundTripMs = await service.network.measure(HOME, 'eu-west');
-  const value = percentile(times, 0.5) - roundTripMs;
+  const value = quantile(times, 0.5) - roundTripMs;
   return [
     { what: "acquire in another region's place, P50, beyond the round trip", value, unit: 'ms', max: 10 },
   ];

@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Figure } from './scenario.ts';
+import { median } from '../runner/statistics.ts';
 
 export interface Report {
   readonly at: string;
@@ -45,7 +46,7 @@ function byWhat(figures: readonly Figure[]): Figure[][] {
 function row(all: readonly Figure[]): string {
   const [{ what, unit, max }] = all;
   const worst = all.at(-1)!.value;
-  const shown = [all[all.length >>> 1].value, worst].map(rounded).join(' | ');
+  const shown = [median(all.map(({ value }) => value)), worst].map(rounded).join(' | ');
   if (max === Infinity) return `| ${what} (${unit}) | | ${shown} | |`;
   return `| ${what} | ≤ ${max} ${unit} | ${shown} | ${worst <= max ? 'met' : '**missed**'} |`;
 }

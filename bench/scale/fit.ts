@@ -12,6 +12,7 @@ import {
   type Prediction,
   type Setting,
 } from '../../src/cli/capacity/model.ts';
+import { median } from '../runner/statistics.ts';
 
 /** The measurement at one setting. */
 export interface Observation {
@@ -121,18 +122,13 @@ export interface Errors {
 
 /** @param of whether the predictions come from a fit with or without the point */
 export function errorsOf(checked: readonly Checked<Observation>[], of: 'fitted' | 'unseen'): Errors {
-  const median = (error: (one: Checked<Observation>) => [model: number, measured: number]): number => {
-    const errors = checked.map((one) => {
-      const [model, measured] = error(one);
-      return Math.abs(model / measured - 1);
-    });
-    return errors.sort((a, b) => a - b)[errors.length >>> 1] ?? NaN;
-  };
+  const error = (figure: (one: Observation | Prediction) => number): number =>
+    median(checked.map((one) => Math.abs(figure(one[of]) / figure(one.observation) - 1)));
   return {
     points: checked.length,
-    p50: median((one) => [one[of].p50Ms, one.observation.p50Ms]),
-    commits: median((one) => [one[of].commitsPerSecond, one.observation.commitsPerSecond]),
-    cores: median((one) => [productCores(one[of].cores), productCores(one.observation.cores)]),
+    p50: error(({ p50Ms }) => p50Ms),
+    commits: error(({ commitsPerSecond }) => commitsPerSecond),
+    cores: error(({ cores }) => productCores(cores)),
   };
 }
 

@@ -1,27 +1,10 @@
 /** The points of a dimension, and the samples that measuring them produces. */
+import type { CoresByPart, LoadFigures } from '../runner/load.ts';
+import type { Memory, Setup } from '../runner/system.ts';
 import type { ThreadUse } from './measure/threads.ts';
 
-/**
- * The system under test. Consecutive points of a dimension with the same system reuse the running servers.
- */
-export interface System {
-  readonly store: 'etcd' | 'embedded';
-  /** One etcd member each. */
-  readonly shards: number;
-  readonly processes: number;
-  /** Workers per process. */
-  readonly lanes: number;
-  /** Added to each round trip to etcd, ms. */
-  readonly distanceMs: number;
-  /** Overrides the etcd settings of `holdfast up`. */
-  readonly etcd?: EtcdVariant;
-}
-
-export interface EtcdVariant {
-  /** Go's GOGC; its own default is 100. */
-  readonly gogc?: number;
-  readonly settings?: readonly (readonly [name: string, value: string])[];
-}
+/** Consecutive points of a dimension with the same system reuse the running servers. */
+export type System = Setup & Readonly<Record<'shards' | 'processes' | 'lanes' | 'distanceMs', number>>;
 
 export interface Load {
   /** A built-in workload of the load driver. */
@@ -42,6 +25,11 @@ interface PointBase {
   /** Points with the same series are joined in the plot. */
   readonly series: string;
   readonly system: System;
+  /**
+   * The points of a group are interleaved only with each other. Their systems keep running meanwhile, so that
+   * each needs only one long warm-up.
+   */
+  readonly group?: string;
 }
 
 /** A point that is measured under open-model load. */
@@ -86,23 +74,6 @@ export interface Dimension {
   points(settings: Settings): Point[];
 }
 
-export interface Memory {
-  /** Resident bytes of all processes of Holdfast, and of all etcd members. */
-  readonly holdfast: number;
-  readonly etcd: number;
-}
-
-export interface CoresByPart {
-  /** Main threads of Holdfast, its workers, its other threads. */
-  readonly front: number;
-  readonly lanes: number;
-  readonly other: number;
-  readonly etcd: number;
-  readonly load: number;
-  /** The relay that simulates distance if the kernel has no netem. */
-  readonly relay: number;
-}
-
 interface SampleBase {
   readonly dimension: string;
   readonly run: number;
@@ -110,29 +81,12 @@ interface SampleBase {
   readonly cores: CoresByPart;
 }
 
-export interface LoadSample extends SampleBase {
+export interface LoadSample extends SampleBase, LoadFigures {
   readonly point: LoadPoint;
-  readonly offered: number;
-  readonly achieved: number;
-  readonly p50Ms: number;
-  readonly p95Ms: number;
-  readonly p99Ms: number;
-  readonly maxMs: number;
-  /** The driver's own send delay. */
-  readonly sendLagP50Ms: number;
-  /** The total over all workers and shards. */
-  readonly commitsPerSecond: number;
-  /** Mean round trip of a commit. */
-  readonly commitMs: number;
   /** The measured delay added on the way to etcd; 0 if there is none. */
   readonly distanceMs: number;
   /** The limit on commits in flight in the measured version. Absent for versions that had only one. */
   readonly depthMax?: number;
-  /** Ops that failed, got no response, were lost or were never sent, plus safety violations. */
-  readonly failed: number;
-  readonly errors: Readonly<Record<string, number>>;
-  /** The share of responses that are expected rejections. */
-  readonly refused: number;
 }
 
 export interface IdleSample extends SampleBase {

@@ -5,7 +5,7 @@ import { figure, page, pairs, paragraphs, table } from '../../loadtest/report/pa
 import { check, fit, type Checked } from './fit.ts';
 import { medians } from './medians.ts';
 import { modelPoints, type ModelPoint } from './measure/observe.ts';
-import { DEFAULT_LIMITS, planFor, type Plan } from '../../src/cli/capacity/plan.ts';
+import { DEFAULT_LIMITS, planFor, reachableLimits } from '../../src/cli/capacity/plan.ts';
 import { modelPlots, plotsOf, type Plot } from './plots.ts';
 import type { Dimension, Sample } from './point.ts';
 import type { Failure } from './runner.ts';
@@ -20,8 +20,8 @@ import {
   type Table,
 } from './tables.ts';
 
-/** The rates for which docs/reference/performance.md gives sizing examples. */
-export const EXAMPLES = [66_667, 600_000, 1_000_000, 10_000_000];
+/** The rates for which the report gives sizing examples. */
+const EXAMPLES = [66_667, 600_000, 1_000_000, 10_000_000];
 /** Fewer points cannot separate the costs. */
 const MODEL_POINTS_MIN = 4;
 const SIZING = 'Sizing, by the model';
@@ -66,7 +66,8 @@ export function sectionsOf(measured: Measured, dimensions: readonly Dimension[])
 function modelSections(points: readonly ModelPoint[]): Section[] {
   const costs = fit(points);
   const checked: Checked<ModelPoint>[] = check(points);
-  const plans = plansOf(points, EXAMPLES);
+  const limits = reachableLimits(costs);
+  const plans = EXAMPLES.map((rate) => planFor(costs, rate, limits));
   return [
     {
       heading: 'The model: costs',
@@ -88,20 +89,11 @@ function modelSections(points: readonly ModelPoint[]): Section[] {
     },
     {
       heading: SIZING,
-      about: assumptions().join(' '),
-      table: planTable(plans, DEFAULT_LIMITS),
+      about: assumptions(limits).join(' '),
+      table: planTable(plans, limits),
       plots: [],
     },
   ];
-}
-
-export function plansOf(
-  points: readonly ModelPoint[],
-  rates: readonly number[],
-  limits = DEFAULT_LIMITS,
-): Plan[] {
-  const costs = fit(points);
-  return rates.map((opsPerSecond) => planFor(costs, opsPerSecond, limits));
 }
 
 /** The assumptions of a plan, one sentence each. */

@@ -2,12 +2,17 @@
  * Measures the points of each dimension in order, and restarts the system only if a point needs a different
  * one.
  */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
-import { fill, measureLoad } from './measure/load.ts';
+import { fill, measureLoad } from '../runner/load.ts';
 import { measureIdle } from './measure/idle.ts';
 import { measureQueue } from './measure/queue.ts';
-import type { Dimension, Point, Sample, Settings } from './point.ts';
-import { RunningSystem } from './measure/system.ts';
+import type { Dimension, Load, Point, Sample, Settings } from './point.ts';
+import { type RunningSystem, startSystem } from '../runner/system.ts';
+import { interleave } from '../runner/interleave.ts';
 
 export interface Failure {
   readonly dimension: string;
@@ -16,92 +21,86 @@ export interface Failure {
   readonly reason: string;
 }
 
-export interface RunnerOptions {
-  readonly settings: Settings;
-  readonly runs: number;
-  /** Each system is started in a child of this cluster. */
-  readonly cluster: Cluster;
-  readonly say: (line: string) => void;
-}
+/** A system of a group gets this many warm-ups before its first point. */
+const FIRST_WARMUPS = 6;
 
 export class Runner {
   readonly samples: Sample[] = [];
   readonly failures: Failure[] = [];
-  private readonly options: RunnerOptions;
-  private running: RunningSystem | undefined;
-  private cluster: Cluster | undefined;
-  /** The number of locks held in the running system. */
-  private held = 0;
-  private started = 0;
+  private readonly cluster: Cluster;
+  private readonly settings: Settings;
+  private readonly systems = new Map<string, RunningSystem>();
 
-  constructor(options: RunnerOptions) {
-    this.options = options;
+  constructor(cluster: Cluster, settings: Settings) {
+    this.cluster = cluster;
+    this.settings = settings;
   }
 
-  /** Interleaves the runs, so that a slow phase of the machine affects all points. */
-  async run(dimensions: readonly Dimension[]): Promise<void> {
-    for (let run = 0; run < this.options.runs; run++) {
-      for (const dimension of dimensions) {
-        for (const point of dimension.points(this.options.settings)) await this.try(dimension, point, run);
-        await this.stop();
-      }
+  async run(dimension: Dimension, runs: number): Promise<void> {
+    const all = dimension.points(this.settings);
+    for (const group of new Set(all.map((point) => point.group))) {
+      const points = all.filter((point) => point.group === group);
+      await interleave(points, runs, (point, run) => this.try(dimension, point, run));
+      await this.stop();
     }
-  }
-
-  async stop(): Promise<void> {
-    const cluster = this.cluster;
-    this.cluster = undefined;
-    this.running = undefined;
-    await cluster?.stop();
   }
 
   /** Records a point that cannot be measured as a failure, and continues with the others. */
   private async try(dimension: Dimension, point: Point, run: number): Promise<void> {
-    const { say } = this.options;
     say(`${dimension.title}: ${point.x} ${dimension.axis.label}, ${point.series} (run ${run + 1})`);
     try {
-      const sample = await this.measure(dimension.name, point, run);
-      this.samples.push(sample);
-      say(`  ${summaryOf(sample)}`);
+      const system = await this.systemFor(point);
+      this.samples.push({
+        dimension: dimension.name,
+        run,
+        ...(await measure(system, point, this.settings)),
+      });
+      say(`  ${summaryOf(this.samples.at(-1)!)}`);
     } catch (error) {
       const reason = (error as Error).message;
       this.failures.push({ dimension: dimension.name, point, run, reason });
       say(`  NOT MEASURED: ${reason}`);
-      await this.stop().catch(() => {});
+      await this.stop();
     }
   }
 
-  private async measure(dimension: string, point: Point, run: number): Promise<Sample> {
-    const { settings } = this.options;
-    const running = await this.systemFor(point);
-    switch (point.kind) {
-      case 'idle':
-        return { dimension, run, ...(await measureIdle(running, point, settings)) };
-      case 'queue':
-        return { dimension, run, ...(await measureQueue(running, point, settings)) };
-      case 'load':
-        await this.fillUp(running, point.held ?? 0);
-        return { dimension, run, ...(await measureLoad(running, point, settings, this.cluster!.folder)) };
-    }
+  private async stop(): Promise<void> {
+    this.systems.clear();
+    await this.cluster.kill();
   }
 
   private async systemFor(point: Point): Promise<RunningSystem> {
-    const isSame = JSON.stringify(this.running?.system) === JSON.stringify(point.system);
     const held = point.kind === 'load' ? (point.held ?? 0) : 0;
-    // Measure idle usage after a fresh start, not after load.
-    const isFresh = point.kind !== 'idle' || point.sockets > 0;
-    if (this.running !== undefined && isSame && isFresh && this.held <= held) return this.running;
-    await this.stop();
-    this.cluster = await this.options.cluster.startAnother(`system-${this.started++}`);
-    this.held = 0;
-    this.running = await RunningSystem.start(point.system, this.cluster);
-    return this.running;
+    const key = JSON.stringify([point.system, held]);
+    if (this.systems.has(key)) return this.systems.get(key)!;
+    if (!point.group) await this.stop();
+    const system = await startSystem(this.cluster, point.system);
+    this.systems.set(key, system);
+    await fill(system, held);
+    const seconds = FIRST_WARMUPS * this.settings.warmupSeconds;
+    if (point.group && seconds > 0)
+      await measure(system, point, { ...this.settings, seconds, warmupSeconds: 0 });
+    return system;
   }
+}
 
-  private async fillUp(running: RunningSystem, held: number): Promise<void> {
-    if (held > this.held) await fill(running, held - this.held);
-    this.held = held;
-  }
+async function measure(system: RunningSystem, point: Point, settings: Settings) {
+  if (point.kind === 'idle') return measureIdle(system, point, settings);
+  if (point.kind === 'queue') return measureQueue(system, point, settings);
+  const { seconds, warmupSeconds } = settings;
+  const workload = await workloadOf(point.load, system.cluster.folder);
+  const { figures } = await measureLoad(system, { ...point.load, workload, seconds, warmupSeconds });
+  return { point, ...figures, distanceMs: system.distanceMs, depthMax: LIMITS.pipelineDepthMax };
+}
+
+/** Returns the driver's workload: its name, or a generated file if the load has a Zipf distribution. */
+async function workloadOf({ workload, zipf, rate, names }: Load, folder: string): Promise<string> {
+  if (zipf === undefined) return workload;
+  const path = join(folder, `zipf-${zipf}.yaml`);
+  const popularity = zipf === 0 ? 'uniform' : { zipf };
+  const steps = { expect: ['lock_held'], cycle: ['acquire', { hold: 5 }, 'release'] };
+  await writeFile(path, JSON.stringify({ about: 'hot names', rate, names, popularity, ...steps }));
+  return path;
 }
 
 function summaryOf(sample: Sample): string {

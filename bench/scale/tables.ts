@@ -1,5 +1,5 @@
 /** Builds the result tables, shared by the terminal, Markdown and HTML. Pure. */
-import { aligned, markdownRow } from '../../loadtest/report/text.ts';
+import { aligned, digits as ms, markdownTable, whole } from '../../loadtest/report/text.ts';
 import { errorsOf, productCores, type Checked } from './fit.ts';
 import { utilizationOf, type Coefficients } from '../../src/cli/capacity/model.ts';
 import type { ModelPoint } from './measure/observe.ts';
@@ -208,7 +208,7 @@ export function text({ head, rows }: Table): string {
 }
 
 export function markdown({ head, rows }: Table): string {
-  return [head, head.map(() => '---'), ...rows].map(markdownRow).join('\n');
+  return markdownTable([head, ...rows]);
 }
 
 function cores({ cores: used }: Sample, hasRelay: boolean): string {
@@ -227,14 +227,6 @@ function signed(value: number): string {
 
 function two(value: number): string {
   return value.toFixed(2);
-}
-
-function ms(value: number): string {
-  return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toFixed(2);
-}
-
-function whole(value: number): string {
-  return Math.round(value).toLocaleString('en-US');
 }
 
 function megabytes(bytes: number): string {

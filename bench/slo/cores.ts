@@ -1,7 +1,8 @@
 /** The CPU usage of the runs, and whether it explains a missed target. */
-import { median } from '../../loadtest/results/median.ts';
 import { measuredErrorsOf } from '../../loadtest/results/result.ts';
 import type { CeilingMeasurement, Measurement } from './records.ts';
+import { median, sum } from '../runner/statistics.ts';
+import { coresByPart } from '../runner/load.ts';
 
 /** Above this utilisation, threads queue for a core, and latency says more about the machine than the service. */
 const SATURATED = 0.8;
@@ -15,18 +16,9 @@ export interface Saturation {
 }
 
 export function coresOf({ cpu, result }: Measurement | CeilingMeasurement) {
-  const of = (prefix: string) =>
-    Object.entries(cpu).flatMap(([label, used]) => (label.startsWith(prefix) ? [used] : []));
-  const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
-  const total = (prefix: string): number => sum(of(prefix).map((used) => used.total));
-  const main = sum(of('holdfast').map((used) => used.main));
-  const worker = sum(of('holdfast').map((used) => used.others[0] ?? 0));
+  const { front: main, lanes: worker, other: otherThreads, etcd } = coresByPart(new Map(Object.entries(cpu)));
   return {
-    main,
-    worker,
-    otherThreads: Math.max(0, total('holdfast') - main - worker),
-    etcd: total('etcd'),
-    redis: total('redis'),
+    ...{ main, worker, otherThreads, etcd, redis: cpu['redis']?.total ?? 0 },
     // The driver reports the CPU time of all its processes, including children that are not sampled.
     load: result.cpuSeconds / ((result.toWallMs - result.fromWallMs) / 1000),
   };
@@ -42,8 +34,7 @@ export function saturationOf(
   rate: number,
   available: number,
 ): Saturation | undefined {
-  const usedBy = (run: Measurement): number =>
-    Object.values(coresOf(run)).reduce((sum, cores) => sum + cores);
+  const usedBy = (run: Measurement): number => sum(Object.values(coresOf(run)));
   const used = median(runs.map(usedBy));
   if (!(used > SATURATED * available)) return undefined;
   const atFullRate = runs.map((run) => {

@@ -12,7 +12,7 @@ import {
 import { JsHistogram } from 'hdr-histogram-js';
 import { addUp, type Latency } from '../../loadtest/results/latency.ts';
 import type { LoadResult } from '../../loadtest/results/result.ts';
-import { median, middleRun } from './judge.ts';
+import { middleRun } from './judge.ts';
 import {
   isMeasured,
   type CeilingMeasurement,
@@ -21,6 +21,7 @@ import {
   type ProfileRuns,
 } from './records.ts';
 import { grouped, targetText } from './words.ts';
+import { median } from '../runner/statistics.ts';
 
 export interface Figure {
   /** The file name, without `.svg`. */
@@ -116,7 +117,7 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
 }
 
 function p95Bar({ profile, runs }: ProfileRuns): Bar {
-  const value = median(runs.filter(isMeasured).map(({ result }) => result.latency.p95Ms))!;
+  const value = median(runs.filter(isMeasured).map(({ result }) => result.latency.p95Ms));
   const bound = profile.targets.p95Ms;
   return {
     name: `${profile.name}, ${grouped(profile.rate)} ops/s`,
@@ -160,7 +161,7 @@ export function medianPercentiles(latencies: readonly Latency[]): [number, numbe
     if (!Number.isFinite(least) || (i > 0 && beyond * least < OPS_BEYOND_MIN)) return points;
     const percentile = 100 * (1 - beyond);
     const values = histograms.map((histogram) => histogram.getValueAtPercentile(percentile) / 1000);
-    points.push([percentile, median(values)!]);
+    points.push([percentile, median(values)]);
   }
 }
 
@@ -264,7 +265,7 @@ function rowsOfCpu({ runs, ceilings }: ProfileRuns): CpuRow[] {
     const parts = all.map(partsOf);
     return all.length === 0
       ? []
-      : [{ name, values: PARTS.map((_, i) => median(parts.map((one) => one[i]))!) }];
+      : [{ name, values: PARTS.map((_, i) => median(parts.map((one) => one[i]))) }];
   };
   return [
     ...row('Holdfast', runs.filter(isMeasured)),

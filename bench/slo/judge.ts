@@ -12,7 +12,7 @@ import {
 import type { TargetName, Targets } from './config.ts';
 import { saturationOf, type Saturation } from './cores.ts';
 import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
-import { median as medianOf } from '../../loadtest/results/median.ts';
+import { median, sum } from '../runner/statistics.ts';
 
 /** Medians over the runs of a profile or of its ceiling. */
 export interface Figures {
@@ -50,12 +50,11 @@ export interface Verdict {
   readonly worked: boolean;
   /** Set if a target was missed while the CPUs were saturated. */
   readonly saturation?: Saturation;
+  /** The median share of steal time. Set if a target was missed while it was notable. */
+  readonly steal?: number;
 }
 
-/** Returns undefined for an empty list, and the mean of the middle two for an even count. */
-export function median(values: readonly number[]): number | undefined {
-  return values.length === 0 ? undefined : medianOf(values);
-}
+const NOTABLE_STEAL = 0.03;
 
 /** @param cores the cores that were available to the servers and the load */
 export function judge({ profile, runs, ceilings }: ProfileRuns, cores = Infinity): Verdict {
@@ -73,6 +72,7 @@ export function judge({ profile, runs, ceilings }: ProfileRuns, cores = Infinity
   const checks = checksOf(profile.targets, measuredBy(measured, figures, ceiling, errorRate));
   const areAllMet = checks.every((check) => check.met);
   const saturation = areAllMet ? undefined : saturationOf(measured, profile.rate, cores);
+  const steal = median(measured.map((run) => run.steal ?? 0));
   const isSound = runs.length > 0 && died.length === 0 && unsafe === 0;
   return {
     profile: profile.name,
@@ -87,6 +87,7 @@ export function judge({ profile, runs, ceilings }: ProfileRuns, cores = Infinity
     // Ops that found no free client in time only show that the machine is slow.
     worked: isSound && measured.every(({ result }) => errorsOf(result) === result.unsent),
     ...(saturation && { saturation }),
+    ...(!areAllMet && steal >= NOTABLE_STEAL && { steal }),
   };
 }
 
@@ -146,8 +147,7 @@ function checksOf(targets: Targets, measured: Measured): Check[] {
   return (Object.keys(measured) as TargetName[]).flatMap((target) => {
     const bound = targets[target];
     if (bound === undefined) return [];
-    const value = measured[target];
-    // NaN fails both comparisons.
+    const value = Number.isNaN(measured[target]) ? undefined : measured[target];
     const met = value !== undefined && (isLeast(target) ? value >= bound : value <= bound);
     return [{ target, bound, measured: value, met }];
   });
@@ -157,7 +157,7 @@ type WithLatency = Pick<LoadResult, 'offered' | 'achieved' | 'latency'>;
 
 function figuresOf(results: readonly WithLatency[]): Figures | undefined {
   if (results.length === 0) return undefined;
-  const of = (value: (result: WithLatency) => number): number => median(results.map(value))!;
+  const of = (value: (result: WithLatency) => number): number => median(results.map(value));
   return {
     runs: results.length,
     offered: of((result) => result.offered),
@@ -166,8 +166,4 @@ function figuresOf(results: readonly WithLatency[]): Figures | undefined {
     p95Ms: of(({ latency }) => latency.p95Ms),
     p99Ms: of(({ latency }) => latency.p99Ms),
   };
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
 }

@@ -17,6 +17,7 @@ import { writeReport } from './report.ts';
 import { Runner } from './runner.ts';
 import { Servers } from './servers.ts';
 import { setupText, tableText } from './words.ts';
+import { writeResults } from '../runner/scenario.ts';
 
 const EXIT_FAILED = 1;
 
@@ -33,6 +34,7 @@ async function main(args: readonly string[]): Promise<number> {
   const stopped = interruption();
   const outcome = await measure(plan, stopped);
   const path = await writeReport(outcome, plan.out);
+  writeResults(task.json, 'slo', outcome);
   process.stdout.write(`\n${summaryOf(outcome)}\nreport: ${path}\n`);
   if (stopped.aborted) return exitCodeOf(stopped);
   return outcome.passed ? 0 : EXIT_FAILED;

@@ -1,9 +1,10 @@
 /** Turns the command line and slo.yaml into a plan. */
 import { relative, resolve } from 'node:path';
-import { Command, CommanderError } from 'commander';
+import { type Command, CommanderError } from 'commander';
 import { ConfigError } from '../../src/platform/config/error.ts';
 import { membersOption, type Members } from '../etcd-members.ts';
 import { readSloConfig, type Profile, type QuickSettings } from './config.ts';
+import { scenarioCommand } from '../runner/scenario.ts';
 
 export interface Plan {
   /** The path of the configuration file, relative to the repository root. */
@@ -21,7 +22,8 @@ export interface Plan {
 }
 
 /** Either a plan to run, or an existing slo.json whose report is to be regenerated. */
-export type Task = { readonly plan: Plan } | { readonly redraw: string; readonly out: string };
+export type Task =
+  { readonly plan: Plan; readonly json: string } | { readonly redraw: string; readonly out: string };
 
 interface Flags {
   readonly config: string;
@@ -34,6 +36,7 @@ interface Flags {
   readonly members: Members;
   readonly out: string;
   readonly nodeArgs: readonly string[];
+  readonly json: string;
   readonly redraw?: string;
 }
 
@@ -58,7 +61,7 @@ function newProgram(root: string): Command {
       throw new ConfigError(`${text} is not a ${isWhole ? 'whole ' : ''}number of ${least} or more`);
     };
   const words = (text: string): string[] => text.split(/[\s,]+/).filter((word) => word !== '');
-  return new Command('slo')
+  return scenarioCommand('slo')
     .description('Checks the service levels of slo.yaml against etcd and Holdfast, and writes a report.')
     .option('--config <file>', 'profiles and targets', resolve(root, 'loadtest', 'slo.yaml'))
     .option('--only <profile,…>', 'run only these profiles; stretch profiles are allowed too', words)
@@ -111,7 +114,10 @@ export function readArguments(args: readonly string[], root: string): Task | und
   const runs = flags.runs ?? (isQuick ? 1 : config.runs);
   // Reports are shared, so they must not contain absolute paths.
   const shown = relative(root, resolve(flags.config));
-  return { plan: { config: shown, runs, profiles, isQuick, isStretch, members, out, nodeArgs } };
+  return {
+    plan: { config: shown, runs, profiles, isQuick, isStretch, members, out, nodeArgs },
+    json: flags.json,
+  };
 }
 
 function chosen(profiles: readonly Profile[], { only, stretch, config: file }: Flags): readonly Profile[] {

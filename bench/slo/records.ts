@@ -29,6 +29,8 @@ interface RunOf {
   /** Counts from 1. */
   readonly run: number;
   readonly startedAt: string;
+  /** The share of steal time. Absent if the run died, and in the results of earlier versions. */
+  readonly steal?: number;
 }
 
 export interface Failure extends RunOf {

@@ -15,7 +15,7 @@ import {
 import { mebibytes } from '../../loadtest/report/text.ts';
 import { overviewFigures, profileFigures, type Figure } from './figures.ts';
 import { membersText } from '../etcd-members.ts';
-import { median, type Verdict } from './judge.ts';
+import type { Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
 import {
@@ -31,6 +31,7 @@ import {
   valueText,
   verdictText,
 } from './words.ts';
+import { median } from '../runner/statistics.ts';
 
 /** Replaces an earlier report in `out`. Returns the path of the HTML page. */
 export async function writeReport(outcome: Outcome, out: string): Promise<string> {
@@ -193,7 +194,7 @@ function byOp(runs: readonly Measurement[]): string {
   const rows = ops.map((op): Cell[] => {
     const latencies = runs.flatMap(({ result }) => result.byOp[op] ?? []);
     const of = (value: (latency: (typeof latencies)[number]) => number): string =>
-      ms(median(latencies.map(value)) ?? 0);
+      ms(median(latencies.map(value)) || 0);
     const count = latencies.reduce((sum, latency) => sum + latency.count, 0);
     return [
       op,
@@ -207,7 +208,7 @@ function byOp(runs: readonly Measurement[]): string {
   const handOffs = runs.map(({ result }) => result.handOff).filter(({ count }) => count > 0);
   if (handOffs.length > 0) {
     const of = (value: (latency: (typeof handOffs)[number]) => number): string =>
-      ms(median(handOffs.map(value))!);
+      ms(median(handOffs.map(value)));
     const count = handOffs.reduce((sum, latency) => sum + latency.count, 0);
     rows.push([
       'from a release to the next grant',
@@ -223,7 +224,7 @@ function byOp(runs: readonly Measurement[]): string {
       .flatMap(({ result }) => Object.entries(result[of]))
       .map(([code, count]) => `${code} ${count}`)
       .join(', ');
-  const lag = median(runs.map(({ result }) => result.sendLag.p95Ms))!;
+  const lag = median(runs.map(({ result }) => result.sendLag.p95Ms));
   return [
     table(['op', 'count, all runs', 'P50 ms', 'P95 ms', 'P99 ms', 'max ms'], rows),
     pairs([
@@ -259,7 +260,7 @@ function resources({ profiles }: Outcome): string {
     if (measured.length === 0) return [profile.name];
     const most = (of: keyof Footprint): string =>
       mebibytes(Math.max(...measured.map(({ footprint }) => footprint[of] ?? 0)));
-    const middle = (of: (run: Measurement) => number): number => median(measured.map(of))!;
+    const middle = (of: (run: Measurement) => number): number => median(measured.map(of));
     const { length } = measured;
     const collections = measured.reduce((sum, { counters }) => sum + counters.collections, 0);
     const collectionMs = measured.reduce((sum, { counters }) => sum + counters.collectionMs, 0);

@@ -1,6 +1,5 @@
 /**
- * Interleaves the profiles: each runs once, then each runs again, so that a slow phase of the machine affects
- * all of them. A run that dies is recorded as failed, and the remaining runs continue.
+ * Measures the profiles. A run that dies is recorded as failed, and the remaining runs continue.
  *
  *   for each run ─► for each profile ─► (ceiling) ─► new Holdfast ─► load ─► stop
  */
@@ -10,6 +9,8 @@ import type { Profile } from './config.ts';
 import type { Plan } from './options.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';
 import type { Servers } from './servers.ts';
+import { interleave } from '../runner/interleave.ts';
+import { percent } from './words.ts';
 
 /** How long to wait for outstanding responses. */
 const DRAIN_SECONDS = 10;
@@ -37,13 +38,10 @@ export class Runner {
   }
 
   async run(): Promise<void> {
-    for (let run = 1; run <= this.plan.runs; run++) {
-      for (const profile of this.plan.profiles) {
-        if (profile.ceiling) await this.keep(profile, run, 'the ceiling', this.ceilings, this.ceiling);
-        await this.keep(profile, run, 'Holdfast', this.runs, this.load);
-        if (this.stopped.aborted) return;
-      }
-    }
+    await interleave(this.plan.profiles, this.plan.runs, async (profile, run) => {
+      if (profile.ceiling) await this.keep(profile, run + 1, 'the ceiling', this.ceilings, this.ceiling);
+      await this.keep(profile, run + 1, 'Holdfast', this.runs, this.load);
+    });
   }
 
   get found(): ProfileRuns[] {
@@ -67,7 +65,9 @@ export class Runner {
     try {
       const measured = await measure.call(this, profile, run);
       const { p50Ms, p95Ms, p99Ms } = measured.result.latency;
-      this.say(`  P50 ${p50Ms.toFixed(2)}  P95 ${p95Ms.toFixed(2)}  P99 ${p99Ms.toFixed(2)} ms`);
+      this.say(
+        `  P50 ${p50Ms.toFixed(2)}  P95 ${p95Ms.toFixed(2)}  P99 ${p99Ms.toFixed(2)} ms  steal ${percent(measured.steal!)}`,
+      );
       kept.get(profile)!.push(measured);
     } catch (error) {
       if (this.stopped.aborted) return;
@@ -82,12 +82,19 @@ export class Runner {
     const startedAt = new Date().toISOString();
     const { rate, seconds, warmupSeconds, opsPerFrame = 64 } = profile;
     const shards = [this.servers.endpoints];
-    const { result, cpu } = await runCeilingProgram(
+    const { result, cpu, steal } = await runCeilingProgram(
       { shards, rate, opsPerFrame, warmupSeconds, seconds },
       this.servers.pids(),
       this.deadline(profile),
     );
-    return { run, startedAt, result, cpu: Object.fromEntries(cpu), footprint: this.servers.footprint() };
+    return {
+      run,
+      startedAt,
+      result,
+      cpu: Object.fromEntries(cpu),
+      steal,
+      footprint: this.servers.footprint(),
+    };
   }
 
   private async load(profile: Profile, run: number): Promise<Measurement> {
@@ -110,12 +117,12 @@ export class Runner {
   private async measure(
     profile: Profile,
     targets: readonly Target[],
-  ): Promise<Pick<Measurement, 'result' | 'cpu' | 'footprint' | 'counters'>> {
+  ): Promise<Omit<Measurement, 'run' | 'startedAt'>> {
     const holdfasts = targets.map(({ server }) => server);
     const countersUntilNow = await this.servers.countersFromNow(targets, profile.redis);
     const { servers, redis, names } = profile;
     const files = servers > 1 && redis && names ? await this.servers.writeNames(holdfasts, names) : {};
-    const { result, cpu } = await runLoadDriver(
+    const { result, cpu, steal } = await runLoadDriver(
       {
         ...sizeOf(profile),
         ...files,
@@ -131,7 +138,7 @@ export class Runner {
     if (profile.audit === true) await Promise.all(targets.map((target) => this.checkAuditLog(target)));
     // The per-second histograms are only needed for merging, and they make up most of the file.
     const timeline = result.timeline.map((second) => ({ ...second, histogram: '' }));
-    return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), footprint, counters };
+    return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), steal, footprint, counters };
   }
 
   /**

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { memberPids, type Members } from '../etcd-members.ts';
 import { folderBytes } from '../children.ts';
 import { peakResidentBytes, residentBytes } from '../../loadtest/cpu.ts';
-import { scrapeSum, sumOf } from '../scrape.ts';
-import { plainTarget, startSecured, type Target } from '../security.ts';
+import { scrapeSum, sumOf, CACHED_READS } from '../scrape.ts';
+import type { Target } from '../security.ts';
 import type { EtcdCluster } from '../../src/cli/dev/servers/etcd.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import type { HoldfastServer } from '../../test/servers/holdfast.ts';
@@ -18,6 +18,7 @@ import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { startRedis } from '../../test/servers/redis.ts';
 import type { Profile } from './config.ts';
 import type { Counters, Footprint } from './records.ts';
+import { startTargets, totalsOf } from '../runner/system.ts';
 
 export class Servers {
   private readonly cluster: Cluster;
@@ -75,14 +76,9 @@ export class Servers {
 
   /** The report takes its counters and memory usage from the first process. */
   async startHoldfasts({ workers, servers, redis, secured, audit }: Profile): Promise<Target[]> {
-    const env: Record<string, string> = {};
-    if (workers !== undefined) env['HOLDFAST_WORKERS'] = String(workers);
-    if (redis) env['HOLDFAST_REDIS'] = await this.redisUrl();
-    const options = { nodeArgs: this.nodeArgs, env, args: audit === true ? ['--audit', 'audit'] : [] };
-    if (secured === true) return [await startSecured(this.cluster, options)];
-    if (servers === 1) return [plainTarget(await this.cluster.startHoldfast(options))];
-    const { places } = await this.cluster.startProcesses(servers, options);
-    return places.map(({ server }) => plainTarget(server));
+    const args = redis ? ['--redis', await this.redisUrl()] : [];
+    const { cluster, nodeArgs } = this;
+    return startTargets(cluster, { processes: servers, lanes: workers, secured, audit, args, nodeArgs });
   }
 
   /** One Redis serves all runs. */
@@ -128,17 +124,18 @@ export class Servers {
   async countersFromNow(holdfasts: readonly Target[], hasCache: boolean): Promise<() => Promise<Counters>> {
     const [holdfast] = holdfasts;
     const from = await this.counts(holdfast);
-    const readsBefore = await cachedReads(holdfasts);
+    const readsBefore = await totalsOf(holdfasts, CACHED_READS);
     const fromMs = performance.now();
     return async () => {
       const to = await this.counts(holdfast);
+      const [hits, misses] = (await totalsOf(holdfasts, CACHED_READS)).map((n, i) => n - readsBefore[i]);
       const grown = (name: keyof typeof to): number => to[name] - from[name];
       return {
         commitsPerSecond: grown('commits') / ((performance.now() - fromMs) / 1000),
         fsyncMs: (1000 * grown('fsyncSeconds')) / Math.max(1, grown('fsyncs')),
         collections: grown('collections'),
         collectionMs: 1000 * grown('collectionSeconds'),
-        ...(hasCache && { cacheHits: hitsSince(readsBefore, await cachedReads(holdfasts)) }),
+        ...(hasCache && { cacheHits: hits / Math.max(1, hits + misses) }),
       };
     };
   }
@@ -155,20 +152,4 @@ export class Servers {
       collectionSeconds: sumOf(own, `${collection}_sum`),
     };
   }
-}
-
-interface CachedReads {
-  readonly hits: number;
-  readonly misses: number;
-}
-
-async function cachedReads(holdfasts: readonly Target[]): Promise<CachedReads> {
-  const metrics = await Promise.all(holdfasts.map((holdfast) => holdfast.get('/metrics')));
-  const sum = (name: string): number => metrics.reduce((total, text) => total + sumOf(text, name), 0);
-  return { hits: sum('holdfast_cache_hits_total'), misses: sum('holdfast_cache_misses_total') };
-}
-
-function hitsSince(from: CachedReads, to: CachedReads): number {
-  const hits = to.hits - from.hits;
-  return hits / Math.max(1, hits + to.misses - from.misses);
 }

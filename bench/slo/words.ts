@@ -42,7 +42,7 @@ export function targetText({ target, bound }: Pick<Check, 'target' | 'bound'>): 
 }
 
 /** Describes each missed target with its measured value. */
-export function missedText({ checks, died, unsafe, saturation }: Verdict): string[] {
+export function missedText({ checks, died, unsafe, saturation, steal }: Verdict): string[] {
   return [
     ...(unsafe > 0
       ? [`NOT SAFE: ${unsafe} violations (two holders, or a fencing token that did not rise)`]
@@ -52,6 +52,7 @@ export function missedText({ checks, died, unsafe, saturation }: Verdict): strin
       .filter((check) => !check.met)
       .map((check) => `${targetText(check)} (${valueText(check.target, check.measured)})`),
     ...(saturation === undefined ? [] : [saturationText(saturation)]),
+    ...(steal === undefined ? [] : [`the host withheld ${percent(steal)} of the CPU time (steal)`]),
   ];
 }
 

@@ -3,6 +3,7 @@
  * clients queue for one lock, and records when each client got and released it.
  */
 import { aligned } from '../../loadtest/report/text.ts';
+import { quantile } from '../runner/statistics.ts';
 
 /** When one client held the lock, in ms of the monotonic clock. */
 export interface Turn {
@@ -47,9 +48,6 @@ export function judge(service: LockService, turns: readonly Turn[]): ServiceResu
     pauses.push(pause);
     if (byTime[i].position < byTime[i - 1].position) inOrder = false;
   }
-  pauses.sort((a, b) => a - b);
-  const at = (share: number): number =>
-    pauses[Math.min(pauses.length - 1, Math.floor(pauses.length * share))];
   const seconds = (byTime[byTime.length - 1].releasedAt - byTime[0].grantedAt) / 1_000;
   return {
     name: service.name,
@@ -59,8 +57,8 @@ export function judge(service: LockService, turns: readonly Turn[]): ServiceResu
     overlaps,
     seconds,
     handOffsPerSecond: pauses.length / seconds,
-    p50Ms: at(0.5),
-    p95Ms: at(0.95),
+    p50Ms: quantile(pauses, 0.5),
+    p95Ms: quantile(pauses, 0.95),
   };
 }
 

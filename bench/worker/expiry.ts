@@ -4,13 +4,13 @@
  * their memory, the longest pauses of the garbage collector, and the latency of
  * other locks before, during and after.
  */
-import { Command } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
-import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { pause, type HoldfastServer } from '../../test/servers/holdfast.ts';
 import { runLoadDriver } from '../children.ts';
 import { residentBytes } from '../../loadtest/cpu.ts';
 import { scrapeSum } from '../scrape.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 interface Options {
   readonly claims: number;
@@ -25,8 +25,6 @@ const PARTS = 4;
 const POLL_MS = 250;
 const START_MS = 5_000;
 const PAUSES_SHOWN = 8;
-
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 /**
  * The longest pauses of the garbage collector in any thread, from the output of `--trace-gc`.
@@ -57,22 +55,23 @@ async function expiring(server: HoldfastServer, claims: number, rest: number): P
   }
 }
 
-async function others(server: HoldfastServer, options: Options, when: string): Promise<void> {
+async function others(server: HoldfastServer, options: Options, when: string): Promise<object> {
   const { rate, seconds } = options;
   const { result } = await runLoadDriver({ ...OTHERS, url: server.wsUrl, rate, seconds }, new Map());
   const { p50Ms, p95Ms, p99Ms, maxMs } = result.latency;
-  print(
+  console.log(
     `${rate} ops/s on other locks ${when}: P50 ${p50Ms.toFixed(2)}, P95 ${p95Ms.toFixed(2)}, P99 ${p99Ms.toFixed(2)}, ` +
       `max ${maxMs.toFixed(0)} ms; achieved ${result.achieved.toFixed(0)}, errors ${JSON.stringify(result.errors)}`,
   );
+  return { p50Ms, p95Ms, p99Ms, maxMs, achieved: result.achieved };
 }
 
-async function run(options: Options, cluster: Cluster): Promise<void> {
+async function run(options: Options, cluster: Cluster): Promise<object> {
   const { claims, ttl } = options;
   await cluster.startShards(1);
   const server = await cluster.startHoldfast({ nodeArgs: ['--trace-gc'] });
   const empty = residentBytes(server.pid);
-  await others(server, options, 'before');
+  const before = await others(server, options, 'before');
   const startedAt = performance.now();
   for (let part = 0; part < PARTS; part++) {
     // Later parts get a shorter TTL, so that all parts expire at the same time.
@@ -80,28 +79,29 @@ async function run(options: Options, cluster: Cluster): Promise<void> {
     const names = Math.ceil(claims / PARTS);
     const hold = { url: server.wsUrl, workload: 'hold', rate: 64, seconds: 1, warmupSeconds: 0 } as const;
     const { result } = await runLoadDriver({ ...hold, names, ttlMs }, new Map());
-    if (Object.keys(result.errors).length > 0) print(`errors: ${JSON.stringify(result.errors)}`);
+    if (Object.keys(result.errors).length > 0) console.log(`errors: ${JSON.stringify(result.errors)}`);
   }
   const held = await scrapeSum(server.url, 'holdfast_held');
   const bytes = (residentBytes(server.pid) - empty) / held;
-  print(
+  console.log(
     `${held} claims held after ${((performance.now() - startedAt) / 1_000).toFixed(1)} s; ` +
       `resident memory grew by ${bytes.toFixed(0)} bytes per claim, name included`,
   );
   const gone = expiring(server, held, held / 1_000);
   while ((await scrapeSum(server.url, 'holdfast_held')) > held * 0.99) await pause(POLL_MS);
-  await others(server, options, 'while they expire');
-  print(`all of them were gone ${(await gone).toFixed(1)} s after the first`);
-  await others(server, options, 'afterwards');
-  print(`longest pauses of the garbage collector:\n  ${longestPauses(server.output).join('\n  ')}`);
+  const during = await others(server, options, 'while they expire');
+  console.log(`all of them were gone ${(await gone).toFixed(1)} s after the first`);
+  const after = await others(server, options, 'afterwards');
+  console.log(`longest pauses of the garbage collector:\n  ${longestPauses(server.output).join('\n  ')}`);
+  return { held, bytesPerClaim: bytes, expirySeconds: await gone, before, during, after };
 }
 
-const options = new Command('expiry')
-  .option('--claims <n>', 'claims', Number, 10_000_000)
-  .option('--ttl <s>', 'their TTL: longer than acquiring them all takes', Number, 120)
-  .option('--rate <ops/s>', 'load on other locks meanwhile', Number, 5_000)
-  .option('--seconds <s>', 'duration of each measurement', Number, 15)
-  .parse()
-  .opts<Options>();
-print(`${options.claims} claims, ${processors()}`);
-await runWithCluster('expiry', (cluster) => run(options, cluster));
+const command = scenarioCommand('expiry')
+  .option('--claims <n>', 'claims', number, 10_000_000)
+  .option('--ttl <s>', 'their TTL: longer than acquiring them all takes', number, 120)
+  .option('--rate <ops/s>', 'load on other locks meanwhile', number, 5_000)
+  .option('--seconds <s>', 'duration of each measurement', number, 15)
+  .parse();
+const options = command.opts<Options>();
+console.log(`${options.claims} claims, ${processors()}`);
+await runScenario(command, (cluster) => run(options, cluster));

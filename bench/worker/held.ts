@@ -3,14 +3,14 @@
  * Holdfast and of each etcd, and the time until another process has taken over
  * the locks after a `kill -9`. With --release it measures the released version.
  */
-import { Command } from 'commander';
 import { mebibytes } from '../../loadtest/report/text.ts';
-import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { pause, spawnHoldfast, type HoldfastServer } from '../../test/servers/holdfast.ts';
 import { provideRelease } from '../../test/servers/release.ts';
 import { folderBytes, runLoadDriver } from '../children.ts';
 import { residentBytes } from '../../loadtest/cpu.ts';
 import { scrapeSum } from '../scrape.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 interface Options {
   readonly locks: number;
@@ -23,15 +23,11 @@ const SLOTS = 4_096;
 const POLL_MS = 100;
 const TAKEOVER_MS_MAX = 180_000;
 
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
-async function run({ locks, shards, readSeconds, release }: Options, cluster: Cluster): Promise<void> {
+async function run({ locks, shards, readSeconds, release }: Options, cluster: Cluster): Promise<object> {
   await cluster.startShards(shards);
   const version = release ? { program: (await provideRelease()).path } : {};
   const first = await cluster.startHoldfast(version);
-  print(`empty: Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`);
+  console.log(`empty: Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`);
   const startedAt = performance.now();
   const settings = {
     url: first.wsUrl,
@@ -42,13 +38,14 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   } as const;
   const { result } = await runLoadDriver({ ...settings, names: locks }, new Map());
   const seconds = (performance.now() - startedAt) / 1000 - readSeconds;
-  print(`${locks} locks taken in about ${seconds.toFixed(1)} s, errors ${JSON.stringify(result.errors)}`);
-  const heldNow = await scrapeSum(first.url, 'holdfast_held');
-  print(
-    `held: ${heldNow} by holdfast_held; Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`,
+  console.log(
+    `${locks} locks taken in about ${seconds.toFixed(1)} s, errors ${JSON.stringify(result.errors)}`,
   );
+  const heldNow = await scrapeSum(first.url, 'holdfast_held');
+  const bytes = residentBytes(first.pid);
+  console.log(`held: ${heldNow} by holdfast_held; Holdfast ${mebibytes(bytes)}, etcd ${etcdMemory(cluster)}`);
   for (const [i] of cluster.shards.entries())
-    print(`etcd s${i} on disk: ${mebibytes(folderBytes(cluster.dataFolder(i)))}`);
+    console.log(`etcd s${i} on disk: ${mebibytes(folderBytes(cluster.dataFolder(i)))}`);
   const { folder, endpoints } = cluster;
   const standby = cluster.stopLater(await spawnHoldfast({ ...version, folder, etcd: endpoints }));
   await standby.listening();
@@ -58,17 +55,17 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   // A worker counts its claims when the takeover is over, and after its pause.
   await reaches(standby, 'holdfast_held', heldNow, killedAt);
   const kept = await scrapeSum(standby.url, 'holdfast_held');
-  print(`after kill -9 the standby served a requested lock after ${requestedMs} ms,`);
-  print(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
-  print(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
-  print(takeovers(standby));
+  console.log(`after kill -9 the standby served a requested lock after ${requestedMs} ms,`);
+  console.log(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
+  console.log(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
+  console.log(takeovers(standby));
   await standby.kill();
   const againAt = performance.now();
   const again = await cluster.startHoldfast(version);
-  print(
-    `killed again, and a new process started: all slots served after ${await owns(again, SLOTS, againAt)} ms`,
-  );
-  print(takeovers(again));
+  const restartMs = await owns(again, SLOTS, againAt);
+  console.log(`killed again, and a new process started: all slots served after ${restartMs} ms`);
+  console.log(takeovers(again));
+  return { held: heldNow, bytes, requestedMs, halfMs, allMs, kept, restartMs };
 }
 
 /** How long after `since` the server serves one requested lock, half of the slots, and all slots. */
@@ -117,11 +114,11 @@ function etcdMemory({ etcdPids }: Cluster): string {
   return etcdPids.map(([, pid]) => mebibytes(residentBytes(pid))).join(' + ');
 }
 
-const options = new Command('held')
-  .option('--locks <n>', 'held locks', Number, 1_000_000)
-  .option('--shards <n>', 'etcd shards', Number, 2)
+const command = scenarioCommand('held')
+  .option('--locks <n>', 'held locks', number, 1_000_000)
+  .option('--shards <n>', 'etcd shards', number, 2)
   .option('--release', 'measure the released version', false)
-  .option('--read-seconds <s>', 'reads of them before the kill', Number, 3)
-  .parse()
-  .opts<Options>();
-await runWithCluster('held', (cluster) => run(options, cluster));
+  .option('--read-seconds <s>', 'reads of them before the kill', number, 3)
+  .parse();
+const options = command.opts<Options>();
+await runScenario(command, (cluster) => run(options, cluster));

@@ -3,11 +3,11 @@
  * WebSockets and two etcd shards, and reports how evenly the shards are used. It
  * exits with 1 when an op failed or a shard got less than 40 % of the ops.
  */
-import { Command } from 'commander';
 import { failuresOf } from '../../loadtest/results/result.ts';
-import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { runLoadDriver } from '../children.ts';
 import { scrape } from '../scrape.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 const OPS_PER_FRAME = 50;
 const RATE = 50_000;
@@ -29,7 +29,7 @@ function shown(parts: ReadonlyMap<string, number>): string {
   return [...parts].map(([shard, share]) => `${shard} ${(share * 100).toFixed(1)} %`).join(', ');
 }
 
-async function run(cluster: Cluster, locks: number): Promise<boolean> {
+async function run(cluster: Cluster, locks: number): Promise<object> {
   await cluster.startShards(2);
   const server = await cluster.startHoldfast();
   const before = await scrape(server.url, 'holdfast_commit_ops_sum');
@@ -58,11 +58,10 @@ async function run(cluster: Cluster, locks: number): Promise<boolean> {
     `ops: ${shown(ops)}`,
   ];
   process.stdout.write(`${lines.join('\n')}\n`);
-  return taken === locks && failed === 0 && Math.min(...slots.values(), ...ops.values()) >= SHARE_MIN;
+  const smallestShare = Math.min(...slots.values(), ...ops.values());
+  process.exitCode = taken === locks && failed === 0 && smallestShare >= SHARE_MIN ? 0 : 1;
+  return { taken, failed, smallestShare };
 }
 
-const { locks } = new Command('100k')
-  .option('--locks <n>', 'different locks', Number, 100_000)
-  .parse()
-  .opts<{ locks: number }>();
-process.exitCode = (await runWithCluster('100k', (cluster) => run(cluster, locks))) ? 0 : 1;
+const command = scenarioCommand('100k').option('--locks <n>', 'different locks', number, 100_000).parse();
+await runScenario(command, (cluster) => run(cluster, command.opts<{ locks: number }>().locks));

@@ -4,10 +4,6 @@
  * random locks (acquires and releases, renewals, or reads) and hands them to the
  * worker as fast as it responds. Commits are not written but take a fixed time, so
  * that batches are as large as they are over etcd.
- *
- *   npm run bench:lane -- [pairs|renew|get] [seconds] [open ops] [commit ms] [--audit] [--events]
- *
- * With --events the client subscribes to the loss of its claims.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,7 +18,7 @@ import { openStore } from '../../src/storage/open.ts';
 import type { ShardStore } from '../../src/storage/store.ts';
 import { openCluster } from '../../src/storage/slots/bootstrap.ts';
 import { hashBytes, type HashKey, parseHashKey, slotOf } from '../../src/storage/slots/hash.ts';
-import { runWithCluster } from '../../test/servers/cluster.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 const NAMES = 131_072;
 const NAME_BYTES = 21;
@@ -197,11 +193,19 @@ class Bed {
   }
 }
 
-const [kind = 'pairs', seconds = '8', openOps = '4096', commitMs = '2'] = process.argv.slice(2);
-await runWithCluster('lane', async ({ folder }) => {
-  const bed = new Bed(Number(openOps));
-  await bed.start(folder, Number(commitMs));
-  const held = Number(openOps) / OPS_PER_BATCH + 1;
+const command = scenarioCommand('lane')
+  .argument('[kind]', 'pairs, renew or get', 'pairs')
+  .argument('[seconds]', 'measured time', number, 8)
+  .argument('[open-ops]', 'ops in flight', number, 4_096)
+  .argument('[commit-ms]', 'duration of a commit', number, 2)
+  .option('--audit', 'write the audit trail')
+  .option('--events', 'subscribe to the loss of claims')
+  .parse();
+const [kind, seconds, openOps, commitMs] = command.processedArgs as [string, number, number, number];
+await runScenario(command, async ({ folder }) => {
+  const bed = new Bed(openOps);
+  await bed.start(folder, commitMs);
+  const held = openOps / OPS_PER_BATCH + 1;
   const pairs = (i: number) => {
     const n = Math.floor(i / 2);
     if (i % 2 === 0) bed.send(Kind.acquire, n * OPS_PER_BATCH);
@@ -216,8 +220,9 @@ await runWithCluster('lane', async ({ folder }) => {
   }
   const next = kind === 'pairs' ? pairs : (i: number) => bed.send(one, i * OPS_PER_BATCH);
   await bed.run(kind === 'pairs' ? WARM_UP_S : 3, next);
-  const { rate, cpuUs } = await bed.run(Number(seconds), next);
+  const { rate, cpuUs } = await bed.run(seconds, next);
   console.log(`${kind}: ${Math.round(rate)} ops/s, ${cpuUs.toFixed(2)} µs of CPU time per op`);
   bed.worker.kill();
+  return { kind, rate, cpuUs };
 });
 process.exit(0);

@@ -1,11 +1,10 @@
 /**
  * Measures the lock machine alone (the general path), on one core and without I/O: nanoseconds per
  * op of each kind, and memory per claim.
- *
- *   npx tsc -p tsconfig.bench.json && node --expose-gc build/bench/worker/machine.js [claims]
- * [slots]
  */
 import { pathToFileURL } from 'node:url';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { Arenas, SLOTS_PER_ARENA } from '../../src/lock/table/arena.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../src/lock/journal/effects.ts';
 import { apply, expire, Outcome } from '../../src/lock/machine.ts';
@@ -13,6 +12,8 @@ import { Slot } from '../../src/lock/slot.ts';
 import { TimingWheel } from '../../src/lock/table/timing-wheel.ts';
 import type { MachineObserver } from '../../src/lock/machine-observer.ts';
 import { Kind, Op } from '../../src/platform/op.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { median } from '../runner/statistics.ts';
 
 const KEY_BYTES = 16;
 const TOKEN_BYTES = 16;
@@ -197,7 +198,7 @@ function perOp(count: number, run: (i: number) => void): number {
     for (let i = from; i < to; i++) run(i);
     times.push(((performance.now() - started) * 1e6) / (to - from));
   }
-  return times.sort((a, b) => a - b)[times.length >>> 1];
+  return median(times);
 }
 
 function memory({ slots }: Bed): { rss: number; buffers: number } {
@@ -209,7 +210,17 @@ function memory({ slots }: Bed): { rss: number; buffers: number } {
 }
 
 if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.argv[1]).href) {
-  const report = measureMachine(Number(process.argv[2] ?? 1_000_000), Number(process.argv[3] ?? 4_096));
-  for (const [name, value] of Object.entries(report))
-    console.log(`${name.padEnd(18)} ${Math.round(value * 100) / 100}`);
+  const command = scenarioCommand('machine')
+    .argument('[claims]', 'claims', number, 1_000_000)
+    .argument('[slots]', 'slots', number, 4_096)
+    .parse();
+  // `npm run bench` starts Node without --expose-gc.
+  setFlagsFromString('--expose-gc');
+  globalThis.gc ??= runInNewContext('gc') as NodeJS.GCFunction;
+  await runScenario(command, async () => {
+    const report = measureMachine(...(command.processedArgs as [number, number]));
+    for (const [name, value] of Object.entries(report))
+      console.log(`${name.padEnd(18)} ${Math.round(value * 100) / 100}`);
+    return report;
+  });
 }

@@ -20,7 +20,19 @@ export function mebibytes(bytes: number): string {
   return `${(bytes / 2 ** 20).toFixed(0)} MiB`;
 }
 
-/** A row of a Markdown table. */
-export function markdownRow(cells: readonly string[]): string {
-  return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
+/** "66,667", or a dash for NaN. */
+export function whole(value: number): string {
+  return Number.isNaN(value) ? '–' : Math.round(value).toLocaleString('en-US');
+}
+
+/** Two decimals below 10, one below 100, and none above. */
+export function digits(value: number): string {
+  return value < 100 ? value.toFixed(value < 10 ? 2 : 1) : whole(value);
+}
+
+/** The first row is the header. */
+export function markdownTable([head, ...rows]: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]): string =>
+    `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
+  return [head, head.map(() => '---'), ...rows].map(line).join('\n');
 }

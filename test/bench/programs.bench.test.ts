@@ -167,6 +167,23 @@ test.skipIf(etcdMissing || redisMissing)(
   },
 );
 
+test('the runner lists its scenarios, rejects others, and writes JSON', SIDE_BY_SIDE, async () => {
+  expect((await program('bench/run.js', ['--list'])).stdout).toMatch(/^faults +pauses when/m);
+  await expect(program('bench/run.js', ['fault'])).rejects.toThrow('fault is not a scenario');
+  await expect(program('bench/run.js', ['machine', 'many'])).rejects.toThrow('Allowed: a number');
+  await program('bench/run.js', ['machine', '2000', '8']);
+  const results = JSON.parse(await readFile(join(folder.path, 'reports/bench/machine.json'), 'utf8'));
+  expect(results).toMatchObject({ scenario: 'machine', args: ['2000', '8'], pairNs: expect.any(Number) });
+});
+
+test('the relay delays both directions between two commands', SIDE_BY_SIDE, async () => {
+  const ping = `const from = performance.now(); console.log();
+    process.stdin.once('data', () => { console.error(performance.now() - from); process.exit(); });`;
+  const settings = { roundTripMs: 400, commands: [[process.execPath, '-e', ping], ['cat']] };
+  const { stderr } = await program('bench/runner/relay.js', [JSON.stringify(settings)]);
+  expect(Number(stderr)).toBeGreaterThanOrEqual(400);
+});
+
 test('a worker alone, without sockets and journal', SIDE_BY_SIDE, async () => {
   const { stdout } = await program('bench/worker/loop.js', ['renew', '1']);
   expect(Number(/(\d+) ops\/s/.exec(stdout)?.[1])).toBeGreaterThan(0);

@@ -5,8 +5,8 @@ import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import { pause } from '../../../test/servers/holdfast.ts';
 import { residentBytes } from '../../../loadtest/cpu.ts';
 import type { IdlePoint, IdleSample, Settings } from '../point.ts';
-import type { RunningSystem } from './system.ts';
-import { Threads, type ThreadUse } from './threads.ts';
+import { memoryOf, type RunningSystem } from '../../runner/system.ts';
+import { coresOf, Threads } from './threads.ts';
 
 /** Time for the background work after startup to finish. */
 const SETTLE_MS = 5_000;
@@ -18,7 +18,7 @@ export async function measureIdle(
   point: IdlePoint,
   settings: Settings,
 ): Promise<Omit<IdleSample, 'dimension' | 'run'>> {
-  const [{ pid, wsUrl }] = running.processes;
+  const { pid, wsUrl } = running.targets[0].server;
   const before = residentBytes(pid);
   const client = point.sockets === 0 ? undefined : await openSockets(wsUrl, point.sockets);
   try {
@@ -31,7 +31,7 @@ export async function measureIdle(
     if (client !== undefined && client.exitCode !== null) throw new Error('idle sockets were closed');
     const used = threads.use();
     return {
-      ...{ point, before, threads: used, memory: running.memory() },
+      ...{ point, before, threads: used, memory: memoryOf(running) },
       cores: {
         front: coresOf(used.filter(({ name }) => name === 'main')),
         lanes: 0,
@@ -44,10 +44,6 @@ export async function measureIdle(
   } finally {
     client?.kill('SIGKILL');
   }
-}
-
-function coresOf(threads: readonly ThreadUse[]): number {
-  return threads.reduce((sum, { cores }) => sum + cores, 0);
 }
 
 function openSockets(url: string, count: number): Promise<ChildProcess> {

@@ -24,17 +24,18 @@ export function settingOf(point: LoadPoint, cores: number): Setting {
     ...{ processes: system.processes, lanes: system.lanes, shards: system.shards },
     forwarded: isLocal ? 0 : load.owner === 'others' ? 1 : others,
     ...{ isLocal, distanceMs: system.distanceMs, sharedCores: cores, extraCores: 0 },
-    sendTicks: TICKS_PER_SECOND * (isLocal ? 1 : system.processes),
+    sendTicks: TICKS_PER_SECOND * (load.owner === 'others' ? system.processes : 1),
     // The driver releases each lock as soon as it is granted.
     wait: 1,
   };
 }
 
-/** Selects the points that the model covers: on etcd, acquires and releases only, and not overloaded. */
+/** Selects the points that the model covers: default settings on etcd, only lock ops, and no overload. */
 export function modelPoints(samples: readonly Sample[], cores: number): ModelPoint[] {
   return samples
     .filter(isLoadSample)
     .filter(({ point }) => point.system.store === 'etcd' && point.system.etcd === undefined)
+    .filter(({ point }) => !point.system.secured && !point.system.audit)
     .filter(({ point }) => point.load.workload === 'acquire-release' && point.load.zipf === undefined)
     .filter(({ offered, achieved, failed }) => failed === 0 && achieved >= HELD * offered)
     .map((sample) => {

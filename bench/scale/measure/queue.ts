@@ -2,17 +2,17 @@
 import { CpuSampler } from '../../../loadtest/cpu.ts';
 import { judge, type ServiceResult } from '../../waiters/turns.ts';
 import { HoldfastService } from '../../waiters/holdfast.ts';
-import { coresByPart } from './load.ts';
-import { median } from '../../../loadtest/results/median.ts';
+import { coresByPart } from '../../runner/load.ts';
 import type { QueuePoint, QueueSample, Settings } from '../point.ts';
-import type { RunningSystem } from './system.ts';
+import { memoryOf, type RunningSystem } from '../../runner/system.ts';
+import { mediansOf } from '../../runner/statistics.ts';
 
 export async function measureQueue(
   running: RunningSystem,
   point: QueuePoint,
   settings: Settings,
 ): Promise<Omit<QueueSample, 'dimension' | 'run'>> {
-  const wsUrls = running.processes.map(({ wsUrl }) => wsUrl);
+  const wsUrls = running.targets.map(({ wsUrl }) => wsUrl);
   const service = new HoldfastService(wsUrls);
   // The clients are part of this process.
   const sampler = new CpuSampler(new Map([...running.pids, ['load', process.pid]]));
@@ -24,12 +24,9 @@ export async function measureQueue(
   while (performance.now() < until);
   const toWallMs = performance.timeOrigin + performance.now();
   sampler.stop();
-  const medianOf = (of: (round: ServiceResult) => number): number => median(rounds.map(of));
+  const { handOffsPerSecond, p50Ms, p95Ms } = mediansOf(rounds);
   return {
-    ...{ point, memory: running.memory() },
-    handOffsPerSecond: medianOf((round) => round.handOffsPerSecond),
-    p50Ms: medianOf((round) => round.p50Ms),
-    p95Ms: medianOf((round) => round.p95Ms),
+    ...{ point, memory: memoryOf(running), handOffsPerSecond, p50Ms, p95Ms },
     isInOrder: rounds.every((round) => round.inOrder),
     failed: rounds.reduce((sum, { served, overlaps }) => sum + point.waiters - served + overlaps, 0),
     cores: coresByPart(sampler.between(fromWallMs, toWallMs), point.system.lanes),

@@ -3,6 +3,7 @@
  * coarse.
  */
 import { readdirSync, readFileSync } from 'node:fs';
+import { sum } from '../../runner/statistics.ts';
 
 export interface ThreadUse {
   /** "main", or the kernel's name for the thread. */
@@ -38,6 +39,10 @@ export class Threads {
     });
     return used.sort((a, b) => b.cores - a.cores);
   }
+}
+
+export function coresOf(threads: readonly ThreadUse[]): number {
+  return sum(threads.map(({ cores }) => cores));
 }
 
 function readThreads(pid: number): Map<string, Reading> {

@@ -1,6 +1,6 @@
 /** Machines, disks and the monthly bill for a load, from the model of plan.ts and a list of prices. Pure. */
-import { AUDIT_EVENTS_PER_SECOND, COSTS, EVENT_BYTES, MEMORY } from './measured.ts';
-import { DEFAULT_LIMITS, planFor, type Plan } from './plan.ts';
+import { AUDIT_EVENTS_PER_SECOND, EVENT_BYTES, MEMORY, PRODUCTION_COSTS } from './measured.ts';
+import { DEFAULT_LIMITS, planFor, type Plan, reachableLimits } from './plan.ts';
 import type { MachinePrice, Prices } from './prices.ts';
 
 export interface Load {
@@ -60,7 +60,8 @@ const LOCKS_OF_SHARD_MAX = 10_000_000;
 export function billFor(load: Load, prices: Prices): Bill {
   const { regions } = load;
   const auditedOpsPerSecond = AUDIT_SHARE * AUDIT_EVENTS_PER_SECOND.kafka;
-  const plan = planFor(COSTS, load.opsPerSecond / regions, { ...DEFAULT_LIMITS, auditedOpsPerSecond });
+  const limits = { ...reachableLimits(PRODUCTION_COSTS), auditedOpsPerSecond };
+  const plan = planFor(PRODUCTION_COSTS, load.opsPerSecond / regions, limits);
   const lines = [...machines(load, plan, prices)];
   const count = lines.reduce((sum, line) => sum + line.count, 0);
   const eventsGib = (load.opsPerSecond * 3_600 * prices.kafkaHours * EVENT_BYTES * COPIES) / GIB;

@@ -56,6 +56,7 @@ function textOf({ load, plan, lines, monthly }: Bill, { currency, date }: Prices
     '',
     `Reference estimate: ${whole(PUBLISHED.monthly)} USD per month for 66,667 ops/s, ${whole(PUBLISHED.optimisedMonthly)} optimised, ${whole(PUBLISHED.tenMillionMonthly)} for 10,000,000.`,
     `Expected latency: P50 ${p50Ms.toFixed(1)} ms, P95 ${p95Ms.toFixed(1)} ms. The model extrapolates from measurements on one 2-core machine on ${MEASURED_AT} (docs/reference/performance.md).`,
+    'The estimate includes TLS, API keys, quotas, the audit trail and forwarding between processes.',
     `Audit trail: a cluster sustains at most about ${whole(AUDIT_EVENTS_PER_SECOND.kafka)} ops/s with --kafka, which this estimate assumes, or ${whole(AUDIT_EVENTS_PER_SECOND.log)} with --audit. More processes do not raise this, because one thread follows all shards. More clusters do.`,
     `Prices as of ${date}. Traffic between zones and regions, load balancers and backups are not included.`,
     '',

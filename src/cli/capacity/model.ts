@@ -118,6 +118,9 @@ export interface Coefficients {
   readonly answering: ResponseLatency;
 }
 
+/** The CPU time that a server setting adds to each op, in µs. */
+export type ExtraCosts = Omit<Cores, 'load'>;
+
 /** Cores used by each component, summed over all processes, workers and shards. */
 export interface Cores {
   readonly front: number;
@@ -148,6 +151,20 @@ const DAMPING = 0.2;
 /** Smaller steps don't change any printed figure. */
 const CLOSE_MS = 1e-7;
 const MICRO = 1e-6;
+
+export function withExtraCosts(costs: Coefficients, extra: ExtraCosts): Coefficients {
+  const raised = <P extends keyof ExtraCosts>(part: P): Coefficients[P] => ({
+    ...costs[part],
+    op: costs[part].op + extra[part],
+  });
+  return {
+    ...costs,
+    front: raised('front'),
+    lanes: raised('lanes'),
+    other: raised('other'),
+    etcd: raised('etcd'),
+  };
+}
 
 export function chainsOf({ processes, lanes: workers, shards }: Setting): number {
   return processes * workers * shards;

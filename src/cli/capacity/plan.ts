@@ -71,6 +71,17 @@ interface Shape {
   readonly lanes: number;
 }
 
+/** A plan may have this multiple of the smallest cell's P50 at this rate. */
+const P50_HEADROOM = 1.25;
+const MODERATE_OPS_PER_SECOND = 50_000;
+
+/** The default limits, with a higher P50 if the measured machine was too slow for the default one. */
+export function reachableLimits(costs: Coefficients): PlanLimits {
+  const smallest = { shards: 1, processes: DEFAULT_LIMITS.processesMin, lanes: 1 };
+  const { p50Ms } = predictFor(costs, MODERATE_OPS_PER_SECOND, smallest, DEFAULT_LIMITS);
+  return { ...DEFAULT_LIMITS, p50Ms: Math.max(DEFAULT_LIMITS.p50Ms, Math.ceil(P50_HEADROOM * p50Ms)) };
+}
+
 /** Returns the plan with the fewest cores. Throws if even the smallest load exceeds a limit. */
 export function planFor(costs: Coefficients, opsPerSecond: number, limits = DEFAULT_LIMITS): Plan {
   let best: Plan | undefined;

@@ -6,19 +6,12 @@ import {
   exitCodeOf,
   figureCells,
   figuresOf,
-  markdown,
   guaranteeCells,
   verdicts,
 } from '../../../bench/alternatives/table.ts';
 import { AGAINST_RELEASE, releaseVerdicts } from '../../../bench/alternatives/release.ts';
 import { measured, runs } from './figures.ts';
-import { median } from '../../../loadtest/results/median.ts';
-
-test('one outlier does not move the median', () => {
-  expect(median([5, 1, 900])).toBe(5);
-  expect(median([4, 1])).toBe(2.5);
-  expect(median([])).toBeNaN();
-});
+import { markdownTable } from '../../../loadtest/report/text.ts';
 
 test('a row has the medians, and how many times as fast Holdfast is', () => {
   const rows = figuresOf([runs('holdfast', [900, 1_000, 5_000]), runs('etcd-lock', [12, 8, 10])], REFERENCE);
@@ -81,11 +74,11 @@ test('columns are aligned, and Markdown cells are escaped', () => {
     ]),
   ).toBe('           a  b\nlong name  1  2');
   expect(
-    markdown([
+    markdownTable([
       ['', 'a|b'],
       ['x', '1'],
     ]),
-  ).toBe('|  | a\\|b |\n|---|---|\n| x | 1 |');
+  ).toBe('|  | a\\|b |\n| --- | --- |\n| x | 1 |');
 });
 
 test('every alternative has a unique key and lists its guarantees', () => {

@@ -1,28 +1,21 @@
 import { expect, test } from 'vitest';
-import { BASE_LOAD, BASE_SYSTEM } from '../../../bench/scale/dimensions/base.ts';
-import { DIMENSIONS } from '../../../bench/scale/dimensions/all.ts';
+import { BASE_LOAD, BASE_SYSTEM, DIMENSIONS } from '../../../bench/scale/dimensions.ts';
 import { medians } from '../../../bench/scale/medians.ts';
 import { modelPoints, settingOf } from '../../../bench/scale/measure/observe.ts';
 import type { LoadPoint, LoadSample } from '../../../bench/scale/point.ts';
 import { markdown, tableOf, text } from '../../../bench/scale/tables.ts';
-import { median } from '../../../loadtest/results/median.ts';
 
 const POINT: LoadPoint = { kind: 'load', x: 1, series: 'a', system: BASE_SYSTEM, load: BASE_LOAD };
 
 function sample(of: Partial<LoadSample> = {}): LoadSample {
   return {
     ...{ dimension: 'shards', run: 0, point: POINT, offered: 66_667, achieved: 66_000 },
-    ...{ p50Ms: 2, p95Ms: 6, p99Ms: 9, maxMs: 30, sendLagP50Ms: 0.4, commitsPerSecond: 500, commitMs: 1.5 },
+    ...{ p50Ms: 2, p95Ms: 6, p99Ms: 9, commitsPerSecond: 500, commitMs: 1.5 },
     ...{ distanceMs: 0, failed: 0, errors: {}, refused: 0, memory: { holdfast: 150e6, etcd: 90e6 } },
     cores: { front: 0.1, lanes: 0.4, other: 0.05, etcd: 0.5, load: 0.2, relay: 0 },
     ...of,
   };
 }
-
-test('the median of an even and an odd count', () => {
-  expect(median([5, 1, 3])).toBe(3);
-  expect(median([4, 1, 3, 2])).toBe(2.5);
-});
 
 test('runs of a point become one sample, field by field; failures add up', () => {
   const runs = [2, 9, 4].map((p50Ms, run) =>

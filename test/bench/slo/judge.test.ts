@@ -1,19 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { judge, median, middleRun } from '../../../bench/slo/judge.ts';
+import { judge, middleRun } from '../../../bench/slo/judge.ts';
 import { missedText, tableText, verdictText } from '../../../bench/slo/words.ts';
 import type { Failure } from '../../../bench/slo/records.ts';
 import { latencies, newCeiling, newFound, newProfile, newRun } from './found.ts';
 
 const DIED: Failure = { run: 2, startedAt: '2026-01-31T12:00:00.000Z', failure: 'Holdfast ended' };
-
-test.each([
-  [[], undefined],
-  [[3], 3],
-  [[9, 1, 5], 5],
-  [[1, 2, 3, 10], 2.5],
-])('the median of %j is %s', (values, expected) => {
-  expect(median(values)).toBe(expected);
-});
 
 test('the middle run is the one with the median P95, in any order', () => {
   const runs = [7, 3, 99, 5, 1].map((p95, i) => newRun({ latency: latencies(1, p95, 100) }, i + 1));
@@ -40,6 +31,16 @@ describe('a profile', () => {
     expect(slow).toMatchObject({ met: false, worked: true, errors: 400 });
     const broken = judge(newFound({ runs: [newRun({ unsent: 400, withoutResponse: 1 })] }));
     expect(broken).toMatchObject({ met: false, worked: false });
+  });
+
+  test('names notable steal time, but only if it missed a target', () => {
+    const textOf = (steal: number, p50Ms: number): string =>
+      missedText(
+        judge(newFound({ runs: [{ ...newRun({ latency: latencies(p50Ms, 5, 15) }), steal }] })),
+      ).join();
+    expect(textOf(0.3, 4)).toContain('withheld 30 %');
+    expect(textOf(0.01, 4)).not.toContain('withheld');
+    expect(textOf(0.3, 2)).toBe('');
   });
 
   const handOff = { handOff: latencies(4, 9, 9) };

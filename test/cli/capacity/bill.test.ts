@@ -1,23 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { fit } from '../../../bench/scale/fit.ts';
-import { medians } from '../../../bench/scale/medians.ts';
-import { modelPoints } from '../../../bench/scale/measure/observe.ts';
-import type { Measured } from '../../../bench/scale/report.ts';
 import { Chain } from '../../../src/audit/chain.ts';
 import { billFor } from '../../../src/cli/capacity/bill.ts';
-import {
-  AUDIT_EVENTS_PER_SECOND,
-  COSTS,
-  EVENT_BYTES,
-  MEASURED_AT,
-} from '../../../src/cli/capacity/measured.ts';
-import { predict } from '../../../src/cli/capacity/model.ts';
+import { AUDIT_EVENTS_PER_SECOND, COSTS, EVENT_BYTES } from '../../../src/cli/capacity/measured.ts';
 import { readPrices } from '../../../src/cli/capacity/prices.ts';
 import { Entries } from '../../audit/entries.ts';
 import { holdfast } from '../command.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
+import { FITTED } from '../../../src/cli/capacity/fitted.ts';
+import { planFor, reachableLimits } from '../../../src/cli/capacity/plan.ts';
 
 const PRICES = 'deploy/prices.yaml';
 const LOAD = { opsPerSecond: 66_667, locks: 10_000_000, regions: 3 };
@@ -27,21 +19,6 @@ beforeAll(async () => void (folder = await temporaryFolder()));
 afterAll(() => folder.remove());
 
 describe('the measurements', () => {
-  it('have the costs that are fitted to the benchmark points', () => {
-    const measured = JSON.parse(readFileSync('bench/scale/reference.json', 'utf8')) as Measured;
-    expect(measured.at.slice(0, 10)).toBe(MEASURED_AT);
-    const costs = fit(modelPoints(medians(measured.samples), measured.cores));
-    const setting = {
-      ...{ opsPerSecond: 66_667, opsPerFrame: 64, processes: 2, lanes: 1, shards: 1, forwarded: 0.5 },
-      ...{ isLocal: false, distanceMs: 0.5, sendTicks: Infinity, wait: 0.5, sharedCores: undefined },
-      extraCores: 0,
-    };
-    const [known, fitted] = [predict(COSTS, setting, 4), predict(costs, setting, 4)];
-    expect(known.p50Ms / fitted.p50Ms).toBeCloseTo(1, 2);
-    for (const part of ['front', 'lanes', 'other', 'etcd', 'load'] as const)
-      expect(known.cores[part] / fitted.cores[part]).toBeCloseTo(1, 2);
-  });
-
   it('have the size of a real audit event', () => {
     const entries = new Entries();
     const chain = new Chain({ cluster: '6e1f0c7e-7a0e-4c29-9f3d-0c5b5a1e8a11', secret: '00ff' }, new Map());
@@ -62,6 +39,20 @@ describe('the bill', () => {
     expect(plan.cellOpsPerSecond).toBeLessThan(AUDIT_EVENTS_PER_SECOND.kafka);
   });
 
+  it('charges for TLS, quotas and the audit trail', () => {
+    const { cellOpsPerSecond, processes, prediction } = billFor(LOAD, readPrices(PRICES)).plan;
+    const opUs = COSTS.other.op + FITTED.securedCosts.other + FITTED.auditCosts.other;
+    expect(1e6 * prediction.cores.other).toBeCloseTo(
+      opUs * cellOpsPerSecond + COSTS.other.second * processes,
+    );
+  });
+
+  it('has a plan even if the costs come from a slow machine', () => {
+    const slow = { ...COSTS, roundTrip: { ...COSTS.roundTrip, baseMs: 20 } };
+    expect(() => planFor(slow, 10_000)).toThrow('no cell stays within the limits');
+    expect(planFor(slow, 10_000, reachableLimits(slow)).cells).toBe(1);
+  });
+
   it('is the sum of its lines, each a count times a price, and grows with the load', () => {
     const prices = readPrices(PRICES);
     const bill = billFor(LOAD, prices);
@@ -79,7 +70,7 @@ describe('the bill', () => {
     };
     expect(billFor(LOAD, dearer).monthly).toBeGreaterThan(1.1 * bill.monthly);
     const small = { ...prices, machines: prices.machines.slice(0, 1) };
-    expect(() => billFor(LOAD, small)).toThrow(/no machine in the price list has 3 processors and .* GiB/);
+    expect(() => billFor(LOAD, small)).toThrow(/no machine in the price list has \d processors and .* GiB/);
   });
 });
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { COSTS } from '../../../src/cli/capacity/measured.ts';
 import { commitLatencyMs, depthOf, predict, type Setting } from '../../../src/cli/capacity/model.ts';
+import { COSTS } from './known-costs.ts';
 
 const SETTING: Setting = {
   ...{ opsPerSecond: 66_667, opsPerFrame: 64, processes: 1, lanes: 1, shards: 1, forwarded: 0 },

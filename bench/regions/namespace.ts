@@ -1,9 +1,9 @@
 /**
- * A network namespace for etcd, connected to the host by a veth pair, with a delay added by netem.
+ * A network namespace that is connected to the host by a veth pair.
  *
  *   absent ─ make ─► present ─ remove, or exit of this process ─► absent
  *
- * Needs root, `ip` and `tc` (package iproute2), and a kernel with netem.
+ * Needs root and `ip` (package iproute2).
  */
 import { execFileSync } from 'node:child_process';
 
@@ -50,13 +50,6 @@ export class Namespace {
     return ['ip', 'netns', 'exec', this.name];
   }
 
-  /** Delays all outgoing packets by `ms`, which adds that time to each round trip. */
-  delay(ms: number): void {
-    this.runInside(
-      `tc qdisc replace dev ${this.inside} root netem delay ${Math.round(ms * 1000)}us limit 100000`,
-    );
-  }
-
   /** Stop the programs inside first: they would keep the namespace alive but unreachable. */
   remove(): void {
     if (!made.delete(this)) return;
@@ -83,22 +76,6 @@ export class Namespace {
 
   private runInside(command: string): void {
     run([...this.command, command].join(' '));
-  }
-}
-
-/** Whether namespaces with netem can be used here. */
-export function hasNetem(): boolean {
-  if (process.getuid?.() !== 0) return false;
-  try {
-    const namespace = Namespace.make();
-    try {
-      namespace.delay(1);
-    } finally {
-      namespace.remove();
-    }
-    return true;
-  } catch {
-    return false;
   }
 }
 

@@ -1,0 +1,47 @@
+/** The process behind delay.ts. It is separate, so that its timers do not depend on what is measured. */
+import { spawn } from 'node:child_process';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
+
+/** The relay stands before a TCP port on loopback, or between the standard streams of two commands. */
+export type RelaySettings = { readonly roundTripMs: number } & (
+  { readonly port: number } | { readonly commands: readonly (readonly string[])[] }
+);
+
+/** Forwards chunks in order, and none before it is due. A missing chunk marks the end of the stream. */
+function delay(from: Readable, to: Writable, ms: number): void {
+  const waiting: { dueAt: number; chunk: Buffer | undefined }[] = [];
+  const flush = (): void => {
+    const now = performance.now();
+    while (waiting.length > 0 && waiting[0].dueAt <= now) {
+      const { chunk } = waiting.shift()!;
+      if (chunk === undefined) to.end();
+      else to.write(chunk);
+    }
+    if (waiting.length > 0) setTimeout(flush, waiting[0].dueAt - now);
+  };
+  const push = (chunk?: Buffer): void => {
+    if (waiting.push({ dueAt: performance.now() + ms, chunk }) === 1) setTimeout(flush, ms);
+  };
+  from.on('data', push).on('end', push);
+}
+
+const settings = JSON.parse(process.argv[2]) as RelaySettings;
+if ('port' in settings) {
+  const server = createServer({ noDelay: true }, (near) => {
+    const far = connect({ port: settings.port, host: '127.0.0.1', noDelay: true });
+    // Only responses are delayed, because timers cannot wait for half a millisecond.
+    near.pipe(far);
+    delay(far, near, settings.roundTripMs);
+    near.on('error', () => far.destroy());
+    far.on('error', () => near.destroy());
+  });
+  server.listen(0, '127.0.0.1', () => process.send!((server.address() as AddressInfo).port));
+} else {
+  const [one, other] = settings.commands.map(([command, ...args]) =>
+    spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] }),
+  );
+  delay(one.stdout, other.stdin, settings.roundTripMs / 2);
+  delay(other.stdout, one.stdin, settings.roundTripMs / 2);
+}
+process.on('disconnect', () => process.exit(0));

@@ -1,0 +1,62 @@
+/** If the docs or the constants differ from the stored results, run `npm run bench -- figures`. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { PAGES, withFigures } from '../../bench/figures/blocks.ts';
+import { PARTS, readResult, rounded } from '../../bench/figures/parts.ts';
+import { refit } from '../../bench/figures/refit.ts';
+import { settingOf } from '../../bench/scale/measure/observe.ts';
+import { type Circumstances, outcomeOf } from '../../bench/slo/outcome.ts';
+import { FITTED } from '../../src/cli/capacity/fitted.ts';
+import { predict, withExtraCosts } from '../../src/cli/capacity/model.ts';
+import { COSTS } from '../cli/capacity/known-costs.ts';
+import { newFound } from './slo/found.ts';
+
+const [model, trail] = [readResult('model'), readResult('trail')];
+const unpadded = (text: string): string => text.replaceAll(/([ -])\1+/g, '$1');
+
+test.each(PAGES)('%s shows the stored results', (path) => {
+  const page = readFileSync(path, 'utf8');
+  const edited = page.replace('<!-- /figures -->', 'a stale figure\n\n$&');
+  expect(edited).not.toBe(page);
+  expect(unpadded(page)).toBe(unpadded(withFigures(edited)));
+});
+
+test('holdfast capacity uses the fit of the stored results', () => {
+  expect(FITTED).toEqual(JSON.parse(JSON.stringify(refit(model, trail), rounded)));
+});
+
+test('a refit recovers the costs of quotas, the audit trail and forwarding', () => {
+  const secured = { front: 0.5, lanes: 0.25, other: 0, etcd: 0 };
+  const audit = { front: 0, lanes: 0.5, other: 3, etcd: 1 };
+  const samples = model.samples.map((sample) => {
+    const { system, load } = sample.point;
+    const costs =
+      system.secured || system.audit ? withExtraCosts(COSTS, system.audit ? audit : secured) : COSTS;
+    const { cores, ...predicted } = predict(costs, settingOf(sample.point, model.cores));
+    const sustained = { offered: load.rate, achieved: load.rate, failed: 0 };
+    return { ...sample, ...predicted, ...sustained, cores: { ...cores, relay: 0 } };
+  });
+  const found = refit({ ...model, samples }, trail);
+  expect(found.costs.front.forward).toBeCloseTo(COSTS.front.forward);
+  for (const part of ['front', 'lanes', 'other', 'etcd'] as const) {
+    expect(found.securedCosts[part]).toBeCloseTo(secured[part]);
+    expect(found.auditCosts[part]).toBeCloseTo(audit[part]);
+  }
+});
+
+test.each([
+  ['two processes', 'no point with forwarded ops'],
+  ['audit log', 'lacks the point "audit log"'],
+])('a refit without "%s" fails instead of assuming no cost', (series, message) => {
+  const samples = model.samples.filter(({ point }) => !point.series.startsWith(series));
+  expect(() => refit({ ...model, samples }, trail)).toThrow(message);
+});
+
+test.each([
+  [{ isQuick: true }, 'complete run'],
+  [{ members: 3 }, 'with --members 1'],
+  [{ profiles: [newFound({ runs: [{ run: 1, startedAt: '', failure: 'etcd ended' }] })] }, 'etcd ended'],
+])('unusable results of the gate are not stored: case %#', (change, message) => {
+  const outcome = outcomeOf({ members: 1, profiles: [newFound()], ...change } as unknown as Circumstances);
+  expect(() => PARTS.gate.keep(outcome)).toThrow(message);
+});
