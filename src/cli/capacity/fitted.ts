@@ -12,7 +12,7 @@ export const FITTED = {
   },
   securedCosts: { front: 1.301, lanes: 0, other: 1.397, etcd: 0 },
   auditCosts: { front: 0, lanes: 0, other: 0, etcd: 2.036 },
-  auditEventsPerSecond: { log: 340000, kafka: 100000 },
+  auditEventsPerSecond: { log: 220000, kafka: 120000 },
   memory: {
     locks: 20000,
     processBytes: 159383552,
