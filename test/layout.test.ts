@@ -237,6 +237,10 @@ describe('the tree', () => {
     expect(PAGES.flatMap((path) => deadLinks(path, textOf(path), [...FILES, 'LICENSE'], textOf))).toEqual([]);
   });
 
+  it('has no table row over 200 characters; prose belongs in lists', () => {
+    expect(PAGES.filter((path) => /^ *\|.{200}/m.test(textOf(path)))).toEqual([]);
+  });
+
   it('names only source files that exist, in pages and comments', () => {
     const texts = [...PAGES, ...OURS.map((source) => source.path)].map(
       (path) => [path, textOf(path)] as const,
