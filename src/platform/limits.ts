@@ -344,6 +344,11 @@ export const LIMITS = {
   /** The poll interval while there is no other process to exchange slots with. */
   termPollAloneMs: 1_000,
   recordPollMs: 10_000,
+  /**
+   * The interval for slot records while their watch delivers events. Under load all records have changed, and
+   * etcd loads all remaining ones for each page, which delays commits.
+   */
+  recordPollWatchedMs: 60_000,
   /** How often a process reads the live terms of a shard that only other regions serve. */
   followMs: 2_000,
   /**

@@ -3,7 +3,7 @@
  * and watches them in between. The copy may be out of date, which is safe: every
  * claim is a transaction that compares the revision seen here.
  *
- *   stale ──read──► fresh ──the watch broke, a claim failed, or recordPollMs passed──► stale
+ *   stale ──read──► fresh ──the watch broke, a claim failed, or a poll is due──► stale
  *
  * After the first complete read, each read fetches only the records written since, so it does not show
  * deletions. That is enough, because a slot's record is deleted only by a move to another shard, which
@@ -58,6 +58,8 @@ export class SlotView {
   /** The records are known as of this revision, or newer. */
   private known = 0;
   private readAt = -Infinity;
+  /** When the last read began, or the watch last delivered events. */
+  private heardAt = -Infinity;
   private closed = false;
 
   constructor(store: ShardStore, clock: Clock, listener: SlotViewListener) {
@@ -67,7 +69,9 @@ export class SlotView {
   }
 
   get isStale(): boolean {
-    return this.watch === undefined || this.clock.now() - this.readAt > LIMITS.recordPollMs;
+    if (this.watch === undefined) return true;
+    const now = this.clock.now();
+    return now - this.heardAt > LIMITS.recordPollMs || now - this.readAt > LIMITS.recordPollWatchedMs;
   }
 
   /** Makes the copy stale, because it may be wrong. */
@@ -93,6 +97,7 @@ export class SlotView {
       this.decodeAndSet(entry.key, entry.value, entry.modRevision, changed);
     });
     this.readAt = readAt;
+    this.heardAt = readAt;
     if (!this.closed) this.watch ??= this.open(this.known);
     this.report(changed);
   }
@@ -131,6 +136,7 @@ export class SlotView {
   }
 
   private onEvents(events: readonly WatchEvent[]): void {
+    this.heardAt = this.clock.now();
     const changed: number[] = [];
     for (const { key, value, modRevision } of events) {
       if (value !== undefined) this.decodeAndSet(key, value, modRevision, changed);
