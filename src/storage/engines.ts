@@ -12,7 +12,7 @@ import { openEmbeddedStore } from './embedded/store.ts';
 import { ETCD_ENGINE } from './etcd/engine.ts';
 import { readAccess } from './etcd/grpc/credentials.ts';
 import { openEtcdLeaseRenewer } from './etcd/lease-renewer.ts';
-import { checkShardLimits } from './etcd/maintenance/check-limits.ts';
+import { checkShardLimits } from './etcd/check-limits.ts';
 import { openEtcdStore } from './etcd/store.ts';
 import type { Engine, LeaseRenewer, ShardStore } from './store.ts';
 

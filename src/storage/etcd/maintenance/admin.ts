@@ -14,7 +14,7 @@ import { Host } from 'etcd3/lib/connection-pool.js';
 import { AlarmAction, AlarmType, ClusterClient, KVClient, MaintenanceClient } from 'etcd3/lib/rpc.js';
 import type { IAlarmMember, ICallable, IMember, ISnapshotResponse, IStatusResponse } from 'etcd3/lib/rpc.js';
 import { LIMITS } from '../../../platform/limits.ts';
-import type { EtcdMember } from './member.ts';
+import type { EtcdMember } from '../member.ts';
 
 /** The methods of a generated gRPC client. Those that return a stream ignore the callback. */
 type Methods = Record<

@@ -6,7 +6,7 @@ import { isDenied } from '../grpc/failure.ts';
 import { versionWarning } from '../version.ts';
 import { formatMib, outageOf } from '../../outage.ts';
 import { ShardError, type ShardReason } from '../../store.ts';
-import type { EtcdMember, MemberStatus } from './member.ts';
+import type { EtcdMember, MemberStatus } from '../member.ts';
 
 const READS = 5;
 /** The share of the commit timeout above which a round trip counts as slow: 50 ms within one region. */

@@ -12,8 +12,8 @@ import { Method } from '../grpc/methods.ts';
 import { encodeCompaction, encodeTxn } from '../grpc/rare-messages.ts';
 import type { AddressFailure } from '../../store.ts';
 import { EtcdAdmin, RootNeeded } from './admin.ts';
-import { type EtcdMember, membersOf } from './member.ts';
-import { checkLimits, NEVER } from './check-limits.ts';
+import { type EtcdMember, membersOf } from '../member.ts';
+import { checkLimits, NEVER } from '../check-limits.ts';
 import { checkMember, type CheckedMember, FIXES, GRANT } from './check-member.ts';
 
 const SEE_LOG = "look for the cause in etcd's log";

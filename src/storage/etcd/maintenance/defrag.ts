@@ -16,7 +16,7 @@ import type { DefragResult } from '../../maintenance/maintenance.ts';
 import { causeOf, formatMib } from '../../outage.ts';
 import type { AddressFailure } from '../../store.ts';
 import { EtcdAdmin, NEEDS_ROOT, RootNeeded } from './admin.ts';
-import { type EtcdMember, membersOf, type MemberStatus } from './member.ts';
+import { type EtcdMember, membersOf, type MemberStatus } from '../member.ts';
 
 const CATCH_UP_RETRY_MS = 200;
 

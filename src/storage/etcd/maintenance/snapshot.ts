@@ -7,7 +7,7 @@ import { readAccess } from '../grpc/credentials.ts';
 import { causeOf } from '../../outage.ts';
 import type { AddressFailure } from '../../store.ts';
 import { EtcdAdmin, RootNeeded } from './admin.ts';
-import { type EtcdMember, membersOf } from './member.ts';
+import { type EtcdMember, membersOf } from '../member.ts';
 import { readSnapshot } from './snapshot-file.ts';
 
 const CHECKSUM_BYTES = 32;

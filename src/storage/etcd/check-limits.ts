@@ -2,14 +2,14 @@
  * Checks that etcd accepts the server's largest transactions, for `holdfast serve` and `holdfast doctor`. etcd
  * does not report its limits, so each member gets such transactions, with a condition that is never true.
  */
-import type { ShardSettings } from '../../../platform/config/shards.ts';
-import type { Finding } from '../../../platform/finding.ts';
-import { LIMITS } from '../../../platform/limits.ts';
-import { ShardError } from '../../store.ts';
-import { readAccess } from '../grpc/credentials.ts';
-import { grpcPieces } from '../grpc/messages.ts';
-import { Method } from '../grpc/methods.ts';
-import { encodeTxn } from '../grpc/rare-messages.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { Finding } from '../../platform/finding.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { ShardError } from '../store.ts';
+import { readAccess } from './grpc/credentials.ts';
+import { grpcPieces } from './grpc/messages.ts';
+import { Method } from './grpc/methods.ts';
+import { encodeTxn } from './grpc/rare-messages.ts';
 import { type EtcdMember, membersOf } from './member.ts';
 
 /** No store reaches this revision. */

@@ -1,14 +1,14 @@
 /** One address of an etcd shard, reached over the same kind of connection and login as in the server. */
-import { LIMITS } from '../../../platform/limits.ts';
-import type { Address } from '../grpc/addresses.ts';
-import type { Access } from '../grpc/credentials.ts';
-import { decodeResponse } from '../grpc/failure.ts';
-import { Login } from '../grpc/login.ts';
-import { decodeMember, decodeStatus, encodeEmpty, type Member } from '../grpc/messages.ts';
-import { Method } from '../grpc/methods.ts';
-import { encodeProbe } from '../grpc/rare-messages.ts';
-import { Session } from '../session.ts';
-import type { AddressFailure, ShardStatus } from '../../store.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Address } from './grpc/addresses.ts';
+import type { Access } from './grpc/credentials.ts';
+import { decodeResponse } from './grpc/failure.ts';
+import { Login } from './grpc/login.ts';
+import { decodeMember, decodeStatus, encodeEmpty, type Member } from './grpc/messages.ts';
+import { Method } from './grpc/methods.ts';
+import { encodeProbe } from './grpc/rare-messages.ts';
+import { Session } from './session.ts';
+import type { AddressFailure, ShardStatus } from '../store.ts';
 
 export type MemberStatus = Member & ShardStatus;
 
