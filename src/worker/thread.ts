@@ -78,6 +78,9 @@ async function changeShards({ shards, removed, targets }: WorkerShards): Promise
   }
   worker?.setHomes(targets);
   for (const name of removed) {
+    // Otherwise the closed store would stay one of the two that record another shard's position.
+    const at = served.findIndex((store) => store.name === name);
+    if (at >= 0) served.splice(at, 1);
     await worker?.removeShard(name);
     await stores.findLast((store) => store.name === name)?.close();
   }

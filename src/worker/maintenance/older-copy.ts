@@ -17,22 +17,30 @@ import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { eachChangedAfter, type KeyValue, ShardError, type ShardStore } from '../../storage/store.ts';
 import { EMPTY, haltShard, WAITING_KEY } from '../../storage/slots/halt.ts';
-import { isOlder, shardId, type ShardPosition } from '../../storage/slots/positions.ts';
+import {
+  findLostWrite,
+  isOlder,
+  type LastWrites,
+  shardId,
+  type ShardPosition,
+} from '../../storage/slots/positions.ts';
 import {
   CLUSTER_KEY,
   decodeClusterRecord,
   decodeHalted,
   HALTED_KEY,
+  type Position,
   RESTORES_KEY,
   SLOT_PREFIX,
   type TermRecord,
 } from '../../storage/slots/records.ts';
-import { readMark } from '../../storage/slots/restore-mark.ts';
+import { compareMarks, readMark } from '../../storage/slots/restore-mark.ts';
 import type { Term } from '../ownership/term.ts';
 import type { ShardPositions } from './shard-positions.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
+import type { SeenTerms } from '../takeover/takeover.ts';
 
-type SeenSlots = Pick<SlotView, 'records' | 'moved' | 'forget'>;
+type SeenSlots = Pick<SlotView, 'records' | 'moved' | 'newest' | 'forget'>;
 
 /** No term may begin, because the shard is halted. */
 export class ShardHalted extends ShardError {
@@ -47,12 +55,16 @@ export class ShardHalted extends ShardError {
 }
 
 export class OlderCopyDetector {
+  /** Resolves when the last write of a position has ended. */
+  remembered: Promise<unknown> = Promise.resolve();
   private readonly store: ShardStore;
   private readonly view: SeenSlots;
   /** The highest revision that the store is known to have had. */
   private revision = 0;
   /** Seq of the last journal entry of each living term. */
   private seqs = new Map<string, number>();
+  /** The last entry of this worker's last term. The term's key may have expired in the copy. */
+  private ownEntry: Position | undefined;
   /**
    * The evidence of an older state. Undefined if none was found, or if the shard has already been halted
    * for it.
@@ -90,6 +102,7 @@ export class OlderCopyDetector {
   recordOwnTerm({ id, seq, keyRevision }: Pick<Term, 'id' | 'seq' | 'keyRevision'>): void {
     this.revision = Math.max(this.revision, keyRevision);
     this.seqs.set(id, seq);
+    this.ownEntry = { term: id, seq };
   }
 
   /** Checks the result of a read that was sent after the last call of `recordOwnTerm`. */
@@ -136,6 +149,7 @@ export class OlderCopyDetector {
     this.haltedSince = undefined;
     this.emptySince = undefined;
     if (this.revision > 0 && !this.isFound) await this.compareRecords();
+    for (const entry of [this.ownEntry, this.position?.entry]) await this.compareWrites({ entry });
     if (this.found === undefined) return;
     await haltShard(this.store, this.found);
     this.halt(this.found);
@@ -174,15 +188,43 @@ export class OlderCopyDetector {
   /**
    * Records the shard's position outside the shard, if there have been commits since it was last recorded.
    * Returns whether it did.
+   * @param isLeaving the process is about to stop, so there may be no later call
    */
-  async remember(revision: number, inShards: boolean): Promise<boolean> {
+  async remember(terms: SeenTerms, inShards: boolean, isLeaving: boolean): Promise<boolean> {
     const { position, clock } = this;
+    const revision = Math.max(...terms.committed.values(), this.view.newest?.modRevision ?? 0);
     if (position === undefined || revision <= position.revision || this.isFound) return false;
-    if (clock.now() - this.rememberedAt < LIMITS.positionEveryMs) return false;
+    if (!isLeaving && clock.now() - this.rememberedAt < LIMITS.positionEveryMs) return false;
     this.rememberedAt = clock.now();
-    this.position = { ...position, revision };
-    await this.positions?.write(this.store.name, this.position, inShards);
+    const entry = this.lastEntry(terms) ?? position.entry;
+    const next = { ...position, revision, entry, record: this.view.newest };
+    this.position = next;
+    const write = (): Promise<void> => this.positions!.write(this.store.name, next, inShards);
+    const written = isLeaving ? this.remembered.then(write) : write();
+    this.remembered = written.catch(() => undefined);
+    await written;
     return true;
+  }
+
+  /**
+   * Accepting another shard's copy marks this shard too, which outdates all positions with the old mark.
+   * @throws ShardError
+   */
+  async refreshMark(termKey: string): Promise<void> {
+    const { position } = this;
+    const { mark } = await readMark(this.store);
+    if (position === undefined || compareMarks(mark, position) <= 0) return;
+    // If the term is gone, this shard may be the restored one, and what is known about it no longer holds.
+    if ((await this.store.confirm(termKey)) !== 0 && this.position === position)
+      this.position = { ...position, floor: undefined, ...mark, revision: 0 };
+  }
+
+  /** Only owners count: a copy has either an owner's journal, or slot records from before its claim. */
+  private lastEntry({ living, committed }: SeenTerms): Position | undefined {
+    for (const [term] of [...committed].sort(([, a], [, b]) => b - a))
+      for (const { record } of this.view.records.values())
+        if (record.owner === term) return { term, seq: living.get(term)!.seq };
+    return undefined;
   }
 
   /**
@@ -197,7 +239,15 @@ export class OlderCopyDetector {
     const newer = remembered.find((before) => isOlder(now, before));
     if (newer !== undefined)
       this.report(`the store is at revision ${revision}, but was at ${newer.revision} before`);
-    this.position = { ...now, revision: 0 };
+    const sinceRestore = remembered.filter((before) => compareMarks(now, before) === 0);
+    await Promise.all(sinceRestore.map((before) => this.compareWrites(before)));
+    const newest = sinceRestore.sort((a, b) => a.revision - b.revision).at(-1);
+    this.position = { ...now, revision: 0, entry: newest?.entry };
+  }
+
+  private async compareWrites(writes: LastWrites): Promise<void> {
+    const lost = await findLostWrite(this.store, writes);
+    if (lost !== undefined) this.report(lost);
   }
 
   private compareRevision(revision: number): void {
@@ -230,6 +280,7 @@ export class OlderCopyDetector {
   private forget(): void {
     this.revision = 0;
     this.seqs.clear();
+    this.ownEntry = undefined;
     this.found = undefined;
     this.position = undefined;
     this.view.forget();

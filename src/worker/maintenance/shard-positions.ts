@@ -2,8 +2,8 @@
  * Records the position of each shard outside that shard: in two other shards, and in files of this
  * process. This reveals a restore even if it happened while all processes were stopped.
  *
- * A recorded position is up to LIMITS.positionEveryMs old. A restored copy that is at least that recent
- * goes undetected.
+ * After a crash, a recorded position is about LIMITS.positionEveryMs old. A restored copy that is at least
+ * that recent goes undetected.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';

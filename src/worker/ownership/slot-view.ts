@@ -51,6 +51,8 @@ export class SlotView {
   readonly records = new Map<number, SeenRecord>();
   /** Slots that have moved to other shards. */
   readonly moved = new Map<number, SeenMove>();
+  /** The slot whose slot record or move record was written last. */
+  newest?: { readonly slot: number; readonly modRevision: number } | undefined;
   private readonly store: ShardStore;
   private readonly clock: Clock;
   private readonly listener: SlotViewListener;
@@ -85,6 +87,7 @@ export class SlotView {
     this.watch = undefined;
     this.records.clear();
     this.moved.clear();
+    this.newest = undefined;
     this.known = 0;
   }
 
@@ -160,6 +163,7 @@ export class SlotView {
     const movedAt = this.moved.get(slot)?.modRevision ?? 0;
     if ((before !== undefined && before.modRevision >= modRevision) || movedAt >= modRevision) return;
     this.records.set(slot, { record, modRevision });
+    if (modRevision > (this.newest?.modRevision ?? 0)) this.newest = { slot, modRevision };
     this.moved.delete(slot);
     const { owner, next, epoch } = before?.record ?? {};
     // A different epoch means that the slot was in another shard in between.
@@ -171,6 +175,7 @@ export class SlotView {
     const movedAt = this.moved.get(slot)?.modRevision ?? 0;
     if (recordAt > modRevision || movedAt >= modRevision) return;
     this.moved.set(slot, { record, modRevision });
+    if (modRevision > (this.newest?.modRevision ?? 0)) this.newest = { slot, modRevision };
     if (this.records.delete(slot)) changed.push(slot);
   }
 

@@ -32,7 +32,7 @@ import { Queries } from './queries.ts';
 import { SlotClaimer } from '../takeover/slot-claimer.ts';
 import { SlotPlanner } from './slot-planner.ts';
 import { SlotView } from './slot-view.ts';
-import { readTerms } from '../takeover/takeover.ts';
+import { readTerms, type SeenTerms } from '../takeover/takeover.ts';
 import { Term } from './term.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
@@ -186,6 +186,7 @@ export class TermLoop {
     if (term === undefined) return;
     this.shard.loseTerm();
     await this.deleteTerm(term);
+    await this.olderCopy.remembered;
   }
 
   /** Called when a commit of this worker has written the records of these slots. */
@@ -307,7 +308,8 @@ export class TermLoop {
   private async refreshTerms(term: Term): Promise<void> {
     const now = this.clock.now();
     this.olderCopy.recordOwnTerm(term);
-    const { living, revision, committed } = await readTerms(this.store);
+    const seen = await readTerms(this.store);
+    const { living, revision } = seen;
     this.living = living;
     this.isOldest = oldestOf(living) === term.id;
     this.olderCopy.check(revision, living);
@@ -324,8 +326,8 @@ export class TermLoop {
     if (!this.store.engine.isShared && (await this.endAbandoned(living, term))) return this.wake();
     if (this.shard.currentTerm !== term || this.stopped) return;
     this.shard.publisher?.publishTerms(living);
-    if (this.shard.publisher !== undefined) void this.recordPosition(committed);
     if (this.view.isStale) await this.view.read();
+    if (this.shard.publisher !== undefined) void this.recordPosition(seen, term);
     this.applyState();
     this.plan(term, now);
     this.claimer.prepare(term, living);
@@ -333,10 +335,14 @@ export class TermLoop {
   }
 
   /** Not a scheduled task, because a write that hangs must not delay the next one. */
-  private async recordPosition(revision: number): Promise<void> {
-    const { isOldest } = this;
+  private async recordPosition(seen: SeenTerms, term: Term): Promise<void> {
+    // The oldest term may belong to a worker that records no positions, so its process counts.
+    const isOldest = seen.living.get(oldestOf(seen.living)!)!.process === this.host.process.id;
+    const isLeaving = this.state === 'leaving';
     try {
-      if (await this.olderCopy.remember(revision, isOldest)) this.position.succeeded();
+      if (!(await this.olderCopy.remember(seen, isOldest || isLeaving, isLeaving))) return;
+      await this.olderCopy.refreshMark(term.key);
+      this.position.succeeded();
     } catch (error) {
       // The other processes write only to their data folders, which are optional.
       if (isOldest) this.position.failed(error);

@@ -51,15 +51,21 @@ interface Claimable extends SeenRecord {
 /** Half of txnOpsMax: each slot needs one compare, and its dead owner may need another. */
 const SLOTS_PER_TXN = LIMITS.txnOpsMax / 2 - 1;
 
-/** Reads the living terms, the store's revision, and the revision of the last commit of any living term. */
-export async function readTerms(
-  store: ShardStore,
-): Promise<{ living: Map<string, TermRecord>; revision: number; committed: number }> {
+export interface SeenTerms {
+  readonly living: Map<string, TermRecord>;
+  /** The store's revision. */
+  readonly revision: number;
+  /** By term: the revision of its last commit. */
+  readonly committed: Map<string, number>;
+}
+
+export async function readTerms(store: ShardStore): Promise<SeenTerms> {
   const living = new Map<string, TermRecord>();
-  let committed = 0;
+  const committed = new Map<string, number>();
   const revision = await eachChangedAfter(store, TERM_PREFIX, 0, ({ key, value, modRevision }) => {
-    committed = Math.max(committed, modRevision);
-    living.set(key.slice(TERM_PREFIX.length), decodeTermRecord(value));
+    const id = key.slice(TERM_PREFIX.length);
+    committed.set(id, modRevision);
+    living.set(id, decodeTermRecord(value));
   });
   return { living, revision, committed };
 }

@@ -10,6 +10,7 @@ import { PositionFiles as RealFiles } from '../../../src/storage/position-files.
 import type { ShardStore } from '../../../src/storage/store.ts';
 import { isOlder, type ShardPosition } from '../../../src/storage/slots/positions.ts';
 import { HALTED_KEY } from '../../../src/storage/slots/records.ts';
+import { replaceMark } from '../../../src/storage/slots/restore-mark.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
@@ -76,6 +77,85 @@ it('is halted if the data folder remembers it', async () => {
   const later = await restart(rig, () => undefined);
   expect([isHalted(rig), later.served.size]).toEqual([true, 0]);
   expect(later.said('log').some(({ message }) => message.includes('holdfast shards restored s0'))).toBe(true);
+  end(rig);
+});
+
+interface Scene {
+  readonly rig: WorkerRig;
+  readonly a: RigWorker;
+  /** Makes the copy. */
+  readonly copy: () => void;
+}
+
+async function crashAfterLocks(rig: WorkerRig, worker: RigWorker): Promise<void> {
+  await takeSome(worker);
+  await rig.run(SERVED_MS);
+  for (const one of rig.workers) one.kill();
+}
+
+const STORIES: Record<string, (scene: Scene) => Promise<void>> = {
+  'lacks a few commits': async ({ rig, a, copy }) => {
+    copy();
+    await crashAfterLocks(rig, a);
+  },
+  'lacks a whole term': async ({ rig, a, copy }) => {
+    copy();
+    a.killWithLease();
+    const next = rig.start('next');
+    await rig.run(SERVED_MS);
+    await crashAfterLocks(rig, next);
+  },
+  'lacks the last moment before a shutdown': async ({ rig, a, copy }) => {
+    await a.ask(acquire(0, 'first-01234567890123456789', { name: 'first' }));
+    await rig.run(LIMITS.termPollAloneMs);
+    copy();
+    await takeSome(a);
+    void a.worker.leave().then(() => a.worker.stop());
+    await rig.run(SOON_MS);
+  },
+  'was made after another shard was restored': async ({ rig, a, copy }) => {
+    void replaceMark(a.connection, 0, { restores: 1, floor: 1e15 });
+    await rig.run(SOON_MS);
+    copy();
+    await crashAfterLocks(rig, a);
+  },
+};
+
+it.each(Object.keys(STORIES))('halts a copy with a higher revision that %s', async (story) => {
+  for (const isRestored of [false, true]) {
+    const rig = await WorkerRig.begin();
+    const files = new Files();
+    rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
+    const a = rig.start('a');
+    await rig.run(SERVED_MS);
+    let restore!: () => void;
+    await STORIES[story]({ rig, a, copy: () => void (restore = rig.store.snapshot()) });
+    if (isRestored) restore();
+    rig.store.revision += 1_000;
+    const later = rig.start('b');
+    await rig.run(SERVED_MS);
+    expect([isHalted(rig), later.served.size === 0]).toEqual([isRestored, isRestored]);
+    end(rig);
+  }
+});
+
+it.each(['restarted', 'paused'])('halts a copy whose lease expired while its worker was %s', async (how) => {
+  const rig = await WorkerRig.begin();
+  const files = new Files();
+  if (how === 'restarted')
+    rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
+  const a = rig.start('a');
+  await rig.run(SERVED_MS);
+  const restore = rig.store.snapshot();
+  await a.ask(acquire(0, 'only-01234567890123456789', { name: 'only' }));
+  await rig.run(LIMITS.positionEveryMs + LIMITS.termPollAloneMs);
+  rig.scheduler.pause(a.domain);
+  restore();
+  a.endLeases();
+  if (how === 'restarted') rig.start('b');
+  else rig.scheduler.resume(a.domain);
+  await rig.run(SERVED_MS);
+  expect(isHalted(rig)).toBe(true);
   end(rig);
 });
 
