@@ -401,6 +401,8 @@ export function readResponse(source: ByteSource, at: number, response: OpRespons
     response.tokenLength = view.getUint8(next);
     next = need(response.tokenAt, response.tokenLength, end);
   }
+  // Sessions are rendered with an optional owner, so none may remain from an earlier response.
+  response.ownerLength = 0;
   if (sections & Section.labels) next = readLabels(source, next, end, response);
   if (sections & Section.holder) next = readHolder(source, next, end, response);
   if (sections & Section.queue) {

@@ -94,8 +94,6 @@ export function renderOutcome(source: ByteSource, response: OpResponse, request:
     case Kind.sessionOpen:
     case Kind.sessionRenew:
     case Kind.sessionGet:
-      // Without labels, the reused object still has the owner of an earlier response.
-      if ((response.sections & Section.labels) === 0) response.ownerLength = 0;
       return renderSession(response, request);
     default:
       return '';

@@ -56,7 +56,8 @@ function rendered(
   response.metadataLength = response.metadataBytes.length;
   const out = new ResponseBytes();
   writeResponse(out, response);
-  const read = new OpResponse();
+  // The server reuses the object that it reads into.
+  const read = Object.assign(new OpResponse(), { ownerBytes: Buffer.from('stale'), ownerLength: 5 });
   readResponse(out, 0, read);
   return JSON.parse(`{${renderOutcome(out, read, { ...request, kind })}}`);
 }
