@@ -8,7 +8,8 @@ import { compare } from '../runner/interleave.ts';
 import { runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 const PRINCIPALS = 1_000;
-const ROUNDS = 20_000;
+/** Requests per principal and run: a multiple of each frame size. */
+const REQUESTS = 16_384;
 const RUNS = 5;
 
 const grants = { namespace: 'default', prefixes: undefined, rights: ['lock'] } as const;
@@ -21,13 +22,13 @@ const identities = Array.from({ length: PRINCIPALS }, (_, i) => {
 function nsPerRequest(frame: number): number {
   const from = process.hrtime.bigint();
   let admitted = 0;
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let round = 0; round < REQUESTS / frame; round++) {
     for (const identity of identities) {
       for (let i = 0; i < frame; i++) if (identity.admit(round)) admitted++;
     }
   }
   if (admitted === 0) throw new Error('nobody was admitted');
-  return Number(process.hrtime.bigint() - from) / (ROUNDS * PRINCIPALS * frame);
+  return Number(process.hrtime.bigint() - from) / (REQUESTS * PRINCIPALS);
 }
 
 await runScenario(scenarioCommand('rates').parse(), async () => ({

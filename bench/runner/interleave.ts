@@ -1,4 +1,5 @@
 /** Measures variants in turns, so that a slow phase of the machine affects all of them. */
+import { setImmediate } from 'node:timers/promises';
 import { aligned, digits } from '../../loadtest/report/text.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { mediansOf } from './statistics.ts';
@@ -28,6 +29,8 @@ export async function interleave<V, R>(
   const turn = [...variants.keys()];
   for (let run = 0; run < runs; run++) {
     for (const i of turn) results[i].push(await measure(variants[i], run));
+    // Without a turn of the event loop, a synchronous scenario would ignore Ctrl-C.
+    await setImmediate();
     if (order === 'mirrored') turn.reverse();
   }
   return results;

@@ -23,6 +23,12 @@ test('quantiles rise from the minimum to the maximum', () => {
   fc.assert(rises, { seed: 1 });
 });
 
+test('the event loop runs between turns, so that signals are handled', async () => {
+  let hasRun = false;
+  setImmediate(() => (hasRun = true));
+  expect(await interleave(['a'], 2, () => hasRun)).toEqual([[false, true]]);
+});
+
 test('a ratio pairs the runs of one turn', () => expect(medianRatio([2, 20, 3], [1, 10, 9], Number)).toBe(2));
 
 test.each([
