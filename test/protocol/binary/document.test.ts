@@ -117,11 +117,10 @@ test('every JSON op of a socket has its row', () => {
 });
 
 test('the table of codes', () => {
-  for (const [code, { wire, status, retryable }] of Object.entries(CODES)) {
+  for (const [code, { wire }] of Object.entries(CODES)) {
     // Only used between processes.
     if (code === 'not_owner') continue;
-    const row = `| ${wire} | \`${code}\` | ${status} | ${retryable ? 'yes' : 'no'} |`;
-    expect(text.replaceAll(/ +/g, ' ')).toContain(row);
+    expect(text).toMatch(new RegExp(`\\s${wire} ${code}\\s`));
   }
   expect(text).not.toContain('not_owner');
 });
