@@ -1,56 +1,18 @@
 /** Several fronts that forward requests to each other over real links. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { call, expectProblem, TOKEN, withToken } from './rig/calls.ts';
 import { give, introduce, raw, type Rig, type RigOptions, SLOTS, slotsOf, startRig } from './rig/rig.ts';
-import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
+import { binaryResponses, frameOf, jsonResponses } from './rig/sockets.ts';
 import { until } from '../patience.ts';
 import { setLimits } from '../worker/rig.ts';
+import { linksOf, mayLog, open, rigs, start, stopProcesses } from './rig/processes.ts';
 
-const rigs: Rig[] = [];
-const clients: Client[] = [];
-/** Log messages that are allowed at the end. */
-let mayLog: RegExp | undefined;
-
-beforeEach(() => {
-  mayLog = undefined;
-});
-
-afterEach(async () => {
-  for (const { ws } of clients.splice(0)) ws.terminate();
-  const stopped = rigs.splice(0);
-  for (const rig of stopped) expect(rig.logged.filter((line) => mayLog?.test(line) !== true)).toEqual([]);
-  for (const rig of stopped) rig.stop();
-  await sleep(20);
-});
-
-/** Starts `count` processes; the last one owns all slots. */
-async function start(count: number, options: RigOptions = {}, ofLast: RigOptions = {}): Promise<Rig[]> {
-  for (let process = 1; process <= count; process++) {
-    rigs.push(
-      await startRig({ owned: process === count, process, ...options, ...(process === count && ofLast) }),
-    );
-  }
-  introduce(...rigs);
-  for (const i of [0, 1]) give(rigs, i, rigs[count - 1]);
-  await until(() => rigs.every((rig) => linksOf(rig).every((link) => link === 'up')));
-  return rigs;
-}
+afterEach(stopProcesses);
 
 const tokenOf = (claim: number): Buffer => Buffer.alloc(16, claim + 1);
-
-function linksOf({ front }: Rig): string[] {
-  const { processes } = JSON.parse(front.cluster.report()) as { processes: { link?: string }[] };
-  return processes.flatMap(({ link }) => link ?? []);
-}
-
-async function open(rig: Rig, protocol: string): Promise<Client> {
-  const client = await Client.open(rig.url, protocol);
-  clients.push(client);
-  return client;
-}
 
 test('any process responds to any request as the owner would', async () => {
   const [front, owner] = await start(2);
@@ -214,7 +176,7 @@ describe('a list over several processes', () => {
 
   test('fails when a process that owns slots is unreachable', async () => {
     const [front, first] = await startThree();
-    mayLog = /not connected to a peer/;
+    mayLog(/not connected to a peer/);
     first.stop();
     await until(() => linksOf(front).some((link) => link !== 'up'));
     expectProblem(await call(front, 'GET', '/v1/locks'), 'shard_unavailable');
@@ -224,7 +186,7 @@ describe('a list over several processes', () => {
 describe('peers', () => {
   test('a process reports when most others cannot reach it, and when they can again', async () => {
     setLimits({ isolatedAfterMs: 2_000 });
-    mayLog = /reach|not connected to a peer/;
+    mayLog(/reach|not connected to a peer/);
     const [one, two] = await start(2);
     // Processes that are unknown here.
     const gone = { ...one, id: 'p8', port: 1 };
@@ -242,7 +204,7 @@ describe('peers', () => {
       await startRig({ process: 2, owned: false }),
     ];
     rigs.push(one, two);
-    mayLog = /not connected to a peer|rejected a link/;
+    mayLog(/not connected to a peer|rejected a link/);
     introduce(one, two);
     await sleep(300);
     expect([linksOf(one), linksOf(two)].flat()).not.toContain('up');

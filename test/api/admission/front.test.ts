@@ -38,10 +38,8 @@ afterEach(() => {
 const bearer = ({ key }: { key: string }) => ({ authorization: `Bearer ${key}` });
 const acquire = (headers: Record<string, string>) => call(rig, 'POST', fresh(), {}, headers);
 
-async function connect(protocol: string, key: { key: string }): Promise<Client> {
-  const client = new Client(`${rig.url}/v1/ws`, [protocol], bearer(key));
-  await new Promise((resolve, reject) => client.ws.once('open', resolve).once('error', reject));
-  return client;
+function connect(protocol: string, key: { key: string }): Promise<Client> {
+  return Client.open(rig.url, protocol, bearer(key));
 }
 
 describe('rate limits', () => {

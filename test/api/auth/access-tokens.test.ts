@@ -89,10 +89,8 @@ const acquire = (token: string, name = 'ann/1') =>
     { authorization: `Bearer ${token}` },
   );
 
-async function connect(protocols: string[]): Promise<Client> {
-  const client = new Client(`${rig.url}/v1/ws`, protocols);
-  await new Promise((resolve, reject) => client.ws.once('open', resolve).once('error', reject));
-  return client;
+function connect(protocols: string[]): Promise<Client> {
+  return Client.open(rig.url, protocols);
 }
 
 describe('access tokens', () => {

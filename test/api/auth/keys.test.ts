@@ -271,10 +271,8 @@ describe('namespaces', () => {
   });
 });
 
-async function open(who: Who, protocol: string): Promise<Client> {
-  const client = new Client(`${rig.url}/v1/ws`, [protocol], bearer(who));
-  await new Promise((resolve, reject) => client.ws.once('open', resolve).once('error', reject));
-  return client;
+function open(who: Who, protocol: string): Promise<Client> {
+  return Client.open(rig.url, protocol, bearer(who));
 }
 
 /**

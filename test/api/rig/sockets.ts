@@ -33,8 +33,12 @@ export class Client {
     this.ws.on('error', () => {});
   }
 
-  static async open(url: string, protocol?: string): Promise<Client> {
-    const client = new Client(`${url}/v1/ws`, protocol === undefined ? [] : [protocol]);
+  static async open(
+    url: string,
+    protocols: string | string[] = [],
+    headers?: Record<string, string>,
+  ): Promise<Client> {
+    const client = new Client(`${url}/v1/ws`, [protocols].flat(), headers);
     await new Promise((resolve, reject) => client.ws.once('open', resolve).once('error', reject));
     return client;
   }

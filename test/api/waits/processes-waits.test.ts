@@ -1,52 +1,17 @@
 /** Waits, watches and events across several fronts, over real links. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event } from '../../../src/protocol/binary/response.ts';
 import { call, PAST_TTL_MS, TOKEN, withToken } from '../rig/calls.ts';
-import { give, introduce, type Rig, type RigOptions, slotsOf, startRig } from '../rig/rig.ts';
-import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { give, introduce, slotsOf } from '../rig/rig.ts';
+import { binaryResponses, type Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
+import { mayLog, open, rigs, start, stopProcesses } from '../rig/processes.ts';
 
 const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
-const rigs: Rig[] = [];
-const clients: Client[] = [];
-/** Log messages that are allowed at the end. */
-let mayLog: RegExp | undefined;
 
-beforeEach(() => {
-  mayLog = undefined;
-});
-
-afterEach(async () => {
-  for (const { ws } of clients.splice(0)) ws.terminate();
-  const stopped = rigs.splice(0);
-  for (const rig of stopped) expect(rig.logged.filter((line) => mayLog?.test(line) !== true)).toEqual([]);
-  for (const rig of stopped) rig.stop();
-  await sleep(20);
-});
-
-/** Starts `count` processes; the last one owns all slots. */
-async function start(count: number, options: RigOptions = {}): Promise<Rig[]> {
-  for (let process = 1; process <= count; process++) {
-    rigs.push(await startRig({ owned: process === count, process, ...options }));
-  }
-  introduce(...rigs);
-  for (const i of [0, 1]) give(rigs, i, rigs[count - 1]);
-  await until(() => rigs.every((rig) => linksOf(rig).every((link) => link === 'up')));
-  return rigs;
-}
-
-function linksOf({ front }: Rig): string[] {
-  const { processes } = JSON.parse(front.cluster.report()) as { processes: { link?: string }[] };
-  return processes.flatMap(({ link }) => link ?? []);
-}
-
-async function open(rig: Rig, protocol: string): Promise<Client> {
-  const client = await Client.open(rig.url, protocol);
-  clients.push(client);
-  return client;
-}
+afterEach(stopProcesses);
 
 async function message(client: Client): Promise<Record<string, unknown>> {
   return JSON.parse((await client.frame()).toString()) as Record<string, unknown>;
@@ -122,7 +87,7 @@ test('a slot that moves to another process takes its waits and watches along', a
 
 test('when an owner briefly seems gone, waits resume their positions', async () => {
   const [front, owner] = await start(2);
-  mayLog = /not connected to a peer/;
+  mayLog(/not connected to a peer/);
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
   const waiting = [1, 2].map((i) => call(front, 'POST', '/v1/locks/a', { waitMs: 60_000, owner: `w${i}` }));
   await until(() => owner.worker.attached === 2);
@@ -145,7 +110,7 @@ test('when an owner briefly seems gone, waits resume their positions', async () 
 
 test('the waits of a dead process end with it, and nothing is granted to its clients', async () => {
   const [front, owner] = await start(2);
-  mayLog = /not connected to a peer/;
+  mayLog(/not connected to a peer/);
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
   const gone = call(front, 'POST', '/v1/locks/a', { waitMs: 60_000 }).catch(() => undefined);
   await until(() => owner.worker.attached === 1);

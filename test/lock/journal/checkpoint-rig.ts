@@ -1,8 +1,14 @@
 /** Creates checkpoints for tests: of a full slot, loaded again, and damaged on purpose. */
 import { crc32 } from 'node:zlib';
-import { loadCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
+import { expect } from 'vitest';
+import { loadCheckpoint, CHUNK_BYTES_MIN, encodeCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { Slot } from '../../../src/lock/slot.ts';
 import { ENDED_KEEP_MS, SLOT, SlotRig } from '../slot-rig.ts';
+import { replayEntry } from '../../../src/lock/journal/replay.ts';
+import { runStep, type Step } from '../reference/histories.ts';
+
+/** The time of a replay. */
+export const NOW = 5e6;
 
 export function load(chunks: readonly Uint8Array[]): Slot {
   const slot = new Slot(SLOT, ENDED_KEEP_MS);
@@ -35,4 +41,45 @@ export function full(counter = 0): SlotRig {
     rig.now += 10;
   }
   return rig;
+}
+
+export function replay(slot: Slot, entries: readonly Uint8Array[]): { applied: number; early: number } {
+  let applied = 0;
+  let early = 0;
+  for (const entry of entries) {
+    const result = replayEntry(entry, 0, entry.length, (number) => (number === SLOT ? slot : undefined), NOW);
+    applied += result.applied;
+    early += result.early;
+  }
+  return { applied, early };
+}
+
+/**
+ * Runs the steps, and restores `copy` from the checkpoint after the share `cut` of them. The replay begins at
+ * the share `from` of the earlier entries, and starts over after the entries in `twice`.
+ */
+export function playAndRestore(
+  rig: SlotRig,
+  steps: readonly Step[],
+  copy: Slot,
+  { cut, from, twice }: { cut: number; from: number; twice: readonly number[] },
+): void {
+  const at = Math.floor(cut * steps.length);
+  let checkpoint = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN);
+  let entriesThen = 0;
+  for (const [i, step] of steps.entries()) {
+    if (i === at) {
+      rig.seal();
+      checkpoint = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN);
+      entriesThen = rig.entries.length;
+    }
+    runStep(rig, step);
+  }
+  rig.seal();
+  loadCheckpoint(copy, checkpoint, NOW);
+  const later = rig.entries.slice(Math.floor(from * entriesThen));
+  const doubled = later.flatMap((entry, i) =>
+    twice.includes(i) ? [entry, ...later.slice(0, i + 1)] : [entry],
+  );
+  expect(replay(copy, doubled).early).toBe(0);
 }

@@ -7,14 +7,13 @@ import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { JournalError } from '../../../src/lock/journal/codec.ts';
-import { rearm, replayEntry } from '../../../src/lock/journal/replay.ts';
+import { rearm } from '../../../src/lock/journal/replay.ts';
 import { Slot } from '../../../src/lock/slot.ts';
-import { sealed } from './checkpoint-rig.ts';
+import { sealed, NOW, playAndRestore, replay } from './checkpoint-rig.ts';
 import { richHistory, runStep, type Step } from '../reference/histories.ts';
 import { ENDED_KEEP_MS, SLOT, SlotRig } from '../slot-rig.ts';
 import { durableState, rowsOf } from '../slot-state.ts';
 
-const NOW = 5e6;
 const TAKEN_AT = 7e8;
 const share = fc.double({ min: 0, max: 1, noNaN: true });
 const chunkSizes = fc.integer({ min: CHUNK_BYTES_MIN, max: 20_000 });
@@ -29,17 +28,6 @@ function expectSame(copy: Slot, original: Slot): void {
   const [read, was] = [durableState(copy) as State, durableState(original) as State];
   const latest = (of: 'ended' | 'keyed') => read[of].slice(read[of].length - was[of].length);
   expect({ ...read, ended: latest('ended'), keyed: latest('keyed') }).toEqual(was);
-}
-
-function replay(slot: Slot, entries: readonly Uint8Array[]): { applied: number; early: number } {
-  let applied = 0;
-  let early = 0;
-  for (const entry of entries) {
-    const result = replayEntry(entry, 0, entry.length, () => slot, NOW);
-    applied += result.applied;
-    early += result.early;
-  }
-  return { applied, early };
 }
 
 function played(steps: readonly Step[]): SlotRig {
@@ -73,25 +61,8 @@ describe('a state that uses every lock feature', () => {
         fc.array(fc.nat(), { maxLength: 10 }),
         (steps, cut, from, twice) => {
           const rig = new SlotRig();
-          const at = Math.floor(cut * steps.length);
-          let checkpoint = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN);
-          let entriesThen = 0;
-          for (const [i, step] of steps.entries()) {
-            if (i === at) {
-              rig.seal();
-              checkpoint = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN);
-              entriesThen = rig.entries.length;
-            }
-            runStep(rig, step);
-          }
-          rig.seal();
           const copy = new Slot(SLOT, ENDED_KEEP_MS);
-          loadCheckpoint(copy, checkpoint, NOW);
-          const later = rig.entries.slice(Math.floor(from * entriesThen));
-          const doubled = later.flatMap((entry, i) =>
-            twice.includes(i) ? [entry, ...later.slice(0, i + 1)] : [entry],
-          );
-          expect(replay(copy, doubled).early).toBe(0);
+          playAndRestore(rig, steps, copy, { cut, from, twice });
           expectSame(copy, rig.slot);
         },
       ),

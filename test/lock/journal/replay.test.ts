@@ -4,29 +4,18 @@ import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../../src/
 import { JournalError } from '../../../src/lock/journal/codec.ts';
 import { EffectList } from '../../../src/lock/journal/effect-list.ts';
 import { readEffects } from '../../../src/lock/journal/effects.ts';
-import { rearm, replayEntry } from '../../../src/lock/journal/replay.ts';
+import { rearm } from '../../../src/lock/journal/replay.ts';
 import { Slot } from '../../../src/lock/slot.ts';
 import { history, runStep } from '../reference/histories.ts';
 import { ENDED_KEEP_MS, SLOT, SlotRig } from '../slot-rig.ts';
 import { claimsOf, durableState } from '../slot-state.ts';
+import { NOW, playAndRestore, replay } from './checkpoint-rig.ts';
 
 /**
  * Remembers all tokens, because a replay may remember them longer than the owner
  * did. That difference is allowed.
  */
 const KEEP_ALL_MS = 1e12;
-const NOW = 5e6;
-
-function replay(slot: Slot, entries: readonly Uint8Array[]): { applied: number; early: number } {
-  let applied = 0;
-  let early = 0;
-  for (const entry of entries) {
-    const result = replayEntry(entry, 0, entry.length, (number) => (number === SLOT ? slot : undefined), NOW);
-    applied += result.applied;
-    early += result.early;
-  }
-  return { applied, early };
-}
 
 describe('replay', () => {
   it('of all entries restores the state, and a second replay changes nothing', () => {
@@ -53,25 +42,8 @@ describe('replay', () => {
     fc.assert(
       fc.property(history, cuts, fc.array(fc.nat(), { maxLength: 10 }), (steps, [cut, from], twice) => {
         const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
-        const at = Math.floor(cut * steps.length);
-        let checkpoint = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN);
-        let entriesThen = 0;
-        for (const [i, step] of steps.entries()) {
-          if (i === at) {
-            rig.seal();
-            checkpoint = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN);
-            entriesThen = rig.entries.length;
-          }
-          runStep(rig, step);
-        }
-        rig.seal();
         const copy = new Slot(SLOT, KEEP_ALL_MS);
-        loadCheckpoint(copy, checkpoint, NOW);
-        const later = rig.entries.slice(Math.floor(from * entriesThen));
-        const doubled = later.flatMap((entry, i) =>
-          twice.includes(i) ? [entry, ...later.slice(0, i + 1)] : [entry],
-        );
-        expect(replay(copy, doubled).early).toBe(0);
+        playAndRestore(rig, steps, copy, { cut, from, twice });
         expect(durableState(copy)).toEqual(durableState(rig.slot));
         // The next op must have the same result as in the original.
         const successor = new SlotRig(NOW, copy);

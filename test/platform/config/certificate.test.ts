@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { readCertificate } from '../../../src/platform/config/certificate.ts';
-import { ConfigError } from '../../../src/platform/config/error.ts';
+import { rejection as messageOf } from './rejection.ts';
 
 const NOW = Date.parse('2026-06-01T12:00:00Z');
 const DAY_MS = 86_400_000;
@@ -37,14 +37,7 @@ function read(certificate: string | Uint8Array, privateKey: string | Uint8Array)
 }
 
 function rejection(certificate: string | Uint8Array, privateKey: string | Uint8Array): string {
-  try {
-    read(certificate, privateKey);
-  } catch (error) {
-    expect(error).toBeInstanceOf(ConfigError);
-    expect((error as Error).message).not.toContain('\n');
-    return (error as Error).message.replaceAll(`${folder}/`, '');
-  }
-  throw new Error('was accepted');
+  return messageOf(() => read(certificate, privateKey)).replaceAll(`${folder}/`, '');
 }
 
 const crlf = (text: string): string => text.replaceAll(/\r?\n/g, '\r\n');

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { ConfigError } from '../../../src/platform/config/error.ts';
 import type { Issuer } from '../../../src/platform/config/access/issuers.ts';
 import { readKeysFile } from '../../../src/platform/config/access/keys.ts';
+import { rejection as messageOf } from './rejection.ts';
 
 let folder: string;
 let file: string;
@@ -38,13 +38,7 @@ function read(...issuers: readonly object[]): readonly Issuer[] {
 }
 
 function rejection(...issuers: readonly object[]): string {
-  try {
-    read(...issuers);
-  } catch (error) {
-    expect(error).toBeInstanceOf(ConfigError);
-    return (error as Error).message.replaceAll(`${folder}/`, '');
-  }
-  throw new Error('was accepted');
+  return messageOf(() => read(...issuers)).replaceAll(`${folder}/`, '');
 }
 
 describe('issuers in the keys file', () => {

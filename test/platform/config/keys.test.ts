@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ConfigError } from '../../../src/platform/config/error.ts';
 import {
   hashOfKey,
   idOfKey,
@@ -12,6 +11,7 @@ import {
   readKeysFile,
 } from '../../../src/platform/config/access/keys.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { rejection } from './rejection.ts';
 
 let folder: string;
 let file: string;
@@ -35,16 +35,6 @@ function read(...keys: readonly object[]): readonly KeyEntry[] {
 function readText(text: string): readonly KeyEntry[] {
   writeFileSync(file, text);
   return readKeysFile(file).keys;
-}
-
-function rejection(run: () => unknown): string {
-  try {
-    run();
-  } catch (error) {
-    expect(error).toBeInstanceOf(ConfigError);
-    return (error as Error).message;
-  }
-  throw new Error('was accepted');
 }
 
 describe('a key', () => {

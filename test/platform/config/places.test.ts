@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkRegion, type PlaceSettings } from '../../../src/platform/config/places.ts';
 import { readShardsFile } from '../../../src/platform/config/shards.ts';
+import { rejection as messageOf } from './rejection.ts';
 
 let folder: string;
 let file: string;
@@ -21,13 +21,7 @@ function read(yaml: string, region?: string) {
 }
 
 function rejection(run: () => unknown): string {
-  try {
-    run();
-  } catch (error) {
-    expect(error).toBeInstanceOf(ConfigError);
-    return (error as Error).message.replace(`${file}: `, '');
-  }
-  throw new Error('was accepted');
+  return messageOf(run).replace(`${file}: `, '');
 }
 
 const GLOBAL = '{name: global, regions: [us, eu]}';

@@ -15,6 +15,7 @@ import {
   type Flags,
   type Settings,
 } from '../../../src/platform/config/settings.ts';
+import { rejection } from './rejection.ts';
 
 let folder: string;
 let file: string;
@@ -28,17 +29,6 @@ afterAll(() => rmSync(folder, { recursive: true }));
 function withFile(yaml: string, flags: Flags = {}, environment = {}): Settings {
   writeFileSync(file, yaml);
   return readSettings({ config: file, ...flags }, environment);
-}
-
-function rejection(read: () => unknown): string {
-  try {
-    read();
-  } catch (error) {
-    expect(error).toBeInstanceOf(ConfigError);
-    expect((error as Error).message).not.toMatch(/[\r\n\u2028]/);
-    return (error as Error).message;
-  }
-  throw new Error('was accepted');
 }
 
 function kafkaAt(...brokers: string[]): Settings['kafka'] {

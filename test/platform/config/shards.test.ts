@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { defaultShards, readShardsFile } from '../../../src/platform/config/shards.ts';
+import { rejection as messageOf } from './rejection.ts';
 
 let folder: string;
 let file: string;
@@ -23,16 +24,9 @@ function read(yaml: string) {
 
 /** Returns the error for a file, without the path at its start. */
 function rejection(yaml: string): string {
-  try {
-    read(yaml);
-  } catch (error) {
-    expect(error).toBeInstanceOf(ConfigError);
-    const { message } = error as Error;
-    expect(message).not.toMatch(/[\r\n]/);
-    expect(message.startsWith(`${file}: `)).toBe(true);
-    return message.slice(file.length + 2);
-  }
-  throw new Error('was accepted');
+  const message = messageOf(() => read(yaml));
+  expect(message.startsWith(`${file}: `)).toBe(true);
+  return message.slice(file.length + 2);
 }
 
 const S0 = '{name: s0, engine: etcd, endpoints: ["http://127.0.0.1:2379"]}';

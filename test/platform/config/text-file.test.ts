@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { readPem, readText } from '../../../src/platform/config/text-file.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { rejection } from './rejection.ts';
 
 let folder: string;
 let file: string;
@@ -19,16 +20,6 @@ afterAll(() => rmSync(folder, { recursive: true }));
 function read(content: string | Uint8Array): string {
   writeFileSync(file, content);
   return readText(file, 'the text');
-}
-
-function rejection(run: () => unknown): string {
-  try {
-    run();
-  } catch (error) {
-    expect(error).toBeInstanceOf(ConfigError);
-    return (error as Error).message;
-  }
-  throw new Error('was accepted');
 }
 
 /** The encodings in which editors save text files. */
