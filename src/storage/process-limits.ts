@@ -2,8 +2,10 @@
  * Compares the limits that Linux sets for this process with what its threads and stores need. V8 and LMDB crash
  * without a message when they reach one, so `serve` and `doctor` both check first.
  */
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
+import { totalmem } from 'node:os';
 import { join } from 'node:path';
+import { memoryBytesMax, systemFile, tasksMax } from '../platform/cgroups.ts';
 import type { Settings } from '../platform/config/settings.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { UnsupportedSystem } from '../platform/errors.ts';
@@ -22,6 +24,8 @@ const THREAD_DATA_BYTES = process.version.startsWith('v20.') ? 128 * MIB : THREA
 const BASE_ADDRESS_BYTES = 1_200 * MIB;
 /** V8 reserves this much for a WebAssembly memory, which Kafka's compression has. */
 const WASM_ADDRESS_BYTES = 10_240 * MIB;
+/** With less memory for the main thread and each worker, the process is killed before it holds many locks. */
+const THREAD_MEMORY_BYTES = 48 * MIB;
 
 interface Need {
   readonly name: string;
@@ -71,7 +75,7 @@ function needsOf({ workers, data, audit, kafka }: Settings, shards: readonly Sha
   const mapped = files.reduce((sum, bytes) => sum + Math.max(bytes, MAP_BYTES), 0);
   // The main thread, the workers, the keeper and the audit thread.
   const threads = 1 + workers + Number(shared > 0) + Number((audit ?? kafka) !== undefined);
-  const limits = textOf('/proc/self/limits');
+  const limits = systemFile('/proc/self/limits');
   const limitOn = (name: string): number =>
     Number(new RegExp(`^Max ${name} +(\\d+)`, 'm').exec(limits)?.[1] ?? Infinity);
   const bytes = (name: string, source: string) => ({ name, source, limit: limitOn(name), format: formatMib });
@@ -92,6 +96,13 @@ function needsOf({ workers, data, audit, kafka }: Settings, shards: readonly Sha
       usual: Math.max(0, ...files.map((size) => size + 4 * LIMITS.commitBytesMax)),
     },
     {
+      ...bytes('memory', "MemoryMax in systemd, or the container's memory limit"),
+      limit: Math.min(totalmem(), memoryBytesMax()),
+      // Swap may make up for it.
+      least: 0,
+      usual: (1 + workers) * THREAD_MEMORY_BYTES,
+    },
+    {
       name: 'open files',
       source: 'ulimit -n, LimitNOFILE in systemd',
       limit: limitOn('open files'),
@@ -106,20 +117,6 @@ function needsOf({ workers, data, audit, kafka }: Settings, shards: readonly Sha
       usual: 12 + threads + workers * local.length,
     },
   ];
-}
-
-function tasksMax(): number {
-  const group = /^0::(.*)$/m.exec(textOf('/proc/self/cgroup'))?.[1] ?? '';
-  return Number(textOf(join('/sys/fs/cgroup', group, 'pids.max'))) || Infinity;
-}
-
-/** Returns '' on systems without the file. */
-function textOf(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
 }
 
 function dataFileBytes(folder: string): number {

@@ -6,22 +6,11 @@ import { HttpClient } from '../e2e/http.ts';
 import { startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { holdfast } from './command.ts';
 
-/** Simulates a system without a build of the native module. */
-const NO_BUILD = `
-  const Module = require('node:module');
-  const load = Module._load;
-  Module._load = (name, ...more) => {
-    if (/uwebsockets|@uwsjs/i.test(name)) throw new Error('GLIBC_2.38 not found');
-    return load(name, ...more);
-  };`;
-
+const withoutUws = { NODE_OPTIONS: `--require "${join(import.meta.dirname, 'without-uws.cjs')}"` };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-let withoutUws: Record<string, string>;
 
 beforeAll(async () => {
   folder = await temporaryFolder();
-  writeFileSync(join(folder.path, 'no-build.cjs'), NO_BUILD);
-  withoutUws = { NODE_OPTIONS: `--require ${join(folder.path, 'no-build.cjs')}` };
 });
 afterAll(() => folder.remove());
 

@@ -70,11 +70,17 @@ async function checkFolder(folder: string, neededBytes: number): Promise<Finding
   const hasStore = neededBytes > 0;
   let scratch: string | undefined;
   const findings = await writable.run(fix, async () => {
+    const space = checkSpace(
+      writable,
+      diskSpaceOf(await nearestExisting(folder))?.free ?? Infinity,
+      neededBytes,
+    );
+    if (space.status === 'fail') return space;
     scratch = await scratchFolder(folder);
     if (hasStore) lockFolder(scratch).release();
     const { type } = await statfs(scratch);
     return [
-      checkSpace(writable, diskSpaceOf(scratch)?.free ?? Infinity, neededBytes),
+      space,
       checkFileSystem(named('file-system'), process.platform === 'linux' ? type : 0, hasStore),
       await checkSync(named('fsync'), join(scratch, 'probe'), hasStore),
     ];

@@ -1,8 +1,7 @@
 /** Checks what this machine or container gives to the server: front end, open files, CPU and memory. */
-import { readFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
-import { dirname, join } from 'node:path';
 import { loadUwsBuild } from '../../api/server/load-uws.ts';
+import { cpuQuota } from '../../platform/cgroups.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { UnsupportedSystem } from '../../platform/errors.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
@@ -14,8 +13,6 @@ import { MEMORY } from '../capacity/measured.ts';
 const OTHER_FILES = 1_000;
 /** An allowance for the heap and buffers of each worker after the first. */
 const WORKER_BYTES = 64 * 1024 ** 2;
-/** With less memory per thread, the process is killed before it holds many locks. */
-const IDLE_THREAD_BYTES = 48 * 1024 ** 2;
 
 export interface Resources {
   readonly openFiles: number;
@@ -58,34 +55,6 @@ export function readResources(): Resources {
   };
 }
 
-/**
- * Returns the lowest CPU quota of this process's control groups, in cores. Node 20 ignores these quotas.
- *
- * @param root the folder that contains `proc` and `sys`
- */
-export function cpuQuota(root: string): number {
-  const read = (...parts: string[]): string => {
-    try {
-      return readFileSync(join(root, ...parts), 'utf8');
-    } catch {
-      return '';
-    }
-  };
-  let cores = Infinity;
-  for (const [, controllers, path] of read('proc/self/cgroup').matchAll(/^\d+:([^:]*):(\/.*)$/gm)) {
-    const isV2 = controllers === '';
-    if (!isV2 && !controllers.split(',').includes('cpu')) continue;
-    for (let group = path; ; group = dirname(group)) {
-      const [quota, period] = isV2
-        ? read('sys/fs/cgroup', group, 'cpu.max').split(' ')
-        : ['cpu.cfs_quota_us', 'cpu.cfs_period_us'].map((name) => read('sys/fs/cgroup/cpu', group, name));
-      if (Number(quota) > 0 && Number(period) > 0) cores = Math.min(cores, Number(quota) / Number(period));
-      if (group === '/') break;
-    }
-  }
-  return cores;
-}
-
 export function checkResources({ openFiles, cores, memoryBytes }: Resources, workers: number): Finding[] {
   return [checkOpenFiles(openFiles), checkCpu(cores, workers), checkMemory(memoryBytes, workers)];
 }
@@ -116,6 +85,5 @@ function checkMemory(bytes: number, workers: number): Finding {
   const needed = MEMORY.processBytes + (workers - 1) * WORKER_BYTES;
   const message = `${formatMib(bytes)}; about ${formatMib(needed)} are needed for ${MEMORY.locks.toLocaleString('en-US')} locks with --workers ${workers}`;
   if (bytes >= needed) return check.ok(message);
-  const status = bytes < (workers + 1) * IDLE_THREAD_BYTES ? 'fail' : 'warn';
-  return check[status](message, `raise the memory limit${workers > 1 ? ', or lower --workers' : ''}`);
+  return check.warn(message, `raise the memory limit${workers > 1 ? ', or lower --workers' : ''}`);
 }

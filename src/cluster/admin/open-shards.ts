@@ -48,7 +48,8 @@ export async function openShards(
 ): Promise<OpenedShards> {
   const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
   const served = shardsFile.shards.filter((shard) => isServedIn(shard, settings.region));
-  let diagnosis: Promise<void> | undefined;
+  let diagnosis: Promise<readonly ShardSettings[]> | undefined;
+  const reportUnchecked = async (): Promise<unknown> => reportLimits((await diagnosis) ?? served, log);
   try {
     for (;;) {
       try {
@@ -58,11 +59,11 @@ export async function openShards(
         await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
           if (settings.clusterId === undefined) log.warn({ err, cluster: cluster.id }, NOT_RECORDED);
         });
-        void reportLimits(served, log);
+        void reportUnchecked();
         return { cluster, plan };
       } catch (error) {
         // A low limit may be the cause.
-        if (error instanceof ShardError) await reportLimits(served, log);
+        if (error instanceof ShardError) await reportUnchecked();
         if (!(error instanceof ClusterUnreachable)) throw error;
         diagnosis ??= reportLimits(served, log);
         for (const { name } of stores) if (!error.failures.has(name)) outages.back(name);
@@ -78,8 +79,10 @@ export async function openShards(
 /**
  * Logs what `holdfast doctor` would say about the limits of the shards. The start goes on regardless, because a
  * light load may never reach them.
+ * @returns the shards that could not be checked
  */
-async function reportLimits(shards: readonly ShardSettings[], log: Log): Promise<void> {
+async function reportLimits(shards: readonly ShardSettings[], log: Log): Promise<ShardSettings[]> {
+  const unchecked: ShardSettings[] = [];
   const report = async (shard: ShardSettings): Promise<void> => {
     try {
       const finding = await engineOf(shard).checkLimits?.(shard, probeKey('limits'));
@@ -89,11 +92,13 @@ async function reportLimits(shards: readonly ShardSettings[], log: Log): Promise
         `${finding.message}. Fix: ${finding.fix}`,
       );
     } catch (error) {
+      unchecked.push(shard);
       // An outage has log lines of its own.
       log.debug({ shard: shard.name, err: error }, 'could not check the limits of the shard');
     }
   };
   await Promise.all(shards.map(report));
+  return unchecked;
 }
 
 /**

@@ -139,8 +139,9 @@ function flock(descriptor: number, path: string): boolean {
   const missing = (child.error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
   const reason = missing
     ? 'the program flock is not installed (package util-linux) or not in PATH; embedded shards need it'
-    : child.stderr.toString().trim() ||
-      (child.error?.message ?? `flock ended with ${child.status ?? child.signal}`);
+    : child.error?.message ||
+      child.stderr.toString().trim() ||
+      `flock ended with ${child.status ?? child.signal}`;
   throw new FolderLockError(`${path}: cannot be locked: ${reason}`);
 }
 

@@ -1,5 +1,5 @@
 /** The reasons for which `holdfast serve` does not serve. `holdfast doctor` must name each of them. */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Etcd3 } from 'etcd3';
@@ -7,6 +7,7 @@ import { AlarmAction, AlarmType } from 'etcd3/lib/rpc.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type EtcdCluster, type EtcdOptions, startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
+import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { PositionFiles } from '../../../src/storage/position-files.ts';
@@ -125,8 +126,25 @@ const damagedLocks = inShard(async (store) => {
   }
 });
 
+const foreignHost: Fault = (data) => {
+  const { id, hash } = makeKey();
+  writeFileSync(`${data}.keys`, JSON.stringify({ keys: [{ id, hash, principal: 'a', rights: ['lock'] }] }));
+  // Reserved for documentation, and only bound.
+  return ['--host', '192.0.2.1', '--keys', `${data}.keys`];
+};
+
+/** A command that begins with `mount` runs in a mount namespace of its own. */
+const UNSHARE = ['unshare', '--map-root-user', '--mount'];
+const canMount = spawnSync(UNSHARE[0], [...UNSHARE.slice(1), 'true']).status === 0;
+const FULL_DISK =
+  'mount -t tmpfs -o size=16m none "$DATA" && cp -r stopped/. "$DATA" && ! cp /dev/zero "$DATA" 2>&-';
+/** Shows the process a limit in the files of cgroup v2 and v1, without enforcing it. */
+const cgroupWith = (controller: string, v1File: string, limit: number): string =>
+  `mount -t tmpfs none /sys/fs/cgroup && mkdir /sys/fs/cgroup/${controller} && ` +
+  `echo ${limit} | tee /sys/fs/cgroup/${controller}{.max,/${controller}.${v1File}}`;
+
 /**
- * The reason, the fault or the flags of `ulimit`, the check that fails, and what it says. The last column is
+ * The reason, the fault or a shell command that sets it up, the check that fails, and what it says. The last column is
  * what `serve` says, if that differs.
  */
 const REASONS: readonly (readonly [string, Fault | string, string, RegExp, RegExp?])[] = [
@@ -145,15 +163,30 @@ const REASONS: readonly (readonly [string, Fault | string, string, RegExp, RegEx
   ['a missing certificate', flags('--tls-cert none --tls-key none'), 'files.certificate', /cannot be read/],
   ["another program's port", () => ['--port', new URL(urlOf(PLAIN)).port], 'machine.port', /port is in use/],
   ["another server's port", () => ['--port', String(running.port)], 'machine.port', /port is in use/],
+  ["another machine's address", foreignHost, 'machine.port', /does not have that address/],
+  [
+    'a front that does not load',
+    'export HOLDFAST_FRONT=uws NODE_OPTIONS="-r $WITHOUT_UWS"',
+    'machine.front',
+    /does not load.*GLIBC/,
+  ],
+  ['a full disk', FULL_DISK, 'machine.folder', /is full/],
   ["another server's folder", flags('--data data'), 'machine.folder-lock', /in use by process/],
   ['an unusable folder', flags('--data data/holdfast.lock/a'), 'machine.folder', /ENOTDIR/],
   ['an unusable audit folder', flags('--audit key/a'), 'machine.folder', /ENOTDIR/],
 
-  ['little address space', '-v 2097152', 'machine.limits', /address space/],
-  ['slightly too little address space', '-v 3500000', 'machine.limits', /address space/],
-  ['a low data size limit', '-d 250000', 'machine.limits', /data size/],
-  ['a low file size limit', '-f 64', 'machine.limits', /file size/],
-  ['few open files', '-n 48', 'machine.limits', /open files/],
+  ['little address space', 'ulimit -v 2097152', 'machine.limits', /address space/],
+  ['slightly too little address space', 'ulimit -v 3500000', 'machine.limits', /address space/],
+  ['a low data size limit', 'ulimit -d 250000', 'machine.limits', /data size/],
+  ['a low file size limit', 'ulimit -f 64', 'machine.limits', /file size/],
+  ['few open files', 'ulimit -n 48', 'machine.limits', /open files/],
+  ['few threads', cgroupWith('pids', 'max', 12), 'machine.limits', /limit on threads is 12/],
+  [
+    'little memory',
+    cgroupWith('memory', 'limit_in_bytes', 80 * 2 ** 20),
+    'machine.limits',
+    /limit on memory is 80/,
+  ],
 
   ['a damaged data file', damaged('s1'), 'machine.data-file', /damaged/],
   ['a damaged audit log', both(damaged('foreign'), auditIn('foreign')), 'machine.data-file', /damaged/],
@@ -299,38 +332,54 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
     expect(await links(free)).toEqual(matching(/^ok .*accepts links/, /^ok .*leads to this process/));
   });
 
+  it.concurrent('probes each shard once, also after waiting for one', async ({ onTestFinished }) => {
+    const [early, late] = await Promise.all(
+      ['early', 'late'].map((name) =>
+        startEtcd({ dataFolder: at(name), settings: [['max-request-bytes', '900000']] }),
+      ),
+    );
+    etcds.push(early, late);
+    await late.members[0].kill();
+    const shards = await onEtcd(() => [...early.endpoints, ...late.endpoints])(at('waiting'));
+    const args = [
+      join(ROOT, 'dist/cli/main.js'),
+      'serve',
+      '--port',
+      '0',
+      '--data',
+      at('waiting'),
+      ...shards!,
+    ];
+    const server = new HoldfastServer(spawn(process.execPath, args, { env: {} }), 0);
+    onTestFinished(() => server.kill());
+    const warningsOf = ({ endpoints }: EtcdCluster): number =>
+      server.output.split(`${endpoints[0]} rejects requests`).length - 1;
+    await until(() => warningsOf(early) > 0);
+    await late.members[0].start();
+    await until(() => warningsOf(late) > 0 && server.output.includes('listening on'));
+    expect([early, late].map(warningsOf)).toEqual([1, 1]);
+  });
+
   it.concurrent.for(REASONS)(
     'both name %s',
     async ([reason, fault, check, cause, logged = cause], { skip, onTestFinished }) => {
-      const isLimit = typeof fault === 'string';
-      if (isLimit && process.platform !== 'linux') skip();
+      const isCommand = typeof fault === 'string';
+      const mounts = isCommand && fault.startsWith('mount');
+      if ((isCommand && process.platform !== 'linux') || (mounts && !canMount)) skip();
       const data = at(`case${REASONS.findIndex(([name]) => name === reason)}`);
       cpSync(at('stopped'), data, { recursive: true });
-      const args = [
-        '--port',
-        '0',
-        '--workers',
-        '1',
-        '--data',
-        data,
-        ...(isLimit ? [] : ((await fault(data)) ?? [])),
-      ];
+      const args = ['--port', '0', '--workers', '1', '--data', data];
+      if (!isCommand) args.push(...((await fault(data)) ?? []));
+      const script = `ulimit -c 0 && ${isCommand ? fault : ':'} && exec "$@"`;
+      const [program, ...shell] = [...(mounts ? UNSHARE : []), 'bash', '--norc', '-c', script, '-'];
+      const env = {
+        PATH: process.env['PATH'],
+        DATA: data,
+        WITHOUT_UWS: JSON.stringify(join(ROOT, 'test/cli/without-uws.cjs')),
+      };
       const run = (command: string): HoldfastServer => {
-        const script = `ulimit -c 0 ${isLimit ? fault : ''} && exec "$@"`;
-        const words = [
-          '--norc',
-          '-c',
-          script,
-          '-',
-          process.execPath,
-          join(ROOT, 'dist/cli/main.js'),
-          command,
-          ...args,
-        ];
-        const child = new HoldfastServer(
-          spawn('bash', words, { cwd: folder.path, env: { PATH: process.env['PATH'] } }),
-          0,
-        );
+        const words = [...shell, process.execPath, join(ROOT, 'dist/cli/main.js'), command, ...args];
+        const child = new HoldfastServer(spawn(program, words, { cwd: folder.path, env }), 0);
         onTestFinished(() => child.kill());
         return child;
       };
