@@ -5,7 +5,7 @@ import gc
 import itertools
 import sys
 from collections.abc import Callable
-from contextlib import AsyncExitStack, ExitStack, suppress
+from contextlib import ExitStack, nullcontext
 from types import FrameType
 from typing import Any
 
@@ -21,53 +21,24 @@ class TimeLimit(Exception):
     pass
 
 
-def try_finally(client: Holdfast) -> None:
-    lock = client.acquire("a")
-    try:
-        for _ in range(2):
-            if not lock.name:
-                return
-    finally:
-        lock.release()
-
-
-def if_acquired(client: Holdfast) -> None:
-    lock = client.try_acquire("a")
-    if not lock:
-        return
-    with lock:
+def acquired(client: Holdfast) -> None:
+    with client.acquire("a"):
         pass
 
 
-def through_a_function(client: Holdfast) -> None:
-    def acquire() -> Lock:
-        return client.acquire("a")
-
-    with acquire():
+def group(client: Holdfast) -> None:
+    with client.acquire_all(["a", "b"]):
         pass
 
 
-def stacked_block(client: Holdfast) -> None:
-    with ExitStack() as stack:
-        [stack.enter_context(client.lock(name)) for name in "a"]
+async def async_acquired(client: AsyncHoldfast) -> None:
+    async with await client.acquire("a"):
+        pass
 
 
-def stacked_group(client: Holdfast) -> None:
-    with ExitStack() as stack:
-        stack.enter_context(client.acquire_all(["a", "b"]))
-
-
-async def async_finally(client: AsyncHoldfast) -> None:
-    lock = await client.acquire("a")
-    try:
-        lock.assert_held()
-    finally:
-        await lock.release()
-
-
-async def async_stack(client: AsyncHoldfast) -> None:
-    async with AsyncExitStack() as stack:
-        await stack.enter_async_context(client.lock("a"))
+async def async_block(client: AsyncHoldfast) -> None:
+    async with client.lock("a"):
+        pass
 
 
 def interrupt(number: int, form: Form, client: object) -> bool:
@@ -75,8 +46,7 @@ def interrupt(number: int, form: Form, client: object) -> bool:
     points = itertools.count()
 
     def profile(frame: FrameType, event: str, _argument: object) -> None:
-        module = frame.f_globals.get("__name__", "")
-        is_watched = module.startswith(("holdfast", "contextlib")) and module != "holdfast._scopes"
+        is_watched = frame.f_globals.get("__package__") == "holdfast"
         is_point = event in ("call", "c_return") or (event == "return" and isinstance(client, Holdfast))
         if is_watched and is_point and next(points) == number:
             raise TimeLimit
@@ -97,10 +67,7 @@ def held(service: Service) -> set[str]:
     return service.tokens_of("acquire") - service.tokens_of("release")
 
 
-@pytest.mark.parametrize(
-    "form",
-    [try_finally, if_acquired, through_a_function, stacked_block, stacked_group, async_finally, async_stack],
-)
+@pytest.mark.parametrize("form", [acquired, group, async_acquired, async_block])
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 def test_no_interrupt_leaves_a_scoped_lock_held(
     service: Service, form: Form, monkeypatch: pytest.MonkeyPatch
@@ -112,66 +79,50 @@ def test_no_interrupt_leaves_a_scoped_lock_held(
     until(lambda: not held(service))
 
 
+def test_a_lock_from_a_variable_is_released_if_its_exit_never_runs(
+    client: Holdfast, service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Lock, "__exit__", lambda *_: None)
+    lock = client.acquire("a")
+    with lock:
+        del lock
+    until(lambda: not held(service))
+
+
 def discarded(client: Holdfast) -> None:
     client.acquire("a")
 
 
-def released_if_unwanted(client: Holdfast) -> None:
+def entered(client: Holdfast) -> None:
+    with nullcontext():
+        client.acquire("a").__enter__()
+
+
+def kept_after_an_error(client: Holdfast) -> None:
     lock = client.acquire("a")
     try:
-        is_wanted = bool(lock.name)
-    finally:
-        if not is_wanted:
-            lock.release()
-
-
-def released_on_failure(client: Holdfast) -> None:
-    lock = client.acquire("a")
-    try:
-        lock.assert_held()
-    except BaseException:
-        lock.release()
-        raise
-
-
-def released_on_success(client: Holdfast) -> None:
-    with suppress(ValueError):
-        lock = client.acquire("a")
         int(lock.name)
-        lock.release()
-
-
-def replaced(client: Holdfast) -> None:
-    lock = client.acquire("a")
-    lock = client.acquire("b")
+    except ValueError:
+        return
     with lock:
+        pass
+
+
+def passed_on(client: Holdfast) -> None:
+    with nullcontext(client.acquire("a")):
         pass
 
 
 def popped(client: Holdfast) -> None:
     with ExitStack() as stack:
         stack.enter_context(client.lock("a"))
-        stack.pop_all()
+        (lambda: stack.pop_all())()
 
 
-def never_closed(client: Holdfast) -> None:
-    with ExitStack():
-        ExitStack().enter_context(client.lock("a"))
-
-
-def test_a_lock_that_is_dropped_on_purpose_stays_held(client: Holdfast, service: Service) -> None:
-    forms = [
-        discarded,
-        released_if_unwanted,
-        released_on_failure,
-        released_on_success,
-        replaced,
-        popped,
-        never_closed,
-    ]
-    for form in forms:
-        form(client)
+@pytest.mark.parametrize("form", [discarded, entered, kept_after_an_error, passed_on, popped])
+def test_a_lock_that_is_dropped_on_purpose_stays_held(client: Holdfast, service: Service, form: Form) -> None:
+    form(client)
     gc.collect()
     # This sends the releases of all claims that count as left.
     client.close(release=False)
-    assert len(held(service)) == len(forms)
+    assert held(service)

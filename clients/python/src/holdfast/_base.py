@@ -34,7 +34,7 @@ from ._options import (
     urls_of,
 )
 from ._runtime import Runtime, Work
-from ._scopes import is_scoped
+from ._scopes import returns_to_with
 from ._session import SessionClaim
 from ._values import Handle, Message
 
@@ -66,7 +66,7 @@ def _holding(
     core: Core, work: Work[Any], wrap: Wrap, undo: Callable[[Claim], object] = Claim.discard
 ) -> Operation:
     """Wraps the result on the runtime's thread, where no signal handler can make the caller lose it."""
-    is_call_scoped = is_scoped()
+    is_call_scoped = returns_to_with()
 
     async def wrapped() -> Any:
         held = wrap(await work())

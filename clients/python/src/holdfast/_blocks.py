@@ -30,13 +30,8 @@ class Entry:
     is_left = False
     # Something that the statement references for as long as it runs.
     anchor: Callable[[], object] | None = None
-    # The same for an `ExitStack`.
-    stack_anchor: Callable[[], object] | None = None
 
     def is_over(self) -> bool:
-        if self.stack_anchor is not None and self.stack_anchor() is None:
-            # No exit will come, so only the program's own references keep the lock reachable.
-            self.held = None
         return self.is_left or (self.anchor is not None and self.anchor() is None)
 
 
@@ -62,7 +57,6 @@ class Exit:
         if context is None:
             # `ExitStack` asks the class. Dropping a stack is no reason to release, as after `pop_all`.
             leave = partial(self._leave, entry)
-            entry.stack_anchor = weakref.ref(leave)
         else:
             leave = partial(self._leave, entry, context)
             entry.anchor = weakref.ref(leave)

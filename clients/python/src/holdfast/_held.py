@@ -14,6 +14,7 @@ from ._blocks import Entry
 from ._claim import Claim
 from ._core import Core, release_all
 from ._errors import HoldfastError, LockLostError, error_of
+from ._scopes import is_entered_by_with
 from ._session import BoundClaim, SessionClaim
 from ._values import Handle, Message
 
@@ -101,7 +102,9 @@ class Held:
         return [] if runtime.is_inherited else [Operation(runtime, partial(release_all, self._claims), None)]
 
     def _enter(self) -> None:
+        is_scoped = is_entered_by_with()
         for claim in self._claims:
+            claim.is_scoped |= is_scoped
             claim.entry = claim.entry or self._entry
 
     def _leave(self, failure: HoldfastError | None, error: BaseException | None) -> None:

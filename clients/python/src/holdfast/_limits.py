@@ -96,9 +96,6 @@ LOG_QUEUE_MAX: Final = 1_000
 BLOCK_MAX: Final = 3_600.0
 # How often a close, an exit or a coming fork checks whether it can go on.
 POLL: Final = 0.002
-
-# How many callers of `acquire` have the analysis of their bytecode cached.
-CALL_SITES_MAX: Final = 1_024
 # No other thread can wake a greenlet of eventlet, so it polls, with pauses that grow between these two.
 EVENTLET_POLL_MIN: Final = 0.0005
 EVENTLET_POLL_MAX: Final = 0.02
