@@ -128,6 +128,10 @@ func (s *settings) sendHTTP(ctx context.Context, method, server, path string) (*
 	if failure != nil {
 		return nil, failure
 	}
+	ip, err := s.chooseAddress(ctx, server)
+	if err != nil {
+		return nil, brokenError(server, err)
+	}
 	var mayBeSent atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { mayBeSent.Store(true) }}
 	request, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), method, server+path, nil)
@@ -135,15 +139,14 @@ func (s *settings) sendHTTP(ctx context.Context, method, server, path string) (*
 		return nil, badRequest("%v", err)
 	}
 	request.Header = header
-	result, failure := s.exchange(server, request)
+	result, failure := exchange(s.httpClient(dialerOf(ip)), server, request)
 	if failure != nil && failure.Code == "unavailable" && method != http.MethodGet && mayBeSent.Load() {
 		failure = &Error{Code: "outcome_unknown", Message: failure.Message + "; it may have taken effect", cause: failure}
 	}
 	return result, failure
 }
 
-func (s *settings) exchange(server string, request *http.Request) (*httpResult, *Error) {
-	client := s.httpClient(s.dialHost)
+func exchange(client *http.Client, server string, request *http.Request) (*httpResult, *Error) {
 	defer client.CloseIdleConnections()
 	response, err := client.Do(request)
 	if err != nil {

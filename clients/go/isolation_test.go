@@ -80,7 +80,8 @@ func TestASilentAddressDoesNotHoldUpTheNext(t *testing.T) {
 
 func TestAnAddressThatAcceptsButNeverRespondsIsSkipped(t *testing.T) {
 	t.Parallel()
-	client := newService(t).client()
+	s := newService(t)
+	client := s.client()
 	server, _ := url.Parse(client.conn.urls[0])
 	frozen, err := net.Listen("tcp", "127.0.0.2:"+server.Port())
 	if err != nil {
@@ -91,6 +92,26 @@ func TestAnAddressThatAcceptsButNeverRespondsIsSkipped(t *testing.T) {
 		return []net.IPAddr{{IP: net.IPv4(127, 0, 0, 2)}, {IP: net.IPv4(127, 0, 0, 1)}}, nil
 	}
 	mustLock(t, acquireLater(background, client))
+
+	client.conn.lastAddress.Store("")
+	s.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+		io.WriteString(w, `{"released":1}`)
+		return true
+	})
+	_, err = client.ForceRelease(background, "a", "test")
+	is(t, err, nil)
+}
+
+func TestAHandleIsShorterThanItsClaimOnlyIfATTLIsPending(t *testing.T) {
+	t.Parallel()
+	for pendingMs, want := range map[int64]int64{0: 60_000, 60_000: 59_999} {
+		s := newService(t, "renew")
+		go func() { (<-s.requests["renew"]).grant(fields{"ttlMs": 60_000, "expiresInMs": 60_000}) }()
+		lock, err := s.client().Import(background, ExportedLock{Handle{"a", "t", 7, 60_000}, pendingMs})
+		is(t, err, nil)
+		handle, _ := lock.Detach()
+		equal(t, handle.TTLMs, want)
+	}
 }
 
 func TestAdoptDoesNotTrustARaisedTTL(t *testing.T) {

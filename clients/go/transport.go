@@ -62,20 +62,36 @@ func (s *settings) handshakeHeader(ctx context.Context) (http.Header, *Error) {
 	return header, err
 }
 
-// dialHost races the addresses of a host name, as RFC 8305 describes. A net.Dialer does that only
-// between IPv4 and IPv6, and waits for seconds on a silent address within one family.
-func (s *settings) dialHost(ctx context.Context, network, address string) (net.Conn, error) {
-	host, _, err := net.SplitHostPort(address)
+// liveAddress is an address that has responded.
+type liveAddress struct{ net.IPAddr }
+
+func (liveAddress) Close() error { return nil }
+
+// chooseAddress races health checks, because a request may not be safe to send twice, and because the
+// kernel also accepts connections for a frozen server.
+func (s *settings) chooseAddress(ctx context.Context, server string) (net.IPAddr, error) {
+	probe, err := http.NewRequest(http.MethodGet, server+"/healthz", nil)
 	if err != nil {
-		return nil, err
+		return net.IPAddr{}, err
 	}
-	ips, err := s.addressesOf(ctx, host)
+	ips, err := s.addressesOf(ctx, probe.URL.Hostname())
 	if err != nil {
-		return nil, err
+		return net.IPAddr{}, err
 	}
-	return dialFirst(ctx, len(ips), func(ctx context.Context, i int) (net.Conn, error) {
-		return dialerOf(ips[i])(ctx, network, address)
+	if len(ips) == 1 {
+		return ips[0], nil
+	}
+	first, err := dialFirst(ctx, len(ips), func(ctx context.Context, i int) (liveAddress, error) {
+		client := s.httpClient(dialerOf(ips[i]))
+		defer client.CloseIdleConnections()
+		response, err := client.Do(probe.Clone(ctx))
+		if err != nil {
+			return liveAddress{}, err
+		}
+		return liveAddress{ips[i]}, response.Body.Close()
 	})
+	s.lastAddress.Store(first.String())
+	return first.IPAddr, err
 }
 
 // dialerOf returns a function that connects to ip instead of the host that it is given.

@@ -1,7 +1,8 @@
 /** The environment that the client runs in: Node, a browser, or a model of both in tests. */
 import { clockOf } from './locks/deadline.ts';
 import { warn } from './options.ts';
-import { type SendHttp, sendHttp } from './transport/http.ts';
+import { sendHttp } from './transport/any-socket.ts';
+import type { SendHttp } from './transport/web-socket.ts';
 import { openSocket, type OpenSocket } from './transport/socket.ts';
 import { type Timer, Timers, TURN_END } from './timers.ts';
 

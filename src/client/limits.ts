@@ -112,7 +112,7 @@ export const FRAME_CALLS = 128;
 export const FRAME_BYTES = 16_384;
 /** A frame is sent when it is longer than FRAME_BYTES, and the longest request has less than 8 KiB. */
 export const BUFFER_BYTES = 24_576;
-/** Where a socket always keeps the process alive, as in Bun, it is closed after this long without use. */
+/** When an unused socket is closed: one for HTTP, or one that always keeps the process alive, as in Bun. */
 export const IDLE_SOCKET_MS = 1_000;
 
 // ---- plain HTTP

@@ -2,7 +2,7 @@
  * One server process in front of the model service. It speaks the binary protocol and HTTP, and can be
  * killed.
  */
-import type { HttpResponse } from '../../src/client/transport/http.ts';
+import type { HttpResponse } from '../../src/client/transport/web-socket.ts';
 import type { MemoryRequest, MemoryResponse } from '../../src/client/testing/messages.ts';
 import { PLAIN_TERMS } from '../../src/client/transport/call.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';

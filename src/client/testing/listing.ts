@@ -1,6 +1,6 @@
 /** Serves `GET /v1/locks` from the in-memory service. */
 import { LIST_LIMIT, LIST_LIMIT_MAX, NAME_CHARACTERS_MAX, OWNER_CHARACTERS_MAX } from '../limits.ts';
-import type { HttpResponse } from '../transport/http.ts';
+import type { HttpResponse } from '../transport/web-socket.ts';
 import type { MemoryService } from './memory-service.ts';
 import { isLine } from './validation.ts';
 

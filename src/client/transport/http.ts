@@ -1,5 +1,7 @@
 /** Sends one HTTP request and reads its JSON response. */
 import { OpResponse, type Holder, type LockState, type Verdict } from '../protocol/response.ts';
+import { sendHttp } from './any-socket.ts';
+import type { HttpResponse, SendHttp } from './web-socket.ts';
 import { type ApiKey, currentKey } from './api-key.ts';
 import { UnavailableError } from '../errors.ts';
 
@@ -8,18 +10,6 @@ export interface HttpServer<Key extends ApiKey = string> {
   readonly url: string;
   readonly apiKey: Key | undefined;
 }
-
-export interface HttpResponse {
-  readonly status: number;
-  readonly text: string;
-}
-
-export type SendHttp = (url: string, request: RequestInit) => Promise<HttpResponse>;
-
-export const sendHttp: SendHttp = async (url, request) => {
-  const response = await fetch(url, request);
-  return { status: response.status, text: await response.text() };
-};
 
 /** Rejects with an `UnavailableError` if there is no response. `path` begins with `/`. */
 export async function callHttp(

@@ -2,7 +2,8 @@
 import type { ApiKey } from './api-key.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
 import { SILENCE_MS } from '../limits.ts';
-import { callHttp, type HttpServer, type SendHttp } from './http.ts';
+import { callHttp, type HttpServer } from './http.ts';
+import type { SendHttp } from './web-socket.ts';
 import { jsonOf, rejectionOf } from './socket.ts';
 
 /** @param path with its query; begins with `/v1` */

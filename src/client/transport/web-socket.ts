@@ -1,4 +1,4 @@
-/** Opens a browser's own WebSocket. */
+/** Uses a browser's own WebSocket and `fetch`. */
 
 /** The common part of the sockets of `ws` and browsers that is needed here. */
 export interface AnySocket {
@@ -30,4 +30,16 @@ export const openAnySocket: OpenAnySocket = async (url, protocols, apiKey) => {
   };
   // A web page can't set headers for a WebSocket, so the API key is sent as a protocol name.
   return new WebSocket(url, apiKey === undefined ? protocols : [...protocols, `holdfast.bearer.${apiKey}`]);
+};
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly text: string;
+}
+
+export type SendHttp = (url: string, request: RequestInit) => Promise<HttpResponse>;
+
+export const sendHttp: SendHttp = async (url, request) => {
+  const response = await fetch(url, request);
+  return { status: response.status, text: await response.text() };
 };

@@ -46,7 +46,7 @@ async function servePage(): Promise<Server> {
       resolveDir: join(ROOT, 'src/client'),
     },
     // The same substitution that package.json gives bundlers for the built file.
-    external: ['./node-socket.ts'],
+    external: ['./node-socket.ts', './node-http.ts'],
     bundle: true,
     format: 'iife',
     globalName: 'client',

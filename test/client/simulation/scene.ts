@@ -1,5 +1,5 @@
 /** The environment of one seed: a service with two servers, the injected faults, and the checks. */
-import type { HttpResponse } from '../../../src/client/transport/http.ts';
+import type { HttpResponse } from '../../../src/client/transport/web-socket.ts';
 import type { Lock } from '../../../src/client/index.ts';
 import { CONTINUE_AFTER_MS, REQUEST_MS } from '../../../src/client/limits.ts';
 import type { MemoryRequest } from '../../../src/client/testing/messages.ts';

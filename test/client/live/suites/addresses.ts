@@ -59,6 +59,7 @@ describe.skipIf(process.platform !== 'linux').concurrent('a silent first address
     ['a WebSocket', DROPPING],
     ['a WebSocket', FROZEN],
     ['HTTP', DROPPING],
+    ['HTTP', FROZEN],
   ])('does not hold up %s (%s)', async (transport, first) => {
     const args = ['--input-type=module', '--eval', PROGRAM, transport];
     const { stdout } = await promisify(execFile)(process.execPath, args, {
@@ -71,7 +72,7 @@ describe.skipIf(process.platform !== 'linux').concurrent('a silent first address
 
   test.each([
     ['run silent -- true', FROZEN],
-    ['ls', DROPPING],
+    ['ls', FROZEN],
   ])('does not hold up holdfast %s', async (words, first) => {
     expect(await holdfast(words.split(' '), ROOT, settingsFor(first))).toMatchObject({ code: 0 });
   });
