@@ -19,12 +19,16 @@ const identities = Array.from({ length: PRINCIPALS }, (_, i) => {
   return new Identity({ ...grants, principal: `p${i}` }, { rate });
 });
 
+/** Continues across runs, because a bucket refills only while the time advances. */
+let nowMs = 0;
+
 function nsPerRequest(frame: number): number {
   const from = process.hrtime.bigint();
   let admitted = 0;
   for (let round = 0; round < REQUESTS / frame; round++) {
+    nowMs++;
     for (const identity of identities) {
-      for (let i = 0; i < frame; i++) if (identity.admit(round)) admitted++;
+      for (let i = 0; i < frame; i++) if (identity.admit(nowMs)) admitted++;
     }
   }
   if (admitted === 0) throw new Error('nobody was admitted');
