@@ -12,7 +12,7 @@ import { mustRun } from '../../src/cli/dev/programs/provide.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../test/servers/programs/java.ts';
 import { provideGo, provideVirtualEnvironment, WEBSOCKETS } from '../../test/servers/programs/languages.ts';
-import { startRedis } from '../services/redis.ts';
+import { startDurableRedis } from '../../test/servers/redis.ts';
 import { compare, type Compared } from '../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { startSystem } from '../runner/system.ts';
@@ -71,7 +71,7 @@ async function measure(load: readonly string[], client: string, url: string, poo
 
 await runScenario(command, async (cluster) => {
   const { url } = (await startSystem(cluster)).targets[0].server;
-  const redis = cluster.stopLater(await startRedis(cluster.folder, 'always'));
+  const redis = cluster.stopLater(await startDurableRedis(cluster.folder, 'always'));
   const rows: Compared[] = [];
   for (const { title, build, ours, theirs } of COMPARISONS) {
     const load = await build();

@@ -20,8 +20,9 @@ import {
   type Measurement,
   type ProfileRuns,
 } from './records.ts';
-import { grouped, targetText } from './words.ts';
+import { targetText } from './words.ts';
 import { median } from '../runner/statistics.ts';
+import { whole } from '../../loadtest/report/text.ts';
 
 export interface Figure {
   /** The file name, without `.svg`. */
@@ -83,7 +84,7 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
   const measured = profiles.filter(({ runs }) => runs.some(isMeasured));
   if (measured.length === 0) return [];
   const series = measured.map(({ profile, runs }) => ({
-    name: `${profile.name}, ${grouped(profile.rate)}/s`,
+    name: `${profile.name}, ${whole(profile.rate)}/s`,
     points: medianPercentiles(runs.filter(isMeasured).map(({ result }) => result.latency)),
   }));
   const rows = measured.map((found) => ({ ...rowsOfCpu(found)[0], name: found.profile.name }));
@@ -120,7 +121,7 @@ function p95Bar({ profile, runs }: ProfileRuns): Bar {
   const value = median(runs.filter(isMeasured).map(({ result }) => result.latency.p95Ms));
   const bound = profile.targets.p95Ms;
   return {
-    name: `${profile.name}, ${grouped(profile.rate)} ops/s`,
+    name: `${profile.name}, ${whole(profile.rate)} ops/s`,
     value,
     ...(bound === undefined ? {} : { note: `target ≤ ${bound} ms` }),
   };
@@ -307,5 +308,5 @@ function footprint(profiles: readonly ProfileRuns[]): string {
 }
 
 function titleOf({ profile }: ProfileRuns): string {
-  return `${profile.name}, ${grouped(profile.rate)} ops/s`;
+  return `${profile.name}, ${whole(profile.rate)} ops/s`;
 }

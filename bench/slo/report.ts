@@ -12,14 +12,13 @@ import {
   type Cell,
   type Section,
 } from '../../loadtest/report/page.ts';
-import { mebibytes } from '../../loadtest/report/text.ts';
+import { mebibytes, whole } from '../../loadtest/report/text.ts';
 import { overviewFigures, profileFigures, type Figure } from './figures.ts';
 import { membersText } from '../etcd-members.ts';
 import type { Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
 import {
-  grouped,
   missedText,
   ms,
   percent,
@@ -137,9 +136,7 @@ function profileSection(outcome: Outcome, found: ProfileRuns, figures: readonly 
   return {
     heading: `${profile.name}: ${verdictText(verdict, outcome.isQuick)}`,
     html: [
-      paragraphs(
-        `${profile.about[0].toUpperCase()}${profile.about.slice(1)}: ${grouped(profile.rate)} ops/s.`,
-      ),
+      paragraphs(`${profile.about[0].toUpperCase()}${profile.about.slice(1)}: ${whole(profile.rate)} ops/s.`),
       table(['', 'measured', 'target', ''], checks),
       ...verdict.died.map((how) => paragraphs(`Died: ${how}`)),
       galleryOf(figures),
@@ -177,10 +174,10 @@ function everyRun({ runs, ceilings }: ProfileRuns): string {
     return [
       name,
       timeText(run.startedAt),
-      grouped(offered),
+      whole(offered),
       percent(achieved / offered),
       ...times,
-      grouped(commits),
+      whole(commits),
     ];
   };
   return table(head, [
@@ -196,14 +193,7 @@ function byOp(runs: readonly Measurement[]): string {
     const of = (value: (latency: (typeof latencies)[number]) => number): string =>
       ms(median(latencies.map(value)) || 0);
     const count = latencies.reduce((sum, latency) => sum + latency.count, 0);
-    return [
-      op,
-      grouped(count),
-      of((l) => l.p50Ms),
-      of((l) => l.p95Ms),
-      of((l) => l.p99Ms),
-      of((l) => l.maxMs),
-    ];
+    return [op, whole(count), of((l) => l.p50Ms), of((l) => l.p95Ms), of((l) => l.p99Ms), of((l) => l.maxMs)];
   });
   const handOffs = runs.map(({ result }) => result.handOff).filter(({ count }) => count > 0);
   if (handOffs.length > 0) {
@@ -212,7 +202,7 @@ function byOp(runs: readonly Measurement[]): string {
     const count = handOffs.reduce((sum, latency) => sum + latency.count, 0);
     rows.push([
       'from a release to the next grant',
-      grouped(count),
+      whole(count),
       of((l) => l.p50Ms),
       of((l) => l.p95Ms),
       of((l) => l.p99Ms),
@@ -271,9 +261,9 @@ function resources({ profiles }: Outcome): string {
       most('etcdMemoryBytes'),
       most('holdfastMemoryBytes'),
       ms(middle(({ counters }) => counters.fsyncMs)),
-      grouped(middle(({ counters }) => counters.commitsPerSecond)),
+      whole(middle(({ counters }) => counters.commitsPerSecond)),
       `${(collectionMs / Math.max(1, collections)).toFixed(2)}`,
-      grouped(collections / length),
+      whole(collections / length),
     ];
   });
   const all = profiles.flatMap(({ runs }) => runs.filter(isMeasured)).map(({ footprint }) => footprint);

@@ -4,6 +4,7 @@ import type { Saturation } from './cores.ts';
 import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';
 import { isLeast, type Check, type Figures, type Verdict } from './judge.ts';
+import { whole } from '../../loadtest/report/text.ts';
 
 const NAMES: Readonly<Record<TargetName, string>> = {
   achieved: 'achieved',
@@ -136,7 +137,7 @@ export function rowsOf({ profile, figures, ceiling, checks, errors }: Verdict): 
 function figuresText(figures: Figures | undefined): string[] {
   if (figures === undefined) return ['–', '–', '–', '–', '–'];
   const { offered, achieved, p50Ms, p95Ms, p99Ms } = figures;
-  return [grouped(offered), percent(achieved / offered), ms(p50Ms), ms(p95Ms), ms(p99Ms)];
+  return [whole(offered), percent(achieved / offered), ms(p50Ms), ms(p95Ms), ms(p99Ms)];
 }
 
 export function ms(value: number): string {
@@ -146,11 +147,6 @@ export function ms(value: number): string {
 /** "2026-01-31 12:00:00 UTC". */
 export function timeText(iso: string): string {
   return iso.replace('T', ' ').replace(/(\.\d+)?Z$/, ' UTC');
-}
-
-/** "66,667". */
-export function grouped(value: number): string {
-  return Math.round(value).toLocaleString('en-US');
 }
 
 /** Uses enough digits that a small share is not printed as 0. */

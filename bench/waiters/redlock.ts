@@ -5,7 +5,8 @@
  */
 import { Redis } from 'ioredis';
 import Redlock from 'redlock';
-import { startRedis, type RedisServer } from '../services/redis.ts';
+import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
+import { startDurableRedis } from '../../test/servers/redis.ts';
 import { hold, type LockService, type Turn } from './turns.ts';
 
 const NAME = 'the-one-lock';
@@ -23,7 +24,7 @@ export class RedlockService implements LockService {
   }
 
   static async start(folder: string): Promise<RedlockService> {
-    return new RedlockService(await startRedis(folder, 'always'));
+    return new RedlockService(await startDurableRedis(folder, 'always'));
   }
 
   async run(clients: number, holdMs: number): Promise<readonly Turn[]> {

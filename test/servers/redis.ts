@@ -13,6 +13,11 @@ export async function startRedis(folder: string, settings: readonly string[] = [
   return server;
 }
 
+/** With `always`, Redis syncs to disk before it responds; with `everysec` it does not. */
+export function startDurableRedis(folder: string, appendfsync: 'always' | 'everysec'): Promise<RedisServer> {
+  return startRedis(folder, ['--appendonly', 'yes', '--appendfsync', appendfsync]);
+}
+
 export async function startRedises(
   count: number,
   folder: string,

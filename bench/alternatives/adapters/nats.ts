@@ -58,7 +58,7 @@ async function start(folder: string, sync: SyncInterval): Promise<RunningAlterna
   );
   const program = await startProgram({ command, args: ['-c', configuration], folder, port });
   const target: Target = { port };
-  return { pids: new Map([['nats', program.pid]]), target, stop: () => program.stop() };
+  return { pids: new Map([['nats', program.pid!]]), target, stop: () => program.stop() };
 }
 
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {

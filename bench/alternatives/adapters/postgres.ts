@@ -3,23 +3,12 @@
  * session. Row locks are one row per lock, written with synchronous_commit, with a fencing token and an
  * expiry time.
  */
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { chown, mkdir, readdir } from 'node:fs/promises';
-import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { Client } from 'pg';
-import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { works } from '../../../src/cli/dev/programs/provide.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
-import { providePackage, startProgram } from '../program.ts';
+import { startPostgres } from '../../../test/servers/postgres.ts';
 
-const run = promisify(execFile);
-const VERSIONS = '/usr/lib/postgresql';
 const USER = 'postgres';
-/** The error code that PostgreSQL returns while it is starting. */
-const CANNOT_CONNECT_NOW = '57P03';
 /** The minimum number of connections, which matters in the open model. */
 const CONNECTIONS_MIN = 8;
 const TTL_SECONDS = 30;
@@ -64,77 +53,17 @@ export const POSTGRES: readonly Alternative[] = [
 ];
 
 async function start(folder: string): Promise<RunningAlternative> {
-  const programs = await providePostgres();
-  const data = join(folder, 'data');
-  await mkdir(data, { mode: 0o700 });
-  const user = process.getuid?.() === 0 ? await idsOf(USER) : undefined;
-  if (user !== undefined) {
-    await chown(data, user.uid, user.gid);
-    await chown(folder, user.uid, user.gid);
-  }
-  const initialize = ['-D', data, '-U', USER, '--auth=trust', '--no-sync', '--encoding=UTF8', '--locale=C'];
-  await run(join(programs, 'initdb'), initialize, { ...user, cwd: folder });
-  const [port] = await freePorts(1);
-  const settings = {
-    port,
-    listen_addresses: '127.0.0.1',
-    unix_socket_directories: '',
-    fsync: 'on',
-    synchronous_commit: 'on',
-    max_connections: 300,
-    shared_buffers: '256MB',
-    wal_level: 'minimal',
-    max_wal_senders: 0,
-    max_wal_size: '4GB',
-  };
-  const args = [
-    '-D',
-    data,
-    ...Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`]),
-  ];
-  const program = await startProgram({
-    ...{ command: join(programs, 'postgres'), args, folder, port, stopSignal: 'SIGINT' },
-    ...(user === undefined ? {} : { user }),
-  });
-  await untilStarted(port);
-  const target: Target = { port };
-  return { pids: new Map([['postgres', program.pid]]), target, stop: () => program.stop() };
-}
-
-/** PostgreSQL accepts connections before it is ready, and rejects them with an error code. */
-async function untilStarted(port: number): Promise<void> {
-  for (;;) {
-    const client = new Client({ port, host: '127.0.0.1', user: USER, database: USER });
-    try {
-      await client.connect();
-      return await client.end();
-    } catch (error) {
-      if ((error as { code?: string }).code !== CANNOT_CONNECT_NOW) throw error;
-      await pause(50);
-    }
-  }
-}
-
-/** The folder with initdb and postgres of the newest version that is installed. */
-async function providePostgres(): Promise<string> {
-  const newest = async (): Promise<string | undefined> => {
-    const versions = (await readdir(VERSIONS).catch((): string[] => [])).toSorted(
-      (a, b) => Number(b) - Number(a),
-    );
-    for (const version of versions) {
-      const programs = join(VERSIONS, version, 'bin');
-      if (await works(join(programs, 'postgres'), ['--version'])) return programs;
-    }
-    return undefined;
-  };
-  await providePackage('postgresql', async () => (await newest()) !== undefined);
-  return (await newest())!;
-}
-
-/** PostgreSQL does not run as root. */
-async function idsOf(user: string): Promise<{ uid: number; gid: number }> {
-  const id = async (flag: string): Promise<number> => Number((await run('id', [flag, user])).stdout);
-  return { uid: await id('-u'), gid: await id('-g') };
+  const server = await startPostgres(folder, [
+    'fsync=on',
+    'synchronous_commit=on',
+    'max_connections=300',
+    'shared_buffers=256MB',
+    'wal_level=minimal',
+    'max_wal_senders=0',
+    'max_wal_size=4GB',
+  ]);
+  const target: Target = { port: server.port };
+  return { pids: new Map([['postgres', server.pid!]]), target, stop: () => server.stop() };
 }
 
 /** Opens one connection per block in flight. A block always uses the same one, as a session lock requires. */

@@ -1,7 +1,6 @@
 /** The Redis servers of the redlock and pipeline rows. */
-import { mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
-import { startRedis, type RedisServer } from '../../services/redis.ts';
+import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
+import { startDurableRedis } from '../../../test/servers/redis.ts';
 import { Unavailable, type RunningAlternative } from '../alternative.ts';
 
 export type Appendfsync = 'always' | 'everysec';
@@ -19,16 +18,12 @@ export async function startRedises(
   const servers: RedisServer[] = [];
   const stop = async (): Promise<void> => void (await Promise.all(servers.map((server) => server.stop())));
   try {
-    for (let i = 0; i < count; i++) {
-      const own = join(folder, `r${i}`);
-      await mkdir(own);
-      servers.push(await startRedis(own, appendfsync));
-    }
+    for (let i = 0; i < count; i++) servers.push(await startDurableRedis(folder, appendfsync));
   } catch (error) {
     await stop();
     throw new Unavailable((error as Error).message, error);
   }
-  const pids = new Map(servers.map((server, i) => [count === 1 ? 'redis' : `redis ${i}`, server.pid]));
+  const pids = new Map(servers.map((server, i) => [count === 1 ? 'redis' : `redis ${i}`, server.pid!]));
   const target: RedisTarget = { ports: servers.map(({ port }) => port) };
   return { pids, target, stop };
 }

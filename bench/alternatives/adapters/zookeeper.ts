@@ -69,7 +69,7 @@ async function start(folder: string): Promise<RunningAlternative> {
   const args = [...java, '-cp', `${folder}:${JAR}`, MAIN, configuration];
   const program = await startProgram({ command: 'java', args, folder, port });
   const target: Target = { port };
-  return { pids: new Map([['zookeeper', program.pid]]), target, stop: () => program.stop() };
+  return { pids: new Map([['zookeeper', program.pid!]]), target, stop: () => program.stop() };
 }
 
 class RecipeClient implements LockClient {
