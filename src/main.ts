@@ -57,6 +57,7 @@ import type { ClusterRecord } from './storage/slots/records.ts';
 import { startKeeper } from './storage/keeper/start.ts';
 import type { Traces } from './platform/traces/traces.ts';
 import { VERSION } from './platform/version.ts';
+import { beginWarmUp, endWarmUp } from './platform/warm-up.ts';
 import type { Log } from './platform/log.ts';
 
 export interface Server {
@@ -309,6 +310,7 @@ async function start(parts: Parts): Promise<void> {
     list.start(shardListHost(parts));
     await secrets.watch({ front, listener, shards: () => list.current });
     await core.ready();
+    beginWarmUp(systemClock);
     if (settings.advertise !== undefined && list.isShared)
       void checkAdvertised({ cluster: cluster.id, key: secrets.clusterKey }, core.settings.identity, log);
   } catch (error) {
@@ -376,6 +378,7 @@ async function stop(parts: Parts): Promise<void> {
  */
 async function stopParts(parts: Parts, balancersUpdated?: Promise<void>): Promise<void> {
   const { core, front, keeper, audit, traces } = parts;
+  endWarmUp();
   parts.secrets.watcher.stop();
   await core.stopWorkers();
   await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs), balancersUpdated]);

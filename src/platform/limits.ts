@@ -209,6 +209,8 @@ export const LIMITS = {
    * an op waits two or three such turns. Shorter turns make rounds smaller and lower the throughput.
    */
   workerTurnMs: 10,
+  /** How long V8 optimizes eagerly after a start. By then the process has received its slots and its load. */
+  warmUpMs: 30_000,
   /**
    * Shared-memory mailboxes of `batchSealBytes`, per worker and direction. If none is free, the batch is
    * cloned, which is slower.

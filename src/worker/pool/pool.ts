@@ -16,6 +16,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import type { TransferListItem } from 'node:worker_threads';
 import { Piscina, queueOptionsSymbol } from 'piscina';
+import { endWarmUp } from '../../platform/warm-up.ts';
 import { Buffers } from '../channel/buffers.ts';
 import { MainEnd } from '../channel/channel.ts';
 import type {
@@ -139,6 +140,7 @@ export class WorkerPool implements WorkerGate {
 
   /** Tells the first worker which other processes to evict. */
   setSuspects(suspects: WorkerSuspects['suspects']): void {
+    endWarmUp();
     if (!this.ending) this.run(0, { kind: 'suspects', suspects }, []).catch(this.fail);
   }
 
