@@ -14,6 +14,7 @@ import { JournalError } from '../lock/journal/codec.ts';
 import {
   describeCheckpoint,
   describeEntry,
+  describeGroup,
   type CheckpointDescription,
   type EffectDescription,
 } from '../lock/journal/dump.ts';
@@ -24,6 +25,7 @@ import { prefixEnd, ShardError, type KeyValue, type ShardStore } from '../storag
 import {
   CHECKPOINT_PREFIX,
   checkpointsOfSlot,
+  GROUP_CHECKPOINT_PREFIX,
   JOURNAL_PREFIX,
   seqOfJournalKey,
 } from '../storage/slots/records.ts';
@@ -143,6 +145,9 @@ async function dumpStore(store: ShardStore, options: DumpOptions, write: Write):
       return ['entry', { term, seq: seqOfJournalKey(key) }, wanted];
     });
   }
+  // Group checkpoints only repeat what the journal says, so they are shown only if they are damaged.
+  for await (const { key, value, modRevision } of keysOf(store, GROUP_CHECKPOINT_PREFIX))
+    show({ shard: store.name, key, revision: modRevision }, () => ['group', describeGroup(value), []]);
   return isValid;
 }
 

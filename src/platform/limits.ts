@@ -296,11 +296,11 @@ export const LIMITS = {
   checkpointChunkBytes: 192 * KiB,
   /** Slots are checkpointed once the journal exceeds both this size and the size of the state. */
   journalBytesMax: 64 * MiB,
-  /**
-   * Beyond this much journal, slots get checkpoints in turn. A successor replays it in about 0.4 s. A lower
-   * bound raises the latency, because even a light load then rewrites every slot in each cycle.
-   */
-  journalReplayBytes: 8 * MiB,
+  /** While group checkpoints spare a successor most of the journal, it may be this many times as long. */
+  coveredJournalFactor: 6,
+  /** Every group checkpoint is rewritten after this much journal, but at most once in this time. */
+  journalReplayBytes: 512 * KiB,
+  groupCycleMs: 2_000,
   /** The time in which each slot has one turn: at most 512 checkpoints per second in a whole cluster. */
   checkpointCycleMs: 8_000,
   /** Turns per commit. Each commit with checkpoints wakes every worker, and a commit with many is slow. */

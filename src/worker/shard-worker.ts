@@ -21,6 +21,7 @@ import { Arenas } from '../lock/table/arena.ts';
 import type { ShardError, ShardStore } from '../storage/store.ts';
 import type { TermRecord, TermState } from '../storage/slots/records.ts';
 import { Round } from './responses/round.ts';
+import { writableFormats } from '../storage/slots/formats.ts';
 import { AttachedClients } from './attached-clients.ts';
 import type { WorkerHost } from './worker-host.ts';
 import { OpIntake } from './op-intake.ts';
@@ -236,7 +237,8 @@ export class ShardWorker implements ServingShard {
   begin(term: Term): void {
     // The next owner's audit records must not precede this worker's last ones.
     const nextLeaving = () => (this.trail?.isBehind ? undefined : this.freezer.next());
-    this.checkpoints = new Checkpoints(term.id, this.termLoop.space, nextLeaving);
+    const readsGroups = (): boolean => writableFormats(this.living.values()).groups > 0;
+    this.checkpoints = new Checkpoints(term.id, this.termLoop.space, nextLeaving, readsGroups);
     this.roundTrips.begin(term, this.checkpoints);
     this.report.responded();
   }

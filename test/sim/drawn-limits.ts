@@ -11,7 +11,9 @@ const limits = LIMITS as { -readonly [K in keyof typeof LIMITS]: number };
 const CHOICES: LimitChoices = {
   checkpointShareBytes: [DEFAULTS.checkpointShareBytes, 2_000],
   arrivedBytesMax: [DEFAULTS.arrivedBytesMax, 500],
-  journalReplayBytes: [DEFAULTS.journalReplayBytes, 200],
+  journalReplayBytes: [DEFAULTS.journalReplayBytes, 200, 0],
+  groupCycleMs: [DEFAULTS.groupCycleMs, 100, 0],
+  coveredJournalFactor: [1, 2],
   checkpointCycleMs: [DEFAULTS.checkpointCycleMs, 1_000],
   journalTrimBytes: [DEFAULTS.journalTrimBytes, 2_000, 100],
   journalTrimEntries: [DEFAULTS.journalTrimEntries, 2],

@@ -87,17 +87,21 @@ export function readCheckpoint(chunks: readonly Uint8Array[], visitor: Checkpoin
   if (!totals.summed) throw new JournalError('the checkpoint has no sum record', 0);
 }
 
-/** Checks the checksum. Returns a reader of the chunk's content after version and flags. */
-function openChunk(chunk: Uint8Array, last: boolean): ByteReader {
-  const end = chunk.length - CRC_BYTES;
-  if (end < 0) throw new JournalError('unexpected end of data', chunk.length);
-  const crc = new ByteReader(chunk, end, chunk.length).u32();
-  if (crc !== crc32(chunk.subarray(0, end))) throw new JournalError('the checksum is wrong', end);
-  const reader = new ByteReader(chunk, 0, end);
+/** Checks the checksum at the end and the version at the start. Returns a reader of the bytes in between. */
+export function verifiedReader(bytes: Uint8Array, what: string, supported: number): ByteReader {
+  const end = bytes.length - CRC_BYTES;
+  if (end < 0) throw new JournalError('unexpected end of data', bytes.length);
+  const crc = new ByteReader(bytes, end, bytes.length).u32();
+  if (crc !== crc32(bytes.subarray(0, end))) throw new JournalError('the checksum is wrong', end);
+  const reader = new ByteReader(bytes, 0, end);
   const version = reader.u8();
-  if (version !== CHECKPOINT_VERSION) {
-    throw new JournalError(`checkpoint version ${version} is not supported, only ${CHECKPOINT_VERSION}`, 0);
-  }
+  if (version !== supported) reader.fail(`${what} version ${version} is not supported, only ${supported}`, 0);
+  return reader;
+}
+
+/** Returns a reader of the chunk's content after version and flags. */
+function openChunk(chunk: Uint8Array, last: boolean): ByteReader {
+  const reader = verifiedReader(chunk, 'checkpoint', CHECKPOINT_VERSION);
   const flags = reader.u8();
   if (flags !== (last ? LAST_CHUNK : 0))
     reader.fail(last ? 'the last chunk is missing' : `chunk flags ${flags}`, 1);

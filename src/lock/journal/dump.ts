@@ -9,6 +9,7 @@
 import { MODE_NAMES, Mode } from '../../platform/op.ts';
 import { readCheckpoint } from './checkpoint-reader.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
+import { decodeGroup } from './group-checkpoint.ts';
 import { fingerprintText } from '../table/ended-tokens.ts';
 import { SessionSlot } from '../outcome.ts';
 import type { ClaimRecord } from './records.ts';
@@ -227,4 +228,9 @@ function slice(claim: ClaimRecord, at: number, length: number): string {
 
 function hex(word: number): string {
   return word.toString(16).padStart(8, '0');
+}
+
+/** @throws JournalError */
+export function describeGroup(bytes: Uint8Array): CheckpointDescription[] {
+  return [...decodeGroup(bytes).chunks.values()].flatMap((chunk) => describeCheckpoint([chunk]));
 }

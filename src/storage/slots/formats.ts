@@ -30,6 +30,8 @@ export interface Formats {
    * If missing, the process reads format 1, and rejects data that uses either.
    */
   readonly claims?: number;
+  /** Group checkpoints. If missing or 0, the process replays the whole journal, and never deletes them. */
+  readonly groups?: number;
 }
 
 /** The formats that this version reads. */
@@ -42,6 +44,7 @@ export const READABLE_FORMATS: Required<Formats> = {
   lost: 1,
   ttls: 1,
   claims: 2,
+  groups: 1,
 };
 
 /** The formats that a process reads if its term record has no `formats` yet. */
@@ -54,11 +57,12 @@ const DEFAULT_FORMATS: Formats = {
   lost: 0,
   ttls: 0,
   claims: 1,
+  groups: 0,
 };
 
 /** Returns the newest formats that this version and the processes of all `living` terms can read. */
 export function writableFormats(living: Iterable<{ readonly formats?: Formats }>): Required<Formats> {
-  let { journal, checkpoint, records, moves, forwards, lost, ttls, claims } = READABLE_FORMATS;
+  let { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups } = READABLE_FORMATS;
   for (const { formats = DEFAULT_FORMATS } of living) {
     journal = Math.min(journal, formats.journal);
     checkpoint = Math.min(checkpoint, formats.checkpoint);
@@ -68,6 +72,7 @@ export function writableFormats(living: Iterable<{ readonly formats?: Formats }>
     lost = Math.min(lost, formats.lost ?? 0);
     ttls = Math.min(ttls, formats.ttls ?? 0);
     claims = Math.min(claims, formats.claims ?? 1);
+    groups = Math.min(groups, formats.groups ?? 0);
   }
-  return { journal, checkpoint, records, moves, forwards, lost, ttls, claims };
+  return { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups };
 }

@@ -14,6 +14,7 @@ const PREFIX = 'holdfast/';
 
 export const JOURNAL_PREFIX = `${PREFIX}journal/`;
 export const CHECKPOINT_PREFIX = `${PREFIX}checkpoint/`;
+export const GROUP_CHECKPOINT_PREFIX = `${PREFIX}group-checkpoint/`;
 export const SLOT_PREFIX = `${PREFIX}slot/`;
 /** Records of slots that have moved from this shard to another one. */
 export const MOVED_PREFIX = `${PREFIX}slot-moved/`;
@@ -105,6 +106,14 @@ export function journalPrefix(term: string): string {
 
 export function journalKey(term: string, seq: number): string {
   return journalPrefix(term) + String(seq).padStart(SEQ_DIGITS, '0');
+}
+
+export function groupCheckpointPrefix(term: string): string {
+  return `${GROUP_CHECKPOINT_PREFIX}${term}/`;
+}
+
+export function groupCheckpointKey(term: string, group: number): string {
+  return groupCheckpointPrefix(term) + String(group).padStart(2, '0');
 }
 
 export function trailKey(term: string, seq: number): string {

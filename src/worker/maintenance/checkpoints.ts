@@ -40,6 +40,7 @@ import {
 import { prefixEnd } from '../../storage/store.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import { ChunkBuffers } from './chunk-buffers.ts';
+import { GroupCheckpoints } from './group-checkpoints.ts';
 import { JournalBudget, type Space } from './journal-budget.ts';
 
 /**
@@ -98,6 +99,7 @@ export class Checkpoints {
   private readonly space: Space;
   private readonly budget: JournalBudget;
   private readonly buffers = new ChunkBuffers();
+  private readonly groups: GroupCheckpoints;
   private readonly nextLeaving: () => Leaving | undefined;
   /** Dirty slots, those with the oldest effects first. */
   private queue: OwnedSlot[] = [];
@@ -121,11 +123,20 @@ export class Checkpoints {
   private unneededTo = 1;
   private searchedAtBytes = 0;
 
-  /** @param nextLeaving freezes the next slot that is to be handed over: after that, nothing changes it */
-  constructor(term: string, space: Space, nextLeaving: () => Leaving | undefined) {
+  /**
+   * @param nextLeaving freezes the next slot that is to be handed over: after that, nothing changes it
+   * @param readsGroups whether every living term reads group checkpoints
+   */
+  constructor(
+    term: string,
+    space: Space,
+    nextLeaving: () => Leaving | undefined,
+    readsGroups = (): boolean => false,
+  ) {
     this.term = term;
     this.space = space;
     this.budget = new JournalBudget(space);
+    this.groups = new GroupCheckpoints(term, space, this.buffers, readsGroups);
     this.nextLeaving = nextLeaving;
   }
 
@@ -165,6 +176,7 @@ export class Checkpoints {
     owned.slot.setClean(false);
     owned.dirtyAtBytes = this.written;
     this.queue.push(owned);
+    this.groups.add(owned.slot);
   }
 
   /** True when a commit should be made only for checkpoints. */
@@ -217,6 +229,10 @@ export class Checkpoints {
     // The arrived slots could not leave again before this point, because a commit may change a record only
     // once.
     for (const { owned } of arrived) owned.lacksRecord = false;
+    const group = this.writing
+      ? undefined
+      : this.groups.plan(seq, this.written, bytesLeft - CHUNK_OVERHEAD_BYTES, now);
+    if (group !== undefined) changes.push(group);
     this.truncate(seq, changes);
     return changes;
   }
@@ -257,6 +273,7 @@ export class Checkpoints {
     const neededFrom = owned.dirtySince || seq;
     owned.dirtySince = 0;
     owned.slot.setClean(true);
+    this.groups.remove(owned.slot);
     owned.slot.forgetEnded(now);
     // A slot that is handed over needs a checkpoint with the remaining times, if it has a claim.
     // Another shard needs one in any case.
@@ -293,7 +310,11 @@ export class Checkpoints {
       // The commit creates its record, and can't write it a second time. The slots behind it in the queue
       // are no older.
       if (head.lacksRecord) return undefined;
-      if (head.dirtySince !== 0 && !this.budget.admit(this.written - head.dirtyAtBytes)) return undefined;
+      if (
+        head.dirtySince !== 0 &&
+        !this.budget.admit(this.written - head.dirtyAtBytes, this.groups.coverJournal)
+      )
+        return undefined;
       this.queue.shift();
       if (head.dirtySince !== 0) return head;
     }

@@ -6,9 +6,9 @@ import {
   checkpointPrefix,
   decodeMovedRecord,
   decodeSlotRecord,
+  GROUP_CHECKPOINT_PREFIX,
   HOMES_PREFIX,
   JOURNAL_PREFIX,
-  journalPrefix,
   MOVED_PREFIX,
   SLOT_PREFIX,
   termKey,
@@ -23,14 +23,17 @@ import { readTerms } from '../takeover/takeover.ts';
  * later.
  */
 export async function sweep(store: ShardStore): Promise<void> {
-  const journals = await journalTerms(store);
+  const journals = [
+    ...(await termPrefixes(store, GROUP_CHECKPOINT_PREFIX)),
+    ...(await termPrefixes(store, JOURNAL_PREFIX)),
+  ];
   const prefixes = await checkpointPrefixes(store);
   const { living } = await readTerms(store);
-  const deadTerms = journals.filter((term) => !living.has(term));
+  const deadTerms = journals.filter(([term]) => !living.has(term));
   const deadCheckpoints = [...prefixes].filter((prefix) => !living.has(termOfCheckpoint(prefix)));
   if (deadTerms.length === 0 && deadCheckpoints.length === 0) return;
   const named = await readNamedInRecords(store);
-  for (const term of deadTerms) if (!named.terms.has(term)) await deleteOf(store, term, journalPrefix(term));
+  for (const [term, prefix] of deadTerms) if (!named.terms.has(term)) await deleteOf(store, term, prefix);
   for (const prefix of deadCheckpoints)
     if (!named.checkpoints.has(prefix)) await deleteOf(store, termOfCheckpoint(prefix), prefix);
 }
@@ -72,17 +75,16 @@ async function readNamedInRecords(
   return { terms, checkpoints };
 }
 
-/** Finds the terms that have a journal, with one small read for each. */
-async function journalTerms(store: ShardStore): Promise<string[]> {
-  const terms: string[] = [];
-  let from = JOURNAL_PREFIX;
-  for (;;) {
-    const page = await store.range(from, prefixEnd(JOURNAL_PREFIX), { limit: 1, keysOnly: true });
-    if (page.entries.length === 0) return terms;
+/** Finds the terms that have keys under `parent`, and their prefixes, with one small read for each. */
+async function termPrefixes(store: ShardStore, parent: string): Promise<Map<string, string>> {
+  const prefixes = new Map<string, string>();
+  for (let from = parent; ;) {
+    const page = await store.range(from, prefixEnd(parent), { limit: 1, keysOnly: true });
+    if (page.entries.length === 0) return prefixes;
     const { key } = page.entries[0];
-    const term = key.slice(JOURNAL_PREFIX.length, key.lastIndexOf('/'));
-    terms.push(term);
-    from = prefixEnd(journalPrefix(term));
+    const prefix = key.slice(0, key.lastIndexOf('/') + 1);
+    prefixes.set(prefix.slice(parent.length, -1), prefix);
+    from = prefixEnd(prefix);
   }
 }
 

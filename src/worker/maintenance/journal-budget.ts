@@ -1,12 +1,13 @@
 /**
  * Decides when a slot with effects in the journal is due for a checkpoint.
  *
- * A successor replays the journal before it serves a slot, so the journal should be short. But a checkpoint
- * costs three operations in the store and an event in every worker, however small the slot is. So there are
- * two bounds on the journal that follows a slot's oldest effect:
+ * A checkpoint lets the journal be deleted, but it costs three operations in the store and an event in
+ * every worker, however small the slot is. So there are two bounds on the journal that follows a slot's
+ * oldest effect:
  *
- *   journalReplayBytes    the slot gets a checkpoint in its turn, at a pace of all slots per checkpointCycleMs
- *   journalBytesMax / 2   it gets one at once
+ *   journalBytesMax / 2      the slot gets a checkpoint in its turn, at a pace of all slots per
+ *                            checkpointCycleMs; at once if a successor would have to replay that journal
+ *   × coveredJournalFactor   it gets one at once
  *
  * Both grow with the state, so that checkpoints add no more bytes than the journal does.
  */
@@ -50,11 +51,13 @@ export class JournalBudget {
     this.turns = this.credit < LIMITS.pacedCheckpointsMin ? 0 : Math.floor(this.credit);
   }
 
-  /** Returns true, and uses up a turn, if a slot that needs this much of the journal gets a checkpoint now. */
-  admit(journalBytes: number): boolean {
-    const { journalReplayBytes, journalBytesMax } = LIMITS;
+  /**
+   * Returns true, and uses up a turn, if a slot that needs this much of the journal gets a checkpoint now.
+   * @param isCovered whether group checkpoints spare a successor the replay
+   */
+  admit(journalBytes: number, isCovered: boolean): boolean {
     const hasTurn = this.turns > 0;
-    const wanted = Math.min(journalBytesMax / 2, hasTurn ? journalReplayBytes : Infinity);
+    const wanted = (LIMITS.journalBytesMax / 2) * (isCovered && !hasTurn ? LIMITS.coveredJournalFactor : 1);
     if (journalBytes < this.adjusted(wanted)) return false;
     if (hasTurn) {
       this.turns--;

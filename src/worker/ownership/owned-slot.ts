@@ -25,8 +25,8 @@ export interface OwnedSlot {
   /** The record names journals of earlier terms, so the slot needs a checkpoint soon. */
   inherited: boolean;
   /**
-   * The slot's counter in its last checkpoint, or 0 without one. While it equals the current counter, the
-   * checkpoint is up to date.
+   * The slot's counter in its last checkpoint, 0 without one, or -1 if it is unknown. While it equals the
+   * current counter, the checkpoint is up to date.
    */
   checkpointCounter: number;
   /** Size of the last checkpoint. */

@@ -8,10 +8,15 @@ import type { EffectList } from '../../lock/journal/effect-list.ts';
 import { readEffects } from '../../lock/journal/effects.ts';
 import { type KeyValue, type Page, prefixEnd, type Reader } from '../../storage/store.ts';
 import { journalKey, journalPrefix, type Segment, seqOfJournalKey } from '../../storage/slots/records.ts';
-import type { Claimed } from './takeover.ts';
+
+/** A slot, and the parts of journals that follow its checkpoint. */
+export interface SlotSegments {
+  readonly slot: number;
+  readonly segments: readonly Segment[];
+}
 
 export interface JournalGroup {
-  readonly claimed: readonly Claimed[];
+  readonly claimed: readonly SlotSegments[];
   /** Receives the effects that follow the checkpoints of the group's slots. */
   readonly effects: EffectList;
 }
@@ -27,13 +32,9 @@ interface Needed {
   readonly lists: (EffectList | undefined)[];
 }
 
-/** Skips the journal of `ownTerm`. @throws ShardError, JournalError */
-export async function readJournals(
-  store: Reader,
-  groups: Iterable<JournalGroup>,
-  ownTerm: string,
-): Promise<void> {
-  for (const { segment, from, lists } of neededOf(groups, ownTerm)) {
+/** @throws ShardError, JournalError */
+export async function readJournals(store: Reader, groups: Iterable<JournalGroup>): Promise<void> {
+  for (const { segment, from, lists } of neededOf(groups)) {
     const { term } = segment;
     const to = segment.to === null ? prefixEnd(journalPrefix(term)) : journalKey(term, segment.to + 1);
     await eachEntryInPages(store, journalKey(term, segment.from), to, ({ key, value }) => {
@@ -45,12 +46,11 @@ export async function readJournals(
   }
 }
 
-function neededOf(groups: Iterable<JournalGroup>, ownTerm: string): Iterable<Needed> {
+function neededOf(groups: Iterable<JournalGroup>): Iterable<Needed> {
   const byTerm = new Map<string, Needed>();
   for (const { claimed, effects } of groups) {
-    for (const { slot, record } of claimed) {
-      for (const segment of record.segments) {
-        if (segment.term === ownTerm) continue;
+    for (const { slot, segments } of claimed) {
+      for (const segment of segments) {
         const needed = byTerm.get(segment.term) ?? { segment, from: [], lists: [] };
         byTerm.set(segment.term, needed);
         needed.segment = widest(needed.segment, segment);
@@ -68,7 +68,7 @@ function widest(a: Segment, b: Segment): Segment {
 }
 
 /** Visits the entries of [from, to), read in pages of about LIMITS.pageBytesMax. */
-async function eachEntryInPages(
+export async function eachEntryInPages(
   store: Reader,
   from: string,
   to: string,

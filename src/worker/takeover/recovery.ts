@@ -17,6 +17,7 @@ import { Slot } from '../../lock/slot.ts';
 import type { Reader } from '../../storage/store.ts';
 import { CheckpointReads } from './checkpoint-reads.ts';
 import { readJournals } from './journal-reads.ts';
+import { readStartingPoints, type StartingPoint } from './starting-points.ts';
 import type { Claimed } from './takeover.ts';
 
 /** Slots that are loaded and replayed together. With ten million claims they take 10 MB. */
@@ -25,8 +26,9 @@ export const SLOTS_PER_GROUP = 32;
 export interface Recovered {
   readonly claimed: Claimed;
   readonly slot: Slot;
-  /** The slot's counter in its checkpoint, and the size of that checkpoint. */
+  /** The slot's counter in the checkpoint that its record names, or -1 if a later state was loaded. */
   readonly checkpointCounter: number;
+  /** The size of the state that was loaded. */
   readonly checkpointBytes: number;
 }
 
@@ -63,12 +65,12 @@ export function successorIn(
 type IsWanted = (slot: number) => boolean;
 
 class Group {
-  readonly claimed: Claimed[] = [];
+  readonly claimed: StartingPoint[] = [];
   /** The slots that are loaded and not yielded yet. At first none, or all if they were read ahead. */
   readonly loaded: Recovered[] = [];
   readonly effects = new EffectList();
 
-  get unloaded(): readonly Claimed[] {
+  get unloaded(): readonly StartingPoint[] {
     return this.loaded.length === 0 ? this.claimed : [];
   }
 
@@ -104,8 +106,8 @@ export async function* recoverInSteps(
   loaded: readonly Recovered[],
   isWanted: IsWanted,
 ): AsyncGenerator<Recovered[]> {
-  const groups = groupsOf(claimed, loaded, isWanted);
-  await readJournals(store, groups, me.term);
+  const groups = groupsOf(await readStartingPoints(store, claimed, me.term), loaded, isWanted);
+  await readJournals(store, groups);
   try {
     yield* loadGroups(store, new Set(groups), me, isWanted);
   } catch (error) {
@@ -127,7 +129,7 @@ async function* loadGroups(
       groups,
       reads: new CheckpointReads(
         store,
-        groups.flatMap(({ unloaded }) => unloaded),
+        groups.flatMap(({ unloaded }) => unloaded.filter(({ chunk }) => chunk === undefined)),
       ),
     };
   };
@@ -146,14 +148,25 @@ async function* loadGroups(
 }
 
 /** Slots that requests are waiting for get their own groups, so that other slots don't delay them. */
-function groupsOf(claimed: readonly Claimed[], loaded: readonly Recovered[], isWanted: IsWanted): Group[] {
+function groupsOf(
+  claimed: readonly StartingPoint[],
+  loaded: readonly Recovered[],
+  isWanted: IsWanted,
+): Group[] {
   const groups: Group[] = [];
-  for (const [i, one] of loaded.entries()) {
-    if (i % SLOTS_PER_GROUP === 0) groups.push(new Group());
-    groups.at(-1)!.claimed.push(one.claimed);
+  const points = new Map(claimed.map((point) => [point.slot, point]));
+  const known = new Set<number>();
+  for (const one of loaded) {
+    const point = points.get(one.slot.number)!;
+    if (point.chunk !== undefined) {
+      one.slot.dispose();
+      continue;
+    }
+    if (known.size % SLOTS_PER_GROUP === 0) groups.push(new Group());
+    known.add(point.slot);
+    groups.at(-1)!.claimed.push(point);
     groups.at(-1)!.loaded.push(one);
   }
-  const known = new Set(loaded.map(({ slot }) => slot.number));
   for (const wanted of [true, false]) {
     const slots = claimed.filter(({ slot }) => !known.has(slot) && isWanted(slot) === wanted);
     for (const [i, claim] of slots.entries()) {
@@ -184,13 +197,13 @@ function takeStep(left: Set<Group>, isWanted: IsWanted): Group[] {
 /** Yields each slot with the state of its checkpoint. @throws ShardError, JournalError, RecoveryError */
 export async function* loadCheckpoints(
   checkpoints: CheckpointReads,
-  claimed: readonly Claimed[],
+  claimed: readonly (Claimed & Partial<StartingPoint>)[],
   me: Successor,
 ): AsyncGenerator<Recovered> {
   for (const claim of claimed) {
-    const { slot: number, record, direct } = claim;
-    const chunks = await checkpoints.chunksOf(number);
-    if (chunks.length !== (record.checkpoint?.chunks ?? 0)) {
+    const { slot: number, record, direct, chunk: later } = claim;
+    const chunks = later === undefined ? await checkpoints.chunksOf(number) : [later];
+    if (later === undefined && chunks.length !== (record.checkpoint?.chunks ?? 0)) {
       throw new RecoveryError(
         `slot ${number} has ${chunks.length} checkpoint chunks, but its record names ${record.checkpoint?.chunks ?? 0}`,
       );
@@ -206,11 +219,17 @@ export async function* loadCheckpoints(
       throw error;
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-    yield { claimed: claim, slot, checkpointCounter: slot.counter, checkpointBytes: bytes };
+    yield {
+      claimed: claim,
+      slot,
+      checkpointCounter: later === undefined ? slot.counter : -1,
+      checkpointBytes: bytes,
+    };
   }
 }
 
-const checkpointBytesOf = ({ record }: Claimed): number => record.checkpoint?.bytes ?? 0;
+const checkpointBytesOf = ({ chunk, record }: StartingPoint): number =>
+  chunk?.length ?? record.checkpoint?.bytes ?? 0;
 
 /** Applies the effects to the slots of their group. */
 async function replay(effects: EffectList, group: readonly Recovered[], me: Successor): Promise<void> {

@@ -1,9 +1,9 @@
-/** Released versions write journal entries of up to 256 KiB, but must read larger ones. */
+/** Released versions write journal entries of up to 256 KiB, but must read larger ones, and ignore group checkpoints. */
 import { describe, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
-import { JOURNAL_PREFIX } from '../../../src/storage/slots/records.ts';
-import { eachEntry } from '../../../src/storage/store.ts';
+import { GROUP_CHECKPOINT_PREFIX, JOURNAL_PREFIX } from '../../../src/storage/slots/records.ts';
+import { eachEntry, prefixEnd } from '../../../src/storage/store.ts';
 import { PROVISION_MS, startTestEtcd } from '../../servers/etcd.ts';
 import { pause, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
@@ -47,6 +47,10 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('releas
         );
       }
       await current.kill();
+      expect(
+        (await store.range(GROUP_CHECKPOINT_PREFIX, prefixEnd(GROUP_CHECKPOINT_PREFIX), { limit: 1 }))
+          .entries,
+      ).not.toEqual([]);
 
       const older = await startHoldfast({ ...options, program: (await provideRelease(release)).path });
       onTestFinished(() => older.kill());

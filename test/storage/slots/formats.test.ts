@@ -11,6 +11,7 @@ describe('what may be written', () => {
     lost: READABLE_FORMATS.lost + 1,
     ttls: READABLE_FORMATS.ttls + 1,
     claims: READABLE_FORMATS.claims + 1,
+    groups: READABLE_FORMATS.groups + 1,
   };
 
   it('is what this version reads, if no other term lives or all read newer formats', () => {
@@ -38,6 +39,7 @@ describe('what may be written', () => {
       lost: 0,
       ttls: 0,
       claims: 1,
+      groups: 0,
     });
   });
 

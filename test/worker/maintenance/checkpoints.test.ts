@@ -3,8 +3,9 @@ import { arrivedSlot } from '../../../src/worker/handover/arrived-slot.ts';
 import type { OwnedSlot } from '../../../src/worker/ownership/owned-slot.ts';
 import { Checkpoints } from '../../../src/worker/maintenance/checkpoints.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { GROUPS } from '../../../src/lock/journal/group-checkpoint.ts';
 import { Arena } from '../../../src/lock/table/arena.ts';
-import { JOURNAL_PREFIX, seqOfJournalKey, slotKey } from '../../../src/storage/slots/records.ts';
+import { JOURNAL_PREFIX, seqOfJournalKey, SLOT_PREFIX, slotKey } from '../../../src/storage/slots/records.ts';
 
 const SLOT = 7;
 
@@ -44,11 +45,20 @@ const SLOTS = 1_000;
 const ENTRY_BYTES = 4_096;
 /** The length of the journal, in entries. */
 const BUDGET = LIMITS.journalBytesMax / 2 / ENTRY_BYTES;
+const CYCLE = LIMITS.checkpointCycleMs / 8;
 
 /** A worker's checkpoints, and what its commits delete. */
 class Commits {
   readonly space = { state: 'enough' as 'enough' | 'low', shareBytes: Infinity };
-  readonly checkpoints = new Checkpoints('here', this.space, () => undefined);
+  readsGroups = false;
+  readonly checkpoints = new Checkpoints(
+    'here',
+    this.space,
+    () => undefined,
+    () => this.readsGroups,
+  );
+  entryBytes = ENTRY_BYTES;
+  groups = 0;
   readonly slots = Array.from({ length: SLOTS }, (_, slot) => {
     const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
     return arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
@@ -66,8 +76,13 @@ class Commits {
       this.seq++;
       this.now += everyMs;
       for (const owned of changed) checkpoints.markDirty(owned, this.seq);
-      const changes = checkpoints.plan(this.seq, ENTRY_BYTES, 1_000_000, this.now, { left: [], arrived: [] });
-      const records = changes.filter((change) => 'put' in change).length;
+      const changes = checkpoints.plan(this.seq, this.entryBytes, 1_000_000, this.now, {
+        left: [],
+        arrived: [],
+      });
+      const puts = changes.filter((change) => 'put' in change);
+      const records = puts.filter(({ put }) => put.startsWith(SLOT_PREFIX)).length;
+      this.groups += puts.length - records;
       this.records += records;
       most.records = Math.max(most.records, records);
       for (const change of changes)
@@ -105,17 +120,29 @@ it('deletes all unneeded entries at once when space is low, even without a new e
   expect([commits.firstEntry, commits.checkpoints.isUrgent(0)]).toEqual([commits.seq, false]);
 });
 
+/** Commits about 16 MB/s. */
+function busyCommits(checkpointBytes: number, readsGroups: boolean): Commits {
+  const commits = Object.assign(new Commits(), { readsGroups, entryBytes: 32 * ENTRY_BYTES });
+  for (const owned of commits.slots) commits.checkpoints.add(Object.assign(owned, { checkpointBytes }), 0);
+  commits.run(BUDGET / 32 - 1, commits.slots, 8);
+  expect(commits.records).toBe(0);
+  commits.run(4 * CYCLE, commits.slots, 8);
+  return commits;
+}
+
 it.each([
   ['a small state keeps about one cycle of journal', 100, 1],
-  ['a state that is larger than the journal gets no checkpoints', 128 * 1024, 0],
+  ['a state that is larger than the journal gets no checkpoints', 1024 * 1024, 0],
 ])('%s', (_, checkpointBytes, checkpointsPerCycle) => {
-  const commits = new Commits();
-  for (const owned of commits.slots) commits.checkpoints.add(Object.assign(owned, { checkpointBytes }), 0);
-  const cycle = LIMITS.checkpointCycleMs / 2;
-  commits.run(LIMITS.journalReplayBytes / ENTRY_BYTES - 1, commits.slots, 2);
-  expect(commits.records).toBe(0);
-  commits.run(4 * cycle, commits.slots, 2);
+  const commits = busyCommits(checkpointBytes, true);
   expect(commits.records / SLOTS / 4).toBeCloseTo(checkpointsPerCycle, 1);
   expect(commits.most.records).toBeLessThanOrEqual(LIMITS.pacedCheckpointsMax);
-  expect(commits.most.journal < 1.6 * cycle).toBe(checkpointsPerCycle > 0);
+  expect(commits.most.journal < 1.6 * CYCLE).toBe(checkpointsPerCycle > 0);
+  expect(commits.groups / GROUPS / (commits.now / LIMITS.groupCycleMs)).toBeCloseTo(1, 1);
+});
+
+it('beside an older version there are no group checkpoints, so the journal stays short', () => {
+  const commits = busyCommits(100, false);
+  expect(commits.groups).toBe(0);
+  expect(commits.most.journal).toBeLessThan((1.2 * BUDGET) / 32);
 });

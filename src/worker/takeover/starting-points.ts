@@ -1,0 +1,50 @@
+/**
+ * Finds where the recovery of each slot starts: at the checkpoint and the segments that its record names,
+ * or later if a former owner has left a group checkpoint (worker/maintenance/group-checkpoints.ts).
+ */
+import { decodeGroup, type GroupCheckpoint, GROUPS } from '../../lock/journal/group-checkpoint.ts';
+import { groupCheckpointPrefix, type Segment } from '../../storage/slots/records.ts';
+import { prefixEnd, type Reader } from '../../storage/store.ts';
+import { eachEntryInPages, type SlotSegments } from './journal-reads.ts';
+import type { Claimed } from './takeover.ts';
+
+export interface StartingPoint extends Claimed, SlotSegments {
+  /** The slot's state from a group checkpoint. If it is missing, the record's checkpoint applies. */
+  readonly chunk: Uint8Array | undefined;
+}
+
+/** Leaves out the journal of `ownTerm`. @throws ShardError, JournalError */
+export async function readStartingPoints(
+  store: Reader,
+  claimed: readonly Claimed[],
+  ownTerm: string,
+): Promise<StartingPoint[]> {
+  const byTerm = new Map<string, (GroupCheckpoint | undefined)[]>();
+  const points: StartingPoint[] = [];
+  for (const { slot, record, direct } of claimed) {
+    let chunk: Uint8Array | undefined;
+    let segments: Segment[] = [];
+    for (const { term, from, to } of record.segments) {
+      if (term === ownTerm) continue;
+      if (!byTerm.has(term)) byTerm.set(term, await readGroups(store, term));
+      const group = byTerm.get(term)![slot % GROUPS];
+      const applies = group !== undefined && group.seq >= from && to === null;
+      if (applies && group.chunks.has(slot)) {
+        chunk = group.chunks.get(slot);
+        segments = [];
+      }
+      segments.push({ term, from: applies ? group.seq + 1 : from, to });
+    }
+    points.push({ slot, record, direct, chunk, segments });
+  }
+  return points;
+}
+
+async function readGroups(store: Reader, term: string): Promise<GroupCheckpoint[]> {
+  const groups: GroupCheckpoint[] = [];
+  const prefix = groupCheckpointPrefix(term);
+  await eachEntryInPages(store, prefix, prefixEnd(prefix), ({ key, value }) => {
+    groups[Number(key.slice(prefix.length))] = decodeGroup(value);
+  });
+  return groups;
+}

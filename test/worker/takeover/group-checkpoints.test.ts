@@ -1,0 +1,73 @@
+/** A successor starts from group checkpoints, and reads only the journal after them. */
+import { expect, it, vi } from 'vitest';
+import { GROUPS } from '../../../src/lock/journal/group-checkpoint.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import {
+  GROUP_CHECKPOINT_PREFIX,
+  journalPrefix,
+  seqOfJournalKey,
+} from '../../../src/storage/slots/records.ts';
+import { prefixEnd } from '../../../src/storage/store.ts';
+import { acquire, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../rig.ts';
+
+const claimOf = (slot: number, n: number) =>
+  acquire(slot, `token-${slot}-${n}`.padEnd(22, '-'), { name: `lock ${slot}/${n}`, ttlMs: 600_000 });
+
+/** Commits enough for every group to have a turn. */
+async function churn(worker: RigWorker, slot: number): Promise<void> {
+  for (let n = 100; n < 100 + 3 * GROUPS; n++) {
+    const { name, token } = claimOf(slot, n);
+    await worker.ask(claimOf(slot, n));
+    await worker.ask({ kind: 'release', slot, name, token: token! });
+  }
+}
+
+/** Half of the owner's slots have a lock from before their group checkpoint, and one from after it. */
+async function busyOwner() {
+  setLimits({ journalBytesMax: 0, journalReplayBytes: 0, groupCycleMs: 0, sweepEveryMs: 1_000 });
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const [owner, successor] = workers;
+  const slots = [...owner.served].slice(0, owner.served.size / 2);
+  const hold = async (n: number) => {
+    for (const slot of slots) expect((await owner.ask(claimOf(slot, n))).status).toBe(201);
+  };
+  await hold(0);
+  setLimits({ journalBytesMax: 2 ** 26 });
+  await hold(1);
+  const heldAt = rig.terms().get(owner.term)!.seq;
+  await churn(owner, slots[0]);
+  await hold(2);
+  const expectTakeover = async (worker: RigWorker) => {
+    expect(await rig.until(() => worker.served.size === SLOTS, 2 * LIMITS.leaseTtlMs)).toBe(true);
+    for (const slot of slots)
+      for (const n of [0, 1, 2]) expect((await worker.ask(claimOf(slot, n))).status).toBe(200);
+    rig.check();
+  };
+  return { rig, owner, successor, heldAt, expectTakeover };
+}
+
+it.each([false, true])(
+  'skips the older journal, also for unchanged slots (read ahead: %s)',
+  async (isSilent) => {
+    const { rig, owner, successor, heldAt, expectTakeover } = await busyOwner();
+    const prefix = journalPrefix(owner.term);
+    if (isSilent) successor.worker.setSilent(['a']);
+    await rig.run(SOON_MS);
+    const range = vi.spyOn(successor.connection, 'range');
+    owner.killWithLease();
+    await expectTakeover(successor);
+    const [first] = range.mock.calls.find(([from, to]) => from > prefix && to === prefixEnd(prefix))!;
+    expect(seqOfJournalKey(first)).toBeGreaterThan(heldAt);
+  },
+);
+
+it('deletes them with the journal, once the successor has written checkpoints of its own', async () => {
+  const { rig, owner, successor, expectTakeover } = await busyOwner();
+  const prefix = GROUP_CHECKPOINT_PREFIX + owner.term;
+  const count = () => rig.store.range(prefix, prefixEnd(prefix), 1_000, true).entries.length;
+  expect(count()).toBe(GROUPS);
+  owner.killWithLease();
+  expect(await rig.until(() => count() === 0, 10_000)).toBe(true);
+  successor.killWithLease();
+  await expectTakeover(rig.start('c'));
+});
