@@ -347,7 +347,7 @@ async function startWorkers(parts: Parts): Promise<void> {
 }
 
 /** Connects the shard list to the parts that must react when an operator changes the shards. */
-function shardListHost({ pool, keeper, audit, list, lock, log }: Parts): ShardListHost {
+function shardListHost({ core, pool, keeper, audit, list, lock, log }: Parts): ShardListHost {
   return {
     prepare: (shard) => {
       engineOf(shard).checkSettings?.(shard);
@@ -356,6 +356,7 @@ function shardListHost({ pool, keeper, audit, list, lock, log }: Parts): ShardLi
     publish: (change) => {
       keeper.setShards(change.shards);
       pool.setShards(change);
+      for (const name of change.removed) core.shardRemoved(name);
       audit?.setShards(list.current.filter(({ name }) => !change.removed.includes(name)));
     },
     log,

@@ -186,6 +186,12 @@ export class FrontCore {
     }
   }
 
+  /** Call this while the shard still has its name. No worker reports on it again. */
+  shardRemoved(shard: string): void {
+    this.workerMessage(0, { kind: 'terms', shard, terms: [] });
+    this.settings.outages.back(shard);
+  }
+
   /** Rejects new client requests. Ops forwarded by other processes are still accepted. */
   rejectClients(): void {
     this.restriction ??= DRAINING;

@@ -123,7 +123,8 @@ export class ShardReport {
   private sendState(): void {
     const outage = this.readOutage ?? this.commitOutage;
     const detail = outage?.detail ?? 'available';
-    if (detail === this.lastDetail) return;
+    // The state of a removed shard must not be taken for that of a new shard with the same name.
+    if (detail === this.lastDetail || this.stopping) return;
     this.lastDetail = detail;
     const up = outage === undefined;
     this.dependencies.counters.setUp(this.index, up);

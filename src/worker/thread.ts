@@ -77,13 +77,16 @@ async function changeShards({ shards, removed, targets }: WorkerShards): Promise
     worker?.addShard(open(shard));
   }
   worker?.setHomes(targets);
-  for (const name of removed) {
-    // Otherwise the closed store would stay one of the two that record another shard's position.
-    const at = served.findIndex((store) => store.name === name);
-    if (at >= 0) served.splice(at, 1);
-    await worker?.removeShard(name);
-    await stores.findLast((store) => store.name === name)?.close();
-  }
+  await Promise.all(removed.map(remove));
+}
+
+/** Finds the store before it waits, because a shard with the same name may be added meanwhile. */
+async function remove(name: string): Promise<void> {
+  const store = stores.findLast((one) => one.name === name)!;
+  // A closed store can't record the positions of other shards.
+  if (served.includes(store)) served.splice(served.indexOf(store), 1);
+  await worker?.removeShard(name);
+  await store.close();
 }
 
 async function stop(): Promise<void> {

@@ -3,6 +3,7 @@ import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
+import { openStore } from '../../src/storage/open.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
@@ -102,6 +103,28 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     const first = await client.acquire('held-1');
     const after = first.body.code === 'shard_unavailable' ? await client.acquire('held-1') : first;
     expect([after.status, after.body.fencingToken > 2 ** 32]).toEqual([201, true]);
+  });
+
+  it('is halted after a restart if it lacks one commit, although its revision is higher', async () => {
+    const [member] = etcd.members;
+    const [place] = processes.places;
+    const [data, copy] = [join(folder.path, 'm0', 'data'), join(folder.path, 'recent')];
+    await member.stop();
+    await cp(data, copy, { recursive: true });
+    await member.start();
+    const client = new HttpClient(place.url);
+    await until(async () => (await client.acquire('not-in-the-copy', TTL)).status < 500);
+    await place.stop();
+    await member.stop();
+    await rm(data, { recursive: true });
+    await cp(copy, data, { recursive: true });
+    await member.start();
+    const store = openStore({ name: 's0', engine: 'etcd', endpoints: etcd.endpoints, weight: 1 }, '');
+    const write = { compares: [], changes: [{ put: 'other', value: new Uint8Array(0) }] };
+    await Promise.all(Array.from({ length: 500 }, () => store.txn(write)));
+    await store.close();
+    await place.start();
+    await until(() => /halted: the (journal|record) of .* has lost/.test(place.server.output));
   });
 
   it('is not accepted without any data', async () => {

@@ -3,6 +3,7 @@
  * network between processes and clients.
  */
 import type { Quota } from '../../src/platform/config/access/allowances.ts';
+import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { openCluster } from '../../src/storage/slots/bootstrap.ts';
 import { parseHashKey, type HashKey } from '../../src/storage/slots/hash.ts';
@@ -11,6 +12,7 @@ import type { PlaceRegions } from '../../src/storage/slots/places.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
 import type { ClusterRecord } from '../../src/storage/slots/records.ts';
 import { shardOf } from '../../src/storage/slots/rendezvous.ts';
+import { type ShardsPlan, targetsOf, weightsOf } from '../../src/storage/slots/shards-plan.ts';
 import type { SentFrame, Transport, Way } from './actors/client.ts';
 import type { ClientConnection, Frame } from './actors/client-connection.ts';
 import type { EventRecord, Rule, Violation } from './checks/history.ts';
@@ -53,6 +55,8 @@ const STAYS_MS = 4_000;
 
 export interface ClusterOptions {
   readonly shards: number;
+  /** The last store is left out of the bootstrap. */
+  readonly hasSpareStore?: boolean | undefined;
   /** etcd if not set. */
   readonly engine?: ModelStore['engine'] | undefined;
   readonly machines: number;
@@ -135,6 +139,8 @@ export class Cluster {
   readonly killedAt = new Map<number, number>();
   storeFaults: NetworkFaults;
   clientNetwork: ClientNetwork;
+  /** The shards that a new process starts with. */
+  plan: ShardsPlan;
   private hashKey: HashKey = { k0: 0, k1: 0 };
   private id = '';
   /** The target assignment of slots to stores. */
@@ -160,7 +166,21 @@ export class Cluster {
       store.engine = options.engine ?? 'etcd';
       this.stores.push(store);
     }
-    this.targets = { shards: this.stores.map(({ name }) => ({ name, weight: 1 })), movesPerSecond: 0 };
+    const shards = this.stores.map(({ name }) => this.settingsOf(name, 1));
+    if (options.hasSpareStore) shards.pop();
+    this.plan = { version: 0, shards, movesPerSecond: 0, paused: false, before: {}, at: '', by: '' };
+    this.targets = targetsOf(this.plan);
+  }
+
+  settingsOf(name: string, weight: number): ShardSettings {
+    return { name, engine: 'etcd', endpoints: [], weight };
+  }
+
+  /** An operator has stored this plan. Running processes have to find it in their stores. */
+  setPlan(plan: ShardsPlan): void {
+    this.scheduler.note(`plan ${plan.version}: ${JSON.stringify(weightsOf(plan))}`);
+    this.plan = plan;
+    this.targets = { ...targetsOf(plan), movesPerSecond: 0 };
   }
 
   /** Creates the cluster's records, without faults, and starts a process on each machine. */
@@ -170,7 +190,7 @@ export class Cluster {
       domain,
       clock: new SimClock(this.scheduler, this.random.fork('birth clock'), 1).for(domain),
     };
-    const connections = this.stores.map((store) => {
+    const connections = this.stores.slice(0, this.plan.shards.length).map((store) => {
       return new ModelConnection(
         this.scheduler,
         this.random.fork(`birth ${store.name}`),
@@ -181,12 +201,7 @@ export class Cluster {
       );
     });
     const random = this.random.fork('birth');
-    const shards = this.stores.map(({ name }) => ({
-      name,
-      engine: 'etcd' as const,
-      endpoints: [],
-      weight: 1,
-    }));
+    const { shards } = this.plan;
     let bootstrapped: ClusterRecord | undefined;
     const opened = openCluster(connections, { slots: this.options.slots, shards }, (bytes) =>
       random.hex(bytes),
@@ -220,6 +235,7 @@ export class Cluster {
       cluster: this.id,
       workers: this.options.workers,
       stores: this.stores,
+      plan: this.plan,
       network: this.network,
       places: this.options.places,
       region: this.options.places && regionOf(machine),

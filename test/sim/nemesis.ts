@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { ShardError, type WatchEvent } from '../../src/storage/store.ts';
-import { termKey, voteKey } from '../../src/storage/slots/records.ts';
+import { decodeSlotRecord, termKey, voteKey } from '../../src/storage/slots/records.ts';
 import { type Cluster, regionOf } from './cluster.ts';
 import { EvictionFaults } from './eviction-faults.ts';
 import type { ModelStore } from './world/model-store.ts';
@@ -51,6 +51,8 @@ export class Nemesis {
     this.profile = profile;
     this.until = until;
     this.evictions = new EvictionFaults(cluster, random.fork('evictions'), () => this.over);
+    for (const store of profile.provokesRaces ? cluster.stores : [])
+      store.watchers.add((events) => this.provokeRace(store, events));
     this.next();
   }
 
@@ -115,11 +117,9 @@ export class Nemesis {
       case 'stop':
         return this.cluster.stop(machine, () => this.restartLater(machine));
       case 'join':
-        return this.join();
       case 'reweigh':
-        return this.reweigh();
       case 'killMover':
-        return this.killMover();
+        return this[fault]();
       case 'cutRegion':
         return this.cutRegion(machine);
       case 'lose':
@@ -293,6 +293,34 @@ export class Nemesis {
     this.later(500, 5_000, `no move reached "${step}"`, stop);
   }
 
+  /** Disturbs steps that are too short for a fault at a random time to hit them. */
+  private provokeRace(store: ModelStore, events: readonly WatchEvent[]): void {
+    if (this.over) return;
+    // A commit begins with its term key and has more writes, so it matches none of these.
+    const [first] = events;
+    if (isPut(first, 'holdfast/slot/') && this.random.chance(0.1)) {
+      const key = termKey(decodeSlotRecord(first.value!).owner!);
+      this.later(0, 30, `claimer ${key} ends`, () => store.endLease(store.leaseOf(key), 'nemesis'));
+    }
+    for (const process of events.length === 1 ? this.cluster.processes : [])
+      for (const { domain, connections } of process.workers) {
+        const isWriter = domain.name === store.log.at(-1)!.by;
+        if (isWriter && isPut(first, 'holdfast/term/') && this.random.chance(0.5)) {
+          const connection = connections.find(({ name }) => name === store.name)!;
+          connection.deaf = true;
+          this.later(
+            0,
+            0,
+            `${domain.name} missed the rewrite of its term key`,
+            () => (connection.deaf = false),
+          );
+        } else if (!isWriter && MOVE_STEPS.marked(first) && this.random.chance(0.5)) {
+          process.pause(domain);
+          this.later(500, 1_200, `${domain.name} was overtaken in a move`, () => process.resume(domain));
+        }
+      }
+  }
+
   private cutPeers(machine: number): void {
     const other = this.other(machine);
     const ways = [
@@ -349,6 +377,11 @@ export class Nemesis {
     const ms = this.random.between(100, this.random.chance(0.5) ? 2_000 : 12_000);
     this.cluster.scheduler.note(`region ${own} is cut off for ${ms.toFixed(0)} ms`);
     for (const connection of lost) connection.partitioned = true;
+    for (const store of this.cluster.stores)
+      if (isLost(store.leaderRegion, store.name))
+        store.leaderRegion = options
+          .places!.get(store.name)!
+          .regions.findLast((one) => !isLost(one, store.name))!;
     for (const other of others) network.cut(machine, other);
     for (const other of others) network.cut(other, machine);
     this.later(ms, ms, `region ${own} is back`, () => {

@@ -4,9 +4,10 @@
  * and resumed, as a whole or one thread at a time.
  */
 import type { WorkerPort } from '../../src/api/front-core.ts';
+import { ShardList } from '../../src/cluster/admin/shard-list.ts';
 import { Buffers } from '../../src/worker/channel/buffers.ts';
 import { WorkerLoop } from '../../src/worker/loop.ts';
-import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
+import type { WorkerMessage, WorkerShards } from '../../src/worker/channel/messages.ts';
 import type { PlaceSettings } from '../../src/platform/config/places.ts';
 import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -16,6 +17,7 @@ import type { HashKey } from '../../src/storage/slots/hash.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { PlaceRegions } from '../../src/storage/slots/places.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
+import type { ShardsPlan } from '../../src/storage/slots/shards-plan.ts';
 import { type PositionFiles, ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
 import { Front } from './front.ts';
 import { ModelConnection, type NetworkFaults } from './world/model-connection.ts';
@@ -37,6 +39,7 @@ export interface ProcessOptions {
   readonly cluster: string;
   readonly workers: number;
   readonly stores: readonly ModelStore[];
+  readonly plan: ShardsPlan;
   readonly network: PeerNetwork;
   /** By store name; undefined: there are no places. */
   readonly places: ReadonlyMap<string, PlaceRegions> | undefined;
@@ -71,7 +74,7 @@ const TASK_SLACK_MS = 7_000;
 interface SimWorker {
   readonly domain: Domain;
   readonly worker: WorkerLoop;
-  readonly connections: readonly ModelConnection[];
+  readonly connections: ModelConnection[];
   /** When the last message in each direction arrives. Messages do not overtake each other. */
   inboxAt: number;
   outboxAt: number;
@@ -94,6 +97,7 @@ export class SimProcess implements Station {
 
   private readonly scheduler: Scheduler;
   private readonly random: Random;
+  private readonly list: ShardList;
   readonly options: ProcessOptions;
   private readonly leases = new Map<
     string,
@@ -119,6 +123,11 @@ export class SimProcess implements Station {
     this.keeperDomain = new Domain(`${options.id}.keeper`, this.process);
     // Two clocks differ by at most 500 ppm, which ttlPadMs allows for.
     this.clock = new SimClock(scheduler, random.fork('clock'), 1 + random.between(-250e-6, 250e-6));
+    const shards = options.plan.shards.map((shard): ShardSettings => {
+      const place = options.places?.get(shard.name) as PlaceSettings | undefined;
+      return { ...shard, ...(place && { place }) };
+    });
+    this.list = new ShardList({ ...options.plan, shards });
     this.front = this.makeFront();
     options.network.attach(this);
     const keepers = options.stores.map((store) => this.openConnection(store, 'keeper', this.keeperDomain));
@@ -126,7 +135,32 @@ export class SimProcess implements Station {
       this.workers.push(this.makeWorker(worker, keepers));
     for (const { worker, domain } of this.workers)
       this.scheduler.after(0, `${domain.name} starts`, () => worker.start(), domain);
+    const { log } = this.front.core.settings;
+    this.list.start({ prepare() {}, publish: (change) => this.changeShards(change), log });
     this.beat();
+  }
+
+  /** Takes the same steps as src/main.ts and src/worker/thread.ts. */
+  private changeShards({ shards, removed, targets }: Omit<WorkerShards, 'kind'>): void {
+    const names = shards.map(({ name }) => name);
+    for (const name of removed) this.front.core.shardRemoved(name);
+    for (const [index, to] of this.workers.entries())
+      this.post(to, `receives the shards ${names.join()}`, () => {
+        const { worker, connections, domain } = to;
+        for (const name of names.slice(connections.length)) {
+          connections.push(this.openConnection(this.storeNamed(name), String(index), domain));
+          worker.addShard(connections.at(-1)!);
+        }
+        worker.setHomes(targets);
+        for (const name of removed) {
+          const connection = connections.findLast((one) => one.name === name)!;
+          void worker.removeShard(name).then(() => connection.close());
+        }
+      });
+  }
+
+  private storeNamed(name: string): ModelStore {
+    return this.options.stores.find((store) => store.name === name)!;
   }
 
   get alive(): boolean {
@@ -251,7 +285,8 @@ export class SimProcess implements Station {
     const name = `${this.id}.${thread}`;
     const host = { domain, clock: this.clock.for(domain) };
     const random = this.random.fork(`${name}>${store.name}`);
-    const connection = new ModelConnection(this.scheduler, random, store, name, host, this.options.faults);
+    const { faults } = this.connections[0] ?? this.options;
+    const connection = new ModelConnection(this.scheduler, random, store, name, host, faults);
     connection.isNear = this.options.places !== undefined;
     connection.isOlder = this.options.isOlder;
     this.connections.push(connection);
@@ -259,13 +294,14 @@ export class SimProcess implements Station {
   }
 
   private makeWorker(index: number, keepers: readonly ModelConnection[]): SimWorker {
-    const { stores, workers, slots, requestTimeoutMs, places, positions } = this.options;
+    const { workers, slots, requestTimeoutMs, places, positions } = this.options;
+    const stores = this.list.names.map((name) => this.storeNamed(name));
     const domain = new Domain(`${this.id}.${index}`, this.process);
     const connections = stores.map((store) => this.openConnection(store, String(index), domain));
     const random = this.random.fork(`lane ${index}`);
     const names = stores.map((store) => store.name);
     const counters = new WorkerCounters(
-      new SharedArrayBuffer(WorkerCounters.bytes(names.length)),
+      new SharedArrayBuffer(WorkerCounters.bytes(LIMITS.shardsMax)),
       [...names].sort(),
     );
     const files: PositionFiles | undefined = positions && {
@@ -300,13 +336,8 @@ export class SimProcess implements Station {
   // ---- front
 
   private makeFront(): Front {
-    const { cluster, hashKey, slots, stores, requestTimeoutMs, honestClocks, places, region } = this.options;
+    const { cluster, hashKey, slots, requestTimeoutMs, honestClocks, region } = this.options;
     const random = this.random.fork('front');
-    const names = stores.map(({ name }) => name);
-    const settings = names.map((name): ShardSettings => {
-      const place = places?.get(name) as PlaceSettings | undefined;
-      return { name, engine: 'etcd', endpoints: [], weight: 1, ...(place && { place }) };
-    });
     return new Front({
       identity: {
         id: this.id,
@@ -316,7 +347,7 @@ export class SimProcess implements Station {
       },
       cluster,
       layout: { slots, hashKey },
-      shards: { settings, names },
+      shards: this.list,
       requestTimeoutMs,
       honestClocks,
       clock: this.clock.for(this.domain),
@@ -390,7 +421,7 @@ export class SimProcess implements Station {
     const moved = structuredClone(message, { transfer });
     const from = this.workers[index];
     from.outboxAt = Math.max(from.outboxAt, this.scheduler.now + this.hop());
-    const run = () => this.front.hear(index, moved);
+    const run = () => (moved.kind === 'plan' ? this.list.follow(moved.plan) : this.front.hear(index, moved));
     const wait = from.outboxAt - this.scheduler.now;
     this.scheduler.after(wait, `${from.domain.name} sends ${describe(moved)}`, run, this.domain);
   }

@@ -1,4 +1,5 @@
 /** The possible faults, and the workload profiles, each of which is a mix of faults. */
+import { EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
 import type { LIMITS } from '../../src/platform/limits.ts';
 import { COPY_SHARE_MAX } from './actors/client.ts';
 import { CALM_CLIENTS, type ClientNetwork } from './cluster.ts';
@@ -120,6 +121,12 @@ export interface Profile {
   readonly limits?: LimitChoices;
   /** Number of slots whose checkpoints have several chunks. */
   readonly largeSlots?: number;
+  /** Faults also strike at claims, at rewrites of a term key, and while a move is finished. */
+  readonly provokesRaces?: boolean;
+  /** One lock gets a very long queue. */
+  readonly hasHerd?: boolean;
+  /** An operator adds, empties and removes stores. The last store is not in the cluster at first. */
+  readonly changesShards?: boolean;
   /** Adds atomic batches, watches, listings, cached reads, and clients that wrongly say "sent once". */
   readonly hasSideLoad?: boolean;
   /** Limits the side load, and counts the usage of all clients. */
@@ -567,6 +574,50 @@ export const PROFILES = {
     peers: CALM_PEERS,
     waits: 0.3,
     olderShare: 0.4,
+  },
+  /** Grants and expiries don't fit into their entries, while the slots change owners. */
+  herd: {
+    faults: { stop: 1, join: 1 },
+    everyMs: 2_000,
+    store: { ...CALM, delayMs: 3 },
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    prompt: true,
+    hasHerd: true,
+    limits: {
+      entryBytesMax: [EFFECT_BYTES_MAX + 300],
+      waitersMax: [2_000],
+      peerRequestsMax: [131_072],
+      peerBacklogBytesMax: [16 * 1024 * 1024],
+    },
+  },
+  shards: {
+    faults: { kill: 1, stop: 2, killMover: 2, endLease: 2, pauseProcess: 1, pauseFront: 1, partition: 2 },
+    everyMs: 1_500,
+    store: FLAKY_STORE,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    stores: 3,
+    changesShards: true,
+  },
+  /** Calls to the stores are slow and often arrive twice, so that takeovers, moves and handovers overlap. */
+  races: {
+    faults: { reweigh: 4, killMover: 3, rejectCommits: 2, storm: 1, stop: 2, join: 3 },
+    everyMs: 500,
+    store: { ...FLAKY_STORE, delayMs: 15, late: 0.05, lateMsMax: 600, duplicate: 0.2 },
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    provokesRaces: true,
+    evictions: 'normal',
+    sessions: 2,
+    rebalanceDelayMs: 50,
+    silentAfterMs: 100,
+    limits: {
+      takeoverStepBytes: [1],
+      backgroundEntryBytes: [30],
+      commitFailingMs: [500],
+      commitFailuresMin: [2],
+    },
   },
 } as const satisfies Record<string, Profile>;
 

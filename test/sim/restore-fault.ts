@@ -4,9 +4,10 @@
  *   copy ─► more traffic ─► down ─► the copy starts ─► halted by the workers ─► accepted by an operator
  *
  * In some runs all processes restart meanwhile, so that only the recorded positions reveal the restore. In
- * others the copy gets a higher revision, so that only what running processes remember reveals it.
+ * some, the copy gets a higher revision, so that only its content reveals it.
  */
 import { decodePosition, positionKey } from '../../src/storage/slots/positions.ts';
+import { journalKey } from '../../src/storage/slots/records.ts';
 import { acceptStore } from './actors/operator.ts';
 import type { Cluster } from './cluster.ts';
 import type { ModelStore } from './world/model-store.ts';
@@ -29,25 +30,26 @@ export function restoreOlderCopy(
   const { scheduler, machines, stores } = cluster;
   const restored = { store, isAccepted: false };
   const goBack = store.snapshot();
-  // The copy's revision rises as its leases expire. By design, it may go unnoticed unless a position is beyond that.
-  const revisionMax = store.revision + store.leases.length;
+  const { revision } = store;
   const isOutdatedBy = (other: ModelStore): boolean => {
     const position = other.get(positionKey(store.name));
-    return position !== undefined && decodePosition(position.value).revision > revisionMax;
+    const { entry, record } = position === undefined ? {} : decodePosition(position.value);
+    const writes = [record, entry && store.get(journalKey(entry.term, entry.seq))];
+    return writes.some((write) => write !== undefined && write.modRevision > revision);
   };
-  const variant = random.pick(['plain', 'restarted', 'bumped']);
+  const variant = random.pick(['plain', 'restarted', 'bumped', 'restarted and bumped']);
   const startCopy = (): void => {
     store.breakWatches();
     goBack();
-    if (variant === 'bumped') store.compact((store.revision += BUMP));
-    for (const machine of variant === 'restarted' ? machines.keys() : []) {
+    if (variant.includes('bumped')) store.compact((store.revision += BUMP));
+    for (const machine of variant.includes('restarted') ? machines.keys() : []) {
       cluster.kill(machine);
       cluster.start(machine);
     }
     up();
     acceptStore(cluster, restored, random.fork('operator'));
   };
-  scheduler.after(random.between(1_000, 6_000), `${store.name} may stop`, () => {
+  scheduler.after(random.between(100, 6_000), `${store.name} may stop`, () => {
     if (isOver() || cluster.restored !== undefined || !stores.some(isOutdatedBy)) return;
     cluster.restored = restored;
     store.down = true;

@@ -10,6 +10,8 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots/records.ts';
 import { OpFlag } from '../../src/platform/op.ts';
 import { keepLarge } from './actors/ballast.ts';
+import { sendHerd } from './actors/herd.ts';
+import { changeShards } from './actors/operator.ts';
 import { SideLoad } from './actors/side-load.ts';
 import { drawLimits, setEvictionLimits, widenLimits } from './drawn-limits.ts';
 import { Actor } from './actors/actor.ts';
@@ -137,6 +139,7 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
   const scheduler = new Scheduler(random.fork('scheduler'));
   const cluster = new Cluster(scheduler, random.fork('cluster'), {
     shards: profile.stores ?? SHARDS,
+    hasSpareStore: profile.changesShards,
     engine: profile.embedded ? 'embedded' : 'etcd',
     machines,
     workers: 1 + random.fork('lanes').below(2),
@@ -150,7 +153,7 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
     honestClocks: jumpClock === undefined && stopClock === undefined,
     places: profile.places && new Map(Object.entries(profile.places)),
     quotas: profile.hasQuotas ? QUOTAS : undefined,
-    recordsPositions: profile.faults.restore !== undefined,
+    recordsPositions: profile.faults.restore !== undefined || profile.changesShards === true,
   });
   cluster.olderShare = profile.olderShare ?? 0;
   await cluster.begin();
@@ -245,6 +248,7 @@ function load(cluster: Cluster, random: Random, profile: Profile, history: Histo
     clients.push(client);
   }
   for (let i = 0; i < (profile.largeSlots ?? 0); i++) keepLarge(clients[i], `large${i}`);
+  if (profile.hasHerd) sendHerd(join('herd'));
   if (profile.hasSideLoad) read(clients[1], HOT, 2 * READ_EVERY_MS, OpFlag.cached);
   if (profile.hasSideLoad) list(cluster, clients[2]);
   return clients;
@@ -265,6 +269,7 @@ async function live(
   const faultsUntil = scheduler.now + random.between(8_000, 20_000);
   const nemesis = new Nemesis(cluster, random.fork('nemesis'), profile, faultsUntil);
   for (const client of clients) hangUpNowAndThen(client, faultsUntil);
+  if (profile.changesShards) changeShards(cluster, random.fork('operator'), faultsUntil);
   await go(cluster, faultsUntil);
   nemesis.over = true;
   if (profile.prompt) await stopped(cluster);

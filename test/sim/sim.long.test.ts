@@ -32,3 +32,7 @@ it('a client that wrongly says "sent once" causes unused claims, which expire on
 
 it('a wait with permits does not time out early when an older process joins', () =>
   expectSeedsPass(7, 1, 'upgrades'));
+
+it('a shard can be added again while its removal is unfinished', () => expectSeedsPass(6, 1, 'shards'));
+
+it('a paused process gives up its slots of a shard that was removed', () => expectSeedsPass(9, 1, 'shards'));

@@ -15,7 +15,7 @@ import { recover } from '../../worker/takeover/recovery.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
-import { type Change, newestReader, prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { type Change, eachEntry, newestReader, prefixEnd, type ShardStore } from '../../storage/store.ts';
 import {
   checkpointKey,
   checkpointPrefix,
@@ -23,8 +23,10 @@ import {
   CLUSTER_KEY,
   decodeClusterRecord,
   decodeHalted,
+  decodeMovedRecord,
   encodeRecord,
   HALTED_KEY,
+  MOVED_PREFIX,
   movedKey,
   type MovedRecord,
   NEW_SLOT,
@@ -104,6 +106,7 @@ export async function raiseShard(
 ): Promise<number> {
   const { isLost = false } = options;
   const slots = slotsOf(decodeClusterRecord((await store.get(CLUSTER_KEY))!.value));
+  if (!isLost) await undoForgottenMoves(store, others, new Set(slots));
   const here: SlotLocation[] = [];
   for (let at = 0; at < slots.length; at += SLOTS_PER_READ) {
     const some = slots.slice(at, at + SLOTS_PER_READ);
@@ -122,6 +125,38 @@ export async function raiseShard(
     await raise(store, here.slice(at, at + SLOTS_PER_GROUP), floor, options, writer);
   await writer.flush();
   return here.length;
+}
+
+/**
+ * A worker that finishes a move first copies the move record to the new shard. If the restored shard has
+ * forgotten that move, nobody can finish it any more, so the slot has to come back.
+ */
+async function undoForgottenMoves(
+  store: ShardStore,
+  others: readonly ShardStore[],
+  slots: ReadonlySet<number>,
+): Promise<void> {
+  for (const target of others) {
+    const begun: { slot: number; epoch: number; modRevision: number }[] = [];
+    await eachEntry(target, MOVED_PREFIX, {}, ({ key, value, modRevision }) => {
+      const { shard, epoch } = decodeMovedRecord(value);
+      const slot = Number(key.slice(MOVED_PREFIX.length));
+      if (shard === target.name && slots.has(slot)) begun.push({ slot, epoch, modRevision });
+    });
+    const rest = others.filter((other) => other !== target);
+    for (const { slot, epoch, modRevision } of begun) {
+      const [known] = await locateSlots(store, rest, [slot]);
+      if (known.epoch >= epoch || rest.some(({ name }) => name === known.home)) continue;
+      const { succeeded } = await target.txn({
+        compares: [
+          { key: movedKey(slot), modRevision },
+          { key: slotKey(slot), modRevision: 0 },
+        ],
+        changes: leaving({ slot, home: store.name, epoch: epoch + 1 }),
+      });
+      if (!succeeded) throw new ShardChanged(`slot ${slot} is just moving to shard ${target.name}`);
+    }
+  }
 }
 
 /** Records the restore in all shards, because a restored copy may predate earlier restores. */

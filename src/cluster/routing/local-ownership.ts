@@ -62,11 +62,12 @@ export class LocalOwnership {
    * Returns false if the slot still belongs to another worker, whose own announcement has not arrived
    * yet.
    */
-  lost(worker: number, shard: number, slot: number, { term, announcement }: WorkerOwnership): boolean {
+  lost(worker: number, slot: number, { term, announcement }: WorkerOwnership): boolean {
     this.recordOwner(slot, term, false);
     const successor = this.successors.get(slot);
     if (successor?.worker === worker && successor.term === term) this.successors.delete(slot);
-    if (this.workerOf[slot] !== worker || this.shardOf[slot] !== shard) return false;
+    // The term identifies the shard, even if that shard has been removed in the meantime.
+    if (this.workerOf[slot] !== worker || this.termOf[slot] !== term) return false;
     this.count--;
     this.workerOf[slot] = NOBODY;
     this.termOf[slot] = undefined;

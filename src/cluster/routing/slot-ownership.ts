@@ -44,7 +44,7 @@ export class SlotOwnership {
       const slot = slots[i];
       let isLost = false;
       if (kind === 'owned') this.local.owned(worker, shard, slot, term);
-      else isLost = this.local.lost(worker, shard, slot, message);
+      else isLost = this.local.lost(worker, slot, message);
       changed(slot, isLost);
     }
   }

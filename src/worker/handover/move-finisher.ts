@@ -28,6 +28,7 @@ import {
   encodeRecord,
   movedKey,
   type MovedRecord,
+  RESTORES_KEY,
   slotKey,
   type SlotRecord,
   termKey,
@@ -41,7 +42,7 @@ interface Pending extends SeenMove {
 }
 
 /** Each move needs three reads: the slot's two records, and its owner's term. */
-const MOVES_A_READ = Math.floor(LIMITS.txnOpsMax / 3);
+const MOVES_A_READ = Math.floor((LIMITS.txnOpsMax - 1) / 3);
 
 export class MoveFinisher {
   private readonly store: ShardStore;
@@ -73,7 +74,7 @@ export class MoveFinisher {
     const target = this.host.shardNamed(shard);
     if (target === undefined) return;
     const keys = moves.flatMap(({ slot, record }) => [slotKey(slot), movedKey(slot), termKey(record.term)]);
-    const entries = await getMany(target.store, [...new Set(keys)]);
+    const entries = await getMany(target.store, [...new Set(keys), RESTORES_KEY]);
     const found = new Map(entries.map((entry) => [entry.key, entry]));
     const done: Pending[] = [];
     for (const move of moves) {
@@ -85,23 +86,37 @@ export class MoveFinisher {
       }
       const lives = found.has(termKey(record.term));
       const isOwn = target.currentTerm?.id === record.term && !this.host.slots.keeps(slot);
-      if (!lives || isOwn) await this.create(target.store, move, movedOn?.modRevision ?? 0, lives);
+      const unchanged = [movedKey(slot), RESTORES_KEY].map((key) => ({
+        key,
+        modRevision: found.get(key)?.modRevision ?? 0,
+      }));
+      if (!lives || isOwn) await this.create(target.store, move, unchanged, lives);
     }
     if (deletes) await this.forget(done);
   }
 
   /** Creates the slot's record in its new shard, from the checkpoint in this one. */
-  private async create(to: ShardStore, move: Pending, movedRevision: number, lives: boolean): Promise<void> {
+  private async create(
+    to: ShardStore,
+    move: Pending,
+    unchanged: readonly Compare[],
+    lives: boolean,
+  ): Promise<void> {
     const { slot, record } = move;
     const { checkpoint, epoch, term } = record;
-    const chunks = await new CheckpointReads(newestReader(this.store), [move]).chunksOf(slot);
+    const [chunks, current] = await Promise.all([
+      new CheckpointReads(newestReader(this.store), [move]).chunksOf(slot),
+      this.store.get(movedKey(slot)),
+    ]);
+    // A restore of this shard can undo the move. Accepting a later restore changes RESTORES_KEY in all shards.
+    if (current?.modRevision !== move.modRevision) return;
     // Chunks are missing because another worker has finished the move in the meantime.
     if (chunks.length !== (checkpoint?.chunks ?? 0)) return;
     const isAbsent = { key: slotKey(slot), modRevision: 0 };
     // This move record names the chunks, so that the janitor keeps them until the slot record names them.
     const mark = encodeRecord({ ...record, pending: false });
     const marked = await to.txn({
-      compares: [isAbsent, { key: movedKey(slot), modRevision: movedRevision }],
+      compares: [isAbsent, ...unchanged],
       changes: [{ put: movedKey(slot), value: mark }],
     });
     if (!marked.succeeded) return;

@@ -170,6 +170,25 @@ it('blocks an outdated pending move into the shard, if the slot has since moved 
   expect(decodeMovedRecord(rig.store.get(movedKey(1))!.value)).toMatchObject({ epoch: 3, shard: 's2' });
 });
 
+it('takes back a half-finished move that the copy has forgotten, but no move of another shard', async () => {
+  const rig = await WorkerRig.begin();
+  const [target, third] = [otherShard(rig), otherShard(rig, 's2')];
+  const write = (store: ModelStore, ...changes: Change[]) => store.txn({ compares: [], changes }, 'test');
+  const move = (slot: number, pending: boolean): Change => ({
+    put: movedKey(slot),
+    value: encodeRecord({ epoch: 3, shard: 's1', term: 'dead', checkpoint: null, pending }),
+  });
+  write(rig.store, { put: HALTED_KEY, value: encodeRecord({ reason: 'test' }) });
+  write(target.store, move(1, false), move(2, false));
+  write(third.store, move(2, true));
+  expect(await accept(rig, [target.connection, third.connection])).toBe(SLOTS - 1);
+  expect(rig.record(1).epoch).toBe(4);
+  expect([1, 2].map((slot) => decodeMovedRecord(target.store.get(movedKey(slot))!.value).shard)).toEqual([
+    's0',
+    's1',
+  ]);
+});
+
 it('writes nothing if another writer changes the shard in the meantime', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   await expect(accept(rig)).rejects.toThrow('is not halted');

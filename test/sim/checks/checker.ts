@@ -5,7 +5,7 @@
  * Linearizability implies most of these rules for a single lock. A separate rule
  * names the fault and the ops, which a failed search can't.
  */
-import type { Claim, History, ModeName, OpRecord, Violation } from './history.ts';
+import { HERD, type Claim, type History, type ModeName, type OpRecord, type Violation } from './history.ts';
 import { linearize } from './linearize.ts';
 
 export interface CheckOptions {
@@ -35,7 +35,7 @@ export function checkHistory(history: History, options: CheckOptions): Violation
     if (ops.length === 0) continue;
     checkFencing(name, ops, violations);
     checkRetries(name, ops, violations);
-    if (options.wasRestored) continue;
+    if (options.wasRestored || name === HERD) continue;
     checkStale(name, ops, claims, violations);
     checkLinearizable(name, ops, claims, options, violations);
   }

@@ -6,6 +6,8 @@ import type { ErrorCode } from '../../../src/platform/errors.ts';
 
 /** Requests for locks with this prefix are not recorded, only their claims (actors/side-load.ts). */
 export const SIDE_PREFIX = 'side/';
+/** A lock with too many concurrent requests to search for their order. */
+export const HERD = 'herd';
 
 export type OpName = 'acquire' | 'renew' | 'downgrade' | 'release' | 'get' | 'verify' | 'force';
 /** Requests about a session itself. */

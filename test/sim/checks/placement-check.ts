@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { candidates, workerNames, Placement } from '../../../src/storage/slots/placement.ts';
-import { decodeTermRecord } from '../../../src/storage/slots/records.ts';
+import { decodeTermRecord, termKey } from '../../../src/storage/slots/records.ts';
 import type { Cluster } from '../cluster.ts';
 import type { ModelStore } from '../world/model-store.ts';
 
@@ -38,8 +38,12 @@ function checkServed(cluster: Cluster): void {
     const { length } = shards.filter(({ ownedSlots }) => ownedSlots.has(slot));
     if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} workers`);
   }
-  for (const { id, front } of cluster.processes)
+  for (const { id, front } of cluster.processes) {
     if (front.core.routing.lacksOwner()) cluster.violate('liveness', `${id} knows no owner for some slots`);
+    for (const { info } of front.core.routing.map.living())
+      if (!cluster.stores.some((store) => store.get(termKey(info.id))))
+        cluster.violate('liveness', `${id} takes term ${info.id} of ${info.process} for living`);
+  }
 }
 
 function checkOwners(store: ModelStore, cluster: Cluster): void {
@@ -49,6 +53,8 @@ function checkOwners(store: ModelStore, cluster: Cluster): void {
   );
   const placement = new Placement();
   const regions = cluster.options.places?.get(store.name)?.regions;
+  if (regions !== undefined && store.leaderRegion !== regions[0])
+    cluster.violate('liveness', `the leader of ${store.name} stays in ${store.leaderRegion}`);
   placement.update(candidates(terms, regions), 0, workerNames(terms));
   if ([...terms.values()].some(({ state }) => state !== 'serving'))
     cluster.violate('liveness', `${store.name}: not all terms serve`);

@@ -146,4 +146,20 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     replace: 'if (found.length < 0 && ',
     tests: 'test/worker/maintenance/shard-ttls.test.ts',
   },
+  {
+    name: 'the terms of a removed shard stay living',
+    file: 'src/api/front-core.ts',
+    find: "this.workerMessage(0, { kind: 'terms', shard, terms: [] });",
+    replace: '',
+    profile: 'shards',
+    seeds: 10,
+  },
+  {
+    name: 'the leader stays in another region',
+    file: 'src/worker/maintenance/leader-region.ts',
+    find: 'await this.move(owners, regions);',
+    replace: '',
+    profile: 'regions',
+    seeds: 10,
+  },
 ];

@@ -21,10 +21,17 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'new processes do not notice a restored store',
     file: 'src/worker/maintenance/older-copy.ts',
-    find: 'if (newer !== undefined)',
+    find: 'if (lost !== undefined)',
     replace: 'if (false)',
     profile: 'restores',
     seeds: 30,
+  },
+  {
+    name: 'a position of an older version does not reveal a restore',
+    file: 'src/worker/maintenance/older-copy.ts',
+    find: 'if (newer !== undefined)',
+    replace: 'if (false)',
+    tests: 'test/worker/maintenance/remembered-shards.test.ts',
   },
   {
     name: 'a restored store keeps the slots that have left it',

@@ -292,4 +292,20 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     profile: 'waits',
     seeds: 40,
   },
+  {
+    name: 'the token index misses new waiters',
+    file: 'src/lock/table/contended-lock.ts',
+    find: 'this.byToken?.set(tokenOf(claims, row), row);',
+    replace: '',
+    profile: 'herd',
+    seeds: 10,
+  },
+  {
+    name: 'grants overflow their entry',
+    file: 'src/lock/queue.ts',
+    find: 'if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) {',
+    replace: 'if (false) {',
+    profile: 'herd',
+    seeds: 10,
+  },
 ];

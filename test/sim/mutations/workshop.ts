@@ -97,7 +97,11 @@ export class Workshop {
     const command = join(built, 'test/sim/command.js');
     // The timeout stops endless loops that a mutation causes.
     const options = { timeout: seeds * SEED_MS };
-    const { stdout } = await execute(execPath, [command, '0', String(seeds), profile], options);
+    const { stdout } = await execute(
+      execPath,
+      ['--single-threaded', '--max-semi-space-size=64', command, '0', String(seeds), profile],
+      options,
+    );
     const lines = stdout.trim().split('\n');
     const failure = JSON.parse(lines[0]) as { rules?: string[] };
     const total = JSON.parse(lines[lines.length - 1]) as { seeds: number };

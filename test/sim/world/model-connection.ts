@@ -161,6 +161,15 @@ export class ModelConnection implements ShardStore {
     return this.isNear ? (revision) => this.openReader(revision) : undefined;
   }
 
+  get leader(): ShardStore['leader'] {
+    if (!this.isNear) return undefined;
+    return {
+      regions: () => this.call('status', LIMITS.callTimeoutMs, () => [this.store.leaderRegion]),
+      moveTo: (to) =>
+        this.call('move leader', LIMITS.callTimeoutMs, () => void (this.store.leaderRegion = to)),
+    };
+  }
+
   private openReader(revision: number): Reader {
     let at = revision;
     const range = (from: string, to: string, limit: number): Page => {

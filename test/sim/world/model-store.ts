@@ -75,6 +75,8 @@ export class ModelStore {
   down = false;
   /** Share of the writes that are committed although their calls time out, as with a slow disk. */
   slowWrites = 0;
+  /** Matters only if there are places. */
+  leaderRegion = 'r0';
   /** An embedded store has no leases. */
   engine: 'etcd' | 'embedded' = 'etcd';
   /** Called after every applied write. */

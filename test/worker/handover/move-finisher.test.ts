@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { MoveFinisher } from '../../../src/worker/handover/move-finisher.ts';
 import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
-import { slotKey, termKey } from '../../../src/storage/slots/records.ts';
+import { movedKey, RESTORES_KEY, slotKey, termKey } from '../../../src/storage/slots/records.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { WorkerRig } from '../rig.ts';
 import type { WorkerHost } from '../../../src/worker/worker-host.ts';
@@ -12,7 +12,9 @@ const ME = 'a'.repeat(16);
 const OTHER = 'b'.repeat(16);
 const SLOT = 7;
 
-it.each([
+const DEAD = { term: OTHER, keeps: false, lives: false };
+
+it.each<[string, typeof DEAD & { restored?: string }, boolean]>([
   [
     'is left to the commit of a worker that has the state in memory',
     { term: ME, keeps: true, lives: true },
@@ -20,12 +22,21 @@ it.each([
   ],
   ['is finished by its worker if that has lost the state', { term: ME, keeps: false, lives: true }, true],
   ['is left to another term that lives', { term: OTHER, keeps: false, lives: true }, false],
-  ['is finished for a term that is over', { term: OTHER, keeps: false, lives: false }, true],
-])('a pending move %s', async (_, { term, keeps, lives }, isCreated) => {
+  ['is finished for a term that is over', DEAD, true],
+  ['is dropped if a restore has undone it', { ...DEAD, restored: 'before' }, false],
+  ['is dropped if a restore is accepted meanwhile', { ...DEAD, restored: 'meanwhile' }, false],
+])('a pending move %s', async (_, { term, keeps, lives, restored }, isCreated) => {
   const domain = new Domain('me');
-  const from = (await WorkerRig.begin()).connect('me', domain);
+  const put = ({ store }: WorkerRig, key: string) =>
+    store.txn({ compares: [], changes: [{ put: key, value: new Uint8Array(1) }] }, 'test');
+  const source = await WorkerRig.begin();
+  if (restored !== 'before') put(source, movedKey(SLOT));
+  const from = source.connect('me', domain);
   const view = new SlotView(from.connection, from.clock.for(domain), { ownersChanged() {}, keyWritten() {} });
-  view.movesWritten([[SLOT, { epoch: 2, shard: 'new', term, checkpoint: null, pending: true }]], 1);
+  view.movesWritten(
+    [[SLOT, { epoch: 2, shard: 'new', term, checkpoint: null, pending: true }]],
+    source.store.revision,
+  );
   const to = await WorkerRig.begin();
   const terms = lives ? [{ put: termKey(term), value: new Uint8Array(1) }] : [];
   to.store.txn({ compares: [], changes: [{ delete: slotKey(SLOT) }, ...terms] }, 'test');
@@ -35,6 +46,10 @@ it.each([
     shardNamed: () => target,
     slots: { keeps: () => keeps },
   } as unknown as WorkerHost);
-  await Promise.all([finisher.finish(false), to.run(100)]);
+  const finished = finisher.finish(false);
+  await to.run(100);
+  if (restored === 'meanwhile') put(to, RESTORES_KEY);
+  await source.run(100);
+  await Promise.all([finished, to.run(100)]);
   expect(to.store.get(slotKey(SLOT)) !== undefined).toBe(isCreated);
 });

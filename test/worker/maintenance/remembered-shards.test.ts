@@ -70,11 +70,13 @@ function end({ workers, scheduler }: WorkerRig): void {
   for (const worker of workers) worker.kill();
 }
 
-it('is halted if the data folder remembers it', async () => {
+it('is halted if the data folder has a position from an older version', async () => {
   const rig = await WorkerRig.begin();
   const files = new Files();
   rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
-  const later = await restart(rig, () => undefined);
+  const later = await restart(rig, () => {
+    files.set('id', { id: 'id', restores: 0, revision: files.get('id')!.revision });
+  });
   expect([isHalted(rig), later.served.size]).toEqual([true, 0]);
   expect(later.said('log').some(({ message }) => message.includes('holdfast shards restored s0'))).toBe(true);
   end(rig);
