@@ -123,8 +123,13 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     const write = { compares: [], changes: [{ put: 'other', value: new Uint8Array(0) }] };
     await Promise.all(Array.from({ length: 500 }, () => store.txn(write)));
     await store.close();
-    await place.start();
+    // The process does not get ready while its only shard is halted.
+    const started = place.start();
     await until(() => /halted: the (journal|record) of .* has lost/.test(place.server.output));
+    const args = ['shards', 'restored', 's0', '--accept-two-holders'];
+    const accepted = await holdfast(args, folder.path, { HOLDFAST_URL: place.url });
+    expect(accepted, accepted.stderr).toMatchObject({ code: 0 });
+    await started;
   });
 
   it('is not accepted without any data', async () => {

@@ -36,3 +36,5 @@ it('a wait with permits does not time out early when an older process joins', ()
 it('a shard can be added again while its removal is unfinished', () => expectSeedsPass(6, 1, 'shards'));
 
 it('a paused process gives up its slots of a shard that was removed', () => expectSeedsPass(9, 1, 'shards'));
+
+it('a finished move does not revive an old group checkpoint', () => expectSeedsPass(1, 1, 'races'));

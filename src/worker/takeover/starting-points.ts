@@ -28,7 +28,9 @@ export async function readStartingPoints(
       if (term === ownTerm) continue;
       if (!byTerm.has(term)) byTerm.set(term, await readGroups(store, term));
       const group = byTerm.get(term)![slot % GROUPS];
-      const applies = group !== undefined && group.seq >= from && to === null;
+      // The move finisher names a whole journal, so the group may have the slot's state from an earlier stay.
+      const mayBeOutdated = record.epoch > 1 && from === 1 && group?.chunks.has(slot) === true;
+      const applies = group !== undefined && group.seq >= from && to === null && !mayBeOutdated;
       if (applies && group.chunks.has(slot)) {
         chunk = group.chunks.get(slot);
         segments = [];

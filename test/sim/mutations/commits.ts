@@ -64,4 +64,32 @@ export const COMMIT_MUTATIONS: readonly Mutation[] = [
     replace: 'true',
     tests: 'test/worker/commits.test.ts',
   },
+  {
+    name: 'a group checkpoint from before the segment is used',
+    file: 'src/worker/takeover/starting-points.ts',
+    find: ' && group.seq >= from',
+    replace: '',
+    tests: 'test/worker/takeover/group-checkpoints.test.ts',
+  },
+  {
+    name: 'a group checkpoint from before a move is used',
+    file: 'src/worker/takeover/starting-points.ts',
+    find: ' && !mayBeOutdated',
+    replace: '',
+    tests: 'test/worker/takeover/group-checkpoints.test.ts',
+  },
+  {
+    name: "a group checkpoint counts as the slot's own",
+    file: 'src/worker/takeover/recovery.ts',
+    find: 'later === undefined ? slot.counter : -1',
+    replace: 'slot.counter',
+    tests: 'test/worker/takeover/group-checkpoints.test.ts',
+  },
+  {
+    name: 'a group checkpoint lacks its dirty slots',
+    file: 'src/worker/maintenance/checkpoints.ts',
+    find: 'this.groups.add(owned.slot);',
+    replace: '',
+    tests: 'test/worker/takeover/group-checkpoints.test.ts',
+  },
 ];

@@ -7,7 +7,8 @@ import {
   journalPrefix,
   seqOfJournalKey,
 } from '../../../src/storage/slots/records.ts';
-import { prefixEnd } from '../../../src/storage/store.ts';
+import { newestReader, prefixEnd } from '../../../src/storage/store.ts';
+import { readStartingPoints } from '../../../src/worker/takeover/starting-points.ts';
 import { acquire, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../rig.ts';
 
 const claimOf = (slot: number, n: number) =>
@@ -70,4 +71,19 @@ it('deletes them with the journal, once the successor has written checkpoints of
   expect(await rig.until(() => count() === 0, 10_000)).toBe(true);
   successor.killWithLease();
   await expectTakeover(rig.start('c'));
+});
+
+it('ignores the state of a slot that has left the term and come back since', async () => {
+  const { rig, owner, successor } = await busyOwner();
+  const [slot] = owner.served;
+  const claimAt = (epoch: number, from: number) => ({
+    slot,
+    direct: false,
+    record: { ...rig.record(slot), epoch, segments: [{ term: owner.term, from, to: null }] },
+  });
+  // It has stayed, was handed back, or came back in a move that another worker finished.
+  const claims = [claimAt(1, 1), claimAt(1, 1_000_000), claimAt(3, 1)];
+  const points = readStartingPoints(newestReader(successor.connection), claims, successor.term);
+  await rig.run(SOON_MS);
+  expect((await points).map(({ chunk }) => chunk !== undefined)).toEqual([true, false, false]);
 });
