@@ -141,10 +141,6 @@ func (a *acquiring) adopted(m *message) {
 	if earlier := a.client.held[a.LockToken]; earlier != nil {
 		earlier.end("not_held")
 	}
-	// This is how a plain Handle says that its TTL is pending.
-	if a.handle.TTLMs < m.TTLMs || millis(a.handle.TTLMs) == ttlMin {
-		a.client.pending.add(a.LockToken, a.handle.TTLMs)
-	}
 	if a.handle.isPendingUnknown {
 		a.handle.PendingTTLMs = min(m.TTLMs, a.pendingTTL().Milliseconds())
 	} else {

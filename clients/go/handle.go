@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"log/slog"
 	"time"
 )
 
@@ -24,14 +25,13 @@ type ExportedLock struct {
 	PendingTTLMs int64 `json:"pendingTtlMs,omitempty"`
 }
 
-// Detach is [Lock.Export] for [Client.Adopt]. Use Export if a later holder may change TTLMs.
+// Detach is [Lock.Export] for [Client.Adopt]. Use Export if a later holder may raise the TTL.
 func (l *Lock) Detach() (Handle, error) {
 	exported, err := l.Export()
 	l.client.conn.mu.Lock()
 	defer l.client.conn.mu.Unlock()
 	if err == nil && l.client.pending.of(l.token) < Forever {
-		// Every client counts the TTL of a handle as pending if it is below the claim's, or the minimum.
-		exported.TTLMs = max(exported.TTLMs-1, ttlMin.Milliseconds())
+		l.client.conn.log.add(slog.LevelWarn, "a late renewal may still reset the TTL of a detached lock: use Export if a later holder raises it", "lock", l.name)
 	}
 	return exported.Handle, err
 }

@@ -37,13 +37,11 @@ export async function adopt(keeper: Keeper, handle: LockHandle, maxHoldMs: numbe
   const hold = (response: OpResponse, call: Call): HeldLock =>
     new HeldLock(keeper, call, response, { ...FOREVER, maxHoldMs });
   // The TTL is sent only if it differs: should this call fail, the next adopter can't know of its copies.
-  const lock = await renewByToken(keeper, query, (response, call) => {
-    // This is how a handle that can't have pendingTtlMs says that its TTL is pending.
-    if (ttlMs && (ttlMs < response.ttlMs || ttlMs === TTL_MS_MIN)) keeper.pendingTtls.add(token, ttlMs);
-    return !ttlMs || ttlMs === response.ttlMs
+  const lock = await renewByToken(keeper, query, (response, call) =>
+    !ttlMs || ttlMs === response.ttlMs
       ? hold(response, call)
-      : renewByToken(keeper, { ...query, ttlMs }, hold);
-  }).catch((error: HoldfastError) => {
+      : renewByToken(keeper, { ...query, ttlMs }, hold),
+  ).catch((error: HoldfastError) => {
     throw error.code === 'not_held' ? new LockLostError(name, error.code) : error;
   });
   // This process may have been paused for longer than the TTL.

@@ -18,7 +18,7 @@ async function tapped({ driver, onTestFinished }: Scene): Promise<{ tap: Tap; cl
 scenario("a late renewal can't shorten a lock unnoticed, even after handovers", async (scene) => {
   const { witness, name } = scene;
   const { tap, client } = await tapped(scene);
-  const original = (await witness.acquire(name, { ttlMs: SHORT_MS / 2 })).detach();
+  const original = (await witness.acquire(name)).detach();
   const withheld = tap.withhold(({ op, ttlMs }) => op === 'renew' && ttlMs === SHORT_MS);
   const handle = await (await client.adopt({ ...original, ttlMs: SHORT_MS })).detach();
   expect(handle).toEqual({ ...original, ttlMs: SHORT_MS, pendingTtlMs: SHORT_MS });
@@ -46,17 +46,12 @@ scenario('a lock is renewed in time for the shortest pending TTL', async ({ clie
 
 scenario('adopt sends a TTL only to change it, and then trusts the response', async (scene) => {
   const { tap, client } = await tapped(scene);
-  const handle = (await scene.witness.acquire(scene.name, { ttlMs: SHORT_MS / 2 })).detach();
+  const handle = (await scene.witness.acquire(scene.name)).detach();
   expect(await (await client.adopt(handle)).detach()).toEqual(handle);
   expect(tap.requests.filter(({ ttlMs }) => ttlMs)).toEqual([]);
-  const longer = { ...handle, ttlMs: SHORT_MS };
-  expect(await (await client.adopt(longer)).detach()).toEqual(longer);
+  const shorter = { ...handle, ttlMs: SHORT_MS };
+  expect(await (await client.adopt(shorter)).detach()).toEqual(shorter);
   expect(await (await client.adopt({ ...handle, ttlMs: LONG_MS })).remainingMs()).toBeGreaterThan(SHORT_MS);
-});
-
-scenario("a handle's TTL is pending if it is below the claim's", async ({ client, witness, name }) => {
-  const handle = { ...(await witness.acquire(name, { ttlMs: SHORT_MS + 1 })).detach(), ttlMs: SHORT_MS };
-  expect(await (await client.adopt(handle)).detach()).toEqual({ ...handle, pendingTtlMs: SHORT_MS });
 });
 
 scenario('a release says "sent once" only if no copy of its acquire can arrive', async (scene) => {

@@ -152,10 +152,6 @@ class Core:
             grant = await self._renew_adopted(handle, {}, give_up_at)
             # Only the newer of two locks with one token is renewed, so the older one must not be trusted.
             self._supersede(handle.token)
-            # This is how a handle that can't have pendingTtlMs says that its TTL is pending.
-            if (ms := handle.ttl_ms) and (ms < grant.response["ttlMs"] or ms == limits.TTL_MIN * 1000):
-                handle = handle._replace(pending_ttl_ms=min(ms, grant.pending_ttl_ms))
-                grant = grant._replace(pending_ttl_ms=handle.pending_ttl_ms)
             if handle.ttl_ms not in (None, grant.response["ttlMs"]):
                 grant = await self._renew_adopted(handle, {"ttlMs": handle.ttl_ms}, give_up_at)
                 self._supersede(handle.token)

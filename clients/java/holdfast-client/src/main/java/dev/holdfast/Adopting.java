@@ -43,11 +43,6 @@ final class Adopting {
     }
     // Only one object renews a token, so an earlier one must not be trusted any more.
     keeper.supersede(call.token);
-    // This is how a handle that can't have pendingTtlMs says that its TTL is pending.
-    boolean isShorter = handle.ttlMs > 0 && handle.ttlMs < response.number("ttlMs");
-    if (isShorter || handle.ttlMs == Limits.TTL_MIN_MS) {
-      keeper.recordPendingTtl(call.token, handle.ttlMs);
-    }
     long pendingTtlMs = Math.min(handle.pendingTtlMs, keeper.pendingTtlOf(call.token));
     if (call.fields.isEmpty() && handle.ttlMs > 0 && handle.ttlMs != response.number("ttlMs")) {
       send(Map.of("ttlMs", handle.ttlMs));
