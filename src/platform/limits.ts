@@ -168,6 +168,8 @@ export const LIMITS = {
    * machine.
    */
   overloadGrowthMs: 100,
+  /** The load has risen if it exceeds a worker's recent throughput by this factor. Less is fluctuation. */
+  overloadRiseFactor: 1.2,
   /** How often the throughput of a saturated worker is measured. It is free again if nothing was shed for this long. */
   overloadMeasureMs: 200,
   /** A worker that decides nothing for this long is assumed to be waiting for its shard. */
@@ -297,7 +299,7 @@ export const LIMITS = {
   /** Slots are checkpointed once the journal exceeds both this size and the size of the state. */
   journalBytesMax: 64 * MiB,
   /** While group checkpoints spare a successor most of the journal, it may be this many times as long. */
-  coveredJournalFactor: 6,
+  coveredJournalFactor: 3,
   /** Every group checkpoint is rewritten after this much journal, but at most once in this time. */
   journalReplayBytes: 512 * KiB,
   groupCycleMs: 2_000,

@@ -19,6 +19,7 @@
  * A worker becomes full sooner if it has received more than a burst and its queue still grows fast,
  * because whatever queues up during the grace period takes as long again to drain. Until a worker has
  * decided `overloadWarmOps`, only this rule applies: it is far slower before V8 has optimized its code.
+ * The rule needs a rise in the load: a worker that has just kept up with this load is probably only pausing.
  * A worker that decides nothing for a moment, because its shard does not respond, is not full.
  *
  * As long as rejecting acquires is enough, the wait is long only for moments, and renewals must get
@@ -119,6 +120,9 @@ class WorkerQueue {
   /** When the throughput was last compared with the rate, and how many ops were decided by then. */
   private comparedAt = -Infinity;
   private compared = 0;
+  /** Ops per millisecond at that comparison, and when the queue was last short. */
+  private throughput = 0;
+  private throughputThen = 0;
 
   constructor(load: WorkerLoad) {
     this.load = load;
@@ -136,6 +140,7 @@ class WorkerQueue {
     if (now - this.comparedAt >= LIMITS.overloadMeasureMs) this.raiseToThroughput(now);
     if (waiting < LIMITS.overloadOpsMin) {
       if (now - this.shedAt > LIMITS.overloadMeasureMs) this.rate = 0;
+      this.throughputThen = this.throughput;
       this.measureFrom(now, waiting);
       return 0;
     }
@@ -152,8 +157,8 @@ class WorkerQueue {
 
   /** A rate that is too low sheds so much that the queue keeps running empty, so no measurement corrects it. */
   private raiseToThroughput(now: number): void {
-    const throughput = (this.decided - this.compared) / (now - this.comparedAt);
-    if (this.rate !== 0) this.rate = Math.max(this.rate, throughput);
+    this.throughput = (this.decided - this.compared) / (now - this.comparedAt);
+    if (this.rate !== 0) this.rate = Math.max(this.rate, this.throughput);
     this.comparedAt = now;
     this.compared = this.decided;
   }
@@ -165,6 +170,7 @@ class WorkerQueue {
     if (waiting < this.longest) return false;
     const decided = this.decided - this.from;
     const growth = waiting - this.waitingThen;
+    if (decided + growth <= LIMITS.overloadRiseFactor * this.throughputThen * ms) return false;
     return decided + growth > LIMITS.overloadBurstOps && growth * ms > decided * LIMITS.overloadGrowthMs;
   }
 

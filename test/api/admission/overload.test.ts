@@ -168,6 +168,17 @@ describe('a front whose worker keeps up', () => {
     expect(service.rejected).toBe(rejected);
   });
 
+  it('rejects nothing during a series of short pauses, as in a compaction, if the load has not risen', () => {
+    const service = new Service();
+    service.run(2_000, 900, { rate: 600 });
+    for (let pause = 0; pause < 3; pause++) {
+      service.run(80, 0, { rate: 600 });
+      service.run(20, 900, { rate: 600 });
+    }
+    service.run(2_000, 900, { rate: 600 });
+    expect([service.rejected, service.waiting]).toEqual([0, 0]);
+  });
+
   it('rejects nothing when a busy worker falls a little further behind after a pause', () => {
     const service = new Service();
     service.run(200, 0, { rate: 600 });

@@ -120,11 +120,11 @@ it('deletes all unneeded entries at once when space is low, even without a new e
   expect([commits.firstEntry, commits.checkpoints.isUrgent(0)]).toEqual([commits.seq, false]);
 });
 
-/** Commits about 16 MB/s. */
+/** Commits about 8 MB/s. */
 function busyCommits(checkpointBytes: number, readsGroups: boolean): Commits {
-  const commits = Object.assign(new Commits(), { readsGroups, entryBytes: 32 * ENTRY_BYTES });
+  const commits = Object.assign(new Commits(), { readsGroups, entryBytes: 16 * ENTRY_BYTES });
   for (const owned of commits.slots) commits.checkpoints.add(Object.assign(owned, { checkpointBytes }), 0);
-  commits.run(BUDGET / 32 - 1, commits.slots, 8);
+  commits.run(BUDGET / 16 - 1, commits.slots, 8);
   expect(commits.records).toBe(0);
   commits.run(4 * CYCLE, commits.slots, 8);
   return commits;
@@ -144,5 +144,5 @@ it.each([
 it('beside an older version there are no group checkpoints, so the journal stays short', () => {
   const commits = busyCommits(100, false);
   expect(commits.groups).toBe(0);
-  expect(commits.most.journal).toBeLessThan((1.2 * BUDGET) / 32);
+  expect(commits.most.journal).toBeLessThan((1.2 * BUDGET) / 16);
 });
