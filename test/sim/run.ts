@@ -284,7 +284,7 @@ async function live(
   await replaced(cluster);
   const wellFrom = scheduler.now + SETTLE_MS;
   await go(cluster, wellFrom + WELL_MS);
-  for (const client of clients) client.stopped = true;
+  for (const client of clients) client.stoppedAt = scheduler.now;
   // Wait for the end of everything that is still open: waits, timeouts of clients, late copies of requests.
   await go(cluster, scheduler.now + Math.max(cluster.options.requestTimeoutMs, WAIT_MS_MAX) + 2_000);
   const judged = ({ sentAt, patienceMs }: OpRecord) =>

@@ -92,7 +92,7 @@ export class Client {
   readonly domain: Domain;
   readonly requestTimeoutMs: number;
   /** Set at the end of the run: the client makes no new claims. */
-  stopped = false;
+  stoppedAt = Infinity;
   /** Mean time between two actions of an actor, in ms. */
   paceMs = 120;
 
@@ -123,6 +123,10 @@ export class Client {
     this.domain = new Domain(name);
     this.clock = new SimClock(scheduler, random.fork('clock'), 1 + random.between(-250e-6, 250e-6));
     this.timers = this.clock.for(this.domain);
+  }
+
+  get stopped(): boolean {
+    return this.stoppedAt < Infinity;
   }
 
   get now(): number {

@@ -125,7 +125,7 @@ export class SideLoad {
   private repeat(work: () => void, atRest: () => void = () => undefined): void {
     const { client } = this;
     client.after(client.random.delay(EVERY_MS), () => {
-      if (client.stopped) return client.after(REST_MS, atRest);
+      if (client.stopped) return client.after(client.stoppedAt + REST_MS - client.now, atRest);
       work();
       this.repeat(work, atRest);
     });
