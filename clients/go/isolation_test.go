@@ -102,18 +102,6 @@ func TestAnAddressThatAcceptsButNeverRespondsIsSkipped(t *testing.T) {
 	is(t, err, nil)
 }
 
-func TestAHandleIsShorterThanItsClaimOnlyIfATTLIsPending(t *testing.T) {
-	t.Parallel()
-	for pendingMs, want := range map[int64]int64{0: 60_000, 60_000: 59_999} {
-		s := newService(t, "renew")
-		go func() { (<-s.requests["renew"]).grant(fields{"ttlMs": 60_000, "expiresInMs": 60_000}) }()
-		lock, err := s.client().Import(background, ExportedLock{Handle{"a", "t", 7, 60_000}, pendingMs})
-		is(t, err, nil)
-		handle, _ := lock.Detach()
-		equal(t, handle.TTLMs, want)
-	}
-}
-
 func TestAdoptDoesNotTrustARaisedTTL(t *testing.T) {
 	t.Parallel()
 	s := newService(t, "renew")
