@@ -21,7 +21,7 @@ import { INVALID, ModelStore } from './world/model-store.ts';
 import { CALM_PEERS, type PeerFaults, PeerNetwork } from './world/peer-network.ts';
 import { SimProcess } from './process.ts';
 import type { Random } from './world/random.ts';
-import { rejection, type Reply } from './actors/request.ts';
+import { isReleasedIfAbandoned, rejection, type Reply } from './actors/request.ts';
 import { Domain, Scheduler } from './world/scheduler.ts';
 import { SimClock } from './world/sim-clock.ts';
 
@@ -438,7 +438,8 @@ export class Cluster {
       this.reach(random, wire, label, 0, () => wire.connection?.cancel(sent, index));
       return true;
     };
-    if (!random.chance(duplicate)) return { wire: isLost ? 0 : wire.number, copies: 0, cancel };
+    if (!random.chance(duplicate) || frame.requests.some(isReleasedIfAbandoned))
+      return { wire: isLost ? 0 : wire.number, copies: 0, cancel };
     const other = random.chance(0.5) ? usual.process : random.pick(this.machines);
     this.carry(random, client, this.newWire(other), frame, extraMs + random.between(0, lateMsMax));
     return { wire: wire.number, copies: 1, cancel };

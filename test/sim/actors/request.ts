@@ -183,3 +183,11 @@ function tokenBytes(token: string): Uint8Array {
 export function tokenHex(token: string): string {
   return Buffer.from(tokenBytes(token)).toString('hex');
 }
+
+/**
+ * Whether the process releases this request's claim if its client is gone. Such a request has no copies with
+ * the same token, because a real server creates a token for each copy.
+ */
+export function isReleasedIfAbandoned({ flags, waitMs, session }: Request): boolean {
+  return (flags & OpFlag.madeToken) !== 0 && (waitMs > 0 || session !== '');
+}
