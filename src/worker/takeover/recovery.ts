@@ -17,7 +17,7 @@ import { Slot } from '../../lock/slot.ts';
 import type { Reader } from '../../storage/store.ts';
 import { CheckpointReads } from './checkpoint-reads.ts';
 import { readJournals } from './journal-reads.ts';
-import { readStartingPoints, type StartingPoint } from './starting-points.ts';
+import { type OnDamaged, readStartingPoints, type StartingPoint } from './starting-points.ts';
 import type { Claimed } from './takeover.ts';
 
 /** Slots that are loaded and replayed together. With ten million claims they take 10 MB. */
@@ -45,6 +45,7 @@ interface Successor {
   now(): number;
   /** Lets the thread do its other work. */
   pause?(): Promise<void>;
+  readonly onDamaged?: OnDamaged;
 }
 
 /** Returns the `Successor` for a worker's term. */
@@ -106,13 +107,14 @@ export async function* recoverInSteps(
   loaded: readonly Recovered[],
   isWanted: IsWanted,
 ): AsyncGenerator<Recovered[]> {
-  const groups = groupsOf(await readStartingPoints(store, claimed, me.term), loaded, isWanted);
-  await readJournals(store, groups);
+  let groups: Group[] | undefined;
   try {
+    groups = groupsOf(await readStartingPoints(store, claimed, me.term, me.onDamaged), loaded, isWanted);
+    await readJournals(store, groups);
     yield* loadGroups(store, new Set(groups), me, isWanted);
   } catch (error) {
     // The arenas stay in use, and the next attempt loads these slots again.
-    for (const group of groups) for (const { slot } of group.loaded) slot.dispose();
+    for (const { slot } of groups?.flatMap((group) => group.loaded) ?? loaded) slot.dispose();
     throw error;
   }
 }

@@ -106,7 +106,11 @@ export class SlotClaimer {
     const loaded = await this.readAhead.take(term.id, claimed);
     if (shard.currentTerm !== term) return false;
     const isWanted = (slot: number): boolean => host.wanted.has(slot);
-    const successor = successorIn(term.id, host, shard.arenas);
+    const onDamaged = (key: string, error: Error): void =>
+      shard.report.log('warn', 'a group checkpoint is damaged; replaying the journal instead', error, {
+        key,
+      });
+    const successor = { ...successorIn(term.id, host, shard.arenas), onDamaged };
     let claims = 0;
     for await (const step of recoverInSteps(reader, claimed, successor, loaded, isWanted)) {
       if (shard.currentTerm !== term || this.stopped) return false;

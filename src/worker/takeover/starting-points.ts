@@ -2,6 +2,7 @@
  * Finds where the recovery of each slot starts: at the checkpoint and the segments that its record names,
  * or later if a former owner has left a group checkpoint (worker/maintenance/group-checkpoints.ts).
  */
+import { JournalError } from '../../lock/journal/codec.ts';
 import { decodeGroup, type GroupCheckpoint, GROUPS } from '../../lock/journal/group-checkpoint.ts';
 import { groupCheckpointPrefix, type Segment } from '../../storage/slots/records.ts';
 import { prefixEnd, type Reader } from '../../storage/store.ts';
@@ -13,11 +14,15 @@ export interface StartingPoint extends Claimed, SlotSegments {
   readonly chunk: Uint8Array | undefined;
 }
 
-/** Leaves out the journal of `ownTerm`. @throws ShardError, JournalError */
+/** Called for a group checkpoint that is ignored because it can't be decoded. */
+export type OnDamaged = (key: string, error: JournalError) => void;
+
+/** Leaves out the journal of `ownTerm`. @throws ShardError */
 export async function readStartingPoints(
   store: Reader,
   claimed: readonly Claimed[],
   ownTerm: string,
+  onDamaged?: OnDamaged,
 ): Promise<StartingPoint[]> {
   const byTerm = new Map<string, (GroupCheckpoint | undefined)[]>();
   const points: StartingPoint[] = [];
@@ -26,7 +31,7 @@ export async function readStartingPoints(
     let segments: Segment[] = [];
     for (const { term, from, to } of record.segments) {
       if (term === ownTerm) continue;
-      if (!byTerm.has(term)) byTerm.set(term, await readGroups(store, term));
+      if (!byTerm.has(term)) byTerm.set(term, await readGroups(store, term, onDamaged));
       const group = byTerm.get(term)![slot % GROUPS];
       // The move finisher names a whole journal, so the group may have the slot's state from an earlier stay.
       const mayBeOutdated = record.epoch > 1 && from === 1 && group?.chunks.has(slot) === true;
@@ -42,11 +47,16 @@ export async function readStartingPoints(
   return points;
 }
 
-async function readGroups(store: Reader, term: string): Promise<GroupCheckpoint[]> {
+async function readGroups(store: Reader, term: string, onDamaged?: OnDamaged): Promise<GroupCheckpoint[]> {
   const groups: GroupCheckpoint[] = [];
   const prefix = groupCheckpointPrefix(term);
   await eachEntryInPages(store, prefix, prefixEnd(prefix), ({ key, value }) => {
-    groups[Number(key.slice(prefix.length))] = decodeGroup(value);
+    try {
+      groups[Number(key.slice(prefix.length))] = decodeGroup(value);
+    } catch (error) {
+      if (!(error instanceof JournalError)) throw error;
+      onDamaged?.(key, error);
+    }
   });
   return groups;
 }

@@ -1,13 +1,17 @@
 /** A successor starts from group checkpoints, and reads only the journal after them. */
 import { expect, it, vi } from 'vitest';
 import { GROUPS } from '../../../src/lock/journal/group-checkpoint.ts';
+import { Slot } from '../../../src/lock/slot.ts';
+import { Arenas } from '../../../src/lock/table/arena.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
   GROUP_CHECKPOINT_PREFIX,
+  groupCheckpointKey,
   journalPrefix,
   seqOfJournalKey,
 } from '../../../src/storage/slots/records.ts';
 import { newestReader, prefixEnd } from '../../../src/storage/store.ts';
+import { recoverInSteps } from '../../../src/worker/takeover/recovery.ts';
 import { readStartingPoints } from '../../../src/worker/takeover/starting-points.ts';
 import { acquire, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../rig.ts';
 
@@ -86,4 +90,37 @@ it('ignores the state of a slot that has left the term and come back since', asy
   const points = readStartingPoints(newestReader(successor.connection), claims, successor.term);
   await rig.run(SOON_MS);
   expect((await points).map(({ chunk }) => chunk !== undefined)).toEqual([true, false, false]);
+});
+
+it('replays the journal instead of a damaged group checkpoint, and warns', async () => {
+  const { rig, owner, successor, expectTakeover } = await busyOwner();
+  const [slot] = owner.served;
+  const key = groupCheckpointKey(owner.term, slot % GROUPS);
+  const range = successor.connection.range.bind(successor.connection);
+  vi.spyOn(successor.connection, 'range').mockImplementation(async (...args) => {
+    const page = await range(...args);
+    const entries = page.entries.map((one) =>
+      one.key === key ? { ...one, value: one.value.slice(0, -1) } : one,
+    );
+    return { ...page, entries };
+  });
+  owner.killWithLease();
+  await expectTakeover(successor);
+  expect(rig.heard.find((one) => one.kind === 'log' && one.fields.key === key)).toMatchObject({
+    level: 'warn',
+  });
+});
+
+it('frees the slots that were read ahead if the first read of a recovery fails', async () => {
+  const { rig, owner } = await busyOwner();
+  const [number] = owner.served;
+  const me = { term: 'next', endedKeepMs: 0, arenas: new Arenas(), now: () => 0 };
+  const claimed = { slot: number, record: rig.record(number), direct: false };
+  const slot = new Slot(number, 0, me.arenas.next());
+  const dispose = vi.spyOn(slot, 'dispose');
+  vi.spyOn(owner.connection, 'range').mockRejectedValue(new Error('no response'));
+  const loaded = [{ claimed, slot, checkpointCounter: 0, checkpointBytes: 0 }];
+  const steps = recoverInSteps(newestReader(owner.connection), [claimed], me, loaded, () => false);
+  await expect(steps.next()).rejects.toThrow('no response');
+  expect(dispose).toHaveBeenCalledOnce();
 });
