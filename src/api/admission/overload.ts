@@ -19,7 +19,8 @@
  * A worker becomes full sooner if it has received more than a burst and its queue still grows fast,
  * because whatever queues up during the grace period takes as long again to drain. Until a worker has
  * decided `overloadWarmOps`, only this rule applies: it is far slower before V8 has optimized its code.
- * The rule needs a rise in the load: a worker that has just kept up with this load is probably only pausing.
+ * Unless requests were shed recently, the rule needs a rise in the load: a worker that has kept up with this
+ * load is probably only pausing.
  * A worker that decides nothing for a moment, because its shard does not respond, is not full.
  *
  * As long as rejecting acquires is enough, the wait is long only for moments, and renewals must get
@@ -170,7 +171,8 @@ class WorkerQueue {
     if (waiting < this.longest) return false;
     const decided = this.decided - this.from;
     const growth = waiting - this.waitingThen;
-    if (decided + growth <= LIMITS.overloadRiseFactor * this.throughputThen * ms) return false;
+    const wasCalm = this.fromAt - this.shedAt > LIMITS.overloadCalmMs;
+    if (wasCalm && decided + growth <= LIMITS.overloadRiseFactor * this.throughputThen * ms) return false;
     return decided + growth > LIMITS.overloadBurstOps && growth * ms > decided * LIMITS.overloadGrowthMs;
   }
 

@@ -76,6 +76,13 @@ describe('a front whose worker is offered more than it can do', () => {
     expect(service.run(1_000, 60, { rate: 600 })).toBeLessThan(140_000);
   });
 
+  it('resumes rejecting promptly if the worker has kept up with an overload for only a moment', () => {
+    const service = new Service();
+    service.run(2_000, 600, { rate: 900 });
+    service.run(500, 1_100, { rate: 900 });
+    expect(service.run(2_000, 600, { rate: 900 }) / 600).toBeLessThan(150);
+  });
+
   it('follows a worker that becomes slower', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
