@@ -435,7 +435,7 @@ export class Cluster {
     const cancel = (index: number) => {
       if (sent === undefined || random.chance(loseRequest)) return false;
       const label = `${client} cancels a wait at ${wire.process?.id}`;
-      this.reach(random, wire, label, 0, () => wire.connection?.cancel(sent, index));
+      this.reach(random, wire, label, 0, (alive) => alive && wire.connection?.cancel(sent, index));
       return true;
     };
     if (!random.chance(duplicate) || frame.requests.some(isReleasedIfAbandoned))
@@ -493,7 +493,13 @@ export class Cluster {
 
   private hangUp(random: Random, client: string, wire: ClientWire): void {
     this.end(wire);
-    this.reach(random, wire, `${client} hung up on ${wire.number}`, 0, () => wire.connection?.close());
+    this.reach(
+      random,
+      wire,
+      `${client} hung up on ${wire.number}`,
+      0,
+      (alive) => alive && wire.connection?.close(),
+    );
   }
 
   private collect(process: SimProcess): void {
