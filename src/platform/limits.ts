@@ -174,7 +174,7 @@ export const LIMITS = {
   overloadMeasureMs: 200,
   /** A worker that decides nothing for this long is assumed to be waiting for its shard. */
   overloadStuckMs: 100,
-  /** The thresholds of a standing queue apply for this long after it. */
+  /** The stricter rules after a standing queue, and after any shedding, apply for this long. */
   overloadCalmMs: 1_000,
   /**
    * Delay before a wait or watch is resent after its owner was lost. It doubles with each failure, up to
@@ -249,6 +249,8 @@ export const LIMITS = {
   auditedEntryBytesMax: 256 * KiB,
   /** Expiries and postponed grants fill a share of this much of an entry, because requests wait meanwhile. */
   backgroundEntryBytes: 256 * KiB,
+  /** Expiries that found a round full and go first in the next one. Others are retried at each tick. */
+  postponedExpiriesMax: 4_096,
   /** After a commit was rejected for its size, entries and checkpoint chunks shrink, but not below this. */
   commitPartBytesMin: 16 * KiB,
   /** A term ends after this many failures, spanning this time, that no outage of the store explains. */

@@ -36,6 +36,8 @@ export class AttachedClients {
   readonly cachedNames: CachedNames;
   /** Slots that have more locks to grant. */
   private readonly backlog = new Set<OwnedSlot>();
+  /** Rows whose timers fired while the open round had no room. Their timers are set again in any case. */
+  private postponed: { readonly owned: OwnedSlot; readonly row: number }[] = [];
 
   constructor(host: WorkerHost, openRound: Round) {
     this.notifications = new NotificationWriter(host, openRound);
@@ -48,7 +50,7 @@ export class AttachedClients {
   }
 
   get hasBacklog(): boolean {
-    return this.backlog.size > 0;
+    return this.backlog.size > 0 || this.postponed.length > 0;
   }
 
   /** Call after the machine has changed this slot. */
@@ -56,11 +58,23 @@ export class AttachedClients {
     if (owned.slot.hasBacklog) this.backlog.add(owned);
   }
 
+  /** Does postponed expiries and grants. Call it before ops fill a new round, or they may never find room. */
+  catchUp(now: number, changed: (owned: OwnedSlot) => void): void {
+    const { postponed, notifications } = this;
+    let done = 0;
+    while (done < postponed.length && notifications.round.isBelow(EXPIRY_SHARE)) {
+      const { owned, row } = postponed[done++];
+      this.expire(owned, row, now, changed);
+    }
+    postponed.splice(0, done);
+    this.grantBacklog(now, changed);
+  }
+
   /**
    * Grants locks of the backlog, slot by slot, until half of the round is full: the rest is for
    * other ops.
    */
-  grantBacklog(now: number, changed: (owned: OwnedSlot) => void): void {
+  private grantBacklog(now: number, changed: (owned: OwnedSlot) => void): void {
     const { notifications } = this;
     for (const owned of this.backlog) {
       if (!notifications.round.isBelow(BACKLOG_SHARE)) return;
@@ -81,7 +95,10 @@ export class AttachedClients {
   expire(owned: OwnedSlot, row: number, now: number, changed: (owned: OwnedSlot) => void): number {
     const { notifications } = this;
     const { slot } = owned;
-    if (!notifications.round.isBelow(EXPIRY_SHARE)) return now + LIMITS.workerTickMs;
+    if (!notifications.round.isBelow(EXPIRY_SHARE)) {
+      if (this.postponed.length < LIMITS.postponedExpiriesMax) this.postponed.push({ owned, row });
+      return now + LIMITS.workerTickMs;
+    }
     const before = slot.counter;
     const isClaim = slot.claims.exists(row) && slot.claims.kind(row) === RowKind.claim;
     const heldMs = isClaim ? heldFor(slot, row, now) : 0;
@@ -119,6 +136,7 @@ export class AttachedClients {
       round.addFor(to, code, 0, writeRejection(round, id, code));
     };
     this.backlog.delete(owned);
+    this.postponed = this.postponed.filter((one) => one.owned !== owned);
     if (!slot.hasExtras) return;
     for (const waiter of slot.extras.attached.values()) redirect(Kind.acquire, waiter);
     slot.extras.attached.clear();

@@ -111,12 +111,16 @@ export class ShardWorker implements ServingShard {
     void this.follower.run();
   }
 
-  /** Sends rejections, makes postponed grants, and starts a round trip when one is due. */
+  /** Sends rejections, does postponed work, and starts a round trip when one is due. */
   sendDue(): void {
     this.intake.sendRejections();
-    if (this.attached.hasBacklog && !this.roundTrips.isInDoubt)
-      this.attached.grantBacklog(this.host.clock.now(), this.roundTrips.slotChanged);
+    this.catchUp();
     this.roundTrips.sendIfDue();
+  }
+
+  private catchUp(): void {
+    if (this.attached.hasBacklog && !this.roundTrips.isInDoubt)
+      this.attached.catchUp(this.host.clock.now(), this.roundTrips.slotChanged);
   }
 
   // ---- time
@@ -204,6 +208,7 @@ export class ShardWorker implements ServingShard {
 
   proceed(now: number): void {
     if (this.intake.isBehind) {
+      this.catchUp();
       this.intake.decideWaiting(now);
       this.onDecided();
     }

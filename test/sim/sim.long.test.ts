@@ -38,3 +38,5 @@ it('a shard can be added again while its removal is unfinished', () => expectSee
 it('a paused process gives up its slots of a shard that was removed', () => expectSeedsPass(9, 1, 'shards'));
 
 it('a finished move does not revive an old group checkpoint', () => expectSeedsPass(1, 1, 'races'));
+
+it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd'));

@@ -2,11 +2,11 @@
  * Expiry of claims: very many at once, in small steps between requests, and while a response about
  * the claim is in flight.
  */
-import { describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import { ShardError } from '../../src/storage/store.ts';
 import { REQUEST_TIMEOUT_MS, type WorkerRig, type RigWorker, setLimits } from './rig.ts';
-import { alone, claim, entries, holdUp, journal, SLOT } from './attached-clients-rig.ts';
+import { alone, claim, entries, holdUp, journal, release, SLOT, wait } from './attached-clients-rig.ts';
 
 const CLAIMS = 10_000;
 const BATCH = 1_000;
@@ -59,6 +59,43 @@ describe('claims that expire together', () => {
     expect(written[1].length).toBeGreaterThan(15_000);
     expect(written.findIndex((entry) => entry.includes('a request'))).toBe(1);
     rig.checkRun();
+  });
+});
+
+describe('while requests fill every round', () => {
+  /** Commits take 50 ms, and there are always ops for several of them. */
+  async function saturate(rig: WorkerRig, a: RigWorker, ms: number): Promise<void> {
+    const commit = a.connection.commit.bind(a.connection);
+    vi.spyOn(a.connection, 'commit').mockImplementation(async (entry) => {
+      await new Promise<void>((resolve) => rig.scheduler.after(50, 'a slow commit', resolve));
+      return commit(entry);
+    });
+    let open: number[] = [];
+    for (let n = 0, end = rig.now + ms; rig.now < end; await rig.run(10)) {
+      open = open.filter((id) => !a.responses.has(id));
+      const more = () => claim('x', { slot: SLOT + 1, name: `${n++}`.padEnd(200, '-') });
+      if (open.length < 600) open.push(...a.send(Array.from({ length: 600 }, more)));
+    }
+  }
+
+  beforeEach(() => setLimits({ entryBytesMax: 16 * 1024, pipelineStepMs: Infinity }));
+
+  it('a waiter gets an expired lock, and a wait times out', async () => {
+    const { rig, a } = await alone();
+    const ids = a.send([claim('x', { ttlMs: 1_000 }), wait('y'), wait('z', { waitMs: 1_000 })]);
+    await saturate(rig, a, 1_500);
+    expect(ids.map((id) => a.responses.get(id)?.status)).toEqual([201, 201, 409]);
+  });
+
+  it('all readers get a released lock', async () => {
+    setLimits({ waitersMax: 3_000 });
+    const { rig, a } = await alone();
+    await a.ask(claim('x'));
+    const ids = a.send(Array.from({ length: 3_000 }, (_, i) => wait(`r${i}`, { mode: 'shared' })));
+    await rig.run(500);
+    rig.scheduler.after(100, 'the writer releases', () => a.send([release('x')]));
+    await saturate(rig, a, 3_000);
+    expect(ids.filter((id) => a.responses.get(id)?.status === 201).length).toBe(ids.length);
   });
 });
 
