@@ -15,7 +15,7 @@
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { AuditOptions } from './audit-options.ts';
 import { describe } from './checker.ts';
-import type { History, OpRecord, Violation } from './history.ts';
+import { HERD, type History, type OpRecord, type Violation } from './history.ts';
 import type { Grant, Idle, Wait } from './journal-state.ts';
 import { tokenHex } from '../actors/request.ts';
 
@@ -119,10 +119,19 @@ class WaitsAudit {
     if (seen === undefined || copies > 0) return;
     const overAt = sentAt + target.waitMs * CLOCK_SHARE;
     const isEarly = honestClocks && seen.code === 'wait_timeout' && endedAt < overAt;
-    const isLate = prompt && endedAt > overAt + (resumedMs ?? 0) + FINAL_RESPONSE_MS;
+    const dueAt = endedAt - (resumedMs ?? 0) - FINAL_RESPONSE_MS;
+    const isLate = prompt && dueAt > overAt && !this.isBehindHerd(op, dueAt);
     const isLost = prompt && seen.code === 'moving';
     if (isEarly || isLate || isLost || (seen.code === 'cancelled' && !this.wasCancelled(op)))
       this.violations.push({ rule: 'queue', text: `a wait of ${target.waitMs} ms: ${describe(op)}` });
+  }
+
+  /** Whether an earlier request of the herd was still undecided at `at`. A worker decides ops in order. */
+  private isBehindHerd(op: OpRecord, at: number): boolean {
+    return this.history.ops.some(
+      ({ name, sentAt, queuedAt, endedAt }) =>
+        name === HERD && sentAt < op.sentAt && endedAt < Infinity && Math.min(queuedAt, endedAt) > at,
+    );
   }
 
   /**
