@@ -1,17 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { namesOf } from '../../loadtest/names.ts';
 import type { LoadSettings } from '../../loadtest/settings.ts';
+import { useFolder } from '../folder.ts';
 
-let folder: string;
-let file: string;
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-names-'));
-  file = join(folder, 'names.txt');
-});
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = useFolder();
+const file = join(folder, 'names.txt');
 
 function read(content: string | Uint8Array, count: number, process = 0): string[] {
   writeFileSync(file, content);

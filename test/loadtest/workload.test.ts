@@ -1,11 +1,10 @@
 import { writeFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { isForFrames, Mix, opsOfArrival, share } from '../../loadtest/settings.ts';
 import { readOptions } from '../../loadtest/options.ts';
 import { opsOf, parseWorkload, readWorkload, workloadNames } from '../../loadtest/workload.ts';
+import { useFolder } from '../folder.ts';
 
 const about = 'a test';
 
@@ -50,9 +49,7 @@ describe('the built-in workloads', () => {
 });
 
 describe('the grammar', () => {
-  let folder: string;
-  beforeAll(async () => void (folder = await mkdtemp(join(tmpdir(), 'holdfast-load-'))));
-  afterAll(() => rm(folder, { recursive: true }));
+  const folder = useFolder();
 
   test('steps inherit the settings of the file and can override them', () => {
     const { parts, popularity } = parseWorkload(

@@ -1,22 +1,18 @@
 import { DOMParser } from '@xmldom/xmldom';
-import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { medianPercentiles } from '../../../bench/slo/figures.ts';
 import { outcomeOf, type Outcome } from '../../../bench/slo/outcome.ts';
 import type { ProfileRuns } from '../../../bench/slo/records.ts';
 import { writeReport } from '../../../bench/slo/report.ts';
 import { latencies, newCeiling, newFound, newProfile, newRun } from './found.ts';
+import { useFolder } from '../../folder.ts';
 
 const HOSTILE = '<script>alert(1)</script> & "more"';
 const DIED = { run: 2, startedAt: '2026-01-31T12:01:00.000Z', failure: HOSTILE };
 
-let folder: string;
-beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'holdfast-slo-report-'));
-});
-afterAll(() => rm(folder, { recursive: true }));
+const folder = useFolder();
 
 function newOutcome(profiles: readonly ProfileRuns[], isQuick = false): Outcome {
   return outcomeOf({

@@ -1,13 +1,13 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { parseSloConfig, readSloConfig } from '../../../bench/slo/config.ts';
 import { readArguments, type Plan } from '../../../bench/slo/options.ts';
 import { readOutcome } from '../../../bench/slo/outcome.ts';
 import { readWorkload } from '../../../loadtest/workload.ts';
 import { ROOT } from '../../servers/holdfast.ts';
+import { useFolder } from '../../folder.ts';
 
 const FILE = join(ROOT, 'loadtest', 'slo.yaml');
 const SMALL = `
@@ -21,14 +21,11 @@ profiles:
   two: { about: b, workload: get, rate: 1000, seconds: 5, clients: 50, targets: { achieved: 0.5 } }
 `;
 
-let folder: string;
-let file: string;
+const folder = useFolder();
+const file = join(folder, 'slo.yaml');
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'holdfast-slo-settings-'));
-  file = join(folder, 'slo.yaml');
   await writeFile(file, SMALL);
 });
-afterAll(() => rm(folder, { recursive: true }));
 
 function planOf(...args: string[]): Plan {
   const task = readArguments(['--config', file, ...args], ROOT);

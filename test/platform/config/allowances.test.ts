@@ -1,17 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { readKeysFile } from '../../../src/platform/config/access/keys.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: string;
-let file: string;
-
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-allowances-'));
-  file = join(folder, 'keys.yaml');
-});
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = useFolder();
+const file = join(folder, 'keys.yaml');
 
 describe('limits in the keys file', () => {
   const allowances = (...limits: readonly object[]) => {

@@ -1,16 +1,16 @@
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { readCertificate } from '../../../src/platform/config/certificate.ts';
 import { rejection as messageOf } from './rejection.ts';
+import { useFolder } from '../../folder.ts';
 
 const NOW = Date.parse('2026-06-01T12:00:00Z');
 const DAY_MS = 86_400_000;
 
-let folder: string;
+const folder = useFolder();
 let authority: string;
 let cert: string;
 let key: string;
@@ -19,7 +19,6 @@ let expired: { cert: string; key: string };
 let early: { cert: string; key: string };
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-certificate-'));
   const made = await createAuthority(NOW);
   authority = made.cert;
   ({ cert, key } = await made.issue());
@@ -27,7 +26,6 @@ beforeAll(async () => {
   expired = await made.issue(NOW - 90 * DAY_MS, NOW - DAY_MS);
   early = await made.issue(NOW + DAY_MS, NOW + 90 * DAY_MS);
 });
-afterAll(() => rmSync(folder, { recursive: true }));
 
 function read(certificate: string | Uint8Array, privateKey: string | Uint8Array) {
   const files = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') };

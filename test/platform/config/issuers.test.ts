@@ -1,14 +1,14 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import type { Issuer } from '../../../src/platform/config/access/issuers.ts';
 import { readKeysFile } from '../../../src/platform/config/access/keys.ts';
 import { rejection as messageOf } from './rejection.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: string;
-let file: string;
+const folder = useFolder();
+const file = join(folder, 'keys.yaml');
 const KEY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ format: 'jwk' });
 const PUBLIC = { keys: [{ ...KEY, kid: 'ü' }] };
 const GOOD = {
@@ -19,8 +19,6 @@ const GOOD = {
 };
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-issuers-'));
-  file = join(folder, 'keys.yaml');
   writeFileSync(
     join(folder, 'jwks.json'),
     `\ufeff${JSON.stringify(PUBLIC, undefined, 2).replaceAll('\n', '\r\n')}`,
@@ -30,7 +28,6 @@ beforeAll(() => {
   writeFileSync(join(folder, 'key.json'), '{"kty":"RSA"}');
   writeFileSync(join(folder, 'typo.json'), JSON.stringify({ keys: [{ ...KEY, kty: 'ec' }, { kty: 'new' }] }));
 });
-afterAll(() => rmSync(folder, { recursive: true }));
 
 function read(...issuers: readonly object[]): readonly Issuer[] {
   writeFileSync(file, JSON.stringify({ keys: [], issuers }));

@@ -1,15 +1,13 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import zlib from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { parseBrokers, readKafka } from '../../../src/platform/config/kafka.ts';
 import { readSettings } from '../../../src/platform/config/settings.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: string;
-beforeAll(() => (folder = mkdtempSync(join(tmpdir(), 'holdfast-kafka-'))));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = useFolder();
 
 function file(name: string, text: string): string {
   const path = join(folder, name);

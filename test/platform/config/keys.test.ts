@@ -1,8 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createHash } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   hashOfKey,
   idOfKey,
@@ -12,16 +11,10 @@ import {
 } from '../../../src/platform/config/access/keys.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { rejection } from './rejection.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: string;
-let file: string;
-
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-keys-'));
-  file = join(folder, 'keys.yaml');
-});
-
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = useFolder();
+const file = join(folder, 'keys.yaml');
 
 const SECRET = 'hf_abcd_0123456789012345678901234567890123456789abc';
 const HASH = `sha256:${createHash('sha256').update(SECRET).digest('hex')}`;

@@ -1,19 +1,13 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { checkRegion, type PlaceSettings } from '../../../src/platform/config/places.ts';
 import { readShardsFile } from '../../../src/platform/config/shards.ts';
 import { rejection as messageOf } from './rejection.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: string;
-let file: string;
-
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-places-'));
-  file = join(folder, 'shards.yaml');
-});
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = useFolder();
+const file = join(folder, 'shards.yaml');
 
 function read(yaml: string, region?: string) {
   writeFileSync(file, yaml);

@@ -1,8 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { makeKey, readKeysFile } from '../../../src/platform/config/access/keys.ts';
 import { POSTGRES_URL } from '../../../src/platform/config/urls/postgres-url.ts';
@@ -10,6 +9,7 @@ import { redact, redactingReplacer } from '../../../src/platform/config/redact.t
 import { REDIS_URLS } from '../../../src/platform/config/urls/redis-url.ts';
 import { type Flags, readSettings, SETTINGS } from '../../../src/platform/config/settings.ts';
 import { readShardsFile } from '../../../src/platform/config/shards.ts';
+import { useFolder } from '../../folder.ts';
 
 /** Every secret below contains this. */
 const MARK = 'Zq7Xv9';
@@ -38,8 +38,7 @@ const RECOGNIZABLE = [
   `{"password": "a ${MARK}"}`,
 ];
 
-const folder = mkdtempSync(join(tmpdir(), 'holdfast-redact-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = useFolder();
 
 function fileWith(content: string): string {
   const path = join(folder, 'file.yaml');

@@ -1,8 +1,7 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { parseRedisUrl } from '../../../src/platform/config/urls/redis-url.ts';
 import { hasByteOrderMark } from '../../../src/platform/config/secret.ts';
@@ -16,15 +15,10 @@ import {
   type Settings,
 } from '../../../src/platform/config/settings.ts';
 import { rejection } from './rejection.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: string;
-let file: string;
-
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-settings-'));
-  file = join(folder, 'holdfast.yaml');
-});
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = useFolder();
+const file = join(folder, 'holdfast.yaml');
 
 function withFile(yaml: string, flags: Flags = {}, environment = {}): Settings {
   writeFileSync(file, yaml);

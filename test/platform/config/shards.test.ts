@@ -1,21 +1,18 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { defaultShards, readShardsFile } from '../../../src/platform/config/shards.ts';
 import { rejection as messageOf } from './rejection.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: string;
-let file: string;
+const folder = useFolder();
+const file = join(folder, 'shards.yaml');
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-shards-'));
-  file = join(folder, 'shards.yaml');
   for (const name of ['ca.pem', 'cert.pem', 'key.pem', 'password']) writeFileSync(join(folder, name), 'x');
 });
-afterAll(() => rmSync(folder, { recursive: true }));
 
 function read(yaml: string) {
   writeFileSync(file, yaml);

@@ -1,27 +1,23 @@
 /** Kills a process with SIGKILL during commits. All acknowledged commits must be there, without gaps. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { chainEntry, JOURNAL, TERM } from './chain.ts';
 import { compileScript, type Script } from './compile.ts';
+import { useFolder } from '../../folder.ts';
 
 const KILLS = 20;
 
 let committer: Script;
-let folder: string;
+const folder = useFolder();
 
 beforeAll(() => {
   committer = compileScript('committer');
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-crash-'));
 });
 afterAll(() => {
   committer.remove();
-  rmSync(folder, { recursive: true });
 });
 
 /** Kills a process `ms` after its first commit. Resolves with the seq of the last acknowledged commit. */

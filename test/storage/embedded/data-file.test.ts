@@ -1,19 +1,19 @@
 /** Damages copies of a real data file. A file must be rejected with a message, or LMDB must survive it. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkDataFile, dataFileOf } from '../../../src/storage/embedded/data-file.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import type { Change } from '../../../src/storage/store.ts';
 import { compileScript } from './compile.ts';
+import { useFolder } from '../../folder.ts';
 
 const PAGE_BYTES = 4_096;
 
-let root: string;
+const root = useFolder();
 let sound: Buffer;
 let copies = 0;
 
@@ -31,7 +31,6 @@ const change: fc.Arbitrary<Change> = fc.oneof(
 
 // Writing the file is a test too: each state that LMDB leaves must pass.
 beforeAll(async () => {
-  root = mkdtempSync(join(tmpdir(), 'holdfast-damage-'));
   const folder = join(root, 'sound');
   const store = openEmbeddedStore({ name: 's0', folder });
   checkDataFile(folder);
@@ -44,7 +43,6 @@ beforeAll(async () => {
   await store.close();
   sound = readFileSync(dataFileOf(folder));
 });
-afterAll(() => rmSync(root, { recursive: true }));
 
 function folderWith(bytes: Uint8Array): string {
   const folder = join(root, `copy-${++copies}`);
