@@ -6,25 +6,18 @@ import { CODES } from '../../src/platform/errors.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { problem } from '../../src/protocol/openapi/schemas.ts';
 import { raw, type Rig, startRig } from './rig/rig.ts';
-import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
+import { binaryResponses, frameOf, jsonResponses, open, terminateClients } from './rig/sockets.ts';
 import { until } from '../patience.ts';
+import { TOKEN } from './rig/calls.ts';
 
-const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 const JSON_TYPE = { 'content-type': 'application/json' };
 let rig: Rig;
-const clients: Client[] = [];
 
 afterEach(() => {
-  for (const { ws } of clients.splice(0)) ws.terminate();
+  terminateClients();
   expect(rig.logged).toEqual([]);
   rig.stop();
 });
-
-async function open(protocol: string): Promise<Client> {
-  const client = await Client.open(rig.url, protocol);
-  clients.push(client);
-  return client;
-}
 
 async function acquire(name: string): Promise<{ status: number; body: unknown; headers: Headers }> {
   const response = await fetch(`${rig.url}/v1/locks/${name}`, {
@@ -38,7 +31,7 @@ async function acquire(name: string): Promise<{ status: number; body: unknown; h
 describe('slots without an owner', () => {
   test('requests wait for an owner', async () => {
     rig = await startRig({ owned: false });
-    const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
+    const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
     const http = acquire('a');
     json.ws.send('{"id":1,"op":"acquire","name":"b"}');
     binary.ws.send(frameOf({ id: 2, name: 'c' }));
@@ -52,7 +45,7 @@ describe('slots without an owner', () => {
 
   test('requests wait no longer than their timeout, and then fail without effect', async () => {
     rig = await startRig({ owned: false, requestTimeoutMs: 300 });
-    const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
+    const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
     const started = performance.now();
     json.ws.send('[{"id":1,"op":"acquire","name":"b"},{"id":2,"op":"get","name":"b"}]');
     binary.ws.send(frameOf({ id: 2, name: 'c' }, { id: 3, name: 'd' }));
@@ -74,7 +67,7 @@ describe('slots without an owner', () => {
 test('a request to a stuck worker ends as outcome_unknown, with the token', async () => {
   rig = await startRig({ requestTimeoutMs: 300 });
   rig.worker.silent = true;
-  const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
+  const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
   json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'b', lockToken: TOKEN }));
   binary.ws.send(frameOf({ id: 2, name: 'c' }));
   const batch = fetch(`${rig.url}/v1/batch`, {
@@ -103,7 +96,7 @@ test('a request to a stuck worker ends as outcome_unknown, with the token', asyn
 
 test('a busy binary socket whose worker is fine is left alone', async () => {
   rig = await startRig({ requestTimeoutMs: 100 });
-  const binary = await open('holdfast.v1.bin');
+  const binary = await open(rig, 'holdfast.v1.bin');
   const end = performance.now() + 2_500;
   let id = 0;
   while (performance.now() < end) {
@@ -116,16 +109,16 @@ test('a busy binary socket whose worker is fine is left alone', async () => {
 
 test('a process that has not reached any shard yet is not ready, and accepts no WebSockets', async () => {
   rig = await startRig({ owned: false, ready: false });
-  await expect(open('holdfast.v1.json')).rejects.toThrow('503');
+  await expect(open(rig, 'holdfast.v1.json')).rejects.toThrow('503');
   for (const shard of ['s0', 's1'])
     rig.front.core.workerMessage(0, { kind: 'shard', shard, up: true, reason: '', detail: 'answers' });
   // The shards are up, but no slot has an owner, so requests would have to wait.
   expect((await fetch(`${rig.url}/readyz`)).status).toBe(503);
   rig.own(true);
-  await open('holdfast.v1.json');
+  await open(rig, 'holdfast.v1.json');
   // After the start, lost shards do not make the process unready.
   rig.own(false);
-  await open('holdfast.v1.bin');
+  await open(rig, 'holdfast.v1.bin');
 });
 
 test('a process whose shards are all gone is not ready', async () => {
@@ -164,7 +157,7 @@ test('a process whose shards are all gone is not ready', async () => {
 
 test('shutdown: new work is rejected, requests in flight complete, sockets get 1012', async () => {
   rig = await startRig({ owned: false });
-  const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
+  const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
   const inFlight = acquire('a');
   json.ws.send('{"id":1,"op":"acquire","name":"b"}');
   binary.ws.send(frameOf({ id: 2, name: 'c' }));
@@ -200,7 +193,7 @@ test('shutdown: new work is rejected, requests in flight complete, sockets get 1
 
 test('shutdown: waits and watches end with an error and do not delay it', async () => {
   rig = await startRig();
-  const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
+  const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
   await acquire('a');
   const headers = JSON_TYPE;
   const http = fetch(`${rig.url}/v1/locks/a`, { method: 'POST', headers, body: '{"waitMs":60000}' });
@@ -233,7 +226,7 @@ test('shutdown: waits and watches end with an error and do not delay it', async 
 
 test('shutdown: locks can be renewed and released until the slots are handed over', async () => {
   rig = await startRig();
-  const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
+  const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
   const http = connect(rig.port, '127.0.0.1');
   const token = Buffer.from('one token, 16 B.');
   json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
@@ -275,7 +268,7 @@ test('shutdown: locks can be renewed and released until the slots are handed ove
 test('shutdown: a slow request keeps its socket open only briefly', async () => {
   rig = await startRig({ requestTimeoutMs: 20_000 });
   rig.worker.silent = true;
-  const json = await open('holdfast.v1.json');
+  const json = await open(rig, 'holdfast.v1.json');
   json.ws.send(`{"id":1,"op":"acquire","name":"b","lockToken":"${TOKEN}"}`);
   await until(() => expect(rig.front.connections.open).toBe(1));
   await rig.front.core.drain(20_000);
@@ -290,7 +283,7 @@ test('shutdown: a slow request keeps its socket open only briefly', async () => 
 test('shutdown does not wait forever', async () => {
   rig = await startRig({ requestTimeoutMs: 60_000 });
   rig.worker.silent = true;
-  const json = await open('holdfast.v1.json');
+  const json = await open(rig, 'holdfast.v1.json');
   json.ws.send('{"id":1,"op":"get","name":"b"}');
   const http = acquire('a');
   await until(() => expect(rig.front.connections.open).toBe(2));

@@ -5,10 +5,10 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { call, expectProblem, TOKEN, withToken } from './rig/calls.ts';
 import { give, introduce, raw, type Rig, type RigOptions, SLOTS, slotsOf, startRig } from './rig/rig.ts';
-import { binaryResponses, frameOf, jsonResponses } from './rig/sockets.ts';
+import { binaryResponses, frameOf, jsonResponses, open } from './rig/sockets.ts';
 import { until } from '../patience.ts';
 import { setLimits } from '../worker/rig.ts';
-import { linksOf, mayLog, open, rigs, start, stopProcesses } from './rig/processes.ts';
+import { linksOf, mayLog, rigs, start, stopProcesses } from './rig/processes.ts';
 
 afterEach(stopProcesses);
 

@@ -4,23 +4,19 @@ import { CODES } from '../../../src/platform/errors.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { binaryResponses, frameOf, jsonResponses, open, closeClients } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
 const ID = '99112233-4455-4677-8899-aabbccddeeff';
 const UNKNOWN = '00000000-4455-4677-8899-aabbccddeeff';
 let rig: Rig;
-const clients: Client[] = [];
 
 beforeAll(async () => {
   rig = await startRig();
 });
 
 afterEach(async () => {
-  for (const client of clients.splice(0)) {
-    client.ws.close();
-    await client.end();
-  }
+  await closeClients();
   await until(() => expect(rig.front.connections.open + rig.front.sockets).toBe(0));
   expectQuiet(rig);
   // The id of a session that has just ended cannot be used again.
@@ -28,12 +24,6 @@ afterEach(async () => {
 });
 
 afterAll(() => rig.stop());
-
-async function open(protocol: string): Promise<Client> {
-  const client = await Client.open(rig.url, protocol);
-  clients.push(client);
-  return client;
-}
 
 describe('a session over HTTP', () => {
   test('from open to end', async () => {
@@ -73,7 +63,7 @@ describe('a session over HTTP', () => {
 });
 
 test('a session over JSON', async () => {
-  const client = await open('holdfast.v1.json');
+  const client = await open(rig, 'holdfast.v1.json');
   client.ws.send(JSON.stringify({ id: 1, op: 'session.open', sessionId: ID }));
   expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 1, status: 201, sessionId: ID });
   client.ws.send(JSON.stringify({ id: 2, op: 'session.keepalive', sessionId: ID }));
@@ -90,7 +80,7 @@ test('a session over JSON', async () => {
 });
 
 test('a session over the binary protocol', async () => {
-  const client = await open('holdfast.v1.bin');
+  const client = await open(rig, 'holdfast.v1.bin');
   const name = Buffer.concat([Buffer.of(1), Buffer.from('a-session-of-22-letters')]);
   const says = async (kind: number): Promise<unknown> => {
     client.ws.send(frameOf({ kind, id: kind, name }));
@@ -119,7 +109,7 @@ describe('an Idempotency-Key', () => {
 
   test('over JSON too, and in a batch', async () => {
     const { lockToken } = (await acquire('keyed-ws', 'k')).body;
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'keyed-ws', idempotencyKey: 'k' }));
     expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 1, status: 200, lockToken });
     const ops = [{ op: 'acquire', name: 'keyed-ws', idempotencyKey: 'k' }];

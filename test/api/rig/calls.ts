@@ -6,6 +6,7 @@ import { problem } from '../../../src/protocol/openapi/schemas.ts';
 import type { Rig } from './rig.ts';
 
 export const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
+export const TOKEN_BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
 export const withToken = { 'holdfast-lock-token': TOKEN };
 /** A claim with the default TTL has expired after this time. */
 export const PAST_TTL_MS = LIMITS.ttlMsDefault + 1_000;

@@ -3,10 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { until } from '../../patience.ts';
 import { give, introduce, type Rig, type RigOptions, startRig } from './rig.ts';
-import { Client } from './sockets.ts';
+import { terminateClients } from './sockets.ts';
 
 export const rigs: Rig[] = [];
-const clients: Client[] = [];
 const allowedLogs: RegExp[] = [];
 
 /** Any other log message fails the test. */
@@ -15,7 +14,7 @@ export function mayLog(pattern: RegExp): void {
 }
 
 export async function stopProcesses(): Promise<void> {
-  for (const { ws } of clients.splice(0)) ws.terminate();
+  terminateClients();
   const allowed = allowedLogs.splice(0);
   const logged = rigs.flatMap((rig) => rig.logged);
   for (const rig of rigs.splice(0)) rig.stop();
@@ -43,10 +42,4 @@ export async function start(
 export function linksOf({ front }: Rig): string[] {
   const { processes } = JSON.parse(front.cluster.report()) as { processes: { link?: string }[] };
   return processes.flatMap(({ link }) => link ?? []);
-}
-
-export async function open(rig: Rig, protocol: string): Promise<Client> {
-  const client = await Client.open(rig.url, protocol);
-  clients.push(client);
-  return client;
 }

@@ -55,6 +55,31 @@ export class Client {
   }
 }
 
+const opened: Client[] = [];
+
+/** Opens a client that `closeClients` or `terminateClients` must end after the test. */
+export async function open({ url }: { readonly url: string }, protocol: string): Promise<Client> {
+  const client = await Client.open(url, protocol);
+  opened.push(client);
+  return client;
+}
+
+export async function closeClients(): Promise<void> {
+  for (const client of opened.splice(0)) {
+    client.ws.close();
+    await client.end();
+  }
+}
+
+export function terminateClients(): void {
+  for (const { ws } of opened.splice(0)) ws.terminate();
+}
+
+/** The next frame of a JSON socket. */
+export async function message(client: Client): Promise<Record<string, unknown>> {
+  return JSON.parse((await client.frame()).toString()) as Record<string, unknown>;
+}
+
 export type JsonResponse = Record<string, unknown> & { id: unknown; status: number };
 
 /** Collects `count` responses, however they are grouped into frames. */

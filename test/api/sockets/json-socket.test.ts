@@ -1,11 +1,10 @@
 import { WebSocket } from 'ws';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { expectQuiet } from '../rig/calls.ts';
+import { expectQuiet, TOKEN } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { Client, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
-const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 let rig: Rig;
 let client: Client;
 let names = 0;

@@ -3,19 +3,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event } from '../../../src/protocol/binary/response.ts';
-import { call, PAST_TTL_MS, TOKEN, withToken } from '../rig/calls.ts';
+import { call, PAST_TTL_MS, TOKEN, withToken, TOKEN_BYTES } from '../rig/calls.ts';
 import { give, introduce, slotsOf } from '../rig/rig.ts';
-import { binaryResponses, type Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { binaryResponses, frameOf, jsonResponses, open, message } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
-import { mayLog, open, rigs, start, stopProcesses } from '../rig/processes.ts';
-
-const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
+import { mayLog, rigs, start, stopProcesses } from '../rig/processes.ts';
 
 afterEach(stopProcesses);
-
-async function message(client: Client): Promise<Record<string, unknown>> {
-  return JSON.parse((await client.frame()).toString()) as Record<string, unknown>;
-}
 
 test('a wait at another process is granted there, and no request or forward is left open', async () => {
   const [front, owner] = await start(2);
@@ -49,7 +43,7 @@ test('sockets get events for claims and watches at another process', async () =>
   const [json, binary] = [await open(front, 'holdfast.v1.json'), await open(front, 'holdfast.v1.bin')];
   json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
   await jsonResponses(json, 1);
-  binary.ws.send(frameOf({ id: 2, name: 'b', token: BYTES, flags: OpFlag.events }));
+  binary.ws.send(frameOf({ id: 2, name: 'b', token: TOKEN_BYTES, flags: OpFlag.events }));
   await binaryResponses(binary, 1);
   binary.ws.send(frameOf({ kind: Kind.watch, id: 3, name: 'a' }));
   expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 3, status: Event.changed });

@@ -4,17 +4,14 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event, Section } from '../../../src/protocol/binary/response.ts';
-import { call, expectProblem, expectQuiet } from '../rig/calls.ts';
+import { call, expectProblem, expectQuiet, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
 import { type Rig, slotsOf, startRig } from '../rig/rig.ts';
-import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses, open, closeClients } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
-const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
-const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
 const OTHER = Buffer.from('ffeeddccbbaa49888877665544332211', 'hex');
 const NO_ID = 0xffff_ffff;
 let rig: Rig;
-const clients: Client[] = [];
 let names = 0;
 
 beforeAll(async () => {
@@ -22,22 +19,13 @@ beforeAll(async () => {
 });
 
 afterEach(async () => {
-  for (const client of clients.splice(0)) {
-    client.ws.close();
-    await client.end();
-  }
+  await closeClients();
   await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
   expectQuiet(rig);
   await until(() => rig.worker.waiters.length + rig.worker.watchers === 0);
 });
 
 afterAll(() => rig.stop());
-
-async function open(protocol: string): Promise<Client> {
-  const client = await Client.open(rig.url, protocol);
-  clients.push(client);
-  return client;
-}
 
 /** Creates a lock that somebody holds. */
 async function heldLock(): Promise<{ name: string; path: string; lockToken: string }> {
@@ -129,7 +117,7 @@ describe('HTTP', () => {
 describe('holdfast.v1.json', () => {
   test('reports the queue position, then the grant', async () => {
     const { name, path, lockToken } = await heldLock();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 'w', op: 'acquire', name, waitMs: 60_000, lockToken: TOKEN }));
     expect(JSON.parse((await client.frame()).toString())).toEqual({ event: 'queued', id: 'w', position: 1 });
     await release(path, lockToken);
@@ -138,7 +126,7 @@ describe('holdfast.v1.json', () => {
 
   test('the events and responses of an array arrive in order', async () => {
     const { name, path, lockToken } = await heldLock();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     const one = { op: 'acquire', name, waitMs: 60_000 };
     client.ws.send(
       JSON.stringify([
@@ -168,7 +156,7 @@ describe('holdfast.v1.json', () => {
 
   test('cancel completes the request that it names, and frees its id', async () => {
     const { name } = await heldLock();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     const wait = JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000 });
     client.ws.send(wait);
     await client.frame();
@@ -194,7 +182,7 @@ describe('holdfast.v1.json', () => {
 
   test('cancel loses against a grant', async () => {
     const { name, path, lockToken } = await heldLock();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000 }));
     await client.frame();
     rig.worker.silent = true;
@@ -211,7 +199,7 @@ describe('holdfast.v1.json', () => {
 
   test('a socket that closes withdraws its waits and keeps its locks', async () => {
     const { name } = await heldLock();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 0, op: 'acquire', name: `${name}-kept` }));
     await jsonResponses(client, 1);
     for (const id of [1, 2, 3]) {
@@ -228,8 +216,10 @@ describe('holdfast.v1.json', () => {
 describe('holdfast.v1.bin', () => {
   test('responds with status 100 and then the final status, under the id of the request', async () => {
     const { name, path, lockToken } = await heldLock();
-    const client = await open('holdfast.v1.bin');
-    client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { id: 8, name, waitMs: 60_000, token: BYTES }));
+    const client = await open(rig, 'holdfast.v1.bin');
+    client.ws.send(
+      frameOf({ id: 7, name, waitMs: 60_000 }, { id: 8, name, waitMs: 60_000, token: TOKEN_BYTES }),
+    );
     const queued = await binaryResponses(client, 2);
     expect(queued.map(({ id, status, sections }) => [id, status, sections])).toEqual([
       [7, Event.queued, Section.queue],
@@ -249,7 +239,7 @@ describe('holdfast.v1.bin', () => {
 
   test('cancel has no response of its own, even if there is nothing to cancel', async () => {
     const { name } = await heldLock();
-    const client = await open('holdfast.v1.bin');
+    const client = await open(rig, 'holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }));
     await binaryResponses(client, 1);
     client.ws.send(
@@ -265,7 +255,7 @@ describe('holdfast.v1.bin', () => {
 
   test('an id can be reused only after its request has completed', async () => {
     const { name } = await heldLock();
-    const client = await open('holdfast.v1.bin');
+    const client = await open(rig, 'holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { id: 7, name, waitMs: 60_000, token: OTHER }));
     const responses = await binaryResponses(client, 2);
     const byId = new Map(responses.map((response) => [response.id, response]));
@@ -305,7 +295,7 @@ describe('holdfast.v1.bin', () => {
 
   test('a socket that closes withdraws its waits', async () => {
     const { name } = await heldLock();
-    const client = await open('holdfast.v1.bin');
+    const client = await open(rig, 'holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { kind: Kind.watch, id: 8, name }));
     await binaryResponses(client, 2);
     client.ws.terminate();
@@ -314,7 +304,7 @@ describe('holdfast.v1.bin', () => {
 
   test('when the outcome of a wait is unknown, the generated token is returned', async () => {
     const { name } = await heldLock();
-    const client = await open('holdfast.v1.bin');
+    const client = await open(rig, 'holdfast.v1.bin');
     rig.worker.failWith = 'outcome_unknown';
     client.ws.send(frameOf({ id: 7, name, waitMs: 100 }));
     const [response] = await binaryResponses(client, 1);
@@ -325,7 +315,7 @@ describe('holdfast.v1.bin', () => {
 
 test('waiters over all three protocols share a queue, and survive a slot move', async () => {
   const { name, path, lockToken } = await heldLock();
-  const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
+  const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
   json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000 }));
   await json.frame();
   binary.ws.send(frameOf({ id: 2, name, waitMs: 60_000, flags: OpFlag.full }));
@@ -368,7 +358,7 @@ describe.each([
 
   async function begin(name: string): Promise<Client> {
     await until(() => tracked() === 0);
-    const client = await open(protocol);
+    const client = await open(rig, protocol);
     rig.worker.silent = true;
     client.ws.send(wait(name));
     await until(() => rig.front.connections.open === 1);

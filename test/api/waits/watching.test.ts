@@ -4,16 +4,13 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event, Section } from '../../../src/protocol/binary/response.ts';
-import { call, expectProblem, expectQuiet, PAST_TTL_MS } from '../rig/calls.ts';
+import { call, expectProblem, expectQuiet, PAST_TTL_MS, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { binaryResponses, frameOf, jsonResponses, open, message, closeClients } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
-const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
-const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
 const NO_ID = 0xffff_ffff;
 let rig: Rig;
-const clients: Client[] = [];
 let names = 0;
 
 beforeAll(async () => {
@@ -21,26 +18,13 @@ beforeAll(async () => {
 });
 
 afterEach(async () => {
-  for (const client of clients.splice(0)) {
-    client.ws.close();
-    await client.end();
-  }
+  await closeClients();
   await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
   expectQuiet(rig);
   await until(() => rig.worker.watchers === 0);
 });
 
 afterAll(() => rig.stop());
-
-async function open(protocol: string): Promise<Client> {
-  const client = await Client.open(rig.url, protocol);
-  clients.push(client);
-  return client;
-}
-
-async function message(client: Client): Promise<Record<string, unknown>> {
-  return JSON.parse((await client.frame()).toString()) as Record<string, unknown>;
-}
 
 const fresh = (): string => `watched-${names++}`;
 const path = (name: string): string => `/v1/locks/${name}`;
@@ -51,7 +35,7 @@ const release = (name: string) =>
 describe('watch over JSON', () => {
   test('one response, then the state, then every change, until unwatch', async () => {
     const name = fresh();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name }));
     expect(await message(client)).toEqual({ id: 1, status: 200 });
     expect(await message(client)).toMatchObject({ event: 'changed', name, held: false, queueLength: 0 });
@@ -73,7 +57,7 @@ describe('watch over JSON', () => {
 
   test('its id is free once it is registered; watching the same name again starts with the state, once', async () => {
     const name = fresh();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     for (let round = 0; round < 3; round++) {
       client.ws.send(JSON.stringify({ id: 1, op: 'watch', name }));
       expect(await message(client)).toEqual({ id: 1, status: 200 });
@@ -87,7 +71,7 @@ describe('watch over JSON', () => {
   });
 
   test('in an array, its response comes in an array, before its first event', async () => {
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(
       JSON.stringify([
         { id: 1, op: 'watch', name: fresh() },
@@ -104,7 +88,7 @@ describe('watch over JSON', () => {
 
   test('continues after a slot move, and reports no state twice', async () => {
     const name = fresh();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name }));
     await message(client);
     await message(client);
@@ -119,7 +103,7 @@ describe('watch over JSON', () => {
   });
 
   test('that cannot be registered is rejected, and leaves nothing behind', async () => {
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     rig.worker.failWith = 'overloaded';
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name: fresh() }));
     expect(await message(client)).toMatchObject({ id: 1, status: 503, code: 'overloaded' });
@@ -141,7 +125,7 @@ describe('watch over JSON', () => {
 describe('watch over the binary protocol', () => {
   test('states under its id, until it is cancelled', async () => {
     const name = fresh();
-    const client = await open('holdfast.v1.bin');
+    const client = await open(rig, 'holdfast.v1.bin');
     client.ws.send(frameOf({ kind: Kind.watch, id: 5, name }));
     expect((await binaryResponses(client, 1))[0]).toMatchObject({
       id: 5,
@@ -162,7 +146,7 @@ describe('watch over the binary protocol', () => {
 describe('a lock holder is notified', () => {
   test('over JSON, that somebody waits for it, and that it is lost', async () => {
     const name = fresh();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, lockToken: TOKEN }));
     await jsonResponses(client, 1);
     const waiting = call(rig, 'POST', path(name), { waitMs: 60_000 });
@@ -175,7 +159,7 @@ describe('a lock holder is notified', () => {
   test('also if the socket renewed the lock but did not acquire it', async () => {
     const name = fresh();
     await acquire(name);
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'renew', name, lockToken: TOKEN }));
     await jsonResponses(client, 1);
     await call(rig, 'DELETE', `${path(name)}?force=true&reason=because`);
@@ -184,11 +168,11 @@ describe('a lock holder is notified', () => {
 
   test('over the binary protocol, if it asked for that', async () => {
     const [withEvents, withoutEvents] = [fresh(), fresh()];
-    const client = await open('holdfast.v1.bin');
+    const client = await open(rig, 'holdfast.v1.bin');
     client.ws.send(
       frameOf(
-        { id: 1, name: withEvents, token: BYTES, flags: OpFlag.events },
-        { id: 2, name: withoutEvents, token: BYTES },
+        { id: 1, name: withEvents, token: TOKEN_BYTES, flags: OpFlag.events },
+        { id: 2, name: withoutEvents, token: TOKEN_BYTES },
       ),
     );
     await binaryResponses(client, 2);
@@ -205,7 +189,7 @@ describe('a lock holder is notified', () => {
 
   test('of nothing once its socket is closed', async () => {
     const name = fresh();
-    const client = await open('holdfast.v1.json');
+    const client = await open(rig, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, lockToken: TOKEN }));
     await jsonResponses(client, 1);
     client.ws.terminate();
@@ -247,7 +231,7 @@ describe('force', () => {
   test('over the binary protocol', async () => {
     const name = fresh();
     await acquire(name);
-    const client = await open('holdfast.v1.bin');
+    const client = await open(rig, 'holdfast.v1.bin');
     client.ws.send(frameOf({ kind: Kind.force, id: 4, name, metadata: 'stuck' }));
     const [response] = await binaryResponses(client, 1);
     expect([response.id, response.status, response.response.queueLength]).toEqual([4, 200, 1]);
