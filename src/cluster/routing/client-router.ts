@@ -172,8 +172,9 @@ export class ClientRouter {
   }
 
   private retryLater(): void {
+    if (this.retryTimer !== undefined) return;
     const at = this.forwards.nextRetryAt;
-    if (this.retryTimer !== undefined || at === Infinity) return;
+    if (at === Infinity) return;
     this.retryTimer = this.clock.after(Math.max(0, at - this.clock.now()), () => {
       this.retryTimer = undefined;
       for (const slot of this.forwards.takeDue(this.clock.now())) this.onRetry(slot);

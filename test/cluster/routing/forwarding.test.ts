@@ -1,6 +1,7 @@
 /** Ops that are forwarded to other processes, and ops that other processes forward here. */
 import { setImmediate as turn } from 'node:timers/promises';
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { OpenForwards } from '../../../src/cluster/routing/forwarding/open-forwards.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { ALL, FOREIGN, ids, MINE, opOf, Rig, SLOTS, termOf, TIMEOUT_MS } from './rig.ts';
@@ -110,6 +111,19 @@ describe('forwarding', () => {
     rig.routing.forwardDone(slot);
     rig.clock.advance(LIMITS.notOwnerRetryMs);
     expect(ids(rig.forwarded).slice(4)).toEqual([2, 3, 4, 5]);
+  });
+
+  test('a flood of rejected ops does not search all delays for each op', () => {
+    const searches = vi.spyOn(OpenForwards.prototype, 'nextRetryAt', 'get');
+    onTestFinished(() => searches.mockRestore());
+    rig.terms(termOf(FOREIGN, 'other'));
+    const slot = rig.submit('a', 0);
+    rig.give(slot, FOREIGN);
+    for (let id = 1; id < 100; id++) rig.submit('a', id);
+    for (let id = 0; id < 100; id++) rig.routing.returned(Object.assign(opOf('a', id), { slot }), id);
+    expect(searches).toHaveBeenCalledTimes(1);
+    rig.clock.advance(LIMITS.notOwnerRetryMs);
+    expect(rig.forwarded).toHaveLength(200);
   });
 
   test('the delay doubles while the owner keeps rejecting, until something changes', () => {
