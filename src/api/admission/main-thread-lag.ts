@@ -7,7 +7,7 @@
  * work. Rejecting requests helps only if requests are what fills the turns:
  *
  *   free ─ slow turns under heavy load for `overloadPatienceMs` ─► full
- *    ▲───────────────── no slow turn for `overloadMeasureMs` ───────┘
+ *    ▲──── no slow turn and no shedding for `overloadMeasureMs` ────┘
  *
  * A turn is slow if it read at least `overloadOpsMin` requests and took longer than
  * `overloadAcquiresMs`. Load is heavy at `overloadBurstOps` requests per `overloadPatienceMs`; a lighter
@@ -35,7 +35,7 @@ export class MainThreadLag {
   private turnStartedAt = 0;
 
   private isFull = false;
-  /** When the last slow turn ended. */
+  /** When the last slow turn ended, or the shedding that has followed it without a break. */
   private slowAt = -Infinity;
   /** The current measurement, which begins with a slow turn. */
   private measurement: Measurement | undefined;
@@ -50,6 +50,11 @@ export class MainThreadLag {
   received(requests: number, now: number): void {
     this.requests += requests;
     if (!this.isTiming && this.requests >= LIMITS.overloadOpsMin) this.timeTurn(now);
+  }
+
+  /** Requests are being shed, perhaps for a worker's sake. Short turns then don't show that the overload is over. */
+  shedding(now: number): void {
+    if (now - this.slowAt <= LIMITS.overloadMeasureMs) this.slowAt = now;
   }
 
   private timeTurn(now: number): void {

@@ -13,8 +13,8 @@
  *
  *   free ─ a long queue for `overloadPatienceMs` ─► full ─ it has caught up ─► free
  *
- * A worker has caught up if its queue is short although nothing was shed for `overloadMeasureMs`. The queue
- * need not stay short: at high rates, every brief pause makes it long.
+ * A worker has caught up if its queue is short although nothing was shed for `overloadMeasureMs`, for the
+ * sake of any thread. The queue need not stay short: at high rates, every brief pause makes it long.
  *
  * A worker becomes full sooner if it has received more than a burst and its queue still grows fast,
  * because whatever queues up during the grace period takes as long again to drain. Until a worker has
@@ -52,6 +52,8 @@ export class Overload {
   /** When the wait was last short, and when there last was a standing queue. */
   private shortAt = 0;
   private standingAt = -Infinity;
+  /** When the wait in either kind of queue was last long enough to shed requests. */
+  private shedAt = -Infinity;
 
   /**
    * @param rejected called with the kind of each rejected request
@@ -89,11 +91,13 @@ export class Overload {
   restriction(now = this.clock.now(), requests = 0): Restriction | undefined {
     this.mainThread.received(requests, now);
     let waitMs = this.mainThread.waitMs;
-    for (const worker of this.workers) waitMs = Math.max(waitMs, worker.waitMs(now));
+    for (const worker of this.workers) waitMs = Math.max(waitMs, worker.waitMs(now, this.shedAt));
     if (waitMs <= LIMITS.overloadAcquiresMs) {
       this.shortAt = now;
       return undefined;
     }
+    this.shedAt = now;
+    this.mainThread.shedding(now);
     if (now - this.shortAt > LIMITS.overloadStandingMs) this.standingAt = now;
     const isStanding = now - this.standingAt < LIMITS.overloadCalmMs;
     if (waitMs <= (isStanding ? LIMITS.overloadStandingReadsMs : LIMITS.overloadReadsMs))
@@ -107,8 +111,6 @@ class WorkerQueue {
   private readonly load: WorkerLoad;
   /** Ops per millisecond while the worker is full, and 0 while it is free. */
   private rate = 0;
-  /** When the wait was last long enough to shed requests. */
-  private shedAt = -Infinity;
   /** When the worker last made progress, and how many ops it had decided by then. */
   private movedAt = -Infinity;
   private decided = 0;
@@ -130,7 +132,7 @@ class WorkerQueue {
   }
 
   /** Returns the expected wait for an op that arrives now, or 0 while the worker is free. */
-  waitMs(now: number): number {
+  waitMs(now: number, shedAt: number): number {
     const decided = this.load.decided();
     const waiting = this.load.sent() - decided;
     const isStuck = decided === this.decided && now - this.movedAt > LIMITS.overloadStuckMs;
@@ -140,20 +142,18 @@ class WorkerQueue {
     }
     if (now - this.comparedAt >= LIMITS.overloadMeasureMs) this.raiseToThroughput(now);
     if (waiting < LIMITS.overloadOpsMin) {
-      if (now - this.shedAt > LIMITS.overloadMeasureMs) this.rate = 0;
+      if (now - shedAt > LIMITS.overloadMeasureMs) this.rate = 0;
       this.throughputThen = this.throughput;
       this.measureFrom(now, waiting);
       return 0;
     }
     this.longest = Math.max(this.longest, waiting);
     if (isStuck) this.measureFrom(now, waiting);
-    else if (this.isMeasured(now - this.fromAt, waiting)) {
+    else if (this.isMeasured(now - this.fromAt, waiting, shedAt)) {
       this.rate = (decided - this.from) / (now - this.fromAt);
       this.measureFrom(now, waiting);
     }
-    const waitMs = this.rate === 0 ? 0 : waiting / this.rate;
-    if (waitMs > LIMITS.overloadAcquiresMs) this.shedAt = now;
-    return waitMs;
+    return this.rate === 0 ? 0 : waiting / this.rate;
   }
 
   /** A rate that is too low sheds so much that the queue keeps running empty, so no measurement corrects it. */
@@ -165,13 +165,13 @@ class WorkerQueue {
   }
 
   /** Whether a measurement that has run for `ms` gives the rate of a full worker. */
-  private isMeasured(ms: number, waiting: number): boolean {
+  private isMeasured(ms: number, waiting: number, shedAt: number): boolean {
     if (this.rate !== 0) return ms >= LIMITS.overloadMeasureMs;
     if (ms >= LIMITS.overloadPatienceMs && this.decided >= LIMITS.overloadWarmOps) return true;
     if (waiting < this.longest) return false;
     const decided = this.decided - this.from;
     const growth = waiting - this.waitingThen;
-    const wasCalm = this.fromAt - this.shedAt > LIMITS.overloadCalmMs;
+    const wasCalm = this.fromAt - shedAt > LIMITS.overloadCalmMs;
     if (wasCalm && decided + growth <= LIMITS.overloadRiseFactor * this.throughputThen * ms) return false;
     return decided + growth > LIMITS.overloadBurstOps && growth * ms > decided * LIMITS.overloadGrowthMs;
   }

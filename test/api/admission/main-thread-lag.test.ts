@@ -18,33 +18,37 @@ interface Load {
   readonly kinds?: readonly Kind[];
   /** Time that each turn loses to other processes. */
   readonly stolenMs?: number;
+  /** Ops that the worker can decide per millisecond. */
+  readonly workerCapacity?: number;
 }
 
-/** An event loop whose turns read whatever has arrived. The workers always keep up. */
+/** An event loop whose turns read whatever has arrived, and its worker. */
 class MainThread {
   now = 0;
   served = 0;
   readonly rejected = new Map<number, number>();
+  private decided = 0;
   private queued = 0;
   private frames = 0;
   private immediates: (() => void)[] = [];
   private readonly overload = new Overload(
-    [],
+    [{ sent: () => this.served, decided: () => this.decided }],
     { now: () => this.now } as Clock,
     (kind) => this.rejected.set(kind, (this.rejected.get(kind) ?? 0) + 1),
     (run) => this.immediates.push(run),
   );
 
-  /** Returns the longest time that a request waited in a socket. */
-  run(ms: number, { rate, capacity, kinds = [Kind.acquire], stolenMs = 0 }: Load): number {
+  /** Returns the longest time that a request waited in a socket or for the worker. */
+  run(ms: number, load: Load): number {
+    const { rate, kinds = [Kind.acquire], stolenMs = 0, workerCapacity = Infinity } = load;
     let longest = 0;
     for (const end = this.now + ms; this.now < end;) {
       const startedAt = this.now;
-      longest = Math.max(longest, this.queued / rate);
+      longest = Math.max(longest, this.queued / rate, (this.served - this.decided) / workerCapacity);
       for (let read = 0; this.queued >= FRAME && read < TURN_REQUESTS_MAX; read += FRAME) {
-        this.readFrame(kinds[this.frames++ % kinds.length], capacity);
+        this.readFrame(kinds[this.frames++ % kinds.length], load);
       }
-      this.now += 0.1 + stolenMs;
+      this.pass(0.1 + stolenMs, load);
       for (const run of this.immediates.splice(0)) run();
       this.queued += (this.now - startedAt) * rate;
     }
@@ -56,11 +60,16 @@ class MainThread {
     this.run(0.01, { ...load, stolenMs: ms });
   }
 
-  private readFrame(kind: Kind, capacity: number): void {
+  private readFrame(kind: Kind, load: Load): void {
     const isAllowed = this.overload.restriction(this.now, FRAME)?.allows(kind) ?? true;
     this.queued -= FRAME;
     if (isAllowed) this.served += FRAME;
-    this.now += (FRAME / capacity) * (isAllowed ? 1 : REJECTION_COST);
+    this.pass((FRAME / load.capacity) * (isAllowed ? 1 : REJECTION_COST), load);
+  }
+
+  private pass(ms: number, { workerCapacity = Infinity }: Load): void {
+    this.now += ms;
+    this.decided = Math.min(this.served, this.decided + ms * workerCapacity);
   }
 }
 
@@ -111,6 +120,17 @@ describe('a main thread that is offered more than it can handle', () => {
     thread.run(2_000, light);
     expect(thread.rejected.size).toBe(0);
   });
+});
+
+it('shedding goes on while the main thread and the worker take turns as the bottleneck', () => {
+  const thread = warmThread();
+  const slowThread = { rate: 800, capacity: 400, workerCapacity: 700 };
+  const slowWorker = { rate: 800, capacity: 1_000, workerCapacity: 300 };
+  thread.run(3_000, slowThread);
+  thread.run(3_000, { ...slowThread, workerCapacity: 200 });
+  const waits = [];
+  for (let i = 0; i < 5; i++) waits.push(thread.run(500, slowWorker), thread.run(500, slowThread));
+  expect(Math.max(...waits)).toBeLessThan(120);
 });
 
 describe('a main thread that keeps up rejects nothing', () => {
