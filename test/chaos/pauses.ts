@@ -73,10 +73,3 @@ function firstFrom(rising: readonly number[], from: number): number {
   }
   return low;
 }
-
-/** Returns a quantile; 0.5 is the median. Returns 0 for an empty list. */
-export function quantile(values: readonly number[], part: number): number {
-  if (values.length === 0) return 0;
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(part * sorted.length))];
-}

@@ -10,7 +10,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 import { Faults, faultTable, type EventReport } from './faults.ts';
-import { ResponseLog, quantile } from './pauses.ts';
+import { ResponseLog } from './pauses.ts';
 
 /** No request times out, however slow the machine is. The benchmark reports pauses that are too long. */
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -113,9 +113,5 @@ describe('the measurements', () => {
       byProcessMs: [85, 60],
     });
     expect(log.pauses(50, 60, 1, 1)).toMatchObject({ responses: 0, allMs: 10 });
-  });
-
-  test('quantiles', () => {
-    expect([quantile([3, 1, 2], 0.5), quantile([3, 1, 2], 1), quantile([], 0.5)]).toEqual([2, 3, 0]);
   });
 });
