@@ -5,23 +5,20 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { LoadResult } from '../../loadtest/results/result.ts';
-import { ROOT, startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
+import { ROOT, startHoldfast, type HoldfastServer } from '../servers/holdfast.ts';
+import { useFolder } from '../folder.ts';
 
 const run = promisify(execFile);
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+const folder = useFolder();
 let server: HoldfastServer;
 
 beforeAll(async () => {
-  folder = await temporaryFolder();
-  server = await startHoldfast({ folder: folder.path });
+  server = await startHoldfast({ folder });
 }, 180_000);
-afterAll(async () => {
-  await server?.stop();
-  await folder.remove();
-});
+afterAll(() => server?.stop());
 
 async function load(...args: string[]): Promise<LoadResult & { progress: string }> {
-  const json = join(folder.path, `${Math.random()}.json`);
+  const json = join(folder, `${Math.random()}.json`);
   const always = ['--url', server.wsUrl, '--warmup', '0.3', '--json', json];
   const program = join(ROOT, 'build/loadtest/main.js');
   const { stderr } = await run(process.execPath, [program, ...always, ...args]);

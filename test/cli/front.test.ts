@@ -1,36 +1,28 @@
 /** Tests which HTTP and WebSocket server `holdfast serve` chooses, and what it logs about the choice. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { HttpClient } from '../e2e/http.ts';
-import { startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { startHoldfast } from '../servers/holdfast.ts';
 import { holdfast } from './command.ts';
+import { useFolder } from '../folder.ts';
 
 const withoutUws = { NODE_OPTIONS: `--require "${join(import.meta.dirname, 'without-uws.cjs')}"` };
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-
-beforeAll(async () => {
-  folder = await temporaryFolder();
-});
-afterAll(() => folder.remove());
+const folder = useFolder();
 
 it.each([
   ['auto', /does not load on Node v\d+.*@20\.\d+.*GLIBC_2\.38 not found.*npm ci/],
   ['node', /the setting front is node/],
 ])('serves without uWebSockets.js with --front %s, and logs why once', async (front, reason) => {
-  const server = await startHoldfast({ folder: folder.path, args: ['--front', front], env: withoutUws });
+  const server = await startHoldfast({ folder, args: ['--front', front], env: withoutUws });
   const { status } = await new HttpClient(server.url).acquire(front);
   expect([status, (await server.stop()).code]).toEqual([201, 0]);
   expect(server.output.match(/serving with node:http.*/g)).toEqual([expect.stringMatching(reason)]);
 });
 
 it('exits with one line if --front uws does not load, and runs the other commands without it', async () => {
-  expect((await holdfast(['--version'], folder.path, withoutUws)).code).toBe(0);
-  const { code, stderr } = await holdfast(
-    ['serve', '--port', '0', '--front', 'uws'],
-    folder.path,
-    withoutUws,
-  );
+  expect((await holdfast(['--version'], folder, withoutUws)).code).toBe(0);
+  const { code, stderr } = await holdfast(['serve', '--port', '0', '--front', 'uws'], folder, withoutUws);
   expect([code, stderr]).toEqual([
     69,
     expect.stringMatching(/^holdfast: uWebSockets\.js does not load.*\n$/),
@@ -38,14 +30,14 @@ it('exits with one line if --front uws does not load, and runs the other command
 });
 
 it('prefers an official uWebSockets.js to the bundled ones', async () => {
-  const modules = join(folder.path, 'modules');
+  const modules = join(folder, 'modules');
   const official = join(modules, 'uWebSockets.js');
   mkdirSync(official, { recursive: true });
   writeFileSync(join(official, 'package.json'), '{"name":"uWebSockets.js","version":"20.1.2"}');
   writeFileSync(join(official, 'index.js'), 'exports.App = () => process.exit(42);');
-  expect((await holdfast(['serve', '--port', '0'], folder.path, { NODE_PATH: modules })).code).toBe(42);
+  expect((await holdfast(['serve', '--port', '0'], folder, { NODE_PATH: modules })).code).toBe(42);
   const doctor = async (): Promise<string> =>
-    (await holdfast(['doctor', '--port', '0'], folder.path, { NODE_PATH: modules })).stdout;
+    (await holdfast(['doctor', '--port', '0'], folder, { NODE_PATH: modules })).stdout;
   expect(await doctor()).toContain('from uWebSockets.js@20.1.2, an official release');
   writeFileSync(join(official, 'index.js'), 'throw new Error("no binary");');
   expect(await doctor()).toMatch(/^warn +machine\.front.*uWebSockets\.js@20\.1\.2: no binary/m);

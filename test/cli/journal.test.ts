@@ -2,8 +2,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openEmbeddedStore } from '../../src/storage/embedded/store.ts';
 import { checkpointKey, journalKey } from '../../src/storage/slots/records.ts';
-import { startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
+import { startHoldfast, type HoldfastServer } from '../servers/holdfast.ts';
 import { holdfast } from './command.ts';
+import { useFolder } from '../folder.ts';
 
 interface Line {
   readonly shard: string;
@@ -20,13 +21,12 @@ interface Line {
 }
 
 describe('holdfast journal dump', () => {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  const folder = useFolder();
   let server: HoldfastServer | undefined;
   const secrets: string[] = [];
 
   beforeAll(async () => {
-    folder = await temporaryFolder();
-    server = await startHoldfast({ folder: folder.path });
+    server = await startHoldfast({ folder });
     for (let i = 0; i < 20; i++) {
       const response = await call('POST', `order-${i}`, { ttlMs: 60_000, owner: 'tester' });
       secrets.push(((await response.json()) as { lockToken: string }).lockToken);
@@ -34,10 +34,7 @@ describe('holdfast journal dump', () => {
     await call('DELETE', 'order-0', undefined, { 'holdfast-lock-token': secrets[0] });
   });
 
-  afterAll(async () => {
-    await server?.stop();
-    await folder.remove();
-  });
+  afterAll(() => server?.stop());
 
   function call(
     method: string,
@@ -53,7 +50,7 @@ describe('holdfast journal dump', () => {
     } as RequestInit);
   }
 
-  const dump = (...args: string[]) => holdfast(['journal', 'dump', '--data', 'data', ...args], folder.path);
+  const dump = (...args: string[]) => holdfast(['journal', 'dump', '--data', 'data', ...args], folder);
 
   it('fails while a server uses the folder, and names its process', async () => {
     const ran = await dump();
@@ -95,7 +92,7 @@ describe('holdfast journal dump', () => {
   });
 
   it('continues after an unreadable entry or checkpoint, and exits with 65', async () => {
-    const store = openEmbeddedStore({ name: 's0', folder: join(folder.path, 'data', 's0') });
+    const store = openEmbeddedStore({ name: 's0', folder: join(folder, 'data', 's0') });
     const broken = Uint8Array.of(1, 0xff, 0xff);
     const term = '0'.repeat(16);
     await store.txn({

@@ -3,23 +3,23 @@ import { request } from 'node:http';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast } from '../servers/holdfast.ts';
 import { type Operation, OPERATIONS, violation } from './api-document.ts';
 import { type Call, callsOf, encode, type Encoded } from './arbitrary-calls.ts';
 import { HttpClient } from './http.ts';
 import { BinarySocket, JsonSocket } from './sockets.ts';
+import { useFolder } from '../folder.ts';
 
 const SEED = Number(process.env['HOLDFAST_FUZZ_SEED'] ?? 36);
 const RUNS = Number(process.env['HOLDFAST_FUZZ_RUNS'] ?? 60);
 
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+const folder = useFolder();
 let server: HoldfastServer;
 let client: HttpClient;
 
 beforeAll(async () => {
-  folder = await temporaryFolder();
   const args = ['--audit', 'audit', '--allow-host', 'locks.example', '--request-timeout-ms', '60000'];
-  server = await startHoldfast({ folder: folder.path, args, nodeArgs: ['--max-old-space-size=256'] });
+  server = await startHoldfast({ folder, args, nodeArgs: ['--max-old-space-size=256'] });
   client = new HttpClient(server.url);
 });
 
@@ -28,10 +28,7 @@ afterEach(() => {
   expect(server.isRunning).toBe(true);
 });
 
-afterAll(async () => {
-  await server?.kill();
-  await folder.remove();
-});
+afterAll(() => server?.kill());
 
 interface Reply {
   readonly status: number;

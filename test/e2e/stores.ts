@@ -1,9 +1,11 @@
 /** Runs a suite on the embedded store or on two real etcd shards. Each test file has its own servers. */
-import { afterAll, beforeAll, describe } from 'vitest';
+import { afterAll, beforeAll, describe, expect } from 'vitest';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { startHoldfast, spawnHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
 import { HttpClient } from './http.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
+import { slotsOwnedIn } from '../servers/processes.ts';
+import { until } from '../patience.ts';
 
 export type StoreName = 'embedded' | 'etcd';
 /** Number of members of each etcd shard. */
@@ -59,6 +61,17 @@ export class Stage {
   async spawn(options: StartOptions = {}): Promise<HoldfastServer> {
     const server = await spawnHoldfast({ ...this.where(), ...options });
     this.servers.push(server);
+    return server;
+  }
+
+  /** Starts another server and waits until it has its part of the slots, so that some requests are forwarded. */
+  async join(options: StartOptions): Promise<HoldfastServer> {
+    const server = await this.spawn(options);
+    await server.listening();
+    const http = new HttpClient(server.url, options.apiKey);
+    const owned = async (): Promise<number> =>
+      slotsOwnedIn(String((await http.call('GET', '/metrics')).body));
+    await until(async () => expect(await owned()).toBeGreaterThan(1_000), { interval: 100 });
     return server;
   }
 

@@ -89,10 +89,14 @@ export class ManagedProcess {
     const response = await fetch(`${this.url}/metrics`, { signal: AbortSignal.timeout(2_000) }).catch(
       () => {},
     );
-    const text = (await response?.text().catch(() => '')) ?? '';
-    const counts = [...text.matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
-    return counts.reduce((sum, [, count]) => sum + Number(count), 0);
+    return slotsOwnedIn((await response?.text().catch(() => '')) ?? '');
   }
+}
+
+/** The number of slots that a process owns, according to the text of its metrics. */
+export function slotsOwnedIn(metrics: string): number {
+  const counts = [...metrics.matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
+  return counts.reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
 export class Processes {

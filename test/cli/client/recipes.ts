@@ -3,18 +3,19 @@ import { execFile } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { useServer } from '../../client/live/server.ts';
-import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { useFolder } from '../../folder.ts';
+import { ROOT } from '../../servers/holdfast.ts';
 import { MAIN, Started } from './started.ts';
 import { until } from '../../patience.ts';
 
 const LINES_MAX = 10;
 const live = useServer();
 const page = readFileSync(join(ROOT, 'docs', 'guides', 'recipes.md'), 'utf8');
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+const folder = useFolder();
 
-const file = (name: string): string => join(folder.path, name);
+const file = (name: string): string => join(folder, name);
 const linesOf = (name: string): string[] => readFileSync(file(name), 'utf8').trimEnd().split('\n');
 
 /** Returns the program under a heading. */
@@ -57,7 +58,6 @@ await Promise.all(Array.from({ length: 8 }, (_, i) => send('mail ' + i)));`,
 };
 
 beforeAll(async () => {
-  folder = await temporaryFolder();
   mkdirSync(file('jobs'));
   mkdirSync(file('node_modules'));
   symlinkSync(ROOT, file('node_modules/holdfast'));
@@ -75,22 +75,17 @@ beforeAll(async () => {
   const flags =
     '--strict --target es2022 --lib es2023,esnext.disposable --module nodenext --types node --skipLibCheck';
   await promisify(execFile)(process.execPath, [compiler, ...flags.split(' '), ...Object.keys(sources)], {
-    cwd: folder.path,
+    cwd: folder,
   }).catch((error: { stdout: string }) => expect(error.stdout).toBe(''));
 });
-afterAll(() => folder.remove());
 
 function shell(heading: string): Started {
-  const script = `cd '${folder.path}'; PATH="$PWD:$PATH"; ${recipe(heading)}`;
+  const script = `cd '${folder}'; PATH="$PWD:$PATH"; ${recipe(heading)}`;
   return new Started(live.server.url, ['-c', script], 'sh');
 }
 
 function program(name: string): Started {
-  return new Started(
-    live.server.url,
-    ['-c', `cd '${folder.path}'; exec '${process.execPath}' ${name}`],
-    'sh',
-  );
+  return new Started(live.server.url, ['-c', `cd '${folder}'; exec '${process.execPath}' ${name}`], 'sh');
 }
 
 function script(name: string, text: string): void {

@@ -1,15 +1,16 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { findProcess, HAS_PROC, listProcesses } from '../../../src/cli/client/run/process-table.ts';
 import { useServer } from '../../client/live/server.ts';
-import { pause, temporaryFolder } from '../../servers/holdfast.ts';
+import { pause } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { testScenarios } from './scenarios.ts';
 import { Started } from './started.ts';
 import { until } from '../../patience.ts';
 import { useWorkspaces } from './workspace.ts';
+import { useFolder } from '../../folder.ts';
 
 const live = useServer();
 const newWorkspace = useWorkspaces(live);
@@ -23,19 +24,15 @@ const BEAT = `const { appendFileSync } = require('node:fs');
 process.on('SIGTERM', () => {});
 setInterval(() => appendFileSync(process.argv[1], Date.now() + '\\n'), 10);`;
 
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-beforeAll(async () => {
-  folder = await temporaryFolder();
-});
-afterAll(() => folder.remove());
+const folder = useFolder();
 
 /** The lock is lost soon after a fault, but not because one renewal is a few seconds late. */
 const SHORT_TTL = ['--ttl', '6s', '--grace', '1s'];
 
 /** Starts a command whose heartbeat shows whether it is still running. */
 async function beating(name: string, ...flags: string[]): Promise<Started> {
-  const started = start(name, ...flags, '--', process.execPath, '-e', BEAT, join(folder.path, name));
-  await until(() => existsSync(join(folder.path, name)));
+  const started = start(name, ...flags, '--', process.execPath, '-e', BEAT, join(folder, name));
+  await until(() => existsSync(join(folder, name)));
   return started;
 }
 
@@ -45,7 +42,7 @@ async function expectGoneBeforeNextGrant(name: string): Promise<void> {
   const grantedAt = Date.now();
   await pause(200);
   await lock.release();
-  const beats = readFileSync(join(folder.path, name), 'utf8').trimEnd().split('\n');
+  const beats = readFileSync(join(folder, name), 'utf8').trimEnd().split('\n');
   expect(Number(beats.at(-1))).toBeLessThan(grantedAt);
 }
 
@@ -162,7 +159,7 @@ describe('holdfast run', () => {
       process.execPath,
       '-e',
       BEAT,
-      join(folder.path, 'left'),
+      join(folder, 'left'),
     );
     await started.waitForOutput(/^holdfast: .*processes that it left/m);
     await expectGoneBeforeNextGrant('left');

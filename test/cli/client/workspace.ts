@@ -1,11 +1,11 @@
 /** A temporary folder in which shell scripts find `holdfast`, as after an installation. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll } from 'vitest';
+import { afterAll } from 'vitest';
 import { sendSignal } from '../../../src/cli/client/run/process-table.ts';
 import type { LiveServer } from '../../client/live/server.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
 import { MAIN, Started } from './started.ts';
+import { useFolder } from '../../folder.ts';
 
 export class Workspace {
   readonly path: string;
@@ -53,17 +53,13 @@ export class Workspace {
 
 /** Returns a function that creates workspaces. They are removed after the tests. */
 export function useWorkspaces(live: LiveServer): () => Workspace {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-  beforeAll(async () => {
-    folder = await temporaryFolder();
-  });
+  const folder = useFolder();
   const workspaces: Workspace[] = [];
-  afterAll(async () => {
+  afterAll(() => {
     for (const workspace of workspaces) workspace.stop();
-    await folder.remove();
   });
   return () => {
-    const workspace = new Workspace(folder.path, live.server.url);
+    const workspace = new Workspace(folder, live.server.url);
     workspaces.push(workspace);
     return workspace;
   };

@@ -1,15 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { Supervisor } from '../../../src/cli/dev/servers/supervisor.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { useFolder } from '../../folder.ts';
 
-const folder = await temporaryFolder();
-afterAll(() => folder.remove());
+const folder = useFolder();
 
 /** Supervises a shell script that is ready once it has printed "up". */
 function supervise(name: string, script: string, command = 'sh'): Supervisor {
-  const log = join(folder.path, name, 'log');
+  const log = join(folder, name, 'log');
   return new Supervisor({
     name,
     log,

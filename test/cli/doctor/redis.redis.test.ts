@@ -1,22 +1,18 @@
 /** `holdfast doctor` against a real Redis. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
 import { redisMissing } from '../../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../../servers/redis.ts';
 import { doctor, matching } from './report.ts';
+import { useFolder } from '../../folder.ts';
 
 describe.skipIf(redisMissing)('holdfast doctor with Redis', () => {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  const folder = useFolder();
   let server: RedisServer;
   beforeAll(async () => {
-    folder = await temporaryFolder();
-    server = await startRedis(folder.path);
+    server = await startRedis(folder);
   });
-  afterAll(async () => {
-    await server.stop();
-    await folder.remove();
-  });
+  afterAll(() => server.stop());
 
   it('tells a working user from one without scripts and a wrong password, and leaves no key', async () => {
     await onRedis(server.port, async (redis) => {
@@ -25,7 +21,7 @@ describe.skipIf(redisMissing)('holdfast doctor with Redis', () => {
     });
     const reports = await Promise.all(
       ['full:sesame', 'plain:sesame', 'full:sesame2'].map((login) =>
-        doctor(['--redis', `redis://${login}@127.0.0.1:${server.port}`], folder.path),
+        doctor(['--redis', `redis://${login}@127.0.0.1:${server.port}`], folder),
       ),
     );
     expect(reports.flatMap((report) => report.lines('redis'))).toEqual(

@@ -2,31 +2,23 @@
 import { cpSync, existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import {
-  type HoldfastServer,
-  startHoldfast,
-  spawnHoldfast,
-  temporaryFolder,
-} from '../../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast, spawnHoldfast } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
 import { until } from '../../patience.ts';
+import { useFolder } from '../../folder.ts';
 
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+const folder = useFolder();
 let server: HoldfastServer;
-const options = () => ({ folder: folder.path, args: ['--workers', '1'] });
-const at = (...parts: string[]): string => join(folder.path, ...parts);
+const options = () => ({ folder, args: ['--workers', '1'] });
+const at = (...parts: string[]): string => join(folder, ...parts);
 const shards = (words: string, env = {}): Promise<Ran> =>
-  holdfast(['shards', ...words.split(' ')], folder.path, env);
+  holdfast(['shards', ...words.split(' ')], folder, env);
 
 beforeAll(async () => {
-  folder = await temporaryFolder();
   server = await startHoldfast(options());
 });
-afterAll(async () => {
-  await server.kill();
-  await folder.remove();
-});
+afterAll(() => server.kill());
 
 it('explains what it needs, and leaves no folder behind', async () => {
   writeFileSync(at('one.yaml'), 'shards: [{name: s0, engine: embedded}]');
@@ -41,7 +33,7 @@ it('explains what it needs, and leaves no folder behind', async () => {
   const results = await Promise.all(cases.map(([words]) => shards(words)));
   for (const [i, [, code, message]] of cases.entries())
     expect(results[i]).toMatchObject({ code, stderr: expect.stringMatching(message) });
-  expect(readdirSync(folder.path).sort()).toEqual(['data', 'one.yaml']);
+  expect(readdirSync(folder).sort()).toEqual(['data', 'one.yaml']);
   expect(await shards('defrag')).toMatchObject({ code: 0, stdout: expect.stringContaining('s1: embedded') });
 });
 

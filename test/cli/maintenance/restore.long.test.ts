@@ -14,26 +14,22 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Holdfast } from '../../../src/client/index.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import {
-  type HoldfastServer,
-  spawnHoldfast,
-  startHoldfast,
-  temporaryFolder,
-} from '../../servers/holdfast.ts';
+import { type HoldfastServer, spawnHoldfast, startHoldfast } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, type Result } from './locks.ts';
 import { until } from '../../patience.ts';
+import { useFolder } from '../../folder.ts';
 
 /** Only root can give files away. */
 const OWNER = process.geteuid!() || 65_534;
 
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+const folder = useFolder();
 let server: HoldfastServer;
 let lost: Result[];
-const options = (...args: string[]) => ({ folder: folder.path, args: ['--workers', '1', ...args] });
-const at = (...parts: string[]): string => join(folder.path, ...parts);
+const options = (...args: string[]) => ({ folder, args: ['--workers', '1', ...args] });
+const at = (...parts: string[]): string => join(folder, ...parts);
 const run = (words: string, env = {}): Promise<Ran> =>
-  holdfast(words.split(' '), folder.path, { HOLDFAST_URL: server.url, ...env });
+  holdfast(words.split(' '), folder, { HOLDFAST_URL: server.url, ...env });
 const restore = (words: string, env = {}): Promise<Ran> =>
   run(`shards restore ${words} --longest-ttl 1s`, env);
 const failure = (code: number, message: RegExp): object => ({ code, stderr: expect.stringMatching(message) });
@@ -45,7 +41,6 @@ function clockAt(date: string): object {
 }
 
 beforeAll(async () => {
-  folder = await temporaryFolder();
   mkdirSync(at('data'));
   chownSync(at('data'), OWNER, process.getegid!());
   server = await startHoldfast(options());
@@ -53,10 +48,7 @@ beforeAll(async () => {
   expect(await run('shards backup saved')).toMatchObject({ code: 0 });
   lost = await acquireAll(server, 'lost');
 });
-afterAll(async () => {
-  await server.kill();
-  await folder.remove();
-});
+afterAll(() => server.kill());
 
 it('changes nothing beside a running process, or with a doubtful backup', async () => {
   for (const name of ['damaged', 'edited', 'partial']) cpSync(at('saved'), at(name), { recursive: true });

@@ -7,9 +7,10 @@ import { exportJWK, generateKeyPair, type JWK } from 'jose';
 import { Provider } from 'oidc-provider';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { PROVISION_MS } from '../../servers/etcd.ts';
-import { spawnHoldfast, temporaryFolder, type HoldfastServer } from '../../servers/holdfast.ts';
+import { spawnHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
 import { HttpClient } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
+import { useFolder } from '../../folder.ts';
 
 const AUDIENCE = 'urn:holdfast';
 const LIFETIME_S = 5;
@@ -52,18 +53,17 @@ function provider(issuer: string, key: JWK): Provider {
 }
 
 describe('a service that trusts an identity provider', () => {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  const folder = useFolder();
   let identities: Server;
   let issuer: string;
   let server: HoldfastServer;
 
   beforeAll(async () => {
-    folder = await temporaryFolder();
     identities = createServer();
     await new Promise<void>((resolve) => identities.listen(0, '127.0.0.1', resolve));
     issuer = `http://127.0.0.1:${(identities.address() as AddressInfo).port}`;
     identities.on('request', provider(issuer, await signingKey('first')).callback());
-    const file = join(folder.path, 'keys.yaml');
+    const file = join(folder, 'keys.yaml');
     writeFileSync(
       file,
       `keys: []
@@ -79,7 +79,7 @@ issuers:
         rights: [lock]
 `,
     );
-    server = await spawnHoldfast({ folder: folder.path, args: ['--keys', file] });
+    server = await spawnHoldfast({ folder, args: ['--keys', file] });
     await server.listening();
   }, PROVISION_MS);
 
@@ -87,7 +87,6 @@ issuers:
     await server?.kill();
     identities.close();
     identities.closeAllConnections();
-    await folder.remove();
   });
 
   async function logIn(client: string): Promise<string> {

@@ -13,11 +13,12 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import type { Right } from '../../../src/platform/config/access/rights.ts';
 import { PROVISION_MS } from '../../servers/etcd.ts';
-import { startHoldfast, temporaryFolder, type HoldfastServer } from '../../servers/holdfast.ts';
+import { startHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
 import { OPERATIONS } from '../api-document.ts';
 import { HttpClient, lockPath } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import { until } from '../../patience.ts';
+import { useFolder } from '../../folder.ts';
 
 const NAMESPACES = ['default', 'n', 'nn'] as const;
 const BEGINNINGS = ['', 'a', 'a/', 'ab', 'A', 'b/', '{a}', '{a', 'é', 'n'] as const;
@@ -95,7 +96,7 @@ interface Outcome {
 }
 
 describe('callers with all combinations of namespaces, prefixes and rights', () => {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  const folder = useFolder();
   let server: HoldfastServer;
   const admins: readonly Caller[] = NAMESPACES.map((namespace) => {
     return { ...newKey(), namespace, prefixes: undefined, rights: ['admin'] };
@@ -105,14 +106,13 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
   const fencing = new Map<string, number>();
 
   beforeAll(async () => {
-    folder = await temporaryFolder();
     const keys = [...callers, ...admins].map(({ entry, namespace, prefixes, rights }) => {
       return { ...entry, namespace, ...(prefixes && { prefixes }), rights };
     });
-    const file = join(folder.path, 'keys.yaml');
+    const file = join(folder, 'keys.yaml');
     writeFileSync(file, JSON.stringify({ keys }));
     server = await startHoldfast({
-      folder: folder.path,
+      folder,
       args: ['--keys', file, '--audit', 'audit'],
       apiKey: admins[0].key,
     });
@@ -133,10 +133,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     await until(async () => expect(await events()).toHaveLength(BEGINNINGS.length), { timeout: 60_000 });
   }, PROVISION_MS);
 
-  afterAll(async () => {
-    await server?.kill();
-    await folder.remove();
-  });
+  afterAll(() => server?.kill());
 
   const adminOf = (namespace: string): HttpClient =>
     new HttpClient(server.url, admins.find((one) => one.namespace === namespace)!.key);

@@ -105,7 +105,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
   test(
     'keeps namespaces apart, whichever process receives the request',
     async () => {
-      const servers = [stage.server, await another(stage, startOptions())];
+      const servers = [stage.server, await stage.join(startOptions())];
       for (let i = 0; i < 20; i++) {
         const name = `team/apart-${i}`;
         const [one, other] = [servers[i % servers.length], servers[(i + 1) % servers.length]];
@@ -230,21 +230,4 @@ async function walk(http: HttpClient, query: string): Promise<{ names: string[];
     decoded += Buffer.from(nextCursor, 'base64url').toString();
     cursor = `&cursor=${nextCursor}`;
   }
-}
-
-/** Starts another process, so that some requests are forwarded. */
-async function another(stage: Stage, options: object): Promise<HoldfastServer> {
-  const server = await stage.spawn(options);
-  await server.listening();
-  const { apiKey } = options as { apiKey: string };
-  const owned = async (): Promise<number> => {
-    const { body } = await new HttpClient(server.url, apiKey).call('GET', '/metrics');
-    const counts = [...String(body).matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
-    return counts.reduce((sum, [, count]) => sum + Number(count), 0);
-  };
-  await until(async () => expect(await owned()).toBeGreaterThan(1_000), {
-    timeout: 30_000,
-    interval: 100,
-  });
-  return server;
 }

@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
-import type { HoldfastServer } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../../servers/etcd.ts';
 import { HttpClient } from '../http.ts';
@@ -136,7 +135,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
   test(
     'apply across processes, except for very recent grants elsewhere',
     async () => {
-      const second = await another(stage, options());
+      const second = await stage.join(options());
       const small = as('small', second);
       // Names with the same {tag} belong to one worker. With many tags, some belong to the other process.
       for (let i = 0; i < 5; i++)
@@ -161,18 +160,3 @@ describe.skipIf(etcdMissing)('quotas', () => {
     START_MS,
   );
 });
-
-/** Starts another process and waits until it has its part of the slots. */
-async function another(stage: Stage, options: { args: string[]; apiKey: string }): Promise<HoldfastServer> {
-  const server = await stage.spawn(options);
-  await server.listening();
-  await until(
-    async () => {
-      const { body } = await new HttpClient(server.url, options.apiKey).call('GET', '/metrics');
-      const owned = [...String(body).matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
-      expect(owned.reduce((sum, [, count]) => sum + Number(count), 0)).toBeGreaterThan(1_000);
-    },
-    { timeout: 30_000, interval: 100 },
-  );
-  return server;
-}

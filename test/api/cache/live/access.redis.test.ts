@@ -10,20 +10,19 @@ import { connectRedis } from '../../../../src/api/cache/redis-link.ts';
 import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
-import { temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { joinRedisCluster, onRedis, startRedis } from '../../../servers/redis.ts';
 import { World } from './world.ts';
 import { until } from '../../../patience.ts';
+import { useFolder } from '../../../folder.ts';
 
 const PATIENT = { timeout: 40_000 };
 
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+const folder = useFolder();
 const servers: RedisServer[] = [];
 const trusted: string[] = [];
 
-beforeAll(async () => {
-  folder = await temporaryFolder();
+beforeAll(() => {
   // Replaces NODE_EXTRA_CA_CERTS, which Node reads only at startup.
   const { connect } = tls;
   const trusting = (options: tls.ConnectionOptions) => connect({ ...options, ca: trusted });
@@ -35,11 +34,10 @@ afterAll(async () => {
   vi.restoreAllMocks();
   syncBuiltinESMExports();
   await Promise.all(servers.map((server) => server.stop()));
-  await folder.remove();
 });
 
 async function start(settings: readonly string[]): Promise<RedisServer> {
-  const server = await startRedis(folder.path, settings);
+  const server = await startRedis(folder, settings);
   servers.push(server);
   return server;
 }
@@ -57,7 +55,7 @@ async function startWithTls(topology: string, name: string, isTrusted = true): P
     ],
   });
   if (isTrusted) trusted.push(made.cert);
-  const pem = join(folder.path, `${port}.pem`);
+  const pem = join(folder, `${port}.pem`);
   writeFileSync(pem, `${made.cert}\n${made.private}`);
   const files = ['--tls-cert-file', pem, '--tls-key-file', pem, '--tls-ca-cert-file', pem];
   const on = (tlsPort: number) => [...files, '--tls-auth-clients', 'no', '--tls-port', `${tlsPort}`];
@@ -73,7 +71,7 @@ async function startWithTls(topology: string, name: string, isTrusted = true): P
     const node = await start([...on(port), ...cluster, ...announced]);
     (await joinRedisCluster([node])).close();
   } else if (topology === 'sentinel') {
-    const config = join(folder.path, `${port}.conf`);
+    const config = join(folder, `${port}.conf`);
     writeFileSync(config, `sentinel monitor main 127.0.0.1 ${other} 1\n`);
     await start(on(other));
     await start([config, '--sentinel', ...on(port), '--tls-replication', 'yes']);

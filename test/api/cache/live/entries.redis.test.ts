@@ -5,10 +5,10 @@ import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/en
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
-import { temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../../../servers/redis.ts';
 import { until } from '../../../patience.ts';
+import { useFolder } from '../../../folder.ts';
 
 interface Write {
   readonly revision: number;
@@ -17,14 +17,13 @@ interface Write {
 }
 
 describe.skipIf(redisMissing)('entries in Redis', () => {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  const folder = useFolder();
   let server: RedisServer;
   let link: RedisLink;
   let keys = 0;
 
   beforeAll(async () => {
-    folder = await temporaryFolder();
-    server = await startRedis(folder.path, ['--requirepass', 'p@ss/word']);
+    server = await startRedis(folder, ['--requirepass', 'p@ss/word']);
     const url = `redis://:${encodeURIComponent('p@ss/word')}@127.0.0.1:${server.port}`;
     link = connectRedis(parseRedisUrl(url)!);
     await until(async () => (await link.probe('probe').catch(() => '')) === 'OK');
@@ -33,7 +32,6 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
   afterAll(async () => {
     link?.close();
     await server?.stop();
-    await folder.remove();
   });
 
   function write(key: string, { revision, since }: Write): Promise<unknown> {

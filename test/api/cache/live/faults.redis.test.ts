@@ -1,7 +1,7 @@
 /** Cached reads during various Redis failures. All tests run concurrently. */
-import { afterAll, beforeAll, describe, expect, test as base } from 'vitest';
+import { afterAll, describe, expect, test as base } from 'vitest';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
-import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
+import { pause } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import {
   onRedis,
@@ -12,22 +12,16 @@ import {
 } from '../../../servers/redis.ts';
 import { World } from './world.ts';
 import { until } from '../../../patience.ts';
+import { useFolder } from '../../../folder.ts';
 
 const test = base.concurrent;
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+const folder = useFolder();
 const servers: RedisServer[] = [];
 
-beforeAll(async () => {
-  folder = await temporaryFolder();
-});
-
-afterAll(async () => {
-  await Promise.all(servers.map((server) => server.stop()));
-  await folder.remove();
-});
+afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
 async function start(count: number, settings: readonly string[] = []): Promise<RedisServer[]> {
-  const started = await startRedises(count, folder.path, settings);
+  const started = await startRedises(count, folder, settings);
   servers.push(...started);
   return started;
 }
@@ -135,7 +129,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
   test('failed over by its sentinel', async () => {
     const [master, replica] = await start(2);
     await onRedis(replica.port, (redis) => redis.replicaof('127.0.0.1', master.port));
-    const sentinel = await startSentinel(folder.path, master.port);
+    const sentinel = await startSentinel(folder, master.port);
     servers.push(sentinel);
     await during(`redis+sentinel://127.0.0.1:${sentinel.port}/main`, async (world) => {
       await master.kill();
@@ -145,7 +139,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
   });
 
   test('a cluster of three that migrates keys and loses a server', async () => {
-    const cluster = await startClusterNodes(3, folder.path, ['--cluster-require-full-coverage', 'no']);
+    const cluster = await startClusterNodes(3, folder, ['--cluster-require-full-coverage', 'no']);
     servers.push(...cluster);
     const { reshard, close } = await joinRedisCluster(cluster);
     const url = `redis+cluster://${cluster.map(({ port }) => `127.0.0.1:${port}`).join(',')}`;

@@ -14,10 +14,11 @@ import {
   Section,
   writeResponse,
 } from '../../../../src/protocol/binary/response.ts';
-import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
+import { pause } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { startRedis } from '../../../servers/redis.ts';
 import { until } from '../../../patience.ts';
+import { useFolder } from '../../../folder.ts';
 
 /** The time limits of the cache and the pauses below are multiplied by this, for slow machines. */
 const SCALE = vi.hoisted(() => 5);
@@ -33,7 +34,7 @@ const CACHE = 1;
 const CLIENT = 2;
 
 describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  const folder = useFolder();
   let server: RedisServer;
   let link: RedisLink;
   let cache: RedisReadCache;
@@ -43,8 +44,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
   const responses: (number | undefined)[] = [];
 
   beforeAll(async () => {
-    folder = await temporaryFolder();
-    server = await startRedis(folder.path);
+    server = await startRedis(folder);
     link = connectRedis(parseRedisUrl(`redis://127.0.0.1:${server.port}`)!);
     cache = new RedisReadCache({
       link,
@@ -75,7 +75,6 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     cache?.shutDown();
     server?.resume();
     await server?.stop();
-    await folder.remove();
   });
 
   function read(name: string): void {

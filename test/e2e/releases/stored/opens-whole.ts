@@ -4,33 +4,32 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { dumpJournal } from '../../../../src/cli/journal.ts';
 import { PROVISION_MS, shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
-import { spawnHoldfast, temporaryFolder, type HoldfastServer } from '../../../servers/holdfast.ts';
+import { spawnHoldfast, type HoldfastServer } from '../../../servers/holdfast.ts';
 import { HttpClient } from '../../http.ts';
 import { restore } from './fixture.ts';
 import { comeBack, expectClaims, expectGoesOn, expectQueue, listed } from './locks.ts';
+import { useFolder } from '../../../folder.ts';
 
 /** @param startStore starts an etcd; if omitted, the shards are embedded */
 export function opensWhole(release: string, startStore?: () => Promise<EtcdCluster>): void {
-  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  const folder = useFolder();
   let etcd: EtcdCluster | undefined;
   let server: HoldfastServer | undefined;
   let before: unknown[];
   beforeAll(async () => {
-    folder = await temporaryFolder();
     etcd = await startStore?.();
-    before = await restore(release, { folder: folder.path, ...(etcd && { etcd }) });
+    before = await restore(release, { folder, ...(etcd && { etcd }) });
   }, PROVISION_MS);
   afterAll(async () => {
     await server?.kill();
     await etcd?.stop();
-    await folder?.remove();
   });
 
   it('has checkpoints and later journal entries', async () => {
     const lines: string[] = [];
-    const shards = join(folder.path, 'shards.json');
+    const shards = join(folder, 'shards.json');
     if (etcd !== undefined) await writeFile(shards, JSON.stringify({ shards: [shardOn(etcd)] }));
-    const data = join(folder.path, 'data');
+    const data = join(folder, 'data');
     const where = etcd === undefined ? { data } : { data, shards };
     expect(await dumpJournal({ ...where, json: true }, (line) => lines.push(line))).toBe(0);
     const kinds = lines.map((line) => (JSON.parse(line) as { kind: string }).kind);
@@ -38,7 +37,7 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
   });
 
   it('is served: claims, queues, sessions, delays and tokens that have ended', async () => {
-    server = await spawnHoldfast({ folder: folder.path, ...(etcd && { etcd: [etcd.endpoints] }) });
+    server = await spawnHoldfast({ folder, ...(etcd && { etcd: [etcd.endpoints] }) });
     await server.listening();
     const http = new HttpClient(server.url);
     const waiters = comeBack(http);
