@@ -27,6 +27,7 @@ import { eachEntry, newestReader, prefixEnd, type ShardStore } from '../../stora
 import { OlderCopyDetector } from '../../worker/maintenance/older-copy.ts';
 import { ShardPositions } from '../../worker/maintenance/shard-positions.ts';
 import { recover } from '../../worker/takeover/recovery.ts';
+import { describeDamaged, type OnDamaged } from '../../worker/takeover/starting-points.ts';
 import type { Claimed } from '../../worker/takeover/takeover.ts';
 import { DryRunStore } from './dry-run-store.ts';
 import { checkPeers } from './peers.ts';
@@ -104,8 +105,10 @@ async function checkTakeover(store: ShardStore, positions: ShardPositions): Prom
     // Owners delete journals while they are being read.
     const terms = await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 });
     if (terms.entries.length > 0) return [check.ok('not an older copy, and in use')];
-    await loadSlots(store);
-    return [check.ok('not an older copy, and its locks can be loaded')];
+    const damaged = new Set<string>();
+    await loadSlots(store, (key, error) => damaged.add(describeDamaged(key, error)));
+    const warnings = [...damaged].map((message) => check.warn(message, "check the shard's disk"));
+    return [check.ok('not an older copy, and its locks can be loaded'), ...warnings];
   } catch (error) {
     return [check.fail(`would not be served: ${(error as Error).message}`, SEE_RECOVERY)];
   }
@@ -115,7 +118,7 @@ async function isHalted(store: ShardStore): Promise<boolean> {
   return (await store.get(HALTED_KEY)) !== undefined;
 }
 
-async function loadSlots(store: ShardStore): Promise<void> {
+async function loadSlots(store: ShardStore, onDamaged: OnDamaged): Promise<void> {
   const slots: Claimed[] = [];
   await eachEntry(store, SLOT_PREFIX, {}, ({ key, value }) => {
     slots.push({
@@ -124,6 +127,6 @@ async function loadSlots(store: ShardStore): Promise<void> {
       direct: false,
     });
   });
-  const successor = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => systemClock.now() };
-  while (slots.length > 0) await recover(newestReader(store), slots.splice(0, SLOTS_PER_STEP), successor);
+  const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => systemClock.now(), onDamaged };
+  while (slots.length > 0) await recover(newestReader(store), slots.splice(0, SLOTS_PER_STEP), me);
 }

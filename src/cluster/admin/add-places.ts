@@ -12,6 +12,7 @@
 import { Buffer } from 'node:buffer';
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { recover } from '../../worker/takeover/recovery.ts';
+import type { OnDamaged } from '../../worker/takeover/starting-points.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { eachEntry, newestReader, type ShardStore } from '../../storage/store.ts';
 import {
@@ -47,7 +48,12 @@ const STARTING_MS = LIMITS.leaseTtlMs + 1_000;
  * Does nothing if there is no cluster yet, or if it has places.
  * @throws ClusterMismatch, ClusterUnreachable
  */
-export async function addPlaces(all: readonly ShardStore[], file: PlacedFile, clock: Clock): Promise<void> {
+export async function addPlaces(
+  all: readonly ShardStore[],
+  file: PlacedFile,
+  clock: Clock,
+  onDamaged: OnDamaged,
+): Promise<void> {
   const { found, failures } = await readAll(all);
   const before = found.filter(({ record }) => record !== undefined && lacksPlaces(record));
   if (before.length === 0) return;
@@ -63,7 +69,7 @@ export async function addPlaces(all: readonly ShardStore[], file: PlacedFile, cl
   const stores = before.map(({ store }) => store);
   const check = async (): Promise<void> => {
     await checkUnserved(stores);
-    for (const store of stores) await asUnreachable(store, checkNames(store, clock));
+    for (const store of stores) await asUnreachable(store, checkNames(store, clock, onDamaged));
   };
   try {
     await check();
@@ -123,7 +129,7 @@ async function checkUnserved(stores: readonly ShardStore[]): Promise<void> {
   }
 }
 
-async function checkNames(store: ShardStore, clock: Clock): Promise<void> {
+async function checkNames(store: ShardStore, clock: Clock, onDamaged: OnDamaged): Promise<void> {
   const claimed: { slot: number; record: SlotRecord; direct: boolean }[] = [];
   await eachEntry(store, SLOT_PREFIX, {}, ({ key, value }) => {
     claimed.push({
@@ -138,7 +144,7 @@ async function checkNames(store: ShardStore, clock: Clock): Promise<void> {
     const slot = Number(key.slice(MOVED_PREFIX.length));
     if (pending) claimed.push({ slot, record: { ...NEW_SLOT, checkpoint }, direct: false });
   });
-  const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now() };
+  const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now(), onDamaged };
   for (let at = 0; at < claimed.length; at += SLOTS_PER_GROUP) {
     for (const { slot } of await recover(newestReader(store), claimed.slice(at, at + SLOTS_PER_GROUP), me)) {
       const { claims } = slot;

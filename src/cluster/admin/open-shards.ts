@@ -9,6 +9,7 @@ import type { Settings } from '../../platform/config/settings.ts';
 import { nearFirst, type ShardSettings, type ShardsFile } from '../../platform/config/shards.ts';
 import type { Log } from '../../platform/log.ts';
 import type { Outages } from '../routing/outages.ts';
+import { describeDamaged } from '../../worker/takeover/starting-points.ts';
 import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
@@ -115,7 +116,7 @@ export async function joinCluster(
   const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
   for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
   await checkExpectedCluster(stores, shardsFile.shards, settings);
-  const cluster = await open(stores, shardsFile, settings.region);
+  const cluster = await open(stores, shardsFile, settings.region, log);
   await checkClusterId(cluster.id, shardsFile.shards, settings);
   await checkNoneMissedRestore(own);
   await checkVersions(own, log);
@@ -129,11 +130,14 @@ async function open(
   stores: readonly ShardStore[],
   file: ShardsFile,
   region: string | undefined,
+  log: Log,
 ): Promise<ClusterRecord> {
   const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
   const { places } = file;
   if (places === undefined) return openCluster(stores, file, randomHex);
-  await addPlaces(stores, { ...file, places }, systemClock);
+  await addPlaces(stores, { ...file, places }, systemClock, (key, error) =>
+    log.warn({ key }, describeDamaged(key, error)),
+  );
   return openPlaces(stores, { ...file, places }, region!, randomHex);
 }
 

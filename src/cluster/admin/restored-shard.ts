@@ -12,6 +12,7 @@
  *       (worker/maintenance/older-copy.ts)
  */
 import { recover } from '../../worker/takeover/recovery.ts';
+import { describeDamaged } from '../../worker/takeover/starting-points.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
@@ -62,6 +63,7 @@ export interface RestoreOptions {
   /** The shard has lost all its data and all workers have given it up, so its slots are recreated empty. */
   readonly isLost?: boolean;
   readonly clock: Pick<Clock, 'now' | 'wallMs'>;
+  readonly warn?: (message: string) => void;
 }
 
 /** False if the shard is empty, in which case it doesn't show which slots it had. */
@@ -188,7 +190,7 @@ async function raise(
   store: ShardStore,
   locations: readonly SlotLocation[],
   floor: number,
-  { id, clock }: Omit<RestoreOptions, 'waitMs'>,
+  { id, clock, warn }: Omit<RestoreOptions, 'waitMs'>,
   writer: PackedWriter,
 ): Promise<void> {
   const claimed = locations.map(({ slot, record = NEW_SLOT }) => ({ slot, record, direct: false }));
@@ -196,6 +198,7 @@ async function raise(
     term: '',
     endedKeepMs: LIMITS.idempotencyWindowMs,
     now: () => clock.now(),
+    onDamaged: (key, error) => warn?.(describeDamaged(key, error)),
   });
   for (const [i, { slot, claimed: before }] of recovered.entries()) {
     const { epoch, modRevision } = locations[i];

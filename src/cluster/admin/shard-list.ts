@@ -54,6 +54,11 @@ export class ShardList {
     return this.settings.filter(({ name }) => name !== REMOVED);
   }
 
+  /** Undefined before `start`. */
+  get log(): ShardListHost['log'] | undefined {
+    return this.host?.log;
+  }
+
   /** Starts following changes. Call this once the workers are running. */
   start(host: ShardListHost): void {
     this.host = host;

@@ -385,8 +385,9 @@ export class ShardOperator {
   }
 
   private async restoreOptions(): Promise<Omit<RestoreOptions, 'waitMs'> & { readonly clock: Clock }> {
-    const { clock, randomHex, dataFolder } = this.dependencies;
-    return { known: await new PositionFiles(dataFolder).marks(), id: randomHex(8), clock };
+    const { clock, randomHex, dataFolder, list } = this.dependencies;
+    const warn = (message: string): void => list.log?.warn({}, message);
+    return { known: await new PositionFiles(dataFolder).marks(), id: randomHex(8), clock, warn };
   }
 
   private shardNamed(name: string): ShardSettings {

@@ -17,6 +17,10 @@ export interface StartingPoint extends Claimed, SlotSegments {
 /** Called for a group checkpoint that is ignored because it can't be decoded. */
 export type OnDamaged = (key: string, error: JournalError) => void;
 
+export function describeDamaged(key: string, error: JournalError): string {
+  return `group checkpoint ${key} is damaged (${error.message}), so the journal is replayed instead`;
+}
+
 /** Leaves out the journal of `ownTerm`. @throws ShardError */
 export async function readStartingPoints(
   store: Reader,

@@ -1,7 +1,12 @@
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { addPlaces } from '../../../src/cluster/admin/add-places.ts';
-import { CLUSTER_KEY, decodeClusterRecord, type ClusterRecord } from '../../../src/storage/slots/records.ts';
+import {
+  CLUSTER_KEY,
+  decodeClusterRecord,
+  type ClusterRecord,
+  groupCheckpointKey,
+} from '../../../src/storage/slots/records.ts';
 import { acquire, WorkerRig } from '../../worker/rig.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 
@@ -18,9 +23,10 @@ it('adds places only when no process serves the cluster and no held lock has a n
   const { connection, clock } = rig.connect('operator', domain);
   const record = (): ClusterRecord => decodeClusterRecord(rig.store.get(CLUSTER_KEY)!.value);
   const born = record();
+  const damaged = new Set<string>();
   /** Returns the reason for the rejection, or '' on success. */
   const add = async (): Promise<string> => {
-    const added = addPlaces([connection], FILE, clock.for(domain)).then(
+    const added = addPlaces([connection], FILE, clock.for(domain), (key) => damaged.add(key)).then(
       () => '',
       ({ message }: Error) => message,
     );
@@ -40,8 +46,11 @@ it('adds places only when no process serves the cluster and no held lock has a n
   await rig.run(1_000);
   const released = await second.ask({ kind: 'release', slot: 9, name: '@home:order-7', token: 'token' });
   expect(released.code).toBe('');
+  const key = groupCheckpointKey(second.term, 0);
   second.killWithLease();
+  rig.store.txn({ compares: [], changes: [{ put: key, value: new Uint8Array(1) }] }, 'test');
   expect(await add()).toBe('');
+  expect([...damaged]).toEqual([key]);
   const { slots, birth: firstShards } = born;
   expect(record()).toEqual({
     ...born,

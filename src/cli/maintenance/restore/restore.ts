@@ -117,6 +117,7 @@ class Restorer {
   private readonly stamp = new Date().toISOString().replaceAll(/[-:]/g, '');
   /** Undefined until an embedded shard needs it. */
   private dataFolder: DataFolder | undefined;
+  private readonly warnings = new Set<string>();
 
   constructor(backup: string, manifest: Manifest, targets: Targets) {
     this.backup = backup;
@@ -141,6 +142,7 @@ class Restorer {
         found.map(({ shard }) => shard),
         data,
       );
+    if (mark.isClockBehind || Date.now() < Date.parse(this.manifest.time)) this.warnings.add(CLOCK_BEHIND);
     const local = found.find(({ shard }) => !isSharedShard(shard));
     return {
       shards: found.map(({ shard: { name }, saved }) => ({
@@ -152,7 +154,7 @@ class Restorer {
       tokenFloor: mark.floor,
       replaced,
       owner: local && statSync(join(data, local.shard.name)).uid,
-      warnings: mark.isClockBehind || Date.now() < Date.parse(this.manifest.time) ? [CLOCK_BEHIND] : [],
+      warnings: [...this.warnings],
     };
   }
 
@@ -260,7 +262,8 @@ class Restorer {
   private async accept(found: readonly Inspected[], longestTtlMs: number): Promise<AcceptedCluster> {
     const { data } = this.targets;
     const known = await new PositionFiles(data).marks();
-    const options = { known, id: randomBytes(8).toString('hex'), clock: systemClock };
+    const warn = (message: string): void => void this.warnings.add(message);
+    const options = { known, id: randomBytes(8).toString('hex'), clock: systemClock, warn };
     const shards = found.map(({ shard, saved }) => ({
       shard,
       store: openStore(shard, data),
