@@ -14,6 +14,7 @@ import { LIMITS } from '../platform/limits.ts';
 import { detach, expire, heldFor, grantBacklog } from '../lock/machine.ts';
 import { RowKind } from '../lock/table/row-kinds.ts';
 import { Kind } from '../platform/op.ts';
+import type { Expiry } from './expiry.ts';
 import { CachedNames } from './responses/cached-names.ts';
 import { writeRejection } from './responses/decide.ts';
 import { NotificationWriter } from './responses/notification-writer.ts';
@@ -36,10 +37,12 @@ export class AttachedClients {
   readonly cachedNames: CachedNames;
   /** Slots that have more locks to grant. */
   private readonly backlog = new Set<OwnedSlot>();
-  /** Rows whose timers fired while the open round had no room. Their timers are set again in any case. */
+  /** Rows whose timers fired while the open round had no room. They have no timer until `catchUp`. */
   private postponed: { readonly owned: OwnedSlot; readonly row: number }[] = [];
+  private readonly expiry: Expiry;
 
   constructor(host: WorkerHost, openRound: Round) {
+    this.expiry = host.expiry;
     this.notifications = new NotificationWriter(host, openRound);
     this.cachedNames = new CachedNames(this.notifications.watches, host.cacheConnection);
   }
@@ -64,7 +67,8 @@ export class AttachedClients {
     let done = 0;
     while (done < postponed.length && notifications.round.isBelow(EXPIRY_SHARE)) {
       const { owned, row } = postponed[done++];
-      this.expire(owned, row, now, changed);
+      const again = this.expire(owned, row, now, changed);
+      if (again !== 0 && again !== Infinity) this.expiry.schedule(owned.slot.arena, row, again);
     }
     postponed.splice(0, done);
     this.grantBacklog(now, changed);
@@ -91,13 +95,14 @@ export class AttachedClients {
     }
   }
 
-  /** Ends the row if it has expired. Returns when to check again (monotonic ms), 0: never. */
+  /** Ends the row if it has expired. Returns when its timer should fire again (monotonic ms), 0: never. */
   expire(owned: OwnedSlot, row: number, now: number, changed: (owned: OwnedSlot) => void): number {
     const { notifications } = this;
     const { slot } = owned;
     if (!notifications.round.isBelow(EXPIRY_SHARE)) {
-      if (this.postponed.length < LIMITS.postponedExpiriesMax) this.postponed.push({ owned, row });
-      return now + LIMITS.workerTickMs;
+      if (this.postponed.length >= LIMITS.postponedExpiriesMax) return now + LIMITS.workerTickMs;
+      this.postponed.push({ owned, row });
+      return 0;
     }
     const before = slot.counter;
     const isClaim = slot.claims.exists(row) && slot.claims.kind(row) === RowKind.claim;
@@ -125,10 +130,16 @@ export class AttachedClients {
   }
 
   /**
-   * This worker no longer serves the slot: sends `moving` to its waiters and watchers, which then
+   * This worker no longer serves the slots: sends `moving` to their waiters and watchers, which then
    * retry at the next owner.
    */
-  leave(owned: OwnedSlot, round: Round, now: number): void {
+  leave(slots: Iterable<OwnedSlot>, round: Round, now: number): void {
+    const left = new Set(slots);
+    this.postponed = this.postponed.filter(({ owned }) => !left.has(owned));
+    for (const owned of left) this.leaveSlot(owned, round, now);
+  }
+
+  private leaveSlot(owned: OwnedSlot, round: Round, now: number): void {
     const { slot } = owned;
     const code = CODES.moving.wire;
     const redirect = (kind: Kind, { connection, id }: { connection: number; id: number }): void => {
@@ -136,7 +147,6 @@ export class AttachedClients {
       round.addFor(to, code, 0, writeRejection(round, id, code));
     };
     this.backlog.delete(owned);
-    this.postponed = this.postponed.filter((one) => one.owned !== owned);
     if (!slot.hasExtras) return;
     for (const waiter of slot.extras.attached.values()) redirect(Kind.acquire, waiter);
     slot.extras.attached.clear();

@@ -114,13 +114,12 @@ export class ShardWorker implements ServingShard {
   /** Sends rejections, does postponed work, and starts a round trip when one is due. */
   sendDue(): void {
     this.intake.sendRejections();
-    this.catchUp();
+    if (this.attached.hasBacklog) this.catchUp(this.host.clock.now());
     this.roundTrips.sendIfDue();
   }
 
-  private catchUp(): void {
-    if (this.attached.hasBacklog && !this.roundTrips.isInDoubt)
-      this.attached.catchUp(this.host.clock.now(), this.roundTrips.slotChanged);
+  private catchUp(now: number): void {
+    if (!this.roundTrips.isInDoubt) this.attached.catchUp(now, this.roundTrips.slotChanged);
   }
 
   // ---- time
@@ -208,7 +207,7 @@ export class ShardWorker implements ServingShard {
 
   proceed(now: number): void {
     if (this.intake.isBehind) {
-      this.catchUp();
+      if (this.attached.hasBacklog) this.catchUp(now);
       this.intake.decideWaiting(now);
       this.onDecided();
     }
@@ -290,8 +289,7 @@ export class ShardWorker implements ServingShard {
     // Always drop the lease: otherwise the term's key would remain, and no other term could take the slots.
     this.host.dependencies.keeper.drop(this.store.name, term.lease);
     this.roundTrips.end();
-    const now = this.host.clock.now();
-    for (const owned of this.ownedSlots.values()) this.attached.leave(owned, this.intake.rejections, now);
+    this.attached.leave(this.ownedSlots.values(), this.intake.rejections, this.host.clock.now());
     this.intake.sendRejections();
     this.host.slots.dropTerm(this, term.id);
     this.ownedSlots.clear();

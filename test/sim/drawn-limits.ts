@@ -19,6 +19,7 @@ const CHOICES: LimitChoices = {
   journalTrimEntries: [DEFAULTS.journalTrimEntries, 2],
   listRowsMax: [DEFAULTS.listRowsMax, 3],
   listPageBytesMax: [DEFAULTS.listPageBytesMax, 300],
+  postponedExpiriesMax: [DEFAULTS.postponedExpiriesMax, 2],
   takeoverStepBytes: [DEFAULTS.takeoverStepBytes, 500],
 };
 

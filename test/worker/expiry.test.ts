@@ -2,9 +2,11 @@
  * Expiry of claims: very many at once, in small steps between requests, and while a response about
  * the claim is in flight.
  */
-import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import { ShardError } from '../../src/storage/store.ts';
+import { AttachedClients } from '../../src/worker/attached-clients.ts';
+import { OpIntake } from '../../src/worker/op-intake.ts';
 import { REQUEST_TIMEOUT_MS, type WorkerRig, type RigWorker, setLimits } from './rig.ts';
 import { alone, claim, entries, holdUp, journal, release, SLOT, wait } from './attached-clients-rig.ts';
 
@@ -78,7 +80,42 @@ describe('while requests fill every round', () => {
     }
   }
 
-  beforeEach(() => setLimits({ entryBytesMax: 16 * 1024, pipelineStepMs: Infinity }));
+  beforeEach(() => {
+    setLimits({ entryBytesMax: 16 * 1024, pipelineStepMs: Infinity });
+    onTestFinished(() => void vi.restoreAllMocks());
+  });
+
+  it('a postponed expiry is listed once, and a claim that was renewed gets its timer back', async () => {
+    const { rig, a } = await alone();
+    await a.ask(claim('x', { ttlMs: 1_000 }));
+    const [waiter] = a.send([wait('y')]);
+    await rig.run(700);
+    await a.ask(claim('x', { kind: 'renew', ttlMs: 1_000 }));
+    const expire = vi.spyOn(AttachedClients.prototype, 'expire');
+    await saturate(rig, a, 600);
+    // One call finds the round full, and the next finds that the claim was renewed.
+    expect(expire).toHaveBeenCalledTimes(2);
+    await rig.run(1_000);
+    expect(a.responses.get(waiter)?.status).toBe(201);
+  });
+
+  it('queued ops are not decided at an earlier time than the postponed work before them', async () => {
+    const { rig, a } = await alone();
+    a.send([claim('x', { ttlMs: 1_000 })]);
+    const now = a.clock.now.bind(a.clock);
+    let readings = 0;
+    vi.spyOn(a.clock, 'now').mockImplementation(() => now() + 1e-6 * readings++);
+    const catchUp = vi.spyOn(AttachedClients.prototype, 'catchUp');
+    const { decideWaiting } = OpIntake.prototype;
+    let backwards = 0;
+    vi.spyOn(OpIntake.prototype, 'decideWaiting').mockImplementation(function (this: OpIntake, at) {
+      if (at < (catchUp.mock.lastCall?.[0] ?? 0)) backwards++;
+      decideWaiting.call(this, at);
+    });
+    await saturate(rig, a, 1_300);
+    expect(catchUp).toHaveBeenCalled();
+    expect(backwards).toBe(0);
+  });
 
   it('a waiter gets an expired lock, and a wait times out', async () => {
     const { rig, a } = await alone();

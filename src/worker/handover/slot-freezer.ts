@@ -79,7 +79,7 @@ export class SlotFreezer {
     this.frozen = [];
     host.counters.setSlotsOwned(shard.index, shard.ownedSlots.size);
     host.slots.freeze(shard, frozen);
-    for (const owned of frozen) this.attached.leave(owned, round, now);
+    this.attached.leave(frozen, round, now);
     undecided.takeMatching(
       (op) => !shard.ownedSlots.has(op.slot),
       (op) => host.bounced.add(op),
