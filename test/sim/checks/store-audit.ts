@@ -37,7 +37,7 @@ import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
 import { readTrail } from '../../../src/lock/journal/trail.ts';
 import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
 import { tokenHex } from '../actors/request.ts';
-import { checkWaits } from './waits-audit.ts';
+import { checkWaits, type OwnersOf } from './waits-audit.ts';
 import { checkEvents, checkListings } from './reports-audit.ts';
 
 /** The parts of a store that the audit needs. */
@@ -76,7 +76,8 @@ export function checkStores(
 ): Violation[] {
   const { honestClocks, prompt } = options;
   const violations: Violation[] = [];
-  const locks = new StoreAudit(violations).run(stores);
+  const audit = new StoreAudit(violations);
+  const locks = audit.run(stores);
   const grants = new Map<string, Grant>();
   for (const grant of locks.grants) grants.set(`${grant.name} ${grant.fencingToken}`, grant);
   for (const op of history.ops) checkAcknowledged(op, grants, history, violations);
@@ -92,7 +93,7 @@ export function checkStores(
       text: `session ${JSON.stringify(of)} ended at ${closedAt.toFixed(1)}`,
     });
   }
-  checkWaits(locks.waits, locks.idles, [...grants.values()], history, options, violations);
+  checkWaits(locks.waits, locks.idles, [...grants.values()], history, options, violations, audit.ownersOf);
   return [...violations, ...checkEvents(locks, history, options), ...checkListings(grants, history, options)];
 }
 
@@ -111,6 +112,9 @@ class StoreAudit {
   /** Slots between two stores. */
   private readonly moving = new Map<number, Move>();
   private readonly owners = new Map<number, Ownership & { since: number }>();
+  /** Every write of a slot record, oldest first. */
+  private readonly records: { slot: number; owner: string | null; at: number }[] = [];
+  private readonly slotOfName = new Map<string, number>();
   private readonly counters = new Map<number, number>();
   /** Stores that have lost everything, each with the slots that have been recreated there so far. */
   private readonly lost = new Map<string, Set<number>>();
@@ -138,6 +142,11 @@ class StoreAudit {
     this.locks.finish(this.applied?.at ?? 0);
     return this.locks;
   }
+
+  readonly ownersOf: OwnersOf = (name, from, to) => {
+    const writes = this.records.filter(({ slot, at }) => slot === this.slotOfName.get(name) && at <= to);
+    return writes.filter((_, i) => (writes[i + 1]?.at ?? to) >= from).flatMap(({ owner }) => owner ?? []);
+  };
 
   private apply(applied: Applied): void {
     this.applied = applied;
@@ -252,6 +261,7 @@ class StoreAudit {
   private slot(slot: number, value: Uint8Array, applied: Applied): void {
     const now = JSON.parse(Buffer.from(value).toString()) as Ownership & { readonly epoch: number };
     if (this.homes.get(slot) !== this.store) this.enter(slot, now.epoch, applied);
+    this.records.push({ slot, owner: now.owner, at: applied.at });
     const before = this.owners.get(slot) ?? { owner: null, next: null, since: 0 };
     this.owners.set(slot, { ...now, since: now.owner === before.owner ? before.since : applied.at });
     const text = `slot ${slot} went from ${describeOwner(before)} to ${describeOwner(now)}`;
@@ -300,6 +310,7 @@ class StoreAudit {
       this.violate('durability', applied, `slot ${slot}: effect ${number} of term ${term} follows ${last}`);
     }
     this.counters.set(slot, number);
+    if (effect.kind === 'granted') this.slotOfName.set(effect.name, slot);
     this.locks.apply(effect, { at: applied.at, term, since });
   }
 

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { AuditOptions } from './audit-options.ts';
-import { History, type OpRecord, PLAIN, type Rule, type Seen, type Violation } from './history.ts';
+import { HERD, History, type OpRecord, PLAIN, type Rule, type Seen, type Violation } from './history.ts';
 import type { Grant, Idle, Wait } from './journal-state.ts';
 import { checkWaits } from './waits-audit.ts';
 
@@ -61,13 +61,15 @@ function grantOf(wait: Wait, grantedAt: number, bySince: number): Grant {
   return { ...who, grantedAt, ttlMs: 1_000, takenOverAt: -Infinity, endedAt: Infinity, reason: '' };
 }
 
+type Written = Partial<{ waits: Wait[]; idles: Idle[]; grants: Grant[]; owners: Record<string, string[]> }>;
+
 function rules(
-  { waits = [], idles = [], grants = [] }: { waits?: Wait[]; idles?: Idle[]; grants?: Grant[] },
+  { waits = [], idles = [], grants = [], owners = {} }: Written,
   options: Partial<AuditOptions> = {},
 ): Rule[] {
   const violations: Violation[] = [];
   const all = { honestClocks: true, prompt: false, attentive: true, wellFrom: 1_000, ...options };
-  checkWaits(waits, idles, grants, history, all, violations);
+  checkWaits(waits, idles, grants, history, all, violations, (name) => owners[name] ?? []);
   return violations.map(({ rule }) => rule);
 }
 
@@ -156,6 +158,13 @@ describe('a wait', () => {
     expect(rules({}, { honestClocks: false })).toEqual([]);
     requests('d', 0, responded(61_000, { code: 'wait_timeout' }));
     expect(rules({}, { prompt: true })).toEqual(['queue', 'queue']);
+  });
+
+  it('may end late behind the herd, but only at the worker that serves the herd', () => {
+    requests('a', 1, responded(61_000, { code: 'wait_timeout' }));
+    requests('h', 0, { name: HERD, ...responded(60_500, { code: 'wait_timeout' }) });
+    expect(rules({ owners: { [NAME]: ['t', 'u'], [HERD]: ['u'] } }, { prompt: true })).toEqual([]);
+    expect(rules({ owners: { [NAME]: ['t'], [HERD]: ['u'] } }, { prompt: true })).toEqual(['queue']);
   });
 
   it('is cancelled by its client, or by a later request for the same claim', () => {

@@ -36,6 +36,9 @@ const CLOCK_SHARE = 0.999;
  */
 const noticedMs = (): number => 2 * LIMITS.peerSilenceMs + 1_800;
 
+/** Returns the terms that owned the lock's slot at any time in a period. */
+export type OwnersOf = (name: string, from: number, to: number) => readonly string[];
+
 export function checkWaits(
   waits: readonly Wait[],
   idles: readonly Idle[],
@@ -43,13 +46,14 @@ export function checkWaits(
   history: History,
   options: AuditOptions,
   violations: Violation[],
+  ownersOf: OwnersOf,
 ): void {
   const audit = new WaitsAudit(waits, history, options, violations);
   audit.checkReported();
   for (const grant of grants) if (grant.wait !== undefined) audit.checkLive(grant);
   for (const idle of idles) audit.checkIdle(idle);
   for (const wait of waits) audit.checkKept(wait);
-  for (const op of history.ops) if (op.target.waitMs > 0) audit.checkResponse(op);
+  for (const op of history.ops) if (op.target.waitMs > 0) audit.checkResponse(op, ownersOf);
 }
 
 class WaitsAudit {
@@ -113,21 +117,23 @@ class WaitsAudit {
     this.violations.push({ rule: 'liveness', text });
   }
 
-  checkResponse(op: OpRecord): void {
+  checkResponse(op: OpRecord, ownersOf: OwnersOf): void {
     const { seen, sentAt, endedAt, target, copies } = op;
     const { prompt, honestClocks, resumedMs } = this.options;
     if (seen === undefined || copies > 0) return;
     const overAt = sentAt + target.waitMs * CLOCK_SHARE;
     const isEarly = honestClocks && seen.code === 'wait_timeout' && endedAt < overAt;
     const dueAt = endedAt - (resumedMs ?? 0) - FINAL_RESPONSE_MS;
-    const isLate = prompt && dueAt > overAt && !this.isBehindHerd(op, dueAt);
+    const isLate = prompt && dueAt > overAt && !this.isBehindHerd(op, dueAt, ownersOf);
     const isLost = prompt && seen.code === 'moving';
     if (isEarly || isLate || isLost || (seen.code === 'cancelled' && !this.wasCancelled(op)))
       this.violations.push({ rule: 'queue', text: `a wait of ${target.waitMs} ms: ${describe(op)}` });
   }
 
-  /** Whether an earlier request of the herd was still undecided at `at`. A worker decides ops in order. */
-  private isBehindHerd(op: OpRecord, at: number): boolean {
+  /** Whether an earlier request of the herd was still undecided at `at`. A term decides its ops in order. */
+  private isBehindHerd(op: OpRecord, at: number, ownersOf: OwnersOf): boolean {
+    const herdOwners = ownersOf(HERD, op.sentAt, at);
+    if (!ownersOf(op.name, op.sentAt, at).some((term) => herdOwners.includes(term))) return false;
     return this.history.ops.some(
       ({ name, sentAt, queuedAt, endedAt }) =>
         name === HERD && sentAt < op.sentAt && endedAt < Infinity && Math.min(queuedAt, endedAt) > at,
