@@ -59,7 +59,8 @@ export function entries(rig: WorkerRig): number {
 }
 
 /** Commits arrive, but their replies wait until the returned function is called. */
-export function holdUp({ connection }: RigWorker): () => void {
+export function holdUp({ connections }: RigWorker, shard = 0): () => void {
+  const connection = connections[shard];
   const commit = connection.commit.bind(connection);
   let go = (): void => undefined;
   const gone = new Promise<void>((resolve) => (go = resolve));

@@ -54,7 +54,9 @@ let lastId = 0;
 
 export class WorkerRig {
   readonly scheduler: Scheduler;
+  /** The shard that has all slots at first. */
   readonly store: ModelStore;
+  readonly stores: ModelStore[];
   readonly workers: RigWorker[] = [];
   /** All messages of all workers, oldest first. */
   readonly heard: SeenMessage[] = [];
@@ -62,19 +64,24 @@ export class WorkerRig {
   positionsOf: ((store: ShardStore, clock: Clock) => ShardPositions) | undefined;
   private readonly random: Random;
 
-  private constructor(seed: number) {
+  private constructor(seed: number, shards: number) {
     this.random = new Random(seed);
     this.scheduler = new Scheduler(this.random.fork('scheduler'));
     this.store = new ModelStore(this.scheduler, this.random.fork('store'), 's0');
+    this.stores = [this.store];
+    for (let i = 1; i < shards; i++)
+      this.stores.push(new ModelStore(this.scheduler, this.random.fork(`store ${i}`), `s${i}`));
   }
 
-  /** Creates a cluster of SLOTS slots in one shard. No worker serves it yet. */
-  static async begin(seed = 1): Promise<WorkerRig> {
-    const rig = new WorkerRig(seed);
-    const bootstrap = rig.connect('birth', new Domain('birth')).connection;
-    const shards = [{ name: 's0', engine: 'etcd', endpoints: [], weight: 1 }] as const;
+  /** Creates a cluster of SLOTS slots in its first shard. No worker serves it yet. */
+  static async begin(seed = 1, shardCount = 1): Promise<WorkerRig> {
+    const rig = new WorkerRig(seed, shardCount);
+    const { connections } = rig.connect('birth', new Domain('birth'));
+    const shards = rig.stores.map(
+      ({ name }, i) => ({ name, engine: 'etcd', endpoints: [], weight: i === 0 ? 1 : 0 }) as const,
+    );
     const random = rig.random.fork('birth');
-    const opened = openCluster([bootstrap], { slots: SLOTS, shards }, (bytes) => random.hex(bytes));
+    const opened = openCluster(connections, { slots: SLOTS, shards }, (bytes) => random.hex(bytes));
     await rig.run(1_000);
     await opened;
     return rig;
@@ -96,12 +103,17 @@ export class WorkerRig {
     return worker;
   }
 
-  connect(name: string, domain: Domain): { connection: ModelConnection; clock: SimClock } {
+  connect(
+    name: string,
+    domain: Domain,
+  ): { connection: ModelConnection; connections: ModelConnection[]; clock: SimClock } {
     const clock = new SimClock(this.scheduler, this.random.fork(`${name} clock`), 1);
     const host = { domain, clock: clock.for(domain) };
     const network = this.random.fork(`${name} network`);
-    const connection = new ModelConnection(this.scheduler, network, this.store, name, host, { ...CALM });
-    return { connection, clock };
+    const connections = this.stores.map(
+      (store) => new ModelConnection(this.scheduler, network, store, name, host, { ...CALM }),
+    );
+    return { connection: connections[0], connections, clock };
   }
 
   get now(): number {
@@ -144,14 +156,15 @@ export class WorkerRig {
 
   /** Checks the rules that hold in every test. Call it last. */
   check(): void {
-    expect(checkStores([this.store], new History(), { honestClocks: false, prompt: false })).toEqual([]);
+    expect(checkStores(this.stores, new History(), { honestClocks: false, prompt: false })).toEqual([]);
     this.checkRun();
   }
 
   /** Like `check`, but without the content of the store. */
   checkRun(): void {
     expect(this.scheduler.crashes).toEqual([]);
-    for (const worker of this.workers) expect(worker.connection.misuses).toEqual([]);
+    for (const worker of this.workers)
+      expect(worker.connections.flatMap(({ misuses }) => misuses)).toEqual([]);
     const errors = this.heard.filter((message) => message.kind === 'log' && message.level === 'error');
     expect(errors).toEqual([]);
     for (const worker of this.workers) worker.kill();
@@ -169,9 +182,11 @@ export class RigWorker {
   readonly worker: WorkerLoop;
   readonly domain: Domain;
   readonly connection: ModelConnection;
+  /** By shard. The first is `connection`. */
+  readonly connections: ModelConnection[];
   readonly clock: SimClock;
-  readonly counterBytes = new SharedArrayBuffer(WorkerCounters.bytes(1));
-  readonly counters = new WorkerCounters(this.counterBytes, ['s0']);
+  readonly counterBytes: SharedArrayBuffer;
+  readonly counters: WorkerCounters;
   /**
    * The slots that the worker serves according to its announcements, and the number of
    * the last announcement.
@@ -197,14 +212,18 @@ export class RigWorker {
     this.rig = rig;
     this.name = process;
     this.domain = new Domain(process);
-    const { connection, clock } = rig.connect(process, this.domain);
+    const { connection, connections, clock } = rig.connect(process, this.domain);
+    const shards = rig.stores.map(({ name }) => name);
+    this.counterBytes = new SharedArrayBuffer(WorkerCounters.bytes(shards.length));
+    this.counters = new WorkerCounters(this.counterBytes, shards);
+    this.connections = connections;
     this.connection = connection;
     this.clock = clock;
     this.worker = new WorkerLoop({
       worker: 0,
       workers: 1,
       process: { id: process, address: `${process}:1`, version: 'test' },
-      stores: [connection],
+      stores: connections,
       ...(rig.positionsOf && { positions: rig.positionsOf(connection, clock.for(this.domain)) }),
       slots: SLOTS,
       clock: clock.for(this.domain),
@@ -299,13 +318,13 @@ export class RigWorker {
   }
 
   endLeases(leases: Iterable<string> = [...this.leases]): void {
-    for (const lease of leases) this.rig.store.endLease(lease, 'test');
+    for (const lease of leases) for (const store of this.rig.stores) store.endLease(lease, 'test');
   }
 
   /** Simulates the keeper thread, which renews leases even while the worker is blocked. */
   private beat(): void {
     this.rig.scheduler.after(LIMITS.leaseTtlMs / 4, `${this.name} keeps its lease`, () => {
-      for (const lease of this.leases) this.rig.store.keepAlive(lease);
+      for (const lease of this.leases) for (const store of this.rig.stores) store.keepAlive(lease);
       this.beat();
     });
   }

@@ -1,6 +1,7 @@
 /** Owners that must give up their slots, because their process is stopping or others can't reach it. */
 import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
+import { holdUp } from '../attached-clients-rig.ts';
 import {
   acquire,
   allSlots,
@@ -269,4 +270,24 @@ describe('slots that move back and forth between two terms', () => {
     for (const slot of allSlots()) expect(rig.record(slot)).toMatchObject({ checkpoint: null, next: null });
     rig.check();
   });
+});
+
+it('a slot is handed over only after all audit records of its old owner are written', async () => {
+  setLimits({ trailEntryBytesMax: 200 });
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const [a] = workers;
+  const [slot] = a.served;
+  const go = holdUp(a);
+  a.send([acquire(slot, 'uuid:first')]);
+  a.send(Array.from({ length: 50 }, (_, i) => acquire(slot, `uuid:${i}`, { name: `lock ${i}/` })));
+  a.worker.setReachable(false);
+  await rig.run(SOON_MS);
+  const before = rig.store.log.length;
+  go();
+  await rig.run(SOON_MS);
+  const writes = rig.store.log.slice(before).filter(({ by }) => by === 'a');
+  const has = (kind: string) => writes.map(({ changes }) => changes.some(({ key }) => key.includes(kind)));
+  expect(has('/trail/').lastIndexOf(true)).toBeGreaterThan(1);
+  expect(has('/slot/').indexOf(true)).toBeGreaterThanOrEqual(has('/trail/').lastIndexOf(true));
+  rig.checkRun();
 });

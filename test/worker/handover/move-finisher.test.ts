@@ -3,7 +3,13 @@ import { expect, it } from 'vitest';
 import { MoveFinisher } from '../../../src/worker/handover/move-finisher.ts';
 import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
-import { movedKey, RESTORES_KEY, slotKey, termKey } from '../../../src/storage/slots/records.ts';
+import {
+  type CheckpointRef,
+  movedKey,
+  RESTORES_KEY,
+  slotKey,
+  termKey,
+} from '../../../src/storage/slots/records.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { WorkerRig } from '../rig.ts';
 import type { WorkerHost } from '../../../src/worker/worker-host.ts';
@@ -14,7 +20,7 @@ const SLOT = 7;
 
 const DEAD = { term: OTHER, keeps: false, lives: false };
 
-it.each<[string, typeof DEAD & { restored?: string }, boolean]>([
+it.each<[string, typeof DEAD & { restored?: string; checkpoint?: CheckpointRef }, boolean]>([
   [
     'is left to the commit of a worker that has the state in memory',
     { term: ME, keeps: true, lives: true },
@@ -25,7 +31,12 @@ it.each<[string, typeof DEAD & { restored?: string }, boolean]>([
   ['is finished for a term that is over', DEAD, true],
   ['is dropped if a restore has undone it', { ...DEAD, restored: 'before' }, false],
   ['is dropped if a restore is accepted meanwhile', { ...DEAD, restored: 'meanwhile' }, false],
-])('a pending move %s', async (_, { term, keeps, lives, restored }, isCreated) => {
+  [
+    'is dropped if another worker has deleted its checkpoint meanwhile',
+    { ...DEAD, checkpoint: { term: OTHER, seq: 1, chunks: 1, bytes: 1 } },
+    false,
+  ],
+])('a pending move %s', async (_, { term, keeps, lives, restored, checkpoint = null }, isCreated) => {
   const domain = new Domain('me');
   const put = ({ store }: WorkerRig, key: string) =>
     store.txn({ compares: [], changes: [{ put: key, value: new Uint8Array(1) }] }, 'test');
@@ -34,7 +45,7 @@ it.each<[string, typeof DEAD & { restored?: string }, boolean]>([
   const from = source.connect('me', domain);
   const view = new SlotView(from.connection, from.clock.for(domain), { ownersChanged() {}, keyWritten() {} });
   view.movesWritten(
-    [[SLOT, { epoch: 2, shard: 'new', term, checkpoint: null, pending: true }]],
+    [[SLOT, { epoch: 2, shard: 'new', term, checkpoint, pending: true }]],
     source.store.revision,
   );
   const to = await WorkerRig.begin();
