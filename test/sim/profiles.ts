@@ -587,6 +587,8 @@ export const PROFILES = {
     limits: {
       entryBytesMax: [EFFECT_BYTES_MAX + 300],
       waitersMax: [2_000],
+      // Expiries beyond this bound may be late, and the herd has about a thousand.
+      postponedExpiriesMax: [4_096],
       peerRequestsMax: [131_072],
       peerBacklogBytesMax: [16 * 1024 * 1024],
     },
