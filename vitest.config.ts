@@ -33,9 +33,12 @@ const API = [
   'test/e2e/{api,access/tls}.test.ts',
 ];
 
-/** Each takes about a minute or more. Started last, one of them would run alone. */
+/**
+ * Each takes about a minute or more. Started last, one of them would run alone. Together they use up the
+ * CPU, so the API suites, which have short TTLs, are not among them.
+ */
 const LONG =
-  /\/(sim|api|etcd-faults|fencing|processes|with-server|moving-shards|faults|programs|slo|package)[.\w]*\.ts$/;
+  /\/(sim|etcd-faults|fencing|processes|with-server|moving-shards|faults|programs|slo|package)[.\w]*\.ts$/;
 
 /** Vitest sorts by project and file size, unless it knows how long each file took before. */
 class LongFirst extends BaseSequencer {

@@ -14,29 +14,30 @@ export const sessions: Suite = (stage) => {
   const names = (tag: string, count: number) =>
     Array.from({ length: count }, (_, i) => `${tag}/${stage.store}/${i}`);
 
-  test('one keep-alive keeps locks in many slots, and the end releases all of them', async () => {
+  test('one keep-alive renews locks in many slots, and the end releases all of them', async () => {
     const { http } = stage;
+    // Nothing renews the session while it takes its locks, so its TTL is as long as the test may take.
+    const ttlMs = 60_000;
     let sentAt = performance.now();
-    const leftAtLeast = () => 3_000 - 100 - (performance.now() - sentAt);
-    const opened = await open(http, { ttlMs: 3_000, owner: 'worker' });
-    expect(opened.status).toBe(201);
-    const { sessionId, expiresInMs, ttlMs } = opened.body;
-    expect(ttlMs).toBe(3_000);
+    const leftAtLeast = () => ttlMs - 100 - (performance.now() - sentAt);
+    const opened = await open(http, { ttlMs, owner: 'worker' });
+    expect(opened).toMatchObject({ status: 201, body: { ttlMs } });
+    const { sessionId, expiresInMs } = opened.body;
     expect(expiresInMs).toBeGreaterThan(leftAtLeast());
     const all = names('kept', 60);
     const taken = await Promise.all(all.map((name) => http.acquire(name, { sessionId })));
     expect(new Set(taken.map(({ status }) => status))).toEqual(new Set([201]));
-    expect(taken[0].body).toMatchObject({ sessionId, ttlMs: 3_000 });
-    expect(taken[0].body.expiresInMs).toBeLessThanOrEqual(3_000);
-    for (let i = 0; i < 12; i++) {
-      await pause(i === 0 ? 0 : 350);
-      sentAt = performance.now();
-      const kept = await keepAlive(http, sessionId);
-      expect(kept.status).toBe(200);
-      expect(kept.body).toMatchObject({ sessionId, ttlMs: 3_000 });
-      expect(kept.body.expiresInMs).toBeGreaterThan(leftAtLeast());
-    }
-    for (const name of all.slice(0, 10)) expect((await http.get(name)).body.held).toBe(true);
+    expect(taken[0].body).toMatchObject({ sessionId, ttlMs });
+    expect(taken[0].body.expiresInMs).toBeLessThanOrEqual(ttlMs);
+    await pause(1_500);
+    sentAt = performance.now();
+    const kept = await keepAlive(http, sessionId);
+    expect(kept).toMatchObject({ status: 200, body: { sessionId, ttlMs } });
+    expect(kept.body.expiresInMs).toBeGreaterThan(leftAtLeast());
+    const { results } = (await http.batch(all.map((name) => ({ op: 'get', name })))).body;
+    expect(results).toHaveLength(all.length);
+    const renewedLeft = leftAtLeast();
+    for (const { holders } of results) expect(holders[0].expiresInMs).toBeGreaterThan(renewedLeft);
     const renewed = await http.renew(all[0], taken[0].body.lockToken);
     expect([renewed.status, renewed.body.code]).toEqual([409, 'session_bound']);
     expect((await http.release(all[1], taken[1].body.lockToken)).status).toBe(204);
@@ -54,11 +55,12 @@ export const sessions: Suite = (stage) => {
     const { http } = stage;
     const sessionId = randomUUID();
     const socket = await JsonSocket.open(stage.server.wsUrl);
-    expect((await open(http, { ttlMs: 3_000, sessionId })).body.sessionId).toBe(sessionId);
+    // An acquire in a new slot needs three commits, which must fit into the TTL beside a pause.
+    expect((await open(http, { ttlMs: 6_000, sessionId })).body.sessionId).toBe(sessionId);
     const all = names('lost', 5);
     const taken = await socket.askAll(all.map((name) => ({ op: 'acquire', name, sessionId })));
     expect(new Set(taken.map(({ status }) => status))).toEqual(new Set([201]));
-    const waits = await Promise.all(all.map((name) => http.acquire(name, { waitMs: 15_000 })));
+    const waits = await Promise.all(all.map((name) => http.acquire(name, { waitMs: 30_000 })));
     expect(new Set(waits.map(({ status }) => status))).toEqual(new Set([201]));
     for (const [i, name] of all.entries()) {
       const lost = await socket.event({ event: 'lost', name });
