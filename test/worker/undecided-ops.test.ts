@@ -160,6 +160,20 @@ describe('undecided ops', () => {
     rig.checkRun();
   });
 
+  it('return to the front if they were queued in a whole batch and belong to another worker', async () => {
+    setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a] = workers;
+    const ops = Array.from({ length: 20 }, (_, batch) => acquiresOf(batch));
+    const ids = ops.flatMap((batch) => a.send(batch));
+    const foreign = ids.filter((_, i) => !a.served.has(ops.flat()[i].slot));
+    expect(a.bounced.length).toBeLessThan(foreign.length);
+    await rig.run(5_000);
+    expect(a.bounced).toEqual(foreign);
+    expect(a.responses.size).toBe(ids.length - foreign.length);
+    rig.check();
+  });
+
   it('exclude a batch routed before the latest announcement, whose ops return before returnsDone', async () => {
     setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
     const { rig, worker } = await serving(5);

@@ -5,7 +5,10 @@ import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
 import {
   type CheckpointRef,
+  decodeMovedRecord,
+  encodeRecord,
   movedKey,
+  NEW_SLOT,
   RESTORES_KEY,
   slotKey,
   termKey,
@@ -63,4 +66,46 @@ it.each<[string, typeof DEAD & { restored?: string; checkpoint?: CheckpointRef }
   await source.run(100);
   await Promise.all([finished, to.run(100)]);
   expect(to.store.get(slotKey(SLOT)) !== undefined).toBe(isCreated);
+});
+
+/** A shard whose view has a pending move to each of `shards`. Only the shard "new" is known, and has the slots. */
+async function movedTo(...shards: string[]) {
+  const rig = await WorkerRig.begin(1, 2);
+  const domain = new Domain('me');
+  const { connections, clock } = rig.connect('me', domain);
+  for (const [slot, shard] of shards.entries()) {
+    const value = encodeRecord({ epoch: 2, shard, term: OTHER, checkpoint: null, pending: true });
+    rig.store.txn(
+      { compares: [], changes: [{ delete: slotKey(slot) }, { put: movedKey(slot), value }] },
+      'test',
+    );
+    rig.stores[1].txn(
+      { compares: [], changes: [{ put: slotKey(slot), value: encodeRecord(NEW_SLOT) }] },
+      'test',
+    );
+  }
+  const view = new SlotView(connections[0], clock.for(domain), { ownersChanged() {}, keyWritten() {} });
+  await Promise.all([view.read(), rig.run(100)]);
+  const host = { shardNamed: (name: string) => (name === 'new' ? { store: connections[1] } : undefined) };
+  const finisher = new MoveFinisher(connections[0], view, host as unknown as WorkerHost);
+  const finish = () => Promise.all([finisher.finish(true), rig.run(100)]);
+  const isPending = (slot: number) => decodeMovedRecord(rig.store.get(movedKey(slot))!.value).pending;
+  return { rig, view, finish, isPending };
+}
+
+it('a move to a shard that the worker does not know yet holds up no other move', async () => {
+  const { finish, isPending } = await movedTo('unknown', 'new');
+  await finish();
+  expect([0, 1].map(isPending)).toEqual([true, false]);
+});
+
+it('the view is read again after it has missed a change of a move record', async () => {
+  const { rig, view, finish, isPending } = await movedTo('new');
+  const seen = view.moved.get(0)!;
+  rig.store.txn({ compares: [], changes: [{ put: movedKey(0), value: encodeRecord(seen.record) }] }, 'test');
+  await rig.run(100);
+  view.moved.set(0, seen);
+  expect(view.isStale).toBe(false);
+  await finish();
+  expect([isPending(0), view.isStale]).toEqual([true, true]);
 });
