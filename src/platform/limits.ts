@@ -288,6 +288,8 @@ export const LIMITS = {
    * ms.
    */
   takeoverStepBytes: 2 * MiB,
+  /** Slots that a check or a repair has in memory at a time. Each such group reads the journals once. */
+  slotsLoadedAtOnceMax: 1_024,
   /** Time after the last step of a takeover until its slots get new checkpoints. Waiting requests go first. */
   takeoverQuietMs: 500,
   /** A waiter loses its queue position if its client has not reattached this long after a takeover. */

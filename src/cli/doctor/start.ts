@@ -6,34 +6,24 @@
 import { statSync } from 'node:fs';
 import { AuditLog } from '../../audit/log/log.ts';
 import { joinCluster } from '../../cluster/admin/open-shards.ts';
+import { loadSlots, readSlotRecords } from '../../cluster/admin/stored-slots.ts';
 import { systemClock } from '../../platform/clock.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardsFile } from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
-import { LIMITS } from '../../platform/limits.ts';
 import { dataFileOf } from '../../storage/embedded/data-file.ts';
 import { engineOf } from '../../storage/engines.ts';
 import { PositionFiles } from '../../storage/position-files.ts';
 import { ClusterUnreachable } from '../../storage/slots/bootstrap.ts';
 import { isServedIn, slotsInUse } from '../../storage/slots/places.ts';
-import {
-  decodeSlotRecord,
-  HALTED_KEY,
-  MOVED_PREFIX,
-  SLOT_PREFIX,
-  TERM_PREFIX,
-} from '../../storage/slots/records.ts';
-import { eachEntry, newestReader, prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { HALTED_KEY, MOVED_PREFIX, SLOT_PREFIX, TERM_PREFIX } from '../../storage/slots/records.ts';
+import { eachEntry, prefixEnd, type ShardStore } from '../../storage/store.ts';
 import { OlderCopyDetector } from '../../worker/maintenance/older-copy.ts';
 import { ShardPositions } from '../../worker/maintenance/shard-positions.ts';
-import { recover } from '../../worker/takeover/recovery.ts';
 import { describeDamaged, type OnDamaged } from '../../worker/takeover/starting-points.ts';
-import type { Claimed } from '../../worker/takeover/takeover.ts';
 import { DryRunStore } from './dry-run-store.ts';
 import { checkPeers } from './peers.ts';
 
-/** How many slots are in memory at a time. */
-const SLOTS_PER_STEP = 1_024;
 const SEE_RECOVERY = 'see the message, and docs/operating/recovery.md';
 
 const ignore = (): void => {};
@@ -106,7 +96,9 @@ async function checkTakeover(store: ShardStore, positions: ShardPositions): Prom
     const terms = await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 });
     if (terms.entries.length > 0) return [check.ok('not an older copy, and in use')];
     const damaged = new Set<string>();
-    await loadSlots(store, (key, error) => damaged.add(describeDamaged(key, error)));
+    const onDamaged: OnDamaged = (key, error) => damaged.add(describeDamaged(key, error));
+    for await (const { slot } of loadSlots(store, await readSlotRecords(store), systemClock, onDamaged))
+      slot.dispose();
     const warnings = [...damaged].map((message) => check.warn(message, "check the shard's disk"));
     return [check.ok('not an older copy, and its locks can be loaded'), ...warnings];
   } catch (error) {
@@ -116,17 +108,4 @@ async function checkTakeover(store: ShardStore, positions: ShardPositions): Prom
 
 async function isHalted(store: ShardStore): Promise<boolean> {
   return (await store.get(HALTED_KEY)) !== undefined;
-}
-
-async function loadSlots(store: ShardStore, onDamaged: OnDamaged): Promise<void> {
-  const slots: Claimed[] = [];
-  await eachEntry(store, SLOT_PREFIX, {}, ({ key, value }) => {
-    slots.push({
-      slot: Number(key.slice(SLOT_PREFIX.length)),
-      record: decodeSlotRecord(value),
-      direct: false,
-    });
-  });
-  const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => systemClock.now(), onDamaged };
-  while (slots.length > 0) await recover(newestReader(store), slots.splice(0, SLOTS_PER_STEP), me);
 }

@@ -11,10 +11,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Clock, sleep } from '../../platform/clock.ts';
-import { recover } from '../../worker/takeover/recovery.ts';
 import type { OnDamaged } from '../../worker/takeover/starting-points.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { eachEntry, newestReader, type ShardStore } from '../../storage/store.ts';
+import { eachEntry, type ShardStore } from '../../storage/store.ts';
 import {
   asUnreachable,
   changeRecord,
@@ -27,17 +26,13 @@ import { namesPlace } from '../../storage/slots/places.ts';
 import {
   type ClusterRecord,
   decodeMovedRecord,
-  decodeSlotRecord,
   decodeTermRecord,
   MOVED_PREFIX,
   NEW_SLOT,
-  SLOT_PREFIX,
-  type SlotRecord,
   TERM_PREFIX,
 } from '../../storage/slots/records.ts';
+import { loadSlots, readSlotRecords } from './stored-slots.ts';
 
-/** How many slots are loaded into memory at a time. */
-const SLOTS_PER_GROUP = 1_024;
 /**
  * A process that read the records before they were marked begins its terms within this time, and so
  * becomes visible.
@@ -130,34 +125,24 @@ async function checkUnserved(stores: readonly ShardStore[]): Promise<void> {
 }
 
 async function checkNames(store: ShardStore, clock: Clock, onDamaged: OnDamaged): Promise<void> {
-  const claimed: { slot: number; record: SlotRecord; direct: boolean }[] = [];
-  await eachEntry(store, SLOT_PREFIX, {}, ({ key, value }) => {
-    claimed.push({
-      slot: Number(key.slice(SLOT_PREFIX.length)),
-      record: decodeSlotRecord(value),
-      direct: false,
-    });
-  });
+  const slots = await readSlotRecords(store);
   // Slots on their way to another shard, which may not have them yet.
   await eachEntry(store, MOVED_PREFIX, {}, ({ key, value }) => {
     const { pending, checkpoint } = decodeMovedRecord(value);
     const slot = Number(key.slice(MOVED_PREFIX.length));
-    if (pending) claimed.push({ slot, record: { ...NEW_SLOT, checkpoint }, direct: false });
+    if (pending) slots.push({ slot, record: { ...NEW_SLOT, checkpoint } });
   });
-  const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now(), onDamaged };
-  for (let at = 0; at < claimed.length; at += SLOTS_PER_GROUP) {
-    for (const { slot } of await recover(newestReader(store), claimed.slice(at, at + SLOTS_PER_GROUP), me)) {
-      const { claims } = slot;
-      for (const row of claims.rows()) {
-        const keyAt = claims.keyAt(row);
-        const key = Buffer.from(claims.bytes.subarray(keyAt, keyAt + claims.keyLength(row)));
-        const name = key.subarray(key.indexOf(0) + 1).toString();
-        if (namesPlace(name))
-          throw new ClusterMismatch(
-            `places can't be added while the lock ${JSON.stringify(name)} is held: its name would belong to a place. ` +
-              'Start without places, and release the lock first',
-          );
-      }
+  for await (const { slot } of loadSlots(store, slots, clock, onDamaged)) {
+    const { claims } = slot;
+    for (const row of claims.rows()) {
+      const keyAt = claims.keyAt(row);
+      const key = Buffer.from(claims.bytes.subarray(keyAt, keyAt + claims.keyLength(row)));
+      const name = key.subarray(key.indexOf(0) + 1).toString();
+      if (namesPlace(name))
+        throw new ClusterMismatch(
+          `places can't be added while the lock ${JSON.stringify(name)} is held: its name would belong to a place. ` +
+            'Start without places, and release the lock first',
+        );
     }
   }
 }

@@ -11,12 +11,11 @@
  *   ──► the key `halted` records how long to wait ──► workers serve the shard after that time
  *       (worker/maintenance/older-copy.ts)
  */
-import { recover } from '../../worker/takeover/recovery.ts';
-import { describeDamaged } from '../../worker/takeover/starting-points.ts';
+import { describeDamaged, type OnDamaged } from '../../worker/takeover/starting-points.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
-import { type Change, eachEntry, newestReader, prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { type Change, eachEntry, prefixEnd, type ShardStore } from '../../storage/store.ts';
 import {
   checkpointKey,
   checkpointPrefix,
@@ -45,11 +44,10 @@ import {
 } from '../../storage/slots/restore-mark.ts';
 import { PackedWriter, ShardChanged } from './packed-writer.ts';
 import { locateSlots, type SlotLocation, locateLostSlots } from './slot-locations.ts';
+import { loadSlots } from './stored-slots.ts';
 
 /** Each slot needs two reads in each shard. */
 const SLOTS_PER_READ = LIMITS.txnOpsMax / 2;
-/** How many slots are loaded into memory at a time. The journals are read once per group. */
-const SLOTS_PER_GROUP = 1_024;
 
 export interface RestoreOptions {
   /** How long a lock that is missing from the copy can still be held. */
@@ -123,8 +121,7 @@ export async function raiseShard(
         });
     }
   }
-  for (let at = 0; at < here.length; at += SLOTS_PER_GROUP)
-    await raise(store, here.slice(at, at + SLOTS_PER_GROUP), floor, options, writer);
+  await raise(store, here, floor, options, writer);
   await writer.flush();
   return here.length;
 }
@@ -193,15 +190,11 @@ async function raise(
   { id, clock, warn }: Omit<RestoreOptions, 'waitMs'>,
   writer: PackedWriter,
 ): Promise<void> {
-  const claimed = locations.map(({ slot, record = NEW_SLOT }) => ({ slot, record, direct: false }));
-  const recovered = await recover(newestReader(store), claimed, {
-    term: '',
-    endedKeepMs: LIMITS.idempotencyWindowMs,
-    now: () => clock.now(),
-    onDamaged: (key, error) => warn?.(describeDamaged(key, error)),
-  });
-  for (const [i, { slot, claimed: before }] of recovered.entries()) {
-    const { epoch, modRevision } = locations[i];
+  const stored = locations.map(({ slot, record = NEW_SLOT }) => ({ slot, record }));
+  const onDamaged: OnDamaged = (key, error) => warn?.(describeDamaged(key, error));
+  let next = 0;
+  for await (const { slot, claimed: before } of loadSlots(store, stored, clock, onDamaged)) {
+    const { epoch, modRevision } = locations[next++];
     // Only a wrong clock can give a floor that the counter has already reached.
     slot.counter = slot.counter < floor ? floor : slot.counter + RAISE;
     const chunks = encodeCheckpoint(slot, LIMITS.checkpointChunkBytes);

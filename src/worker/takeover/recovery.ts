@@ -9,7 +9,7 @@
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Arenas } from '../../lock/table/arena.ts';
+import type { Arenas } from '../../lock/table/arena.ts';
 import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';
 import { EffectList } from '../../lock/journal/effect-list.ts';
 import { replayEntry } from '../../lock/journal/replay.ts';
@@ -78,19 +78,6 @@ class Group {
   get bytes(): number {
     return this.claimed.reduce((sum, claim) => sum + checkpointBytesOf(claim), this.effects.bytes);
   }
-}
-
-/** Returns the slots in the order of `claimed`. @throws ShardError, JournalError, RecoveryError */
-export async function recover(
-  store: Reader,
-  claimed: readonly Claimed[],
-  me: Omit<Successor, 'arenas'>,
-): Promise<Recovered[]> {
-  const recovered: Recovered[] = [];
-  const successor = { ...me, arenas: new Arenas() };
-  for await (const step of recoverInSteps(store, claimed, successor, [], () => false))
-    recovered.push(...step);
-  return recovered;
 }
 
 /**

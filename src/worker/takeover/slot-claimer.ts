@@ -9,6 +9,7 @@ import { newestReader } from '../../storage/store.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import { ReadAhead } from './read-ahead.ts';
 import { successorIn, type Recovered, recoverInSteps } from './recovery.ts';
+import { describeDamaged, type OnDamaged } from './starting-points.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
 import { type Claim, type Claimant, claimSlots } from './takeover.ts';
 import type { Term } from '../ownership/term.ts';
@@ -106,10 +107,8 @@ export class SlotClaimer {
     const loaded = await this.readAhead.take(term.id, claimed);
     if (shard.currentTerm !== term) return false;
     const isWanted = (slot: number): boolean => host.wanted.has(slot);
-    const onDamaged = (key: string, error: Error): void =>
-      shard.report.log('warn', 'a group checkpoint is damaged; replaying the journal instead', error, {
-        key,
-      });
+    const onDamaged: OnDamaged = (key, error) =>
+      shard.report.log('warn', describeDamaged(key, error), undefined, { key });
     const successor = { ...successorIn(term.id, host, shard.arenas), onDamaged };
     let claims = 0;
     for await (const step of recoverInSteps(reader, claimed, successor, loaded, isWanted)) {

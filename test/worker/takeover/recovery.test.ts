@@ -1,11 +1,6 @@
 /** The order and the steps in which slots are read from journals. */
 import { expect, it } from 'vitest';
-import {
-  RecoveryError,
-  recover,
-  recoverInSteps,
-  SLOTS_PER_GROUP,
-} from '../../../src/worker/takeover/recovery.ts';
+import { RecoveryError, recoverInSteps, SLOTS_PER_GROUP } from '../../../src/worker/takeover/recovery.ts';
 import type { Claimed } from '../../../src/worker/takeover/takeover.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../../src/lock/journal/effects.ts';
 import { Arenas } from '../../../src/lock/table/arena.ts';
@@ -70,6 +65,13 @@ it('a failed recovery frees the slots that it has not yielded, and only those', 
   const tables = slots.filter((table) => arenas.next().rowsOf(table).length > 0);
   expect(tables).toEqual(slots.slice(0, SLOTS_PER_GROUP));
 });
+
+async function recover(store: Reader, claims: Claimed[], me: typeof ME & { pause?(): Promise<void> }) {
+  const recovered = [];
+  for await (const step of recoverInSteps(store, claims, { ...me, arenas: new Arenas() }, [], () => false))
+    recovered.push(...step);
+  return recovered;
+}
 
 it('the many effects of one slot are replayed with pauses', async () => {
   setLimits({ takeoverStepBytes: 1_000 });
