@@ -5,7 +5,8 @@ import { Agent, request } from 'undici';
 import { localTls } from '../src/cli/dev/local-authority.ts';
 import { makeKey } from '../src/platform/config/access/keys.ts';
 import type { Cluster } from '../test/servers/cluster.ts';
-import { type HoldfastServer, pause, type ServerOptions, spawnHoldfast } from '../test/servers/holdfast.ts';
+import { type HoldfastServer, type ServerOptions, spawnHoldfast } from '../test/servers/holdfast.ts';
+import { until } from '../test/patience.ts';
 
 const PRINCIPAL = 'load';
 const LIMITS = [
@@ -64,13 +65,11 @@ export async function startSecured(
 
 /** Retries the request until it succeeds, the process ends, or the time is up. */
 export async function getWhenReady(target: Target, path: string): Promise<string> {
-  for (const until = Date.now() + READY_MS; ; await pause(20)) {
-    try {
-      return await target.get(path);
-    } catch (error) {
-      if (Date.now() > until || !target.server.isRunning) throw error;
-    }
-  }
+  const get = async (): Promise<string | undefined> =>
+    target.server.isRunning ? target.get(path) : undefined;
+  const text = await until(get, { timeout: READY_MS, interval: 20 });
+  if (text === undefined) throw new Error(`holdfast ended while starting: ${target.server.output}`);
+  return text;
 }
 
 async function getText(

@@ -66,7 +66,7 @@ function wrongProgramImports(sources: readonly Source[]): string[] {
     const [folder] = path.split('/');
     const allowed = ['src', folder, ...PROGRAMS_MAY_IMPORT[folder]];
     return imports
-      .filter((to) => !allowed.some((one) => to.startsWith(`${one}/`)))
+      .filter((to) => !allowed.some((one) => to === one || to.startsWith(`${one}/`)))
       .map((to) => `${path} → ${to}`);
   });
 }

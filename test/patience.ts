@@ -1,4 +1,4 @@
-/** The one way in which tests poll for a condition in real time. */
+/** The one way in which tests and benchmarks poll for a condition in real time. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** A passing test never waits this long, so the limit is generous enough for a slow and busy machine. */

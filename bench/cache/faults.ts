@@ -9,6 +9,7 @@ import {
   startRedises,
   startSentinel,
 } from '../../test/servers/redis.ts';
+import { until } from '../../test/patience.ts';
 
 export interface Fault {
   readonly name: string;
@@ -95,7 +96,7 @@ async function startFaultyPair(folder: string): Promise<FaultyRedis> {
   const failOver = async (): Promise<void> => {
     await master.kill();
     [master, replica] = [replica, master];
-    while (!(await onRedis(master.port, (redis) => redis.role())).includes('master')) await pause(100);
+    await until(async () => (await onRedis(master.port, (redis) => redis.role())).includes('master'));
     await replica.start();
     await follow();
   };

@@ -11,6 +11,7 @@ import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, newHistogram, type Latency } from '../../loadtest/results/latency.ts';
 import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { Chain, type Arrivals } from './chain.ts';
+import { until } from '../../test/patience.ts';
 
 export interface CeilingSettings {
   /** Endpoints by shard. */
@@ -82,7 +83,7 @@ async function runCeiling(settings: CeilingSettings): Promise<CeilingResult> {
   for (const chain of chains) await chain.begin((warmupSeconds + seconds) * 1000 + LEASE_MARGIN_MS);
   const cpuSeconds = await offer(chains, measure, startAt, (opsPerFrame * 1000) / rate, opsPerFrame);
   for (const chain of chains) {
-    while (!chain.idle) await new Promise((resolve) => setTimeout(resolve, 10));
+    await until(() => chain.idle);
     if (measure.failure !== undefined) throw measure.failure;
     await chain.end();
   }

@@ -18,6 +18,7 @@ import { cacheFolder, printToStderr } from '../../src/cli/dev/programs/provide.t
 import { Namespace } from './namespace.ts';
 import { startRelay } from '../runner/delay.ts';
 import { median } from '../runner/statistics.ts';
+import { until } from '../../test/patience.ts';
 
 export const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 export type Region = (typeof REGIONS)[number];
@@ -162,12 +163,9 @@ export class Network {
     const [command, ...args] = [...this.inside(region), program, '-s', socket, '-tap', device];
     // The VDE programs exit when their standard input closes, so they never outlive this process.
     this.switches.push(new Child({ command, args, env: this.env, stdio: ['pipe', 'ignore', 'ignore'] }));
-    const until = Date.now() + READY_MS;
-    while (!existsSync(join(socket, 'ctl'))) {
-      if (Date.now() > until)
-        throw new Error(`vde_switch did not create ${device}; is /dev/net/tun available?`);
-      await new Promise((resolve) => setTimeout(resolve, 10));
-    }
+    await until(() => existsSync(join(socket, 'ctl')), { timeout: READY_MS }).catch(() => {
+      throw new Error(`vde_switch did not create ${device}; is /dev/net/tun available?`);
+    });
     this.run(region, `ip link set ${device} up`);
     this.run(region, `ip route add ${addressOf(other)}/32 dev ${device} src ${addressOf(region)}`);
   }

@@ -14,6 +14,7 @@ import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
 import { pause, ROOT } from '../../test/servers/holdfast.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
+import { until } from '../../test/patience.ts';
 
 export const HOME: Region = 'us-east';
 /** The number of slots that `src/storage/slots` gives a multi-region place. */
@@ -224,15 +225,13 @@ export class RegionalService {
   }
 
   private async untilReady(url: string, name: string): Promise<void> {
-    const until = Date.now() + READY_MS;
-    while ((await this.json(`${url}/readyz`, {})) === undefined) {
-      if (!this.children.get(name)!.isRunning || Date.now() > until) {
-        throw new Error(
-          `${name} is not ready: ${readFileSync(this.path(`${name}.log`), 'utf8').slice(-4_000)}`,
-        );
-      }
-      await pause(50);
-    }
+    const hasEnded = (): boolean => !this.children.get(name)!.isRunning;
+    const isReady = async (): Promise<boolean> => (await this.json(`${url}/readyz`, {})) !== undefined;
+    const inTime = await until(() => hasEnded() || isReady(), { timeout: READY_MS }).catch(() => false);
+    if (!inTime || hasEnded())
+      throw new Error(
+        `${name} is not ready: ${readFileSync(this.path(`${name}.log`), 'utf8').slice(-4_000)}`,
+      );
   }
 
   private path(name: string): string {
@@ -288,11 +287,9 @@ export class RegionalService {
 }
 
 async function waitFor(what: string, msMax: number, isThere: () => Promise<boolean>): Promise<void> {
-  const until = performance.now() + msMax;
-  while (!(await isThere())) {
-    if (performance.now() > until) throw new Error(`waited ${msMax / 1_000} s for ${what}`);
-    await pause(250);
-  }
+  await until(isThere, { timeout: msMax, interval: 250 }).catch((cause: unknown) => {
+    throw new Error(`waited ${msMax / 1_000} s for ${what}`, { cause });
+  });
 }
 
 function shardsFile(): object {

@@ -13,6 +13,7 @@ import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import type { EtcdCluster, EtcdMember, EtcdOptions } from '../../src/cli/dev/servers/etcd.ts';
 
 export type { EtcdCluster, EtcdMember } from '../../src/cli/dev/servers/etcd.ts';
+import { until } from '../patience.ts';
 
 /** Enough time to build etcd once on a new machine. */
 export const PROVISION_MS = 15 * 60_000;
@@ -53,10 +54,8 @@ export async function startGrpcProxy(
   ];
   const args = ['grpc-proxy', 'start', ...addresses, ...flags];
   const child = new Child({ command: cluster.binary.path, args, stdio: 'ignore' });
-  while (!(await fetch(`${url}/health`).catch(() => undefined))?.ok) {
-    if (!child.isRunning) throw new Error('etcd grpc-proxy ended while starting');
-    await pause(50);
-  }
+  await until(async () => !child.isRunning || (await fetch(`${url}/health`)).ok);
+  if (!child.isRunning) throw new Error('etcd grpc-proxy ended while starting');
   return { url, stop: async () => void (await child.stop(1_000)) };
 }
 

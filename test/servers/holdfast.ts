@@ -10,8 +10,10 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { TEST_FRONT } from './front.ts';
+import { until } from '../patience.ts';
 
 const READY_MS = 90_000;
+const PROBED_LOCKS = 64;
 const OUTPUT_CHARACTERS_MAX = 256 * 1024;
 
 /** The folder with package.json. It is also found from the compiled copy of this file. */
@@ -110,26 +112,28 @@ export class HoldfastServer {
 
   /** Resolves once the server has printed that it listens. */
   async listening(): Promise<void> {
-    const until = Date.now() + READY_MS;
-    while (!this.recentOutput.includes('listening')) {
-      if (!this.isAlive) throw new Error(`holdfast ended while starting: ${this.recentOutput}`);
-      if (Date.now() > until) throw new Error(`holdfast did not start: ${this.recentOutput}`);
-      await pause(10);
-    }
+    const isListening = (): boolean => this.recentOutput.includes('listening');
+    await until(() => isListening() || !this.isAlive, { timeout: READY_MS, interval: 10 }).catch(() => {
+      throw new Error(`holdfast did not start: ${this.recentOutput}`);
+    });
+    if (!isListening()) throw new Error(`holdfast ended while starting: ${this.recentOutput}`);
   }
 
   /** Resolves once locks can be used, which needs owners for the slots. */
   async serving(apiKey?: string): Promise<void> {
-    const until = Date.now() + READY_MS;
-    for (let i = 0; Date.now() < until; i++) {
-      const path = `${this.url}/v1/locks/is-it-serving-${i % 64}/verify`;
-      const body = JSON.stringify({ fencingToken: 1 });
-      const headers = { 'content-type': 'application/json', authorization: `Bearer ${apiKey}` };
-      const response = await fetch(path, { method: 'POST', body, headers }).catch(() => undefined);
-      if (response?.status === 200 && i >= 64) return;
-      if (response?.status !== 200) await pause(20);
-    }
-    throw new Error(`holdfast does not serve: ${this.recentOutput}`);
+    const body = JSON.stringify({ fencingToken: 1 });
+    const headers = { 'content-type': 'application/json', authorization: `Bearer ${apiKey}` };
+    let probes = 0;
+    const serves = async (): Promise<boolean> => {
+      do {
+        const path = `${this.url}/v1/locks/is-it-serving-${probes++ % PROBED_LOCKS}/verify`;
+        if ((await fetch(path, { method: 'POST', body, headers })).status !== 200) return false;
+      } while (probes <= PROBED_LOCKS);
+      return true;
+    };
+    await until(serves, { timeout: READY_MS, interval: 20 }).catch((cause: unknown) => {
+      throw new Error(`holdfast does not serve: ${this.recentOutput}`, { cause });
+    });
   }
 }
 

@@ -9,7 +9,8 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { pause, spawnHoldfast, type Ended, type HoldfastServer, type ServerOptions } from './holdfast.ts';
+import { spawnHoldfast, type Ended, type HoldfastServer, type ServerOptions } from './holdfast.ts';
+import { until } from '../patience.ts';
 
 const ALL_OWN_MS = 90_000;
 const POLL_MS = 300;
@@ -136,16 +137,17 @@ export class Processes {
   /** Resolves once the processes own all slots, each at least half of its share, and no slot moves. */
   async settled(slots = LIMITS.slots): Promise<void> {
     const least = slots / this.places.length / 2;
-    const until = performance.now() + ALL_OWN_MS;
     let owned: number[] = [];
-    for (let before = ''; performance.now() < until; before = owned.join()) {
-      await pause(POLL_MS);
+    const isSettled = async (): Promise<boolean> => {
+      const before = owned.join();
       owned = await Promise.all(this.places.map((place) => place.slotsOwned()));
       const all = owned.reduce((sum, count) => sum + count, 0);
-      if (all === slots && Math.min(...owned) >= least && owned.join() === before) return;
-    }
-    const outputs = this.places.map(({ name, server }) => `${name}: ${server.output.slice(-2_000)}`);
-    throw new Error(`slots owned by each process: ${owned.join(', ')}\n${outputs.join('\n')}`);
+      return all === slots && Math.min(...owned) >= least && owned.join() === before;
+    };
+    await until(isSettled, { timeout: ALL_OWN_MS, interval: POLL_MS }).catch((cause: unknown) => {
+      const outputs = this.places.map(({ name, server }) => `${name}: ${server.output.slice(-2_000)}`);
+      throw new Error(`slots owned by each process: ${owned.join(', ')}\n${outputs.join('\n')}`, { cause });
+    });
   }
 
   async kill(): Promise<void> {

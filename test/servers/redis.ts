@@ -5,7 +5,7 @@ import { Redis } from 'ioredis';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { RedisServer } from '../../src/cli/dev/servers/redis.ts';
-import { pause } from './holdfast.ts';
+import { until } from '../patience.ts';
 
 /** @param settings arguments such as `--maxmemory`, `2mb` */
 export async function startRedis(folder: string, settings: readonly string[] = []): Promise<RedisServer> {
@@ -106,9 +106,8 @@ export async function joinRedisCluster(
     if (i > 0) await call('CLUSTER', 'MEET', '127.0.0.1', servers[0].port, busPort);
     nodes.push({ port: servers[i].port, id: String(await call('CLUSTER', 'MYID')), call });
   }
-  for (const { call } of nodes) {
-    while (!String(await call('CLUSTER', 'INFO')).includes('cluster_state:ok')) await pause(20);
-  }
+  for (const { call } of nodes)
+    await until(async () => String(await call('CLUSTER', 'INFO')).includes('cluster_state:ok'));
   const reshard = async (): Promise<void> => {
     const used = nodes.map(async ({ call }) => {
       const keys = (await call('KEYS', '*')) as string[];
