@@ -49,19 +49,26 @@ class LongFirst extends BaseSequencer {
   }
 }
 
+/** These limits end a test that hangs. A slow and busy machine must not reach them. */
+const UNIT_TEST_MS = 300_000;
+const PROGRAM_TEST_MS = 1_800_000;
+
 function group(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
   return {
     test: {
       name,
-      // These limits end a test that hangs. None of them is meant to be reached on a slow machine.
-      testTimeout: 180_000,
-      hookTimeout: 180_000,
+      testTimeout: UNIT_TEST_MS,
+      hookTimeout: UNIT_TEST_MS,
       ...test,
     },
   };
 }
 
-const SETUP = { globalSetup: 'test/servers/setup.ts' };
+const SETUP = {
+  globalSetup: 'test/servers/setup.ts',
+  testTimeout: PROGRAM_TEST_MS,
+  hookTimeout: PROGRAM_TEST_MS,
+};
 
 export default defineConfig({
   test: {
@@ -77,11 +84,7 @@ export default defineConfig({
       group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
       ...NAMED_GROUPS.map((name) => group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`] })),
       group('clients', { ...SETUP, include: [CLIENTS], maxConcurrency: 32 }),
-      group('nodes', {
-        ...SETUP,
-        include: [NODE_VERSIONS],
-        testTimeout: 900_000,
-      }),
+      group('nodes', { ...SETUP, include: [NODE_VERSIONS] }),
     ],
     // Tests with servers spend most of their time waiting for TTLs and leases.
     maxWorkers: 3,

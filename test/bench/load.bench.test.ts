@@ -14,7 +14,7 @@ let server: HoldfastServer;
 
 beforeAll(async () => {
   server = await startHoldfast({ folder });
-}, 180_000);
+});
 afterAll(() => server?.stop());
 
 async function load(...args: string[]): Promise<LoadResult & { progress: string }> {

@@ -11,7 +11,7 @@ import { redisMissing } from '../servers/missing/redis.ts';
 
 const run = promisify(execFile);
 /** The tests can run concurrently, because each has its own servers and none depends on speed. */
-const SIDE_BY_SIDE = { concurrent: true, timeout: 180_000 };
+const SIDE_BY_SIDE = { concurrent: true };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 
 beforeAll(async () => {

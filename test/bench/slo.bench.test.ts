@@ -48,91 +48,76 @@ function foldersLeft(): string[] {
   return readdirSync(env['TMPDIR']!).filter((name) => name.startsWith('holdfast-'));
 }
 
-test.skipIf(etcdMissing)(
-  'a quick run works, and its report is complete',
-  async () => {
-    const { code, stdout, stderr } = await gate(
-      '--quick',
-      '--only',
-      'steady,production,contended',
-      '--out',
-      folder.path,
-    );
-    expect(code, stderr + stdout).toBe(0);
-    expect(stdout).toMatch(/^steady .* works$/m);
-    expect(stdout).toMatch(/^ {2}its ceiling /m);
-    expect(stdout).toContain('no target was judged');
-    expect(stdout).toContain('Service levels on one etcd member.');
+test.skipIf(etcdMissing)('a quick run works, and its report is complete', async () => {
+  const { code, stdout, stderr } = await gate(
+    '--quick',
+    '--only',
+    'steady,production,contended',
+    '--out',
+    folder.path,
+  );
+  expect(code, stderr + stdout).toBe(0);
+  expect(stdout).toMatch(/^steady .* works$/m);
+  expect(stdout).toMatch(/^ {2}its ceiling /m);
+  expect(stdout).toContain('no target was judged');
+  expect(stdout).toContain('Service levels on one etcd member.');
 
-    const found = JSON.parse(await readFile(join(folder.path, 'slo.json'), 'utf8'));
-    expect(found).toMatchObject({
-      format: 'holdfast-slo-1',
-      passed: true,
-      isQuick: true,
-      isInterrupted: false,
-    });
-    expect(found.versions).toMatchObject({ node: process.version, etcd: expect.stringMatching(/^\d/) });
-    const [steady] = found.profiles;
-    expect(steady.runs[0].result).toMatchObject({ safety: { twoHolders: 0, fallingFences: 0 }, errors: {} });
-    expect(steady.runs[0].result.latency.count).toBeGreaterThan(1_000);
-    expect(steady.runs[0].cpu.holdfast.total).toBeGreaterThan(0);
-    expect(steady.runs[0].counters.commitsPerSecond).toBeGreaterThan(0);
-    expect(steady.runs[0].footprint.logBytes).toBeGreaterThan(1e6);
-    expect(steady.ceilings[0].result.latency.count).toBeGreaterThan(1_000);
+  const found = JSON.parse(await readFile(join(folder.path, 'slo.json'), 'utf8'));
+  expect(found).toMatchObject({
+    format: 'holdfast-slo-1',
+    passed: true,
+    isQuick: true,
+    isInterrupted: false,
+  });
+  expect(found.versions).toMatchObject({ node: process.version, etcd: expect.stringMatching(/^\d/) });
+  const [steady] = found.profiles;
+  expect(steady.runs[0].result).toMatchObject({ safety: { twoHolders: 0, fallingFences: 0 }, errors: {} });
+  expect(steady.runs[0].result.latency.count).toBeGreaterThan(1_000);
+  expect(steady.runs[0].cpu.holdfast.total).toBeGreaterThan(0);
+  expect(steady.runs[0].counters.commitsPerSecond).toBeGreaterThan(0);
+  expect(steady.runs[0].footprint.logBytes).toBeGreaterThan(1e6);
+  expect(steady.ceilings[0].result.latency.count).toBeGreaterThan(1_000);
 
-    const html = await readFile(join(folder.path, 'slo.html'), 'utf8');
-    for (const text of [
-      'smoke test',
-      'steady: works',
-      'production: works',
-      'contended: works',
-      'Latency by percentile',
-      '4,000 ops/s',
-    ]) {
-      expect(html).toContain(text);
-    }
-    const figures = readdirSync(join(folder.path, 'figures'));
-    for (const name of [
-      'percentiles',
-      'p95',
-      'cpu',
-      'footprint',
-      'steady-histogram',
-      'contended-throughput',
-    ]) {
-      expect(figures).toContain(`${name}.svg`);
-    }
-    expect(foldersLeft()).toEqual([]);
+  const html = await readFile(join(folder.path, 'slo.html'), 'utf8');
+  for (const text of [
+    'smoke test',
+    'steady: works',
+    'production: works',
+    'contended: works',
+    'Latency by percentile',
+    '4,000 ops/s',
+  ]) {
+    expect(html).toContain(text);
+  }
+  const figures = readdirSync(join(folder.path, 'figures'));
+  for (const name of ['percentiles', 'p95', 'cpu', 'footprint', 'steady-histogram', 'contended-throughput']) {
+    expect(figures).toContain(`${name}.svg`);
+  }
+  expect(foldersLeft()).toEqual([]);
 
-    // The same figures give the same report.
-    const again = join(folder.path, 'again');
-    expect(await gate('--redraw', join(folder.path, 'slo.json'), '--out', again)).toMatchObject({ code: 0 });
-    expect(await readFile(join(again, 'slo.html'), 'utf8')).toBe(html);
-  },
-  400_000,
-);
+  // The same figures give the same report.
+  const again = join(folder.path, 'again');
+  expect(await gate('--redraw', join(folder.path, 'slo.json'), '--out', again)).toMatchObject({ code: 0 });
+  expect(await readFile(join(again, 'slo.html'), 'utf8')).toBe(html);
+});
 
-test.skipIf(etcdMissing)(
-  'a missed target is named, and the gate fails',
-  async () => {
-    const config = join(folder.path, 'slo.yaml');
-    await writeFile(config, IMPOSSIBLE);
-    const out = join(folder.path, 'missed');
-    const { code, stdout } = await gate('--config', config, '--members', '3', '--out', out);
-    expect(code).toBe(1);
-    expect(stdout).toMatch(/^hopeless .* MISSED$/m);
-    expect(stdout).toMatch(/hopeless: P50 ≤ 0\.001 ms \(\d+\.\d\d ms\)/);
-    // Targets that were met are not listed.
-    expect(stdout).not.toContain('hand-off');
-    expect(stdout).toContain('0 of 1 profiles met their targets: FAILED');
-    expect(await readFile(join(out, 'slo.html'), 'utf8')).toContain('hopeless: MISSED');
-    expect(stdout).toContain('on a quorum of three etcd members');
-    const { members, profiles } = JSON.parse(await readFile(join(out, 'slo.json'), 'utf8'));
-    expect(members).toBe(3);
-    expect(profiles[0].runs[0].cpu['etcd-3'].total).toBeGreaterThan(0);
-  },
-  180_000,
-);
+test.skipIf(etcdMissing)('a missed target is named, and the gate fails', async () => {
+  const config = join(folder.path, 'slo.yaml');
+  await writeFile(config, IMPOSSIBLE);
+  const out = join(folder.path, 'missed');
+  const { code, stdout } = await gate('--config', config, '--members', '3', '--out', out);
+  expect(code).toBe(1);
+  expect(stdout).toMatch(/^hopeless .* MISSED$/m);
+  expect(stdout).toMatch(/hopeless: P50 ≤ 0\.001 ms \(\d+\.\d\d ms\)/);
+  // Targets that were met are not listed.
+  expect(stdout).not.toContain('hand-off');
+  expect(stdout).toContain('0 of 1 profiles met their targets: FAILED');
+  expect(await readFile(join(out, 'slo.html'), 'utf8')).toContain('hopeless: MISSED');
+  expect(stdout).toContain('on a quorum of three etcd members');
+  const { members, profiles } = JSON.parse(await readFile(join(out, 'slo.json'), 'utf8'));
+  expect(members).toBe(3);
+  expect(profiles[0].runs[0].cpu['etcd-3'].total).toBeGreaterThan(0);
+});
 
 test.skipIf(etcdMissing)(
   'an interrupted run ends soon, leaves nothing behind and counts as failed',
@@ -155,7 +140,6 @@ test.skipIf(etcdMissing)(
       passed: false,
     });
   },
-  180_000,
 );
 
 test('invalid settings exit with their own code', async () => {

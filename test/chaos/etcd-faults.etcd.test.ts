@@ -90,37 +90,33 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
     ],
     ['frozen and resumed', () => stage.etcd[1].members[0].pause(), () => stage.etcd[1].members[0].resume()],
   ];
-  test.each(faults)(
-    '%s',
-    async (title, begin, end) => {
-      const socket = await BinarySocket.open(stage.server.wsUrl);
-      await begin();
-      const first = await acquireEach(socket, namesOf(`${title}/1`));
-      await pause(OUTAGE_MS / 2);
-      const second = await acquireEach(socket, namesOf(`${title}/2`));
-      for (const results of [first, second]) {
-        const { served, failed } = judge(results);
-        expect(served.length).toBeGreaterThan(10);
-        expect(failed.length).toBeGreaterThan(10);
-      }
-      const up = (await stage.http.call('GET', '/metrics')).body.match(
-        /^holdfast_shard_up\{shard="s1"\} (\d)$/m,
-      );
-      expect(up?.[1]).toBe('0');
-      expect((await stage.http.call('GET', '/readyz')).status).toBe(200);
-      expect((await stage.http.call('GET', '/v1/locks')).status).toBe(503);
-      await end();
-      const failed = [...judge(first).failed, ...judge(second).failed];
-      const tookMs = await retryUntilAcquired(socket, failed);
-      console.log(
-        `shard ${title}: ${failed.length} requests rejected, all acquired ${tookMs.toFixed(0)} ms after it was back`,
-      );
-      for (const { response } of await acquireEach(socket, namesOf(`${title}/3`)))
-        expect(response.status).toBe(201);
-      socket.close();
-    },
-    120_000,
-  );
+  test.each(faults)('%s', async (title, begin, end) => {
+    const socket = await BinarySocket.open(stage.server.wsUrl);
+    await begin();
+    const first = await acquireEach(socket, namesOf(`${title}/1`));
+    await pause(OUTAGE_MS / 2);
+    const second = await acquireEach(socket, namesOf(`${title}/2`));
+    for (const results of [first, second]) {
+      const { served, failed } = judge(results);
+      expect(served.length).toBeGreaterThan(10);
+      expect(failed.length).toBeGreaterThan(10);
+    }
+    const up = (await stage.http.call('GET', '/metrics')).body.match(
+      /^holdfast_shard_up\{shard="s1"\} (\d)$/m,
+    );
+    expect(up?.[1]).toBe('0');
+    expect((await stage.http.call('GET', '/readyz')).status).toBe(200);
+    expect((await stage.http.call('GET', '/v1/locks')).status).toBe(503);
+    await end();
+    const failed = [...judge(first).failed, ...judge(second).failed];
+    const tookMs = await retryUntilAcquired(socket, failed);
+    console.log(
+      `shard ${title}: ${failed.length} requests rejected, all acquired ${tookMs.toFixed(0)} ms after it was back`,
+    );
+    for (const { response } of await acquireEach(socket, namesOf(`${title}/3`)))
+      expect(response.status).toBe(201);
+    socket.close();
+  });
 
   test('frozen repeatedly under load: one holder, rising tokens, nothing acknowledged lost', async () => {
     const contenders = new Contenders({
@@ -148,7 +144,7 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
     expect(contenders.wrong.slice(0, 5)).toEqual([]);
     expect(checkClaims(contenders.held).slice(0, 5)).toEqual([]);
     expect(await checkLinearizable(contenders.history)).toEqual([]);
-  }, 120_000);
+  });
 });
 
 describe.skipIf(etcdMissing)('a process with a long request timeout', () => {
@@ -211,5 +207,5 @@ describe.skipIf(etcdMissing)('a shard of three members', () => {
     console.log(`quorum lost for ${OUTAGE_MS} ms: all acquired ${tookMs.toFixed(0)} ms after it was back`);
     await members[0].start();
     socket.close();
-  }, 180_000);
+  });
 });

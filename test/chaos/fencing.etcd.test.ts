@@ -217,8 +217,8 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
   beforeEach(async () => {
     contenders = undefined;
     await processes.settled();
-  }, 60_000);
-  afterEach(() => contenders?.stop(), 60_000);
+  });
+  afterEach(() => contenders?.stop());
 
   function contend(tag: string): void {
     const urls = processes.places.map((place) => place.wsUrl);
@@ -282,7 +282,6 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
       await expectNew(stalled, pairs, claims);
       await expectSound(isLoaded ? 100 : 0);
     },
-    120_000,
   );
 
   /** Checks that the contenders saw no violation and had at least this many claims. */
@@ -340,7 +339,7 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
     expect(await termsOf(places)).toEqual(terms);
     expect(steady.wrong).toEqual([]);
     await expectSound(100);
-  }, 60_000);
+  });
 
   function loggedTimes(place: ManagedProcess, words: string, times: number): Promise<void> {
     const count = (): number => place.server.output.split(words).length - 1;

@@ -109,7 +109,6 @@ test.skipIf(etcdMissing)(
     expect(await checkLinearizable(contenders.history)).toEqual([]);
     await expectCurrent(second, held.body.results);
   },
-  120_000,
 );
 
 test.skipIf(etcdMissing)(
@@ -135,25 +134,20 @@ test.skipIf(etcdMissing)(
     expect(third.output).toMatch(/taken over.*"readAhead":\d/);
     await expectCurrent(third, results);
   },
-  120_000,
 );
 
-test.skipIf(etcdMissing)(
-  'after SIGTERM the other serves at once',
-  async () => {
-    await startBoth();
-    const http = new HttpClient(first.url);
-    const { lockToken, fencingToken } = (await http.acquire('handed-over', { ttlMs: 60_000 })).body;
-    const ended = first.stop();
-    const { tookMs, rejected, unknown } = await timeToServe(second, 'stopped');
-    expect((await ended).code).toBe(0);
-    console.log(`takeover after SIGTERM: every slot served after ${tookMs.toFixed(0)} ms`);
-    expect([rejected, unknown]).toEqual([0, 0]);
-    const verified = await new HttpClient(second.url).verify('handed-over', { lockToken });
-    expect(verified.body).toMatchObject({ current: true, fencingToken });
-  },
-  120_000,
-);
+test.skipIf(etcdMissing)('after SIGTERM the other serves at once', async () => {
+  await startBoth();
+  const http = new HttpClient(first.url);
+  const { lockToken, fencingToken } = (await http.acquire('handed-over', { ttlMs: 60_000 })).body;
+  const ended = first.stop();
+  const { tookMs, rejected, unknown } = await timeToServe(second, 'stopped');
+  expect((await ended).code).toBe(0);
+  console.log(`takeover after SIGTERM: every slot served after ${tookMs.toFixed(0)} ms`);
+  expect([rejected, unknown]).toEqual([0, 0]);
+  const verified = await new HttpClient(second.url).verify('handed-over', { lockToken });
+  expect(verified.body).toMatchObject({ current: true, fencingToken });
+});
 
 // A forward that crosses the closing of its link has an unknown outcome.
 test.skipIf(etcdMissing)('a stopping process lets its peer close their link', async () => {

@@ -13,8 +13,6 @@ import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund'];
-/** Installing writes 400 MB, which takes minutes on a busy disk. */
-const TIMEOUT_MS = 400_000;
 const PROGRAM = `
 import { Holdfast, type Lock } from 'holdfast/client';
 import Redlock from 'holdfast/redlock';
@@ -53,42 +51,38 @@ async function filesBelow(folder: string): Promise<string[]> {
   return files.map((entry) => relative(folder, join(entry.parentPath, entry.name)));
 }
 
-test(
-  'it has no tests or benchmarks, and its command, server, client and types work',
-  async () => {
-    const cwd = folder.path;
-    // dist/ was built before the tests with servers began.
-    const pack = ['pack', '--ignore-scripts', '--json', '--dry-run'];
-    const packed = JSON.parse((await run('npm', pack, { cwd: ROOT })).stdout);
-    const [{ files }] = Object.values(packed) as { files: { path: string }[] }[];
-    const folders = new Set(files.map(({ path }) => (path.includes('/') ? path.split('/')[0] : '')));
-    expect([...folders].sort()).toEqual(['', 'deploy', 'dist', 'docs']);
+test('it has no tests or benchmarks, and its command, server, client and types work', async () => {
+  const cwd = folder.path;
+  // dist/ was built before the tests with servers began.
+  const pack = ['pack', '--ignore-scripts', '--json', '--dry-run'];
+  const packed = JSON.parse((await run('npm', pack, { cwd: ROOT })).stdout);
+  const [{ files }] = Object.values(packed) as { files: { path: string }[] }[];
+  const folders = new Set(files.map(({ path }) => (path.includes('/') ? path.split('/')[0] : '')));
+  expect([...folders].sort()).toEqual(['', 'deploy', 'dist', 'docs']);
 
-    await writeFile(join(cwd, 'package.json'), '{"private":true,"type":"module"}');
-    await run('npm', [...INSTALL, await makeRepository(join(cwd, 'repository'))], { cwd });
-    const installed = await filesBelow(join(cwd, 'node_modules/holdfast'));
-    expect(installed.filter((path) => !path.startsWith('node_modules/')).sort()).toEqual(
-      files.map(({ path }) => path).sort(),
-    );
-    const version = await run('npx', ['--no', '--', 'holdfast', '--version'], { cwd });
-    expect(version.stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
+  await writeFile(join(cwd, 'package.json'), '{"private":true,"type":"module"}');
+  await run('npm', [...INSTALL, await makeRepository(join(cwd, 'repository'))], { cwd });
+  const installed = await filesBelow(join(cwd, 'node_modules/holdfast'));
+  expect(installed.filter((path) => !path.startsWith('node_modules/')).sort()).toEqual(
+    files.map(({ path }) => path).sort(),
+  );
+  const version = await run('npx', ['--no', '--', 'holdfast', '--version'], { cwd });
+  expect(version.stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
 
-    await writeFile(join(cwd, 'program.ts'), PROGRAM);
-    const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
-    const types = ['--types', 'node', '--typeRoots', join(ROOT, 'node_modules/@types')];
-    const flags = ['--ignoreConfig', '--strict', '--target', 'es2023', '--module', 'nodenext', ...types];
-    const compiled = await run(process.execPath, [compiler, ...flags, 'program.ts'], { cwd }).catch(
-      (error: { stdout: string }) => error,
-    );
-    expect(compiled.stdout).toBe('');
+  await writeFile(join(cwd, 'program.ts'), PROGRAM);
+  const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
+  const types = ['--types', 'node', '--typeRoots', join(ROOT, 'node_modules/@types')];
+  const flags = ['--ignoreConfig', '--strict', '--target', 'es2023', '--module', 'nodenext', ...types];
+  const compiled = await run(process.execPath, [compiler, ...flags, 'program.ts'], { cwd }).catch(
+    (error: { stdout: string }) => error,
+  );
+  expect(compiled.stdout).toBe('');
 
-    const server = await startHoldfast({ folder: cwd, program: join(cwd, 'node_modules/holdfast') });
-    try {
-      const { stdout } = await run(process.execPath, ['program.js', server.url], { cwd, timeout: 30_000 });
-      expect(stdout).toBe('order-1 1\n');
-    } finally {
-      await server.stop();
-    }
-  },
-  TIMEOUT_MS,
-);
+  const server = await startHoldfast({ folder: cwd, program: join(cwd, 'node_modules/holdfast') });
+  try {
+    const { stdout } = await run(process.execPath, ['program.js', server.url], { cwd, timeout: 30_000 });
+    expect(stdout).toBe('order-1 1\n');
+  } finally {
+    await server.stop();
+  }
+});

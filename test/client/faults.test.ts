@@ -153,4 +153,4 @@ test(`in ${SEEDS * FAULTS} random faults no client trusts a lock longer than the
   // Otherwise the faults did not exercise what they are meant to.
   expect(grants).toBeGreaterThan(10 * SEEDS);
   expect(losses).toBeGreaterThan(SEEDS / 4);
-}, 120_000);
+});

@@ -65,7 +65,7 @@ function startApplication(url: string, { onTestFinished }: TestContext) {
   return { child, lines };
 }
 
-describe.skipIf(javaMissing).concurrent('Java', { timeout: 300_000 }, () => {
+describe.skipIf(javaMissing).concurrent('Java', () => {
   beforeAll(async () => {
     folder = await temporaryFolder();
     server = await startRestored(folder.path, ['--allow-host', 'locks.test']);
@@ -75,7 +75,7 @@ describe.skipIf(javaMissing).concurrent('Java', { timeout: 300_000 }, () => {
     const modules = ['holdfast-shedlock', 'holdfast-client'];
     const paths = modules.map((module) => classPathOf(join(folder.path, 'clients/java', module, 'target')));
     java = [...QUICK_JAVA, '-cp', [folder.path, ...(await Promise.all(paths))].join(delimiter)];
-  }, 900_000);
+  });
 
   afterAll(async () => {
     await server?.kill();

@@ -19,8 +19,6 @@ import {
 } from './toolchains.ts';
 
 const BENCH = join(ROOT, 'bench/clients');
-/** With an empty cache, Go first compiles its standard library, also for the race detector. */
-const SUITE = { timeout: 900_000 };
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
@@ -55,7 +53,7 @@ function goProgramOf(fragments: readonly string[]): string {
     }`;
 }
 
-describe.skipIf(pythonMissing).concurrent('Python', SUITE, () => {
+describe.skipIf(pythonMissing).concurrent('Python', () => {
   const python = (...args: string[]): Promise<string> => run(PYTHON_CLIENT, [PYTHON, '-m', ...args]);
 
   test('pytest', () => python('pytest', '--quiet'));
@@ -89,7 +87,7 @@ describe.skipIf(pythonMissing).concurrent('Python', SUITE, () => {
   });
 });
 
-describe.skipIf(goMissing).concurrent('Go', SUITE, () => {
+describe.skipIf(goMissing).concurrent('Go', () => {
   const MODULES = [GO_CLIENT, join(DRIVERS, 'go')];
   const FENCING_TEST = join(import.meta.dirname, 'fencing_test.go');
   const isBilling = (code: string): boolean => code.startsWith('package billing');

@@ -62,93 +62,91 @@ async function untilState(name: string, state: object): Promise<void> {
   await until(async () => expect(await witness.get(name)).toMatchObject(state), PATIENCE);
 }
 
-describe
-  .skipIf(process.env['HOLDFAST_PYTHON_HOSTS_MISSING'])
-  .concurrent('Python', { timeout: 180_000 }, () => {
-    beforeAll(async () => {
-      folder = await temporaryFolder();
-      server = await startHoldfast({ folder: folder.path });
-      witness = new Holdfast({ url: server.url, ttlMs: 600_000, timeoutMs: 120_000 });
-    });
-
-    afterAll(async () => {
-      await witness?.close();
-      await server?.kill();
-      await folder?.remove();
-    });
-
-    test.for([
-      ['gunicorn', `${GUNICORN} --preload`],
-      ['gunicorn with gevent', `${GUNICORN} --worker-class gevent`],
-      // Django itself can't be imported before the patch, so the master loads only the client.
-      ['gevent, patched after the fork', `${GUNICORN} --worker-class gevent --config python:work`],
-      [
-        'gevent, patched before the fork',
-        `python -m gevent.monkey --module ${GUNICORN} --worker-class gevent --preload`,
-      ],
-      ['uWSGI', `${UWSGI} --master --processes 2`],
-      ['uWSGI with fork hooks', `${UWSGI} --master --py-call-uwsgi-fork-hooks`],
-    ])('%s renews a lock, and Django works afterwards', async ([, line], context) => {
-      const host = await start(line, context);
-      expect(await host.get('work')).toBe('held');
-      expect(await host.get('ready')).toBe('ready');
-    });
-
-    test("uWSGI's master keeps a lock across its forks, without fork hooks", async (context) => {
-      const host = await start(
-        `${UWSGI.replace('django_site', 'holding_master')} --master --processes 4`,
-        context,
-      );
-      for (const id of [1, 2, 3, 4]) await host.prints(`worker ${id} has <lost: True>`);
-      expect(await host.get('work')).toBe('held');
-      expect(await witness.get(`${context.task.id}/master`)).toMatchObject({ held: true });
-    });
-
-    test.for([
-      ['gevent', `${GUNICORN} --worker-class gevent`],
-      ['eventlet', 'python -m eventlet_server PORT'],
-    ])(
-      'a greenlet of %s that waits for a lock, or for its loss, lets the others run',
-      async ([, line], context) => {
-        const host = await start(line, context);
-        const first = await witness.acquire(`${context.task.id}/leader`);
-        const leading = host.get('lead');
-        await untilState(first.name, { queueLength: 1 });
-        expect(await host.get('ready')).toBe('ready');
-        await first.release();
-        expect(await host.get('work')).toBe('held');
-        await witness.forceRelease(first.name, { reason: 'test' });
-        expect(await leading).toBe('lost: True');
-      },
-    );
-
-    test('FastAPI requests that share a lock object release their own permits', async (context) => {
-      const host = await start('uvicorn fastapi_app:app --host 127.0.0.1 --port PORT', context);
-      const name = `${context.task.id}/database`;
-      const first = host.get('begin/first');
-      await untilState(name, { holders: [{}] });
-      const second = host.get('begin/second');
-      await untilState(name, { holders: [{}, {}] });
-      await host.get('end/first');
-      await untilState(name, { holders: [{}] });
-      await host.get('end/second');
-      expect(await Promise.all([first, second])).toEqual(['held', 'held']);
-      await untilState(name, { held: false });
-    });
-
-    test("Celery renews a lock, and a task's time limit leaves none held", async (context) => {
-      const host = await start('celery --app celery_tasks worker --concurrency 2', context);
-      await host.prints('work: held');
-      await host.prints('churn: released');
-    });
-
-    test.for(['fork', 'spawn'])(
-      'a pool with %s takes clients and handles, but no locks',
-      async (method, context) => {
-        const host = await start(`python -m pools ${method}`, context);
-        await host.prints('client: held');
-        await host.prints('hand the lock over with lock.detach()');
-        await host.prints('handle: True');
-      },
-    );
+describe.skipIf(process.env['HOLDFAST_PYTHON_HOSTS_MISSING']).concurrent('Python', () => {
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    server = await startHoldfast({ folder: folder.path });
+    witness = new Holdfast({ url: server.url, ttlMs: 600_000, timeoutMs: 120_000 });
   });
+
+  afterAll(async () => {
+    await witness?.close();
+    await server?.kill();
+    await folder?.remove();
+  });
+
+  test.for([
+    ['gunicorn', `${GUNICORN} --preload`],
+    ['gunicorn with gevent', `${GUNICORN} --worker-class gevent`],
+    // Django itself can't be imported before the patch, so the master loads only the client.
+    ['gevent, patched after the fork', `${GUNICORN} --worker-class gevent --config python:work`],
+    [
+      'gevent, patched before the fork',
+      `python -m gevent.monkey --module ${GUNICORN} --worker-class gevent --preload`,
+    ],
+    ['uWSGI', `${UWSGI} --master --processes 2`],
+    ['uWSGI with fork hooks', `${UWSGI} --master --py-call-uwsgi-fork-hooks`],
+  ])('%s renews a lock, and Django works afterwards', async ([, line], context) => {
+    const host = await start(line, context);
+    expect(await host.get('work')).toBe('held');
+    expect(await host.get('ready')).toBe('ready');
+  });
+
+  test("uWSGI's master keeps a lock across its forks, without fork hooks", async (context) => {
+    const host = await start(
+      `${UWSGI.replace('django_site', 'holding_master')} --master --processes 4`,
+      context,
+    );
+    for (const id of [1, 2, 3, 4]) await host.prints(`worker ${id} has <lost: True>`);
+    expect(await host.get('work')).toBe('held');
+    expect(await witness.get(`${context.task.id}/master`)).toMatchObject({ held: true });
+  });
+
+  test.for([
+    ['gevent', `${GUNICORN} --worker-class gevent`],
+    ['eventlet', 'python -m eventlet_server PORT'],
+  ])(
+    'a greenlet of %s that waits for a lock, or for its loss, lets the others run',
+    async ([, line], context) => {
+      const host = await start(line, context);
+      const first = await witness.acquire(`${context.task.id}/leader`);
+      const leading = host.get('lead');
+      await untilState(first.name, { queueLength: 1 });
+      expect(await host.get('ready')).toBe('ready');
+      await first.release();
+      expect(await host.get('work')).toBe('held');
+      await witness.forceRelease(first.name, { reason: 'test' });
+      expect(await leading).toBe('lost: True');
+    },
+  );
+
+  test('FastAPI requests that share a lock object release their own permits', async (context) => {
+    const host = await start('uvicorn fastapi_app:app --host 127.0.0.1 --port PORT', context);
+    const name = `${context.task.id}/database`;
+    const first = host.get('begin/first');
+    await untilState(name, { holders: [{}] });
+    const second = host.get('begin/second');
+    await untilState(name, { holders: [{}, {}] });
+    await host.get('end/first');
+    await untilState(name, { holders: [{}] });
+    await host.get('end/second');
+    expect(await Promise.all([first, second])).toEqual(['held', 'held']);
+    await untilState(name, { held: false });
+  });
+
+  test("Celery renews a lock, and a task's time limit leaves none held", async (context) => {
+    const host = await start('celery --app celery_tasks worker --concurrency 2', context);
+    await host.prints('work: held');
+    await host.prints('churn: released');
+  });
+
+  test.for(['fork', 'spawn'])(
+    'a pool with %s takes clients and handles, but no locks',
+    async (method, context) => {
+      const host = await start(`python -m pools ${method}`, context);
+      await host.prints('client: held');
+      await host.prints('hand the lock over with lock.detach()');
+      await host.prints('handle: True');
+    },
+  );
+});

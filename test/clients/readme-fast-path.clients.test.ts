@@ -74,7 +74,7 @@ async function runTypeScript(): Promise<string> {
   ]);
 }
 
-describe("the README's example stays on the fast path", { timeout: 900_000 }, () => {
+describe("the README's example stays on the fast path", () => {
   test('in TypeScript', async () => {
     expect(await observe(runTypeScript)).toEqual({ ops: 2, reasons: [] });
   });

@@ -21,7 +21,8 @@ export const ENV = { ...process.env, PYTHONDONTWRITEBYTECODE: '1', GOWORK: 'off'
 /** Returns the standard output. If the command fails, the error has all its output. */
 export function run(cwd: string, command: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<string> {
   return new Promise((resolve, reject) => {
-    const options = { cwd, env: { ...ENV, ...env }, timeout: 600_000 };
+    // With an empty cache, Go first compiles its standard library, also for the race detector.
+    const options = { cwd, env: { ...ENV, ...env }, timeout: 1_500_000 };
     execFile(command[0], command.slice(1), options, (error, stdout) => {
       if (error) reject(new Error(`${error.message}\n${stdout}`));
       else resolve(stdout);

@@ -12,7 +12,6 @@ import { openChromium } from '../servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { until } from '../patience.ts';
 
-const PROVISION_MS = 10 * 60_000;
 /** The size limit of all files together, compressed. */
 const BYTES_MAX = 150_000;
 const EVIL = '<img src=x onerror=alert(1)>';
@@ -65,7 +64,7 @@ beforeAll(async () => {
   await client.acquire(EVIL, { owner: 'mallory', ttlMs: 60_000 });
   load = work();
   browser = await openChromium();
-}, PROVISION_MS);
+});
 
 afterAll(async () => {
   isOver = true;

@@ -7,8 +7,6 @@ import { PROVISION_MS } from '../servers/etcd.ts';
 import { HttpClient } from './http.ts';
 import { Stage } from './stores.ts';
 
-const START_MS = 60_000;
-
 describe('a failed start', () => {
   const stage = new Stage('embedded');
   beforeAll(() => stage.open(), PROVISION_MS);
@@ -41,51 +39,39 @@ describe('a failed start', () => {
     expect(lines[0]).toMatch(/engine.*floppy.*etcd/);
   });
 
-  test(
-    'a second process on the same embedded data is rejected, and the first keeps serving',
-    async () => {
-      await stage.start();
-      const second = await stage.spawn();
-      const { code } = await second.ended;
-      expect(code).not.toBe(0);
-      expect(second.output).toMatch(/data/);
-      expect((await stage.http.acquire('alone')).status).toBe(201);
-      await stage.server.stop();
-    },
-    START_MS,
-  );
+  test('a second process on the same embedded data is rejected, and the first keeps serving', async () => {
+    await stage.start();
+    const second = await stage.spawn();
+    const { code } = await second.ended;
+    expect(code).not.toBe(0);
+    expect(second.output).toMatch(/data/);
+    expect((await stage.http.acquire('alone')).status).toBe(201);
+    await stage.server.stop();
+  });
 
-  test(
-    'a port that is in use causes an exit with one line that names the port',
-    async () => {
-      const taken = createServer().listen(0, '127.0.0.1');
-      await once(taken, 'listening');
-      const { port } = taken.address() as { port: number };
-      const server = await stage.spawn({ port });
-      const { code } = await server.ended;
-      taken.close();
-      expect(code).toBe(69);
-      expect(server.output.trim().split('\n')).toHaveLength(1);
-      expect(server.output).toMatch(new RegExp(`:${port}: the port is in use.*--port`));
-    },
-    START_MS,
-  );
+  test('a port that is in use causes an exit with one line that names the port', async () => {
+    const taken = createServer().listen(0, '127.0.0.1');
+    await once(taken, 'listening');
+    const { port } = taken.address() as { port: number };
+    const server = await stage.spawn({ port });
+    const { code } = await server.ended;
+    taken.close();
+    expect(code).toBe(69);
+    expect(server.output.trim().split('\n')).toHaveLength(1);
+    expect(server.output).toMatch(new RegExp(`:${port}: the port is in use.*--port`));
+  });
 
-  test(
-    'flag beats environment beats file; the JSON log says that it listens',
-    async () => {
-      const file = join(stage.folder, 'holdfast.yaml');
-      await writeFile(file, 'log: pretty\nrequest-timeout-ms: 3000\n');
-      const server = await stage.start({
-        args: ['--config', file, '--log', 'json'],
-        env: { HOLDFAST_LOG: 'pretty' },
-      });
-      const line = server.output.split('\n').find((text) => text.includes('listening'))!;
-      expect(JSON.parse(line)).toMatchObject({ msg: 'listening' });
-      const { status } = await new HttpClient(server.url).call('GET', '/healthz');
-      expect(status).toBe(200);
-      expect((await server.stop()).code).toBe(0);
-    },
-    START_MS,
-  );
+  test('flag beats environment beats file; the JSON log says that it listens', async () => {
+    const file = join(stage.folder, 'holdfast.yaml');
+    await writeFile(file, 'log: pretty\nrequest-timeout-ms: 3000\n');
+    const server = await stage.start({
+      args: ['--config', file, '--log', 'json'],
+      env: { HOLDFAST_LOG: 'pretty' },
+    });
+    const line = server.output.split('\n').find((text) => text.includes('listening'))!;
+    expect(JSON.parse(line)).toMatchObject({ msg: 'listening' });
+    const { status } = await new HttpClient(server.url).call('GET', '/healthz');
+    expect(status).toBe(200);
+    expect((await server.stop()).code).toBe(0);
+  });
 });

@@ -97,7 +97,7 @@ export function onStore(title: string, store: StoreName, suite: Suite): void {
       await stage.open();
       await stage.start();
     }, PROVISION_MS);
-    afterAll(() => stage.close(), 60_000);
+    afterAll(() => stage.close());
     suite(stage);
   });
 }

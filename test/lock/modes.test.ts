@@ -88,7 +88,7 @@ describe('shared claims', () => {
     rig.seal();
     rig.takeOver();
     expect(rig.slot.claims.held).toBe(1);
-  }, 60_000);
+  });
 });
 
 describe('a semaphore', () => {

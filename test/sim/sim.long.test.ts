@@ -5,11 +5,8 @@ import { expectSeedsPass, QUICK_SEEDS } from './seeds.ts';
 
 const profiles = PROFILE_NAMES.length;
 
-it(
-  'the simulation keeps the contract with three seeds for each profile',
-  () => expectSeedsPass(QUICK_SEEDS, 3 * profiles - QUICK_SEEDS),
-  900_000,
-);
+it('the simulation keeps the contract with three seeds for each profile', () =>
+  expectSeedsPass(QUICK_SEEDS, 3 * profiles - QUICK_SEEDS));
 
 it('the simulation runs a seed the same way every time', async () => {
   const hashes = new Set<number>();

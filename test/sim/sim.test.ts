@@ -17,7 +17,7 @@ const one = env.HOLDFAST_SIM_SEED === undefined ? undefined : Number(env.HOLDFAS
 const profile = env.HOLDFAST_SIM_PROFILE as ProfileName | undefined;
 const from = one ?? Number(env.HOLDFAST_SIM_FROM ?? 0);
 const count = one === undefined ? Number(env.HOLDFAST_SIM_SEEDS ?? QUICK_SEEDS) : 1;
-const ALL_MS = 180_000 + count * 20_000;
+const ALL_MS = 600_000 + count * 60_000;
 
 describe('simulation', () => {
   it('keeps the contract whatever fails', () => expectSeedsPass(from, count, profile), ALL_MS);

@@ -210,7 +210,7 @@ const SETUPS: readonly Setup[] = [
 ];
 
 describe('the fast path gives the same results as the general path', () => {
-  it.each(SETUPS)('$name', { timeout: 120_000 }, async (setup) => {
+  it.each(SETUPS)('$name', async (setup) => {
     setLimits(setup.limits ?? {});
     const decided = new Map<string, number>();
     const property = fc.asyncProperty(aHistory, async (history) => {

@@ -76,7 +76,7 @@ describe.each(RELEASES)(
       ];
       const urls = modules.map((module) => pathToFileURL(join(path, 'dist', 'audit', `${module}.js`)).href);
       old = Object.assign({}, ...(await Promise.all(urls.map((url) => import(url)))));
-    }, 300_000);
+    });
 
     function eventsOf(
       entries: typeof trail,

@@ -11,7 +11,6 @@ import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { openChromium } from '../../servers/programs/chromium.ts';
 import { ROOT, startHoldfast, temporaryFolder, type HoldfastServer } from '../../servers/holdfast.ts';
 
-const PROVISION_MS = 10 * 60_000;
 const { id, hash, key } = makeKey();
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -29,7 +28,7 @@ beforeAll(async () => {
   await writeFile(keys, JSON.stringify({ keys: [{ id, hash, principal: 'page', rights: ['admin'] }] }));
   const args = ['--allow-origin', origin, '--keys', keys];
   server = await startHoldfast({ folder: folder.path, args, apiKey: key });
-}, PROVISION_MS);
+});
 
 afterAll(async () => {
   await browser?.close();

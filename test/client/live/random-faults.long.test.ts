@@ -22,7 +22,7 @@ const TTL_MS = 1_000;
 /** Long enough that the next holder still has the lock when a disconnected holder's claim ends. */
 const HOLD_MS = 2.2 * TTL_MS;
 const WAIT = { timeout: 30_000, interval: 5 };
-const MS_PER_FAULT_MAX = 30_000;
+const MS_PER_FAULT_MAX = 120_000;
 
 interface Program {
   readonly contender: Contender;

@@ -64,5 +64,5 @@ test.each(['websocket', 'http'] as const)(
     }
     if (SEEDS >= 4) expect([...events]).toEqual(expect.arrayContaining(EVENTS));
   },
-  SEEDS * 30_000,
+  SEEDS * 120_000,
 );

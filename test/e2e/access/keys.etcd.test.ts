@@ -14,7 +14,6 @@ import { BinarySocket, JsonSocket } from '../sockets.ts';
 import { Stage } from '../stores.ts';
 import { until } from '../../patience.ts';
 
-const START_MS = 60_000;
 const bearer = (key: string) => ({ authorization: `Bearer ${key}` });
 
 describe.skipIf(etcdMissing)('a service with API keys', () => {
@@ -50,7 +49,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     team = await create('--principal', 'team', '--prefix', 'team/');
     tenant = await create('--principal', 'team', '--namespace', 'tenant');
     await stage.start(startOptions());
-  }, START_MS);
+  });
 
   const startOptions = () => ({
     args: ['--keys', file, '--host', '0.0.0.0', '--log', 'json'],
@@ -102,55 +101,47 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     ]);
   });
 
-  test(
-    'keeps namespaces apart, whichever process receives the request',
-    async () => {
-      const servers = [stage.server, await stage.join(startOptions())];
-      for (let i = 0; i < 20; i++) {
-        const name = `team/apart-${i}`;
-        const [one, other] = [servers[i % servers.length], servers[(i + 1) % servers.length]];
-        const mine = (await as(team, one).acquire(name)).body;
-        const theirs = await as(tenant, other).acquire(name);
-        expect([theirs.status, theirs.body.name]).toEqual([201, name]);
-        expect((await as(tenant, one).release(name, mine.lockToken)).status).toBe(410);
-        expect((await as(tenant, one).acquire(name)).status).toBe(409);
-        expect((await as(team, other).verify(name, { lockToken: mine.lockToken })).body.current).toBe(true);
-      }
-      for (const server of servers) {
-        const list = async (key: string): Promise<string[]> =>
-          (await as(key, server).call('GET', '/v1/locks?limit=1000&prefix=team%2Fapart')).body.locks.map(
-            ({ name }: { name: string }) => name,
-          );
-        expect(await list(tenant)).toHaveLength(20);
-        expect((await list(admin)).sort()).toEqual((await list(tenant)).sort());
-      }
-      await Promise.all(servers.slice(1).map((server) => server.stop()));
-    },
-    START_MS,
-  );
+  test('keeps namespaces apart, whichever process receives the request', async () => {
+    const servers = [stage.server, await stage.join(startOptions())];
+    for (let i = 0; i < 20; i++) {
+      const name = `team/apart-${i}`;
+      const [one, other] = [servers[i % servers.length], servers[(i + 1) % servers.length]];
+      const mine = (await as(team, one).acquire(name)).body;
+      const theirs = await as(tenant, other).acquire(name);
+      expect([theirs.status, theirs.body.name]).toEqual([201, name]);
+      expect((await as(tenant, one).release(name, mine.lockToken)).status).toBe(410);
+      expect((await as(tenant, one).acquire(name)).status).toBe(409);
+      expect((await as(team, other).verify(name, { lockToken: mine.lockToken })).body.current).toBe(true);
+    }
+    for (const server of servers) {
+      const list = async (key: string): Promise<string[]> =>
+        (await as(key, server).call('GET', '/v1/locks?limit=1000&prefix=team%2Fapart')).body.locks.map(
+          ({ name }: { name: string }) => name,
+        );
+      expect(await list(tenant)).toHaveLength(20);
+      expect((await list(admin)).sort()).toEqual((await list(tenant)).sort());
+    }
+    await Promise.all(servers.slice(1).map((server) => server.stop()));
+  });
 
-  test(
-    'reveals nothing of other namespaces, even in cursors',
-    async () => {
-      // Enough names that some share a slot, where a page can end at any of them. The visible ones come
-      // last.
-      const namesOf = (word: string) => Array.from({ length: 400 }, (_, i) => `${word}-${i}`).sort();
-      for (const [key, word] of [
-        [admin, 'visible'],
-        [tenant, 'hidden'],
-      ]) {
-        const ops = namesOf(word).map((name) => ({ op: 'acquire', name }));
-        const { body } = await as(key).batch(ops);
-        expect(body.results.every(({ status }: { status: number }) => status === 201)).toBe(true);
-      }
-      const { names, decoded } = await walk(as(admin), '');
-      expect(names.filter((name) => !name.startsWith('team/')).sort()).toEqual(namesOf('visible'));
-      expect(decoded).toContain('visible-');
-      expect(decoded).not.toContain('hidden-');
-      expect((await walk(as(tenant), '&prefix=h')).names.sort()).toEqual(namesOf('hidden'));
-    },
-    START_MS,
-  );
+  test('reveals nothing of other namespaces, even in cursors', async () => {
+    // Enough names that some share a slot, where a page can end at any of them. The visible ones come
+    // last.
+    const namesOf = (word: string) => Array.from({ length: 400 }, (_, i) => `${word}-${i}`).sort();
+    for (const [key, word] of [
+      [admin, 'visible'],
+      [tenant, 'hidden'],
+    ]) {
+      const ops = namesOf(word).map((name) => ({ op: 'acquire', name }));
+      const { body } = await as(key).batch(ops);
+      expect(body.results.every(({ status }: { status: number }) => status === 201)).toBe(true);
+    }
+    const { names, decoded } = await walk(as(admin), '');
+    expect(names.filter((name) => !name.startsWith('team/')).sort()).toEqual(namesOf('visible'));
+    expect(decoded).toContain('visible-');
+    expect(decoded).not.toContain('hidden-');
+    expect((await walk(as(tenant), '&prefix=h')).names.sort()).toEqual(namesOf('hidden'));
+  });
 
   test('shows each key only the busiest locks that it may read', async () => {
     const narrow = team;

@@ -10,7 +10,6 @@ import { BinarySocket, JsonSocket } from '../sockets.ts';
 import { Stage } from '../stores.ts';
 import { until } from '../../patience.ts';
 
-const START_MS = 90_000;
 /** Polling options for waiting until other workers have learned of a claim. */
 const POLLED = { interval: 100 };
 
@@ -43,33 +42,29 @@ describe.skipIf(etcdMissing)('quotas', () => {
     for (const name of names) await as('admin').call('DELETE', `/v1/locks/${name}?force=true&reason=x`);
   };
 
-  test(
-    "locks: one too many is rejected with the quota's name, a retry is not, and a release frees capacity",
-    async () => {
-      save(limits);
-      await stage.start(options());
-      const small = as('small');
-      const taken = [];
-      for (let i = 0; i < 5; i++) taken.push((await small.acquire(`q${i}`)).body);
-      const rejected = await small.acquire('q5');
-      expect([rejected.status, rejected.body.code]).toEqual([429, 'quota_exceeded']);
-      expect(rejected.body.detail).toBe(
-        'The principal small has used up its quota of locks (5). Nothing was changed.',
-      );
-      expect(rejected.body.retryAfterMs).toBeGreaterThan(0);
-      expect((await small.acquire('q0', { lockToken: taken[0].lockToken })).status).toBe(200);
-      expect((await small.renew('q0', taken[0].lockToken)).status).toBe(200);
-      expect((await as('other').acquire('q5')).status).toBe(201);
-      const socket = await BinarySocket.open(stage.server.wsUrl, bearer('small'));
-      expect(await socket.ask({ op: 'acquire', name: 'q6' })).toMatchObject({ status: 429 });
-      socket.close();
-      expect((await small.release('q0', taken[0].lockToken)).status).toBe(204);
-      expect((await small.acquire('q6')).status).toBe(201);
-      await end('q1', 'q2', 'q3', 'q4', 'q5', 'q6');
-      expect((await small.acquire('q7', { ttlMs: 1_000 })).status).toBe(201);
-    },
-    START_MS,
-  );
+  test("locks: one too many is rejected with the quota's name, a retry is not, and a release frees capacity", async () => {
+    save(limits);
+    await stage.start(options());
+    const small = as('small');
+    const taken = [];
+    for (let i = 0; i < 5; i++) taken.push((await small.acquire(`q${i}`)).body);
+    const rejected = await small.acquire('q5');
+    expect([rejected.status, rejected.body.code]).toEqual([429, 'quota_exceeded']);
+    expect(rejected.body.detail).toBe(
+      'The principal small has used up its quota of locks (5). Nothing was changed.',
+    );
+    expect(rejected.body.retryAfterMs).toBeGreaterThan(0);
+    expect((await small.acquire('q0', { lockToken: taken[0].lockToken })).status).toBe(200);
+    expect((await small.renew('q0', taken[0].lockToken)).status).toBe(200);
+    expect((await as('other').acquire('q5')).status).toBe(201);
+    const socket = await BinarySocket.open(stage.server.wsUrl, bearer('small'));
+    expect(await socket.ask({ op: 'acquire', name: 'q6' })).toMatchObject({ status: 429 });
+    socket.close();
+    expect((await small.release('q0', taken[0].lockToken)).status).toBe(204);
+    expect((await small.acquire('q6')).status).toBe(201);
+    await end('q1', 'q2', 'q3', 'q4', 'q5', 'q6');
+    expect((await small.acquire('q7', { ttlMs: 1_000 })).status).toBe(201);
+  });
 
   test('waiters and sessions have quotas of their own', async () => {
     const small = as('small');
@@ -114,49 +109,40 @@ describe.skipIf(etcdMissing)('quotas', () => {
     for (const socket of [third, sockets[1]]) socket.close();
   });
 
-  test(
-    'apply again after a restart, and change with the keys file',
-    async () => {
-      await stage.server.stop();
-      await stage.start(options());
-      expect((await as('tenant').acquire('n9')).status).toBe(429);
-      save([{ namespace: '*', locks: 6 }]);
-      stage.server.signal('SIGHUP');
-      await until(async () => expect((await as('tenant').acquire('n9')).status).toBe(201), POLLED);
-      expect((await as('tenant').acquire('n10')).status).toBe(201);
-      expect((await as('tenant').acquire('n11')).status).toBe(429);
-      save(limits);
-      stage.server.signal('SIGHUP');
-      await until(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), POLLED);
-    },
-    START_MS,
-  );
+  test('apply again after a restart, and change with the keys file', async () => {
+    await stage.server.stop();
+    await stage.start(options());
+    expect((await as('tenant').acquire('n9')).status).toBe(429);
+    save([{ namespace: '*', locks: 6 }]);
+    stage.server.signal('SIGHUP');
+    await until(async () => expect((await as('tenant').acquire('n9')).status).toBe(201), POLLED);
+    expect((await as('tenant').acquire('n10')).status).toBe(201);
+    expect((await as('tenant').acquire('n11')).status).toBe(429);
+    save(limits);
+    stage.server.signal('SIGHUP');
+    await until(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), POLLED);
+  });
 
-  test(
-    'apply across processes, except for very recent grants elsewhere',
-    async () => {
-      const second = await stage.join(options());
-      const small = as('small', second);
-      // Names with the same {tag} belong to one worker. With many tags, some belong to the other process.
-      for (let i = 0; i < 5; i++)
-        expect((await small.acquire(`{a}${i}`, { ttlMs: 60_000 })).status).toBe(201);
-      await until(async () => {
-        for (let i = 0; i < 16; i++) {
-          const { status, body } = await small.acquire(`{b${i}}`);
-          if (status === 201) await small.release(`{b${i}}`, body.lockToken);
-          expect(status).toBe(429);
-        }
-      }, POLLED);
-      const sockets = [
-        await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
-        await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
-      ];
-      await until(async () => {
-        const socket = JsonSocket.open(stage.server.wsUrl, { headers: bearer('small') });
-        await expect(socket.then((one) => one.close())).rejects.toThrow('refused with 429');
-      }, POLLED);
-      for (const socket of sockets) socket.close();
-    },
-    START_MS,
-  );
+  test('apply across processes, except for very recent grants elsewhere', async () => {
+    const second = await stage.join(options());
+    const small = as('small', second);
+    // Names with the same {tag} belong to one worker. With many tags, some belong to the other process.
+    for (let i = 0; i < 5; i++) expect((await small.acquire(`{a}${i}`, { ttlMs: 60_000 })).status).toBe(201);
+    await until(async () => {
+      for (let i = 0; i < 16; i++) {
+        const { status, body } = await small.acquire(`{b${i}}`);
+        if (status === 201) await small.release(`{b${i}}`, body.lockToken);
+        expect(status).toBe(429);
+      }
+    }, POLLED);
+    const sockets = [
+      await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
+      await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
+    ];
+    await until(async () => {
+      const socket = JsonSocket.open(stage.server.wsUrl, { headers: bearer('small') });
+      await expect(socket.then((one) => one.close())).rejects.toThrow('refused with 429');
+    }, POLLED);
+    for (const socket of sockets) socket.close();
+  });
 });

@@ -105,7 +105,7 @@ export const atomicBatches: Suite = (stage) => {
     };
     await Promise.all([0, 1, 2, 3].map(rival));
     expect(won).toBeGreaterThan(0);
-  }, 60_000);
+  });
 
   test('only acquires, each name once', async () => {
     const { http } = stage;

@@ -39,5 +39,5 @@ export const waitersOverRestart: Suite = (stage) => {
     expect(await Promise.all(waits)).toEqual([201, 201, 201]);
     expect(order).toEqual([0, 1, 2]);
     after.close();
-  }, 60_000);
+  });
 };

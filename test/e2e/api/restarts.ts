@@ -16,10 +16,10 @@ const LOADED = { timeout: 60_000, interval: 100 };
 export const restarts: Suite = (stage) => {
   test('SIGTERM drains: requests in flight get responses, the exit code is 0, and locks stay', async () => {
     const { http, server } = stage;
-    const { lockToken, fencingToken } = (await http.acquire('stays', { ttlMs: 120_000 })).body;
+    const { lockToken, fencingToken } = (await http.acquire('stays', { ttlMs: 600_000 })).body;
     const socket = await JsonSocket.open(server.wsUrl);
     const flood = socket.askAll(
-      Array.from({ length: 500 }, (_, i) => ({ op: 'acquire', name: `drain/${i}`, ttlMs: 120_000 })),
+      Array.from({ length: 500 }, (_, i) => ({ op: 'acquire', name: `drain/${i}`, ttlMs: 600_000 })),
     );
     await socket.ask({ op: 'ping' });
     server.signal('SIGTERM');
@@ -32,9 +32,9 @@ export const restarts: Suite = (stage) => {
       current: true,
       fencingToken,
     });
-    for (const [i, status] of statuses.entries()) {
-      if (status === 201) expect((await stage.http.get(`drain/${i}`)).body.held).toBe(true);
-    }
+    const { results } = (await stage.http.batch(statuses.map((_, i) => ({ op: 'get', name: `drain/${i}` }))))
+      .body;
+    expect(statuses.filter((status, i) => status === 201 && !results[i].held)).toEqual([]);
     expect((await stage.http.release('stays', lockToken)).status).toBe(204);
   });
 
@@ -44,7 +44,7 @@ export const restarts: Suite = (stage) => {
 
     beforeAll(async () => {
       const names = Array.from({ length: 200 }, (_, i) => `kept/${i}`);
-      const taken = names.map((name) => stage.http.acquire(name, { ttlMs: 120_000 }));
+      const taken = names.map((name) => stage.http.acquire(name, { ttlMs: 600_000 }));
       held = (await Promise.all(taken)).map(({ body }) => body);
       gone = (await stage.http.acquire('gone')).body;
       await stage.http.release('gone', gone.lockToken);

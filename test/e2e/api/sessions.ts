@@ -16,7 +16,7 @@ export const sessions: Suite = (stage) => {
 
   test('one keep-alive renews locks in many slots, and the end releases all of them', async () => {
     const { http } = stage;
-    // Nothing renews the session while it takes its locks, so its TTL is as long as the test may take.
+    // Nothing renews the session while it takes its locks, which takes seconds on a busy machine.
     const ttlMs = 60_000;
     let sentAt = performance.now();
     const leftAtLeast = () => ttlMs - 100 - (performance.now() - sentAt);
@@ -49,7 +49,7 @@ export const sessions: Suite = (stage) => {
       expect([response.status, response.body.code]).toEqual([410, 'session_ended']);
     }
     expect((await http.acquire(all[0], { sessionId })).body.code).toBe('session_ended');
-  }, 60_000);
+  });
 
   test('a session that is not kept alive ends with all its locks, and says so', async () => {
     const { http } = stage;
@@ -69,7 +69,7 @@ export const sessions: Suite = (stage) => {
     }
     expect((await keepAlive(http, sessionId)).body.code).toBe('session_ended');
     socket.close();
-  }, 60_000);
+  });
 
   test('over a WebSocket, and a wait in a session', async () => {
     const socket = await JsonSocket.open(stage.server.wsUrl);
@@ -120,5 +120,5 @@ export const sessions: Suite = (stage) => {
     expect(
       (await http.call('GET', `/v1/locks?prefix=${encodeURIComponent('{one-slot}/')}`)).body.locks,
     ).toEqual([]);
-  }, 60_000);
+  });
 };

@@ -104,7 +104,7 @@ export const goneProcesses = (several: Several): void => {
       const { results } = (await http.batch(renewals)).body;
       expect(new Set(results.map(({ status }: { status: number }) => status))).toEqual(new Set([200]));
       expect(await stopped).toMatchObject({ code: 0 });
-    }, 90_000);
+    });
 
     test('it renews locks until it closes the socket, and another process continues to renew them', () => {
       // Only the last requests may have arrived when the slots were handed over.
@@ -114,7 +114,7 @@ export const goneProcesses = (several: Several): void => {
       expect(new Set(served.flat())).toEqual(new Set([200]));
     });
 
-    test('waiters in its queue keep their order', () => expectOrder(queue, http), 90_000);
+    test('waiters in its queue keep their order', () => expectOrder(queue, http));
   });
 
   describe('is killed:', () => {
@@ -171,7 +171,7 @@ export const goneProcesses = (several: Several): void => {
       await until(() => sent > 10, SOON);
       await victim.kill();
       await expect(running).rejects.toThrow();
-    }, 90_000);
+    });
 
     test('waiters that were connected to it are not granted the lock', async () => {
       const { name, holder, order, statuses } = queueElsewhere;
@@ -182,7 +182,7 @@ export const goneProcesses = (several: Several): void => {
       await until(async () => {
         expect((await other.get(name)).body).toMatchObject({ held: false, queueLength: 0 });
       }, SOON);
-    }, 90_000);
+    });
 
     test('a session with locks in all of them keeps every lock, and its end releases all', async () => {
       const responses: HttpResponse[] = [];
@@ -202,7 +202,7 @@ export const goneProcesses = (several: Several): void => {
         const page = await http.call('GET', '/v1/locks?prefix=session%2F&limit=1000');
         expect(page.body.locks).toEqual([]);
       }, SOON);
-    }, 90_000);
+    });
 
     test('a watch continues at the next owner, starting with the full state', async () => {
       await until(async () => {
@@ -216,9 +216,9 @@ export const goneProcesses = (several: Several): void => {
         const revisions = changes.map(({ revision }) => revision as number);
         expect(revisions).toEqual([...new Set(revisions)].toSorted((a, b) => a - b));
       }, SOON);
-    }, 90_000);
+    });
 
-    test('waiters in its queue keep their order', () => expectOrder(queue, http), 90_000);
+    test('waiters in its queue keep their order', () => expectOrder(queue, http));
 
     test('an atomic batch that it was running leaves only claims that expire', async () => {
       await until(async () => {
@@ -227,6 +227,6 @@ export const goneProcesses = (several: Several): void => {
         expect([status, body.code]).toEqual([200, undefined]);
       }, SOON);
       for (const name of batch) expect((await other.get(name)).body.holders).toHaveLength(1);
-    }, 90_000);
+    });
   });
 };

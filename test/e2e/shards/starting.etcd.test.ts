@@ -12,8 +12,6 @@ import { HttpClient } from '../http.ts';
 import { Stage } from '../stores.ts';
 import { until } from '../../patience.ts';
 
-const TEST_MS = 60_000;
-
 describe.skipIf(etcdMissing)('a start', () => {
   const stage = new Stage('etcd', [1]);
   beforeAll(() => stage.open(), PROVISION_MS);
@@ -30,80 +28,68 @@ describe.skipIf(etcdMissing)('a start', () => {
     return stage.spawn({ args: ['--shards', path] });
   }
 
-  test(
-    'rejects one etcd under two names before it writes anything',
-    async () => {
-      const [there] = stage.etcd[0].endpoints;
-      const server = await startOn([there], [there.replace('127.0.0.1', 'localhost')]);
-      expect((await server.ended).code).toBe(78);
-      expect(server.output.trim().split('\n')).toHaveLength(1);
-      expect(server.output).toMatch(/shards s0 and s1 are the same etcd cluster/);
-      // The same etcd without the other shard is still its own cluster.
-      await stage.start();
-      await stage.server.stop();
-    },
-    TEST_MS,
-  );
+  test('rejects one etcd under two names before it writes anything', async () => {
+    const [there] = stage.etcd[0].endpoints;
+    const server = await startOn([there], [there.replace('127.0.0.1', 'localhost')]);
+    expect((await server.ended).code).toBe(78);
+    expect(server.output.trim().split('\n')).toHaveLength(1);
+    expect(server.output).toMatch(/shards s0 and s1 are the same etcd cluster/);
+    // The same etcd without the other shard is still its own cluster.
+    await stage.start();
+    await stage.server.stop();
+  });
 
-  test(
-    'that waits for a shard is alive but not ready, and logs the reason once',
-    async () => {
-      const [closed] = await freePorts(1);
-      const nobody = `http://127.0.0.1:${closed}`;
-      const server = await startOn([nobody, 'http://nowhere.invalid:2379']);
-      const http = new HttpClient(server.url);
-      const reason = 'connection refused, host name not found';
-      await until(
-        async () => {
-          expect(await http.call('GET', '/readyz')).toMatchObject({
-            status: 503,
-            body: { ready: false, shards: [{ name: 's0', up: false, reason }] },
-          });
-        },
-        { interval: 100 },
-      );
-      expect((await http.call('GET', '/healthz')).status).toBe(200);
-      const rejected = await http.acquire('early');
-      expect(rejected).toMatchObject({ status: 503, body: { code: 'shard_unavailable' } });
-      expect(rejected.body.detail).toContain(reason);
-      const line = `s0 can't be used: ${nobody}: connection refused; http://nowhere.invalid:2379: host name not found`;
-      expect(server.output.split(line)).toHaveLength(2);
-      expect(server.output).not.toContain('listening');
-      server.signal('SIGTERM');
-      expect((await server.ended).code).toBe(143);
-    },
-    TEST_MS,
-  );
+  test('that waits for a shard is alive but not ready, and logs the reason once', async () => {
+    const [closed] = await freePorts(1);
+    const nobody = `http://127.0.0.1:${closed}`;
+    const server = await startOn([nobody, 'http://nowhere.invalid:2379']);
+    const http = new HttpClient(server.url);
+    const reason = 'connection refused, host name not found';
+    await until(
+      async () => {
+        expect(await http.call('GET', '/readyz')).toMatchObject({
+          status: 503,
+          body: { ready: false, shards: [{ name: 's0', up: false, reason }] },
+        });
+      },
+      { interval: 100 },
+    );
+    expect((await http.call('GET', '/healthz')).status).toBe(200);
+    const rejected = await http.acquire('early');
+    expect(rejected).toMatchObject({ status: 503, body: { code: 'shard_unavailable' } });
+    expect(rejected.body.detail).toContain(reason);
+    const line = `s0 can't be used: ${nobody}: connection refused; http://nowhere.invalid:2379: host name not found`;
+    expect(server.output.split(line)).toHaveLength(2);
+    expect(server.output).not.toContain('listening');
+    server.signal('SIGTERM');
+    expect((await server.ended).code).toBe(143);
+  });
 });
 
-test.each(['pretty', 'json'])(
-  'the service goes on when nobody reads its output (%s)',
-  async (log) => {
-    const folder = await temporaryFolder();
-    const [port] = await freePorts(1);
-    const flags = ['--port', String(port), '--data', join(folder.path, 'data'), '--log', log];
-    const child = spawn(process.execPath, [join(ROOT, 'dist/cli/main.js'), 'serve', ...flags]);
-    const ended = new Promise((resolve) => child.once('exit', resolve));
-    child.stdout.destroy();
-    child.stderr.destroy();
-    try {
-      const http = new HttpClient(`http://127.0.0.1:${port}`);
-      const isServing = async (): Promise<void> => {
-        expect(child.exitCode, 'its exit code').toBeNull();
-        expect(await http.call('GET', '/v1/locks/unread')).toMatchObject({ status: 200 });
-      };
-      await until(isServing, { interval: 100 });
-      // The "listening" line is written shortly after the first response.
-      for (let i = 0; i < 10; i++) {
-        await sleep(100);
-        await isServing();
-      }
-      child.kill('SIGTERM');
-      expect(await ended).toBe(0);
-    } finally {
-      child.kill('SIGKILL');
-      await folder.remove();
+test.each(['pretty', 'json'])('the service goes on when nobody reads its output (%s)', async (log) => {
+  const folder = await temporaryFolder();
+  const [port] = await freePorts(1);
+  const flags = ['--port', String(port), '--data', join(folder.path, 'data'), '--log', log];
+  const child = spawn(process.execPath, [join(ROOT, 'dist/cli/main.js'), 'serve', ...flags]);
+  const ended = new Promise((resolve) => child.once('exit', resolve));
+  child.stdout.destroy();
+  child.stderr.destroy();
+  try {
+    const http = new HttpClient(`http://127.0.0.1:${port}`);
+    const isServing = async (): Promise<void> => {
+      expect(child.exitCode, 'its exit code').toBeNull();
+      expect(await http.call('GET', '/v1/locks/unread')).toMatchObject({ status: 200 });
+    };
+    await until(isServing, { interval: 100 });
+    // The "listening" line is written shortly after the first response.
+    for (let i = 0; i < 10; i++) {
+      await sleep(100);
+      await isServing();
     }
-  },
-  TEST_MS,
-);
+    child.kill('SIGTERM');
+    expect(await ended).toBe(0);
+  } finally {
+    child.kill('SIGKILL');
+    await folder.remove();
+  }
+});

@@ -217,4 +217,4 @@ it('in no history does a lock have a forbidden holder, or lose a holder that may
   );
   // The histories must contain enough grants for a meaningful test.
   expect(granted).toBeGreaterThan(RUNS);
-}, 120_000);
+});

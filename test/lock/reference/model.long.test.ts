@@ -176,7 +176,7 @@ describe('random histories of plain claims', () => {
       }),
       { numRuns: Math.ceil(RUNS / 10) },
     );
-  }, 600_000);
+  });
 });
 
 describe('random histories with every lock feature', () => {
@@ -187,5 +187,5 @@ describe('random histories with every lock feature', () => {
       }),
       { numRuns: RUNS },
     );
-  }, 600_000);
+  });
 });

@@ -33,7 +33,7 @@ class World {
   }
 }
 
-const FACTS = { leases: true, history: true, everyChange: true, limitsOps: true, openMs: 5_000 };
+const FACTS = { leases: true, history: true, everyChange: true, limitsOps: true };
 
 describeStore('model', FACTS, async () => {
   const world = new World();

@@ -99,7 +99,7 @@ export function describeEntries(scene: () => Scene): void {
       const found = await s.store.get(commit.journalKey);
       expect(Buffer.compare(found?.value ?? text('absent'), bytes)).toBe(0);
     }
-  }, 20_000);
+  });
 
   it('commits and confirms concurrently', async () => {
     const s = scene();

@@ -16,8 +16,8 @@ export function describeStore(name: string, facts: StoreFacts, open: () => Promi
 
     beforeAll(async () => {
       made = await open();
-    }, facts.openMs);
-    afterAll(async () => made?.close(), 30_000);
+    });
+    afterAll(async () => made?.close());
 
     const scene = () => new Scene(made.store, `holdfast/test${++folders}/`);
 

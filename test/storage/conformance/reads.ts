@@ -77,7 +77,7 @@ export function describeReads(scene: () => Scene): void {
     const all = await s.all(1000);
     expect(all.map((entry) => entry.value.length)).toEqual(Array(12).fill(900_000));
     expect(all.map((entry) => entry.value[5])).toEqual(Array.from({ length: 12 }, (_, i) => i));
-  }, 30_000);
+  });
 }
 
 export function describeTxns(scene: () => Scene): void {

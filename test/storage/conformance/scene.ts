@@ -23,8 +23,6 @@ export interface StoreFacts {
   readonly everyChange: boolean;
   /** The store rejects a transaction of more than LIMITS.txnOpsMax operations. */
   readonly limitsOps: boolean;
-  /** Time limit for a hook, which may have to build a server first. */
-  readonly openMs: number;
 }
 
 export interface StoreUnderTest {

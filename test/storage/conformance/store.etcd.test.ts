@@ -2,7 +2,7 @@
 import { describe } from 'vitest';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { PROVISION_MS, shardOn, startGrpcProxy, startTestEtcd } from '../../servers/etcd.ts';
+import { shardOn, startGrpcProxy, startTestEtcd } from '../../servers/etcd.ts';
 import { describeStore } from './describe-store.ts';
 import type { StoreFacts } from './scene.ts';
 
@@ -11,7 +11,6 @@ const ETCD: StoreFacts = {
   history: true,
   everyChange: true,
   limitsOps: true,
-  openMs: PROVISION_MS,
 };
 
 describe.skipIf(etcdMissing)('over a real etcd', () => {

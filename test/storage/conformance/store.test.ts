@@ -11,7 +11,6 @@ const EMBEDDED: StoreFacts = {
   history: false,
   everyChange: false,
   limitsOps: false,
-  openMs: 60_000,
 };
 
 describeStore('embedded', EMBEDDED, async () => {

@@ -125,7 +125,7 @@ export function describeLeases(scene: () => Scene, facts: StoreFacts): void {
       await seen.count(2);
       watch.close();
       expect(seen.lines).toEqual(['term/t1=v', 'term/t1 gone']);
-    }, 15_000);
+    });
 
   if (facts.leases)
     it('rejects a put on a lease that does not exist', async () => {

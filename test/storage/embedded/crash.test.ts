@@ -75,5 +75,5 @@ describe('an embedded shard whose process is killed', () => {
       expect([acknowledged, acknowledged + 1]).toContain(committed);
       before = committed;
     }
-  }, 120_000);
+  });
 });

@@ -63,5 +63,4 @@ it.skipIf(strace === undefined)(
     const order = steps.slice(steps.indexOf('response') + 1, upTo + 1).join(' ');
     expect(order).toMatch(/^((pages )+flush meta response ?){15,}$/);
   },
-  60_000,
 );

@@ -271,7 +271,7 @@ describe('threads', () => {
     expect(all).toEqual(Array.from({ length: all.length }, (_, i) => i + 1));
     expect(Buffer.from((await store.get('shared'))!.value).toString()).toBe(String(3 * rounds));
     expect(await keys('journal/', 'journal0')).toHaveLength(3 * rounds);
-  }, 60_000);
+  });
 
   it('have their writes reported to a watch in another thread', async () => {
     const events: WatchEvent[] = [];
@@ -296,7 +296,7 @@ describe('threads', () => {
       expect(last.get(key)).toBe(modRevision);
     }
     expect(resets).toEqual([]);
-  }, 60_000);
+  });
 });
 
 describe('a watch from the past', () => {

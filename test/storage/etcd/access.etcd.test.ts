@@ -106,7 +106,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
       }
       await store.close();
     }
-  }, 30_000);
+  });
 
   it('renewed certificates are used for the next connection, even if another CA issued them', async () => {
     const store = open({ ...shardOn(cluster), tls });
@@ -118,7 +118,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
       timeout: 25_000,
     });
     await use(store);
-  }, 40_000);
+  });
 
   it('files with a byte-order mark, CRLF or in UTF-16 are read', async () => {
     const saved = (path: string, encode: (text: string) => Buffer) => {
@@ -242,7 +242,7 @@ describe.skipIf(etcdMissing)('users', () => {
       timeout: 25_000,
     });
     await use(store);
-  }, 30_000);
+  });
 
   it('an expired token is replaced transparently', async () => {
     const store = openEtcdStore(as('password'));
@@ -254,7 +254,7 @@ describe.skipIf(etcdMissing)('users', () => {
     expect(await store.confirm(term)).toBe(revision);
     expect((await store.get(term))?.modRevision).toBe(revision);
     await store.close();
-  }, 30_000);
+  });
 
   it('with a wrong password, no password or no password file, every call is rejected', async () => {
     const cases = [
@@ -278,7 +278,7 @@ describe.skipIf(etcdMissing)('users', () => {
       watch.close();
       await store.close();
     }
-  }, 30_000);
+  });
 });
 
 describe.skipIf(etcdMissing)('a full store', () => {
@@ -319,5 +319,5 @@ describe.skipIf(etcdMissing)('a full store', () => {
     const status = await store.status();
     expect(status.quotaBytes === 0 || status.quotaBytes === 8 * 1024 * 1024).toBe(true);
     expect(status.noSpace).toBe(true);
-  }, 60_000);
+  });
 });

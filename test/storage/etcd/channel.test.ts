@@ -76,7 +76,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect(all.length).toBeGreaterThan(100_000);
     expect(all.length).toBeLessThan(buffer.length);
     expect(all.includes(Buffer.alloc(16, 0x42))).toBe(false);
-  }, 20_000);
+  });
 
   it('is sent immediately when the channel is connected', async () => {
     const port = await startMember((stream) => respond(stream));

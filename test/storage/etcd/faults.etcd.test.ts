@@ -126,7 +126,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     await c.recover();
     expect(await c.commit()).toBe(true);
     expect((await store.get(c.termKey))?.modRevision).toBe(c.revision);
-  }, 60_000);
+  });
 
   it('frozen in the middle of a commit: unknown, then rejected, then working', async () => {
     const c = await chain();
@@ -140,7 +140,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     await c.recover();
     expect(await c.commit(LIMITS.entryBytesMax)).toBe(true);
     expect((await store.get(c.termKey))?.modRevision).toBe(c.revision);
-  }, 60_000);
+  });
 
   it('a watch continues after a restart without losing a change', async ({ expect }) => {
     const c = await chain();
@@ -164,7 +164,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     const revisions = seen.map((event) => event.modRevision);
     expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
     expect(resets).toEqual([]);
-  }, 60_000);
+  });
 
   it('never started: calls are rejected in time, and succeed once it is up', async () => {
     await cluster.members[0].stop();
@@ -177,7 +177,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     await c.begin();
     expect(await timed(COMMIT_MS, c.commit())).toBe(true);
     expect((await store.status()).version).toBe(cluster.binary.version);
-  }, 60_000);
+  });
 });
 
 describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
@@ -194,7 +194,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
       await member.launch();
     }
     await Promise.all(cluster.members.map((member) => member.ready()));
-  }, 60_000);
+  });
   const chain = () => new Chain((store = openEtcdStore(shardOn(cluster)))).begin();
 
   it('the member in use is killed: the next call goes to another', async () => {
@@ -204,7 +204,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     await c.recover();
     for (let i = 0; i < 5; i++) expect(await timed(COMMIT_MS, c.commit())).toBe(true);
     for (let i = 0; i < 6; i++) expect(await timed(CALL_MS, store.get(c.termKey))).toBeDefined();
-  }, 60_000);
+  });
 
   it('the member in use is frozen: detected by a ping, the next call goes to another', async () => {
     const c = await chain();
@@ -216,7 +216,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     await c.recover();
     for (let i = 0; i < 5; i++) expect(await timed(COMMIT_MS, c.commit())).toBe(true);
     for (let i = 0; i < 6; i++) expect(await timed(CALL_MS, store.get(c.termKey))).toBeDefined();
-  }, 60_000);
+  });
 
   it('without a quorum: no call succeeds or hangs; with one again, all do', async () => {
     const c = await chain();
@@ -229,7 +229,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     await cluster.members[1].launch();
     await c.recover();
     expect(await timed(COMMIT_MS, c.commit())).toBe(true);
-  }, 60_000);
+  });
 
   it('watches on a member that has lost its leader end, and report why', async ({ expect }) => {
     store = openEtcdStore({ ...shardOn(cluster), endpoints: [cluster.endpoints[0]] });
@@ -246,7 +246,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     await until(() => expect(seen).toBe(1), { timeout: PATIENCE_MS });
     await Promise.all([cluster.members[1].kill(), cluster.members[2].kill()]);
     await until(() => expect(store.watchFailure?.reason).toBe('no_quorum'), { timeout: PATIENCE_MS });
-  }, 60_000);
+  });
 
   it('a watch on a frozen member moves to another and misses nothing', async ({ expect }) => {
     const c = await chain();
@@ -260,7 +260,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     await c.commit();
     const last = () => seen.filter((revision) => revision === c.revision).length;
     await until(async () => expect(await last()).toBe(3), { timeout: PATIENCE_MS });
-  }, 60_000);
+  });
 });
 
 describe.skipIf(etcdMissing)('a learner among the endpoints', TOGETHER, () => {
@@ -291,7 +291,7 @@ describe.skipIf(etcdMissing)('a learner among the endpoints', TOGETHER, () => {
     await voter.members[0].start();
     await c.recover();
     expect(await store.get(c.termKey)).toBeDefined();
-  }, 60_000);
+  });
 });
 
 /** A TCP proxy for a member. It can hold data back and close connections. */

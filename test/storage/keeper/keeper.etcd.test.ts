@@ -97,7 +97,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     await until(() => expect(logs).toContain('a lease has ended s0'), { timeout: PATIENCE_MS });
     stop();
     await until(async () => expect(await lives(stores[1], other.key)).toBe(false), { timeout: PATIENCE_MS });
-  }, 90_000);
+  });
 
   it('renews no lease while the main thread is stalled', async ({ expect }) => {
     const { loop, stop } = start(1, (worker) => worker === 0);
@@ -107,7 +107,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     expect(await lives(stores[0], key)).toBe(true);
     await until(async () => expect(await lives(stores[0], key)).toBe(false), { timeout: PATIENCE_MS });
     stop();
-  }, 90_000);
+  });
 
   it('a worker that resumes before its lease ends keeps the lease', async () => {
     let paused = false;
@@ -123,7 +123,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     await sleep(1_000);
     expect(await lives(stores[0], key)).toBe(true);
     stop();
-  }, 90_000);
+  });
 
   it('a frozen shard does not affect another, and its leases are renewed again when it is back', async ({
     expect,
@@ -147,7 +147,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     await sleep(GONE_MS);
     expect(await lives(stores[2], again.key)).toBe(true);
     stop();
-  }, 60_000);
+  });
 });
 
 it.concurrent('leases that etcd extends are renewed according to the granted TTL', async () => {
@@ -211,5 +211,5 @@ describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
     await until(async () => expect(await lives(stores[0], key)).toBe(false), { timeout: PATIENCE_MS });
     await thread.stop();
     expect(failures).toEqual([]);
-  }, 90_000);
+  });
 });

@@ -13,7 +13,6 @@ import { temporaryFolder } from '../../../servers/holdfast.ts';
 import { postgresMissing } from '../../../servers/missing/postgres.ts';
 import { startPostgres } from '../../../servers/postgres.ts';
 
-const PROVISION_MS = 10 * 60_000;
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: PostgresServer | undefined;
 let late: Client;
@@ -32,7 +31,7 @@ beforeAll(async () => {
   [late, holder] = [await connect(), await connect()];
   await holder.query(POSTGRES_FENCE_TABLE);
   await holder.query('CREATE TABLE "Account" (id int PRIMARY KEY, owner text, fencing_token bigint)');
-}, PROVISION_MS);
+});
 
 afterAll(async () => {
   await Promise.all([late?.end(), holder?.end()]);

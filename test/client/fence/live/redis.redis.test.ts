@@ -7,7 +7,6 @@ import { temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { startRedis } from '../../../servers/redis.ts';
 
-const PROVISION_MS = 10 * 60_000;
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: RedisServer | undefined;
 let redis: Redis;
@@ -17,7 +16,7 @@ beforeAll(async () => {
   if (redisMissing) return;
   server = await startRedis(folder.path);
   redis = new Redis({ port: server.port, host: '127.0.0.1', protocol: 2 });
-}, PROVISION_MS);
+});
 
 afterAll(async () => {
   redis?.disconnect();

@@ -7,7 +7,6 @@ import { temporaryFolder } from '../../../servers/holdfast.ts';
 import { startIfInstalled } from '../../../servers/installed.ts';
 import { startS3, type S3Server } from '../../../servers/s3.ts';
 
-const PROVISION_MS = 10 * 60_000;
 const ACCOUNT = { Bucket: 'accounts', Key: 'account 1.json' };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: S3Server | undefined;
@@ -23,7 +22,7 @@ beforeAll(async () => {
   if (server === undefined) return;
   s3 = new S3(server.client);
   await s3.createBucket({ Bucket: ACCOUNT.Bucket });
-}, PROVISION_MS);
+});
 
 afterAll(async () => {
   s3?.destroy();

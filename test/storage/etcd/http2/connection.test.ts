@@ -196,7 +196,7 @@ describe('a call', () => {
     await fc.assert(property, { seed: 20, numRuns: 400 });
     for (const one of ['response', 'rejected not sent', 'rejected 3', 'unknown 14', 'unknown -1'])
       expect(seen).toContain(one);
-  }, 60_000);
+  });
 
   it.each([
     ['a push', frame(Type.pushPromise, END_HEADERS, 1, uint32(2))],
@@ -343,7 +343,7 @@ describe('flow control', () => {
     const sizes = fc.array(size, { minLength: 1, maxLength: 6 });
     const property = fc.asyncProperty(sizes, window, window, fc.integer({ min: 1, max: 4 }), run);
     await fc.assert(property, { seed: 20, numRuns: 60 });
-  }, 60_000);
+  });
 
   it('receives more data than any window holds', async () => {
     const half = Buffer.alloc(4 * 1024 * 1024, 7);
