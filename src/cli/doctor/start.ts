@@ -6,7 +6,7 @@
 import { statSync } from 'node:fs';
 import { AuditLog } from '../../audit/log/log.ts';
 import { joinCluster } from '../../cluster/admin/open-shards.ts';
-import { loadSlots, readSlotRecords } from '../../cluster/admin/stored-slots.ts';
+import { loadSlots, readSlotRecords } from '../../worker/takeover/stored-slots.ts';
 import { systemClock } from '../../platform/clock.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardsFile } from '../../platform/config/shards.ts';

@@ -31,7 +31,7 @@ import {
   NEW_SLOT,
   TERM_PREFIX,
 } from '../../storage/slots/records.ts';
-import { loadSlots, readSlotRecords } from './stored-slots.ts';
+import { loadSlots, readSlotRecords } from '../../worker/takeover/stored-slots.ts';
 
 /**
  * A process that read the records before they were marked begins its terms within this time, and so

@@ -44,7 +44,7 @@ import {
 } from '../../storage/slots/restore-mark.ts';
 import { PackedWriter, ShardChanged } from './packed-writer.ts';
 import { locateSlots, type SlotLocation, locateLostSlots } from './slot-locations.ts';
-import { loadSlots } from './stored-slots.ts';
+import { loadSlots } from '../../worker/takeover/stored-slots.ts';
 
 /** Each slot needs two reads in each shard. */
 const SLOTS_PER_READ = LIMITS.txnOpsMax / 2;

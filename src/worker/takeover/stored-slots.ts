@@ -4,9 +4,9 @@ import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { decodeSlotRecord, SLOT_PREFIX } from '../../storage/slots/records.ts';
 import { eachEntry, newestReader, type ShardStore } from '../../storage/store.ts';
-import { type Recovered, recoverInSteps } from '../../worker/takeover/recovery.ts';
-import type { OnDamaged } from '../../worker/takeover/starting-points.ts';
-import type { Claimed } from '../../worker/takeover/takeover.ts';
+import { type Recovered, recoverInSteps } from './recovery.ts';
+import type { OnDamaged } from './starting-points.ts';
+import type { Claimed } from './takeover.ts';
 
 export type StoredSlot = Pick<Claimed, 'slot' | 'record'>;
 
