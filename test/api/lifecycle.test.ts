@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
 import { Kind } from '../../src/platform/op.ts';
@@ -9,6 +8,7 @@ import { raw, type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open, terminateClients } from './rig/sockets.ts';
 import { until } from '../patience.ts';
 import { TOKEN } from './rig/calls.ts';
+import { sleep, turnClock } from './rig/turn-clock.ts';
 
 const JSON_TYPE = { 'content-type': 'application/json' };
 let rig: Rig;
@@ -97,9 +97,9 @@ test('a request to a stuck worker ends as outcome_unknown, with the token', asyn
 test('a busy binary socket whose worker is fine is left alone', async () => {
   rig = await startRig({ requestTimeoutMs: 100 });
   const binary = await open(rig, 'holdfast.v1.bin');
-  const end = performance.now() + 2_500;
+  const end = turnClock.now() + 2_500;
   let id = 0;
-  while (performance.now() < end) {
+  while (turnClock.now() < end) {
     binary.ws.send(frameOf({ kind: Kind.get, id: id++, name: 'a' }));
     await sleep(5);
   }

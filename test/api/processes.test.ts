@@ -1,5 +1,4 @@
 /** Several fronts that forward requests to each other over real links. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind } from '../../src/platform/op.ts';
@@ -9,6 +8,7 @@ import { binaryResponses, frameOf, jsonResponses, open } from './rig/sockets.ts'
 import { until } from '../patience.ts';
 import { setLimits } from '../worker/rig.ts';
 import { linksOf, mayLog, rigs, start, stopProcesses } from './rig/processes.ts';
+import { sleep } from './rig/turn-clock.ts';
 
 afterEach(stopProcesses);
 

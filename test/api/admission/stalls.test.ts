@@ -7,6 +7,7 @@ import { MAYBE_STALE } from '../../../src/api/admission/admission.ts';
 import { Freshness, Stalls } from '../../../src/api/admission/stalls.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
+import { systemClock } from '../../../src/platform/clock.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
@@ -29,7 +30,7 @@ describe('requests from before the end of a stall', () => {
   let http: Socket;
 
   beforeEach(async () => {
-    rig = await startRig({ requestTimeoutMs: REQUEST_TIMEOUT_MS });
+    rig = await startRig({ requestTimeoutMs: REQUEST_TIMEOUT_MS, clock: systemClock });
     json = await Client.open(rig.url, 'holdfast.v1.json');
     binary = await Client.open(rig.url, 'holdfast.v1.bin');
     http = connect(rig.port, '127.0.0.1');

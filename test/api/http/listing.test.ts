@@ -1,7 +1,7 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { problem } from '../../../src/protocol/openapi/schemas.ts';
 import { type Rig, slotsOf, startRig } from '../rig/rig.ts';
+import { sleep } from '../rig/turn-clock.ts';
 
 const JSON_TYPE = { 'content-type': 'application/json' };
 let rig: Rig;

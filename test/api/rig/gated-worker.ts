@@ -2,7 +2,7 @@
  * The production worker behind a gate, which can delay, drop and duplicate a front's ops. The gate passes
  * no announcements on: a test decides what each front believes about the owners of slots (rig.ts).
  */
-import { type Clock, systemClock, type Timer } from '../../../src/platform/clock.ts';
+import type { Clock, Timer } from '../../../src/platform/clock.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { ListPage, readListEntry, readListPage } from '../../../src/protocol/binary/page.ts';
@@ -40,7 +40,7 @@ export class GatedWorker implements WorkerGate {
   batches = 0;
   ops = 0;
   private readonly layout: readonly Uint16Array[];
-  private readonly clock = new SkippingClock();
+  private readonly clock: SkippingClock;
   private readonly delayed: BatchBytes[] = [];
   private readonly listings = new Set<number>();
   private stores: readonly ShardStore[] = [];
@@ -49,8 +49,9 @@ export class GatedWorker implements WorkerGate {
   private replacing: Promise<void> | undefined;
 
   /** @param layout the slots of each shard */
-  constructor(layout: readonly Uint16Array[]) {
+  constructor(layout: readonly Uint16Array[], clock: Clock) {
     this.layout = layout;
+    this.clock = new SkippingClock(clock);
   }
 
   send(_worker: number, buffer: ArrayBuffer, length: number, _seen: number, taken: () => void): void {
@@ -203,13 +204,18 @@ function rejectionOf({ connection, id }: Op, code: ErrorCode): WorkerResponses {
   return { kind: 'responses', buffer: out.bytes.buffer as ArrayBuffer, length: out.length };
 }
 
-/** Real time that can jump forward. */
+/** The front's clock, which can also jump forward. */
 class SkippingClock implements Clock {
   skippedMs = 0;
   private readonly dueAt = new Map<() => void, number>();
+  private readonly base: Clock;
 
-  now = (): number => systemClock.now() + this.skippedMs;
-  wallMs = (): number => systemClock.wallMs() + this.skippedMs;
+  constructor(base: Clock) {
+    this.base = base;
+  }
+
+  now = (): number => this.base.now() + this.skippedMs;
+  wallMs = (): number => this.base.wallMs() + this.skippedMs;
 
   after(delayMs: number, run: () => void): Timer {
     const cancel = (): void => {
@@ -220,7 +226,7 @@ class SkippingClock implements Clock {
       cancel();
       run();
     };
-    const timer = systemClock.after(delayMs, fire);
+    const timer = this.base.after(delayMs, fire);
     this.dueAt.set(fire, this.now() + delayMs);
     return { cancel };
   }

@@ -1,9 +1,9 @@
 /** Several linked fronts for one test. A file that uses them calls `afterEach(stopProcesses)`. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { until } from '../../patience.ts';
 import { give, introduce, type Rig, type RigOptions, startRig } from './rig.ts';
 import { terminateClients } from './sockets.ts';
+import { sleep } from './turn-clock.ts';
 
 export const rigs: Rig[] = [];
 const allowedLogs: RegExp[] = [];

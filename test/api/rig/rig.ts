@@ -1,7 +1,7 @@
 /** A real front on a free port over a real worker, and clients for it. */
 import { connect } from 'node:net';
 import type { Routing } from '../../../src/cluster/routing/routing.ts';
-import { systemClock } from '../../../src/platform/clock.ts';
+import type { Clock } from '../../../src/platform/clock.ts';
 import type { Log } from '../../../src/platform/log.ts';
 import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { Front, type FrontDependencies, type FrontSettings } from '../../../src/api/front.ts';
@@ -14,6 +14,7 @@ import { webSocketTransport } from '../../../src/cluster/peers/transport.ts';
 import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
 import { newListener } from './listener.ts';
 import { GatedWorker } from './gated-worker.ts';
+import { turnClock } from './turn-clock.ts';
 
 /** Few, because each rig's worker loads them all. */
 export const SLOTS = 32;
@@ -52,6 +53,7 @@ export interface Rig {
 
 export interface RigOptions extends Partial<FrontSettings> {
   requestTimeoutMs?: number;
+  clock?: Clock;
   port?: number;
   workers?: number;
   /** The slots that the worker finds in each shard. */
@@ -89,6 +91,7 @@ export function termOf(process: string, i: number): string {
 
 export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const {
+    clock = turnClock,
     workers = 1,
     owned = true,
     ready = true,
@@ -104,7 +107,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const port = await listener.listen('127.0.0.1', options.port ?? 0);
   const id = `p${process}`;
   const requestTimeoutMs = settings.requestTimeoutMs ?? 2_000;
-  const worker = new GatedWorker(options.layout ?? [slotsOf(0), slotsOf(1)]);
+  const worker = new GatedWorker(options.layout ?? [slotsOf(0), slotsOf(1)], clock);
   await worker.reset();
   const { log, ...lines } = startLog();
   const heard = { reached: [], workersHear: [] };
@@ -112,10 +115,10 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     identity: { id, address: '127.0.0.1:1', version: '9.9.9' },
     layout: { slots: SLOTS, hashKey: { k0: 1, k1: 2 } },
     shards: { settings: SHARDS, names: SHARDS.map(({ name }) => name) },
-    ...{ requestTimeoutMs, clock: systemClock, defer: setImmediate, log },
+    ...{ requestTimeoutMs, clock, defer: setImmediate, log },
     transport: webSocketTransport({ cluster: 'c', process: id, key }),
     workers: portOf(worker, workers, heard),
-    outages: new Outages({ info() {}, warn() {} }, systemClock),
+    outages: new Outages({ info() {}, warn() {} }, clock),
   });
   const { routing } = core;
   routing.unowned.log = undefined;

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
@@ -9,6 +8,7 @@ import { expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
+import { sleep } from '../rig/turn-clock.ts';
 
 const NO_ID = 0xffff_ffff;
 const TOKEN = Buffer.from('00112233445566778899aabbccddeeff', 'hex');

@@ -1,5 +1,4 @@
 /** Waits, watches and events across several fronts, over real links. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event } from '../../../src/protocol/binary/response.ts';
@@ -8,6 +7,7 @@ import { give, introduce, slotsOf } from '../rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open, message } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 import { mayLog, rigs, start, stopProcesses } from '../rig/processes.ts';
+import { sleep, turnClock } from '../rig/turn-clock.ts';
 
 afterEach(stopProcesses);
 
@@ -17,9 +17,9 @@ test('a wait at another process is granted there, and no request or forward is l
   const waiting = call(front, 'POST', '/v1/locks/a', { waitMs: 60_000 });
   await until(() => owner.worker.attached === 1);
   await until(() => front.front.connections.open === 1 && owner.front.connections.open === 0);
-  const stood = performance.now();
+  const stood = turnClock.now();
   await sleep(50);
-  const waitedMs = Math.floor(performance.now() - stood);
+  const waitedMs = Math.floor(turnClock.now() - stood);
   await call(front, 'DELETE', '/v1/locks/a', undefined, withToken);
   const granted = await waiting;
   expect(granted.status).toBe(201);

@@ -1,5 +1,4 @@
 /** Waits over HTTP and both kinds of sockets. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
@@ -8,6 +7,7 @@ import { call, expectProblem, expectQuiet, TOKEN, TOKEN_BYTES } from '../rig/cal
 import { type Rig, slotsOf, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses, open, closeClients } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
+import { sleep, turnClock } from '../rig/turn-clock.ts';
 
 const OTHER = Buffer.from('ffeeddccbbaa49888877665544332211', 'hex');
 const NO_ID = 0xffff_ffff;
@@ -280,8 +280,8 @@ describe('holdfast.v1.bin', () => {
       await call(short, 'POST', `/v1/locks/${name}`, {});
       client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { kind: Kind.watch, id: 8, name }));
       await binaryResponses(client, 2);
-      const end = performance.now() + 2_500;
-      for (let id = 100; performance.now() < end; id++) {
+      const end = turnClock.now() + 2_500;
+      for (let id = 100; turnClock.now() < end; id++) {
         client.ws.send(frameOf({ kind: Kind.get, id, name }));
         await sleep(50);
       }

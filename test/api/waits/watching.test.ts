@@ -1,5 +1,4 @@
 /** Watches, and the events that sockets get about their claims. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
@@ -8,6 +7,7 @@ import { call, expectProblem, expectQuiet, PAST_TTL_MS, TOKEN, TOKEN_BYTES } fro
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open, message, closeClients } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
+import { sleep } from '../rig/turn-clock.ts';
 
 const NO_ID = 0xffff_ffff;
 let rig: Rig;
