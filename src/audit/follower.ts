@@ -27,6 +27,8 @@ export type Positions = Readonly<Record<string, number>>;
 interface Reader {
   /** Identifies this reader among the readers of all processes. */
   readonly reader: string;
+  /** Another reader, for which entries are kept even before it has recorded a position in a shard. */
+  readonly expected?: string | undefined;
   /** Returns the positions up to which delivery is durable, so that the shards can delete those entries. */
   settle(): Promise<Positions>;
 }
@@ -193,11 +195,12 @@ export class Follower {
     const now = this.clock.now();
     if (now - this.recordedAt < LIMITS.trailPollMs) return;
     this.recordedAt = now;
+    const { reader, expected } = this.sink;
     const settled = await this.sink.settle();
     for (const outbox of outboxes) {
       const { name } = outbox.store;
       try {
-        const dropped = await outbox.acknowledge(this.sink.reader, settled[name] ?? 0, this.clock.wallMs());
+        const dropped = await outbox.acknowledge(reader, settled[name] ?? 0, this.clock.wallMs(), expected);
         if (dropped > 0)
           this.stage.report('error', 'the audit trail has a gap: the shard could not keep more of it', {
             shard: name,
@@ -303,7 +306,7 @@ export class Follower {
 
   /** Retries until delivery succeeds. Meanwhile it keeps the shards' backlog within its limit. */
   private async retry(deliver: () => Promise<void>): Promise<void> {
-    let scouts: readonly Outbox[] | undefined;
+    let scouts: readonly Outbox[] = [];
     for (let waitMs = 100; ; waitMs = nextBackoffMs(waitMs, RETRY_MS_MAX)) {
       try {
         await deliver();
@@ -313,7 +316,11 @@ export class Follower {
         if (this.stopped) throw error;
         this.stage.failed('deliver', UNDELIVERED, error);
       }
-      scouts ??= this.sources.map(({ outbox }) => new Outbox(outbox.store, outbox.position));
+      const before = scouts;
+      scouts = this.sources.map(
+        ({ outbox: { store, position } }) =>
+          before.find((scout) => scout.store === store) ?? new Outbox(store, position),
+      );
       // The chain has moved past these events, so giving up on them here would lose them.
       await this.scout(scouts).catch((error: unknown) => {
         if (!(error instanceof ShardError)) throw error;

@@ -51,8 +51,8 @@ export class Outbox {
   private readonly lastKeys = new Map<string, string>();
   private bytes = 0;
   private deletedBytes = 0;
-  /** Revision of the last entry that was deleted. */
-  private deletedTo = 0;
+  /** Revision of the last entry that was deleted although a reader needed it. */
+  private droppedTo = 0;
   private recorded: ReaderRecord = { revision: -1, at: 0 };
   private marks: Mark[] = [];
 
@@ -111,7 +111,7 @@ export class Outbox {
     this.lastKeys.clear();
     this.marks = [];
     this.deletedBytes = this.bytes;
-    this.deletedTo = 0;
+    this.droppedTo = 0;
   }
 
   private async read(prefix: string, stream: Stream): Promise<void> {
@@ -144,18 +144,13 @@ export class Outbox {
    * Records that reader `id` has finished with the entries up to `revision`, and deletes the entries that no
    * reader needs. If the backlog is still too large, the oldest entries are deleted anyway.
    *
+   * @param expected a reader that needs all entries until it has recorded a position
    * @returns how many bytes were deleted although this reader needed them
    */
-  async acknowledge(id: string, revision: number, wallMs: number): Promise<number> {
+  async acknowledge(id: string, revision: number, wallMs: number, expected?: string): Promise<number> {
     const hasChanged = revision !== this.recorded.revision || this.marks.length > 0;
     if (!hasChanged && wallMs - this.recorded.at < LIMITS.trailReaderMs / 24) return 0;
-    let needed = revision;
-    await eachEntry(this.store, TRAIL_READER_PREFIX, {}, ({ key, value }) => {
-      const other = JSON.parse(Buffer.from(value).toString()) as ReaderRecord;
-      // Entries are no longer kept for a reader that has already missed some.
-      const isWaitedFor = wallMs - other.at < LIMITS.trailReaderMs && other.revision >= this.deletedTo;
-      if (key !== trailReaderKey(id) && isWaitedFor) needed = Math.min(needed, other.revision);
-    });
+    const needed = Math.min(revision, await this.passedByOthers(id, wallMs, expected));
     const free = this.marks.findLast((mark) => mark.revision <= needed);
     const bytesMax = await this.findBytesMax();
     const isTooMuch = this.bytes - this.deletedBytes > bytesMax;
@@ -176,8 +171,24 @@ export class Outbox {
     const dropped =
       isDropping && revision < mark.revision ? mark.bytes - (free?.bytes ?? this.deletedBytes) : 0;
     this.deletedBytes = mark.bytes;
-    this.deletedTo = mark.revision;
+    if (isDropping) this.droppedTo = mark.revision;
     return dropped;
+  }
+
+  /** Returns the lowest position of the readers, other than `id`, for which entries are kept. */
+  private async passedByOthers(id: string, wallMs: number, expected: string | undefined): Promise<number> {
+    const others = new Map<string, ReaderRecord>();
+    if (expected !== undefined) others.set(trailReaderKey(expected), { revision: 0, at: wallMs });
+    await eachEntry(this.store, TRAIL_READER_PREFIX, {}, ({ key, value }) => {
+      others.set(key, JSON.parse(Buffer.from(value).toString()) as ReaderRecord);
+    });
+    others.delete(trailReaderKey(id));
+    let passed = Infinity;
+    // A reader that has let the backlog overflow would keep it at its limit.
+    for (const { revision, at } of others.values())
+      if (wallMs - at < LIMITS.trailReaderMs && revision >= this.droppedTo)
+        passed = Math.min(passed, revision);
+    return passed;
   }
 
   /**

@@ -17,7 +17,7 @@ import type { ChainIdentity } from './chain.ts';
 import { History } from './log/history.ts';
 import { AuditLog, type Retention } from './log/log.ts';
 import { yieldToOtherThreads } from './priority.ts';
-import { type EventProducer, Publisher } from './kafka/publisher.ts';
+import { type EventProducer, KAFKA_READER, Publisher } from './kafka/publisher.ts';
 import { type RejectionCode, Rejections, REJECTIONS_TOPIC } from './kafka/rejections.ts';
 import { AuditUnavailable, type Found, type Query } from './query.ts';
 import { type Report, Stage, type StageName, type StageUpdate } from './stage.ts';
@@ -77,6 +77,7 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
       identity,
       AuditLog.open(data.log.folder, identity.cluster, data.log.retention),
       stageOf('log'),
+      data.kafka && KAFKA_READER,
     );
   const { publisher, rejections, lossy } =
     (data.kafka && (await openKafka(data.kafka, stores, identity, stageOf))) ?? {};

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ChainedEvent } from '../../src/audit/chain.ts';
 import { Follower, type Positions } from '../../src/audit/follower.ts';
+import { Publisher } from '../../src/audit/kafka/publisher.ts';
 import { Outbox } from '../../src/audit/outbox.ts';
 import { Stage } from '../../src/audit/stage.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
@@ -12,7 +13,7 @@ import { systemClock } from '../../src/platform/clock.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { openEmbeddedStore } from '../../src/storage/embedded/store.ts';
 import { eachEntry, ShardError, type ShardStore } from '../../src/storage/store.ts';
-import { TRAIL_PREFIX, trailKey } from '../../src/storage/slots/records.ts';
+import { PUBLISHER_KEY, TRAIL_PREFIX, trailKey, trailReaderKey } from '../../src/storage/slots/records.ts';
 import { eventOf, textOf } from '../servers/audit-events.ts';
 import { Entries, numbersIn } from './entries.ts';
 import { until } from '../patience.ts';
@@ -81,6 +82,33 @@ describe('the entries of a shard', () => {
     await pass(slow, 'slow');
     expect(await countEntries(store)).toBe(1);
     await pass(fast, 'fast');
+    expect(await countEntries(store)).toBe(0);
+  });
+
+  it('are kept for a reader that joins after others were deleted', async () => {
+    const [store] = stores;
+    const log = new Outbox(store, 0);
+    const pass = async (seq: number): Promise<void> => {
+      await put(store, 'a', seq, Uint8Array.of(seq));
+      await log.next();
+      await log.acknowledge('log', log.position, 1_000);
+    };
+    await pass(1);
+    expect(await countEntries(store)).toBe(0);
+    await new Outbox(store, 0).acknowledge('kafka', 0, 1_000);
+    await pass(2);
+    expect(await countEntries(store)).toBe(1);
+  });
+
+  it('are kept for an expected reader that has not recorded a position yet', async () => {
+    const [store] = stores;
+    const log = new Outbox(store, 0);
+    await put(store, 'a', 1, Uint8Array.of(1));
+    await log.next();
+    await log.acknowledge('log', log.position, 1_000, 'kafka');
+    expect(await countEntries(store)).toBe(1);
+    await new Outbox(store, 0).acknowledge('kafka', log.position, 1_000);
+    await log.acknowledge('log', log.position, 1_000, 'kafka');
     expect(await countEntries(store)).toBe(0);
   });
 
@@ -194,6 +222,22 @@ describe('a follower', () => {
     expect(stuck).toEqual([false, true, true, true, false]);
   });
 
+  it('records its position in a shard that is added while delivery fails', async () => {
+    await put(stores[0], 'a', 1, new Entries().run({ kind: 'acquire', name: 'a', token: 'uuid:1' }));
+    failures = Infinity;
+    const follower = follow(stores.slice(0, 1));
+    const caughtUp = follower.catchUp();
+    const isRecordedIn = async (store: ShardStore) => (await store.get(trailReaderKey('test'))) !== undefined;
+    try {
+      await until(() => isRecordedIn(stores[0]));
+      follower.setStores(stores);
+      await until(() => isRecordedIn(stores[1]));
+    } finally {
+      failures = 0;
+      await caughtUp;
+    }
+  });
+
   it('keeps the chain whole when an entry is damaged after its first record', async () => {
     const entries = new Entries();
     const [first, second] = [1, 2].map((n) =>
@@ -286,4 +330,34 @@ describe('a follower', () => {
     expect(numbers.filter((n) => n < from! || n > number)).toHaveLength(count - (number - from! + 1));
     expect(logged).toContain('error: the audit trail has a gap: the shard could not keep more of it');
   });
+});
+
+it('a heartbeat of the publisher does not undo a position that is being recorded', async ({
+  onTestFinished,
+}) => {
+  const [store] = stores;
+  await put(store, 'a', 1, new Entries().run({ kind: 'acquire', name: 'a', token: 'uuid:1' }));
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const written: Positions[] = [];
+  const txn = store.txn.bind(store);
+  store.txn = (request) => {
+    const [first, ...heads] = request.changes;
+    if ('put' in first && first.put === PUBLISHER_KEY) {
+      written.push(JSON.parse(Buffer.from(first.value).toString()).positions);
+      if (heads.length > 0) vi.advanceTimersToNextTimer();
+    }
+    return txn(request);
+  };
+  const producer = { async send() {}, async sendHeads() {}, async close() {} };
+  const stage = new Stage('kafka', vi.fn(), vi.fn());
+  const stages = { events: stage, heads: stage };
+  const publisher = new Publisher([store], { cluster: 'c', secret: 's' }, 'p', producer, systemClock, stages);
+  const ended = publisher.run();
+  await until(() => written.length === 3);
+  await publisher.stop();
+  await ended;
+  const [election, recorded, heartbeat, stop] = written;
+  expect([election, recorded]).toEqual([{}, { s0: expect.any(Number) }]);
+  expect([heartbeat, stop]).toEqual([recorded, recorded]);
 });

@@ -24,6 +24,9 @@ import type { Stage } from '../stage.ts';
  */
 const SLOTS_A_KEY = 64;
 
+/** The publisher's id among the readers of the trail, in whichever process it runs. */
+export const KAFKA_READER = 'kafka';
+
 /** The value of PUBLISHER_KEY. */
 interface PublisherRecord {
   /** Id of the publishing process, or '' after it has stopped. */
@@ -55,7 +58,7 @@ interface PublisherStages {
 }
 
 export class Publisher implements Sink {
-  readonly reader = 'kafka';
+  readonly reader = KAFKA_READER;
   private stores: readonly ShardStore[];
   /** The shard that stores the record: the first shard by name, until that shard is removed. */
   private home: ShardStore;
@@ -147,7 +150,7 @@ export class Publisher implements Sink {
     // The previous publisher may have died before it signed.
     this.isUnsigned = true;
     this.triedToSignAt = -Infinity;
-    await this.write({ ...this.record, process: this.process }, []);
+    await this.write({ process: this.process });
     const stage = this.stages.events;
     stage.succeeded('elect');
     stage.report('info', 'this process publishes the audit trail', { to: 'kafka' });
@@ -157,14 +160,14 @@ export class Publisher implements Sink {
     this.follower = follower;
     // No other process can publish the trail of embedded shards, so heartbeats are hardly needed.
     const beatMs = this.home.engine.isShared ? LIMITS.publisherMs / 3 : LIMITS.trailReaderMs;
-    const beat = setInterval(() => void this.write(this.record, []).catch(() => undefined), beatMs);
+    const beat = setInterval(() => void this.write({}).catch(() => undefined), beatMs);
     try {
       await follower.run();
     } finally {
       clearInterval(beat);
       this.follower = undefined;
       await this.producer.close();
-      if (this.stopped) await this.write({ ...this.record, process: '' }, []).catch(() => undefined);
+      if (this.stopped) await this.write({ process: '' }).catch(() => undefined);
     }
   }
 
@@ -241,9 +244,14 @@ export class Publisher implements Sink {
     });
   }
 
-  /** @throws SinkClosed if another process has taken over */
-  private write(record: PublisherRecord, changes: readonly Change[]): Promise<void> {
+  /**
+   * Changes the record as it is after the writes before this one, so that it undoes none of them.
+   *
+   * @throws SinkClosed if another process has taken over
+   */
+  private write(update: Partial<PublisherRecord>, changes: readonly Change[] = []): Promise<void> {
     const write = async (): Promise<void> => {
+      const record = { ...this.record, ...update };
       const put: Change = { put: PUBLISHER_KEY, value: Buffer.from(JSON.stringify(record)), unwatched: true };
       for (;;) {
         const compares = [{ key: PUBLISHER_KEY, modRevision: this.revision }];

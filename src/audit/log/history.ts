@@ -19,11 +19,19 @@ export class History {
   /** Rejects the queries that wait for the follower, which retries a failed write forever. */
   private readonly waiting = new Set<(error: Error) => void>();
 
-  constructor(stores: readonly ShardStore[], identity: ChainIdentity, log: AuditLog, stage: Stage) {
+  /** @param expected the reader that publishes the same trail, if there is one */
+  constructor(
+    stores: readonly ShardStore[],
+    identity: ChainIdentity,
+    log: AuditLog,
+    stage: Stage,
+    expected?: string,
+  ) {
     this.log = log;
     this.stage = stage;
     const sink: StreamSink = {
       reader: log.reader,
+      expected,
       append: (event) => log.append(event),
       flush: () => this.writeIfDue(),
       settle: async () => {

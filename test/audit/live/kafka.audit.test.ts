@@ -307,7 +307,10 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     expect(signed).toMatchObject({ cluster: reader.events[0].event.id.split('/')[0], heads: new Map() });
     // Each process also has the whole log.
     for (const { url, folder: own } of processes.places) {
-      const verified = await holdfast(['audit', 'verify', '--url', url, '--audit', join(own, 'audit')], own);
+      const verified = await until(async () => {
+        const result = await holdfast(['audit', 'verify', '--url', url, '--audit', join(own, 'audit')], own);
+        return !result.stderr.includes('did not catch up') && result;
+      }, WAIT);
       expect(verified).toMatchObject({ code: 0, stderr: '' });
       expect(Number(/^\d+/.exec(verified.stdout))).toBeGreaterThan(granted);
     }
