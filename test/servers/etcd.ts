@@ -11,9 +11,9 @@ import { Child } from '../../src/cli/dev/servers/children.ts';
 import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import type { EtcdCluster, EtcdMember, EtcdOptions } from '../../src/cli/dev/servers/etcd.ts';
+import { until } from '../patience.ts';
 
 export type { EtcdCluster, EtcdMember } from '../../src/cli/dev/servers/etcd.ts';
-import { until } from '../patience.ts';
 
 /** Enough time to build etcd once on a new machine. */
 export const PROVISION_MS = 15 * 60_000;

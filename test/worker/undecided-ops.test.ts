@@ -166,7 +166,8 @@ describe('undecided ops', () => {
     const [a] = workers;
     const ops = Array.from({ length: 20 }, (_, batch) => acquiresOf(batch));
     const ids = ops.flatMap((batch) => a.send(batch));
-    const foreign = ids.filter((_, i) => !a.served.has(ops.flat()[i].slot));
+    const sent = ops.flat();
+    const foreign = ids.filter((_, i) => !a.served.has(sent[i].slot));
     expect(a.bounced.length).toBeLessThan(foreign.length);
     await rig.run(5_000);
     expect(a.bounced).toEqual(foreign);
