@@ -283,16 +283,21 @@ test('a reader with an access token sees the lock and is offered no forced relea
   expect(surprises).toEqual([]);
 });
 
-test('a worker is told which right it lacks for the overview, and finds locks', async ({ skip }) => {
-  if (browser === undefined) return skip('no browser');
-  const page = await openPage('');
-  await signIn(page, keys.worker);
-  await page.getByText('lacks the right read').waitFor();
-  expect(await page.locator('figure').count()).toBe(0);
-  await page.getByRole('link', { name: 'Locks' }).click();
-  await page.getByRole('link', { name: EVIL }).first().waitFor();
-  expect(surprises).toEqual([]);
-});
+test.for(['**/v1/cluster', '**/v1/activity?*'])(
+  'a worker is told once which right it lacks, without waiting for %s, and finds locks',
+  async (stalled, { skip }) => {
+    if (browser === undefined) return skip('no browser');
+    const page = await openPage('');
+    await page.route(stalled, () => {});
+    await signIn(page, keys.worker);
+    await page.getByText(/Could not load the overview.*lacks the right read/).waitFor();
+    expect(await page.getByRole('alert').count()).toBe(1);
+    expect(await page.locator('figure').count()).toBe(0);
+    await page.getByRole('link', { name: 'Locks' }).click();
+    await page.getByRole('link', { name: EVIL }).first().waitFor();
+    expect(surprises).toEqual([]);
+  },
+);
 
 test('the overview names the alert whose condition holds, and keeps its range in the URL', async ({
   skip,

@@ -16,11 +16,12 @@ export function OverviewPage({ query }: { readonly query: URLSearchParams }) {
   const cluster = useCluster();
   const rates = useRates(activity.value);
   // Every section needs the same right, so one message is enough.
-  if (cluster.rejection?.status === 403) {
+  const forbidden = [cluster, activity].find(({ rejection }) => rejection?.status === 403);
+  if (forbidden) {
     return (
       <>
         <h1>Overview</h1>
-        <Failed live={cluster} what="the overview" />
+        <Failed live={forbidden} what="the overview" />
       </>
     );
   }
