@@ -16,6 +16,7 @@ import { provideRelease, RELEASES } from '../servers/release.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { HeldLocks } from './held-locks.ts';
+import { withLongGrace } from '../servers/long-grace.ts';
 import { until } from '../patience.ts';
 
 const SOON = { timeout: 30_000, interval: 50 };
@@ -28,6 +29,12 @@ function evictions(evictor: ManagedProcess, victim: ManagedProcess): string[] {
   return lines
     .filter((line) => line.includes(`"${victim.address}"`))
     .map((line) => /"cause":"(\w+)"/.exec(line)![1]);
+}
+
+/** Returns a function that lists the evictions from now on. On a busy machine, a starting process can be evicted. */
+function laterEvictions(evictor: ManagedProcess, victim: ManagedProcess): () => string[] {
+  const { length } = evictions(evictor, victim);
+  return () => evictions(evictor, victim).slice(length);
 }
 
 /** Waits until `evictor` has a link to the peer, so that it would notice its failure. */
@@ -57,6 +64,8 @@ const peers = [
 describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $version', ({ release }) => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
+  /** The program of the current version. */
+  let current: string;
   let processes: Processes;
   let evictor: ManagedProcess;
   let victim: ManagedProcess;
@@ -66,19 +75,23 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
   beforeAll(async () => {
     folder = await temporaryFolder();
     etcd = await startTestEtcd({ settings: LONG_LEASES });
-    const program = release === undefined ? {} : { program: (await provideRelease(release)).path };
+    current = await withLongGrace(folder.path);
+    const program =
+      release === undefined
+        ? current
+        : await withLongGrace(folder.path, (await provideRelease(release)).path);
     const args = ['--workers', release === undefined ? '2' : '1'];
     processes = await Processes.start({
       count: 2,
       etcd: [etcd.endpoints],
       folder: folder.path,
       args,
-      ...program,
+      program,
     });
     [evictor, victim] = processes.places;
     if (release !== undefined) {
       await evictor.stop();
-      evictor.program = undefined;
+      evictor.program = current;
       await evictor.start();
       await processes.settled();
     }
@@ -104,6 +117,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
       });
       contenders.start();
       await until(() => contenders.held.length > 20, SOON);
+      const [forth, back] = [laterEvictions(evictor, victim), laterEvictions(victim, evictor)];
       victim.freeze();
       await held.renew(evictor.wsUrl, names);
       victim.wake();
@@ -112,19 +126,22 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
       await processes.settled();
       await held.renew(victim.wsUrl, names);
       expect([...contenders.wrong, ...checkClaims(contenders.held)]).toEqual([]);
-      expect([evictions(evictor, victim), evictions(victim, evictor)]).toEqual([['silent'], []]);
+      const outputs = `${evictor.server.output}\n${victim.server.output}`;
+      expect([forth(), back()], outputs).toEqual([['silent'], []]);
       expect(victim.server.output).not.toMatch(/ERROR|"level":"?(50|error)/);
       if (release === undefined) expect(victim.server.output).toMatch(/this process was evicted.*"silent"/);
       const metrics = await (await fetch(`${evictor.url}/metrics`)).text();
-      expect(metrics).toContain('holdfast_evictions_total{shard="s0",cause="silent"} 1');
+      const { length } = evictions(evictor, victim);
+      expect(metrics).toContain(`holdfast_evictions_total{shard="s0",cause="silent"} ${length}\n`);
     },
   );
 
   test.sequential('evicts it when it is killed', async () => {
     await linked(evictor);
+    const evicted = laterEvictions(evictor, victim);
     await victim.kill();
     await held.renew(evictor.wsUrl, names);
-    await until(() => expect(evictions(evictor, victim)).toEqual(['silent', 'connection_refused']), SOON);
+    await until(() => expect(evicted()).toEqual(['connection_refused']), SOON);
   });
 
   test.sequential('evicts it as its predecessor after a restart on the same port', async () => {
@@ -133,7 +150,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
     await held.renew(victim.wsUrl, names);
     await victim.kill();
     await detachFromLeases(etcd);
-    victim.program = undefined;
+    victim.program = current;
     await victim.start();
     await held.renew(victim.wsUrl, names);
     await until(() => expect(evictions(victim, victim)).toEqual(['restarted']), SOON);

@@ -21,6 +21,7 @@ import { Processes, type ManagedProcess } from '../servers/processes.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
+import { withLongGrace } from '../servers/long-grace.ts';
 import { Steady } from './steady.ts';
 import { until } from '../patience.ts';
 
@@ -190,7 +191,8 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
     shards = await startTestShards([1, 1]);
     const etcd = shards.map((shard) => shard.endpoints);
     const env = { NODE_OPTIONS: `--import ${PRELOAD}` };
-    processes = await Processes.start({ count: 3, etcd, folder: folder.path, env });
+    const program = await withLongGrace(folder.path);
+    processes = await Processes.start({ count: 3, etcd, folder: folder.path, env, program });
   }, PROVISION_MS);
 
   afterAll(async () => {

@@ -16,6 +16,7 @@ import { pause, ROOT, type HoldfastServer } from '../servers/holdfast.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
+import { withLongGrace } from '../servers/long-grace.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 
 /**
@@ -122,7 +123,7 @@ test.skipIf(etcdMissing)(
     // A handover leaves checkpoints.
     await first.stop();
     await second.serving();
-    const third = await stage.spawn();
+    const third = await stage.spawn({ program: await withLongGrace(stage.folder) });
     await third.listening();
     // Its workers still rebut every vote, so it is not evicted.
     writeFileSync(join(stage.folder, 'fault.json'), JSON.stringify({ fault: 'block', threads: 'main' }));

@@ -13,6 +13,7 @@ const SHARDS: readonly (1 | 3)[] = [1, 1];
 
 export interface StartOptions {
   readonly port?: number;
+  readonly program?: string;
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly apiKey?: string;
