@@ -68,6 +68,10 @@ export function drawLimits(
     limits[name as keyof typeof LIMITS] = random.fork(name).pick(values);
 }
 
+export function restoreLimits(): void {
+  Object.assign(limits, DEFAULTS);
+}
+
 export function setEvictionLimits(evictions: Evictions): void {
   limits.evictionMsMax = evictions === 'none' ? 0 : evictionMsMax;
   // Versions that don't evict also ping less often.

@@ -1,6 +1,7 @@
 /** Runs a range of seeds as a test. If a seed fails, it prints how to run it again and the end of its trace. */
 import { expect } from 'vitest';
 import { bundledRun } from './bundled.ts';
+import { restoreLimits } from './drawn-limits.ts';
 import type { ProfileName } from './profiles.ts';
 import { run, type RunResult } from './run.ts';
 
@@ -28,7 +29,7 @@ export async function expectSeedsPass(from: number, count: number, profile?: Pro
   const grants = { granted: 0, waited: 0, inSessions: 0, shared: 0, weighted: 0, downgraded: 0, forced: 0 };
   const sum = { ...grants, unknown: 0, terms: 0, evictions: 0, handovers: 0, moves: 0, forwards: 0 };
   for (let seed = from; seed < from + count; seed++) {
-    const result = await runSeed(seed, profile);
+    const result = await runSeed(seed, profile).finally(restoreLimits);
     if (result.violations.length > 0) failures.push(failureText(result, count === 1));
     for (const key of Object.keys(sum) as (keyof typeof sum)[]) sum[key] += result[key];
     if (failures.length >= 3) break;

@@ -37,3 +37,6 @@ it('a paused process gives up its slots of a shard that was removed', () => expe
 it('a finished move does not revive an old group checkpoint', () => expectSeedsPass(1, 1, 'races'));
 
 it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd'));
+
+it('a wait that is sent again, or joins a session, may queue behind a herd', () =>
+  expectSeedsPass(753, 1, 'herd'));

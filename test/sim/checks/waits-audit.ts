@@ -133,10 +133,15 @@ class WaitsAudit {
   /** Whether an earlier request of the herd was still undecided at `at`. A term decides its ops in order. */
   private isBehindHerd(op: OpRecord, at: number, ownersOf: OwnersOf): boolean {
     const herdOwners = ownersOf(HERD, op.sentAt, at);
-    if (!ownersOf(op.name, op.sentAt, at).some((term) => herdOwners.includes(term))) return false;
+    const owners = ownersOf(op.name, op.sentAt, at);
+    // An acquire in a session has several steps, some at the session's home, which the history does not show.
+    const hasSteps = op.target.session !== '';
+    if (!hasSteps && !owners.some((term) => herdOwners.includes(term))) return false;
+    // A wait is sent again to each new owner.
+    const lastSentAt = hasSteps || new Set(owners).size > 1 ? at : op.sentAt;
     return this.history.ops.some(
       ({ name, sentAt, queuedAt, endedAt }) =>
-        name === HERD && sentAt < op.sentAt && endedAt < Infinity && Math.min(queuedAt, endedAt) > at,
+        name === HERD && sentAt < lastSentAt && endedAt < Infinity && Math.min(queuedAt, endedAt) > at,
     );
   }
 
