@@ -8,6 +8,7 @@ import { checkLinearizable } from '../proofs/porcupine.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
+import { withLongGrace } from '../servers/long-grace.ts';
 import { Processes } from '../servers/processes.ts';
 import { Faults, faultTable, type EventReport } from './faults.ts';
 import { ResponseLog } from './pauses.ts';
@@ -31,6 +32,7 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
       etcd,
       folder: folder.path,
       args: ['--request-timeout-ms', String(REQUEST_TIMEOUT_MS)],
+      program: await withLongGrace(folder.path),
     });
     const faults = new Faults({
       processes,

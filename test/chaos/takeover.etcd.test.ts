@@ -37,8 +37,9 @@ beforeEach(async () => {
 });
 
 async function startBoth(): Promise<void> {
-  first = await stage.start(PATIENT);
-  second = await stage.spawn(PATIENT);
+  const program = await withLongGrace(stage.folder);
+  first = await stage.start({ ...PATIENT, program });
+  second = await stage.spawn({ ...PATIENT, program });
   await second.listening();
 }
 afterEach(() => stage.close());
@@ -132,7 +133,8 @@ test.skipIf(etcdMissing)(
     await third.serving();
     await second.kill();
     expect(third.output).not.toContain('evicted a process');
-    expect(third.output).toMatch(/taken over.*"readAhead":\d/);
+    // Slots are served step by step, and the line is logged after the last step.
+    await until(() => expect(third.output).toMatch(/taken over.*"readAhead":\d/));
     await expectCurrent(third, results);
   },
 );
@@ -152,8 +154,9 @@ test.skipIf(etcdMissing)('after SIGTERM the other serves at once', async () => {
 
 // A forward that crosses the closing of its link has an unknown outcome.
 test.skipIf(etcdMissing)('a stopping process lets its peer close their link', async () => {
-  first = await stage.start(PATIENT);
-  second = await stage.start(PATIENT);
+  const program = await withLongGrace(stage.folder);
+  first = await stage.start({ ...PATIENT, program });
+  second = await stage.start({ ...PATIENT, program });
   await until(() => expect(second.output).toContain('connected to a peer'));
   const before = second.output.length;
   let isStopped = false;

@@ -2,7 +2,7 @@
  * Tests API keys with real processes: created with the command line, checked by
  * the service, revoked while it runs.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
@@ -28,8 +28,8 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
   let tenant: string;
   const as = (key?: string, server: HoldfastServer = stage.server) => new HttpClient(server.url, key);
 
-  async function create(...args: string[]): Promise<string> {
-    const ran = await holdfast(['keys', 'create', '--file', file, ...args], stage.folder);
+  async function create(path: string, ...args: string[]): Promise<string> {
+    const ran = await holdfast(['keys', 'create', '--file', path, ...args], stage.folder);
     expect([ran.stderr, ran.code]).toEqual([expect.stringContaining('added key'), 0]);
     secrets.push(ran.stdout.trim());
     return ran.stdout.trim();
@@ -45,9 +45,9 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
 
   beforeAll(async () => {
     file = join(stage.folder, 'keys.yaml');
-    admin = await create('--principal', 'ops', '--right', 'admin');
-    team = await create('--principal', 'team', '--prefix', 'team/');
-    tenant = await create('--principal', 'team', '--namespace', 'tenant');
+    admin = await create(file, '--principal', 'ops', '--right', 'admin');
+    team = await create(file, '--principal', 'team', '--prefix', 'team/');
+    tenant = await create(file, '--principal', 'team', '--namespace', 'tenant');
     await stage.start(startOptions());
   });
 
@@ -132,7 +132,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
       [admin, 'visible'],
       [tenant, 'hidden'],
     ]) {
-      const ops = namesOf(word).map((name) => ({ op: 'acquire', name }));
+      const ops = namesOf(word).map((name) => ({ op: 'acquire', name, ttlMs: 600_000 }));
       const { body } = await as(key).batch(ops);
       expect(body.results.every(({ status }: { status: number }) => status === 201)).toBe(true);
     }
@@ -166,8 +166,12 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
   });
 
   test('SIGHUP: a revoked key stops working and its sockets close, and a new key is accepted', async () => {
-    const brief = await create('--principal', 'brief', '--right', 'lock');
+    // The service also polls its file, so the commands edit a draft, which is copied just before each signal.
+    const draft = join(stage.folder, 'draft.yaml');
+    copyFileSync(file, draft);
+    const brief = await create(draft, '--principal', 'brief', '--right', 'lock');
     expect((await as(brief).acquire('brief')).status).toBe(401);
+    copyFileSync(draft, file);
     await reload('API keys reloaded');
     expect((await as(brief).acquire('brief')).status).toBe(201);
     const sockets = [
@@ -175,8 +179,9 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
       await BinarySocket.open(stage.server.wsUrl, bearer(brief)),
     ];
     const kept = await JsonSocket.open(stage.server.wsUrl, { headers: bearer(team) });
-    const revoked = await holdfast(['keys', 'revoke', brief, '--file', file], stage.folder);
+    const revoked = await holdfast(['keys', 'revoke', brief, '--file', draft], stage.folder);
     expect(revoked.code).toBe(0);
+    copyFileSync(draft, file);
     await reload('API keys reloaded');
     for (const socket of sockets) expect(await socket.closed).toEqual({ code: 1008 });
     expect((await as(brief).get('brief')).status).toBe(401);

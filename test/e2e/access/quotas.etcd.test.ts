@@ -36,7 +36,10 @@ describe.skipIf(etcdMissing)('quotas', () => {
   const bearer = (who: Who) => ({ authorization: `Bearer ${made[who].key}` });
   const save = (some: readonly object[]) =>
     writeFileSync(join(stage.folder, 'keys.yaml'), JSON.stringify({ keys, limits: some }));
-  const options = () => ({ args: ['--keys', join(stage.folder, 'keys.yaml')], apiKey: made.admin.key });
+  const options = () => ({
+    args: ['--keys', join(stage.folder, 'keys.yaml'), '--workers', '1'],
+    apiKey: made.admin.key,
+  });
 
   const end = async (...names: readonly string[]): Promise<void> => {
     for (const name of names) await as('admin').call('DELETE', `/v1/locks/${name}?force=true&reason=x`);

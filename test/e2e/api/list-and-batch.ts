@@ -5,7 +5,13 @@ import { until } from '../../patience.ts';
 
 export const listAndBatch: Suite = (stage) => {
   describe('the busiest locks', () => {
-    const top = async (query: string) => (await stage.http.call('GET', `/v1/top${query}`)).body;
+    /** A worker that pauses for a second is left out of a response, so this waits for a complete one. */
+    const top = (query: string) =>
+      until(async () => {
+        const { body } = await stage.http.call('GET', `/v1/top${query}`);
+        expect(body.missing ?? []).toEqual([]);
+        return body;
+      });
 
     test('are ranked by contention, by rate and by hold time, with their holders', async () => {
       const { http } = stage;

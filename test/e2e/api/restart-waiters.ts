@@ -22,7 +22,9 @@ export const waitersOverRestart: Suite = (stage) => {
     }
     const { port } = stage.server;
     await stage.server.kill();
-    await stage.start({ port });
+    // Not `start`: its checks of the slots can take longer than the positions are kept.
+    stage.server = await stage.spawn({ port });
+    await stage.server.listening();
     const after = await JsonSocket.open(stage.server.wsUrl);
     const order: number[] = [];
     const waits = [2, 0, 1].map((i) =>

@@ -52,13 +52,14 @@ export const restarts: Suite = (stage) => {
     });
 
     test('loses no lock, and tokens keep rising', async () => {
+      // This comes first, because an ended token is remembered for only twice the request timeout.
+      expect((await stage.http.acquire('gone', { lockToken: gone.lockToken })).status).toBe(410);
       for (const { name, lockToken, fencingToken } of held) {
         expect((await stage.http.verify(name, { lockToken })).body).toMatchObject({
           current: true,
           fencingToken,
         });
       }
-      expect((await stage.http.acquire('gone', { lockToken: gone.lockToken })).status).toBe(410);
       const next = (await stage.http.acquire('gone')).body;
       expect(next.fencingToken).toBeGreaterThan(gone.fencingToken);
       const { name, lockToken, fencingToken } = held[0];
