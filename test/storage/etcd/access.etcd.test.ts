@@ -188,7 +188,9 @@ describe.skipIf(etcdMissing)('users', () => {
     folder = mkdtempSync(join(tmpdir(), 'holdfast-test-auth-'));
     writeFileSync(join(folder, 'password'), 'open sesame\n');
     writeFileSync(join(folder, 'wrong'), 'open barley\n');
-    cluster = await startTestEtcd({ settings: [['auth-token', shortTokens(folder)]] });
+    // A login after an expired token has to fit into the timeout of a commit.
+    const cheapLogins = ['bcrypt-cost', '4'] as const;
+    cluster = await startTestEtcd({ settings: [['auth-token', shortTokens(folder)], cheapLogins] });
     early = openEtcdStore(as('password'));
     await use(early);
     const [hosts] = cluster.endpoints;

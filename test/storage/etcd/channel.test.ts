@@ -25,6 +25,9 @@ const TRANSPORTS = [
 ] as const;
 let openTransport: OpenTransport = openFrameConnection;
 
+/** For calls that don't wait for their timeout. Connecting may take half of it, which outlasts a pause. */
+const PATIENT_MS = 5_000;
+
 function channelTo(
   ports: readonly number[],
   timeoutMs: number,
@@ -36,6 +39,13 @@ function channelTo(
   const channel = new Channel(readAccess(settings), timeoutMs, undefined, openTransport);
   onTestFinished(() => channel.close());
   return channel;
+}
+
+/** Connects first, so that a short timeout ends the call and not the attempt to connect. */
+async function callConnected(port: number, timeoutMs: number, bytes: Uint8Array): Promise<Uint8Array> {
+  const channel = channelTo([port], PATIENT_MS);
+  await channel.run('once', PATIENT_MS, () => Promise.resolve());
+  return channel.run('once', timeoutMs, (to) => to.session.call('/x/y', to.token, [bytes], to.timeoutMs));
 }
 
 const message = (bytes: number) => new Uint8Array(bytes).fill(0x41);
@@ -64,9 +74,8 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
       });
       socket.on('close', () => server.destroy());
     });
-    const channel = channelTo([await listen(relay)], 600);
     const buffer = message(64 * 1024 * 1024);
-    expect((await failureOf(channel.call('/x/y', [buffer]))).outcome).toBe('unknown');
+    expect((await failureOf(callConnected(await listen(relay), 600, buffer))).outcome).toBe('unknown');
     buffer.fill(0x42);
     const ended = new Promise((resolve) => client?.once('close', resolve));
     client?.resume();
@@ -94,7 +103,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
         },
       });
     };
-    const channel = channelTo([port], 1_000);
+    const channel = channelTo([port], PATIENT_MS);
     await channel.call('/x/first', [message(10)]);
     const call = channel.call('/x/second', [message(10)]);
     expect(sent.at(-1)).toBe('/x/second');
@@ -115,7 +124,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
   it('has no effect after REFUSED_STREAM, but may have one after another reset', async () => {
     let code: number = constants.NGHTTP2_REFUSED_STREAM;
     const port = await startMember((stream) => stream.close(code));
-    const channel = channelTo([port], 1_000);
+    const channel = channelTo([port], PATIENT_MS);
     expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('rejected');
     code = constants.NGHTTP2_INTERNAL_ERROR;
     expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('unknown');
@@ -129,7 +138,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
       stream.session?.goaway(constants.NGHTTP2_NO_ERROR);
       setTimeout(() => respond(stream), 50);
     });
-    const channel = channelTo([port], 1_000);
+    const channel = channelTo([port], PATIENT_MS);
     for (let i = 1; i <= 3; i++) {
       expect(await channel.call('/x/y', [message(10)])).toEqual(RESPONSE);
       expect(sessions).toBe(i);
@@ -191,7 +200,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
       stream.respond({ ':status': body === undefined ? 404 : 200 });
       stream.end(body);
     });
-    const channel = channelTo([port], 1_000);
+    const channel = channelTo([port], PATIENT_MS);
     for (let i = 0; i < 4; i++)
       expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('unknown');
   });
@@ -213,12 +222,12 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
       }, state);
     const learner = await start('learner', { isLearner: true });
     const leaderless = await start('leaderless', { hasLeader: false });
-    const channel = channelTo([learner, leaderless, await start('fit', {})], 1_000);
+    const channel = channelTo([learner, leaderless, await start('fit', {})], PATIENT_MS);
     await ask(channel);
     expect(called).toEqual(['fit']);
-    await ask(channelTo([learner, leaderless], 1_000));
+    await ask(channelTo([learner, leaderless], PATIENT_MS));
     expect(called).toEqual(['fit', 'leaderless']);
-    const failure = await failureOf(ask(channelTo([learner], 1_000)));
+    const failure = await failureOf(ask(channelTo([learner], PATIENT_MS)));
     expect(failure).toMatchObject({ outcome: 'rejected', reason: 'learner' });
   });
 
@@ -233,7 +242,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
         else respond(stream);
       }, its);
     const ports = [await start('near', state), await start('far'), await start('farther')];
-    const channel = channelTo(ports, 1_000, undefined, 1);
+    const channel = channelTo(ports, PATIENT_MS, undefined, 1);
     await ask(channel);
     expect([called, channel.member]).toEqual(['near', 0]);
     state.isLearner = true;
@@ -276,7 +285,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
       stream.respond({ 'grpc-status': '2', 'grpc-message': 'raft proposal dropped' });
       stream.end();
     };
-    const channel = channelTo([await startMember(drop, state), await startMember(respond)], 1_000);
+    const channel = channelTo([await startMember(drop, state), await startMember(respond)], PATIENT_MS);
     for (let i = 0; i < 3; i++) expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'rejected' });
     expect(channel.member).toBe(0);
     state.hasLeader = false;
@@ -286,7 +295,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
 
   it('of another cluster than before is not used', async () => {
     const state = { cluster: 1 };
-    const channel = channelTo([await startMember((stream) => stream.session?.destroy(), state)], 1_000);
+    const channel = channelTo([await startMember((stream) => stream.session?.destroy(), state)], PATIENT_MS);
     expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'unknown' });
     state.cluster = 2;
     expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'rejected', reason: 'wrong_cluster' });
@@ -294,7 +303,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
 
   it('that has no leader and lets a call time out is reported as having no quorum', async () => {
     const port = await startMember((stream) => stream.resume(), { hasLeader: false });
-    expect(await failureOf(ask(channelTo([port], 300)))).toMatchObject({ reason: 'no_quorum' });
+    expect(await failureOf(callConnected(port, 300, message(10)))).toMatchObject({ reason: 'no_quorum' });
   });
 
   it('that reveals only in a call that it cannot serve is replaced by the next member', async () => {
@@ -303,7 +312,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
       stream.respond({ 'grpc-status': '14', 'grpc-message': 'etcdserver: rpc not supported for learner' });
       stream.end();
     });
-    expect(await ask(channelTo([learner, await startMember(respond)], 1_000))).toEqual(RESPONSE);
+    expect(await ask(channelTo([learner, await startMember(respond)], PATIENT_MS))).toEqual(RESPONSE);
   });
 
   it('is sent one ping for all calls that wait', async () => {
@@ -316,8 +325,10 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     });
     const channel = channelTo([port], 900);
     const calls: Promise<unknown>[] = [];
-    for (let i = 0; i < 20; i++) {
-      calls.push(failureOf(ask(channel)));
+    // The first deadline closes the connection. A later call would open another, with a ping of its own.
+    let isClosed = false;
+    for (let i = 0; i < 20 && !isClosed; i++) {
+      calls.push(failureOf(ask(channel).finally(() => (isClosed = true))));
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
     await Promise.all(calls);

@@ -190,15 +190,22 @@ describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
     const { startKeeper } = (await import(built.href)) as typeof Keeper;
     const progress = new SharedArrayBuffer(8);
     const failures: Error[] = [];
+    const logs: string[] = [];
     const thread = startKeeper({
       shards: [shardOn(clusters[0])],
       progress,
-      onLog: () => undefined,
+      onLog: ({ message }) => logs.push(message),
       onFailure: (error) => failures.push(error),
     });
     const { port1, port2 } = new MessageChannel();
     thread.addWorker(0, port1);
     const keeper = new PortKeeper(port2, 0);
+    // Starting the thread can take longer than a lease lasts. It is up once it reports an unknown lease.
+    keeper.keep('s0', '4711');
+    await until(() => {
+      Atomics.add(new Int32Array(progress), 0, 1);
+      return logs.includes('a lease has ended');
+    });
     const { lease, key } = await leased(stores[0]);
     keeper.keep('s0', lease);
     await sleep(100);
