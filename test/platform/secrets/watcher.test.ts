@@ -18,6 +18,7 @@ import { kafkaSecrets, postgresSecrets, shardSecrets } from '../../../src/platfo
 import { SecretWatcher } from '../../../src/platform/secrets/watcher.ts';
 import { Traces } from '../../../src/platform/traces/traces.ts';
 import { readAccess } from '../../../src/storage/etcd/grpc/credentials.ts';
+import { until } from '../../patience.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 
 const now = Date.now();
@@ -54,6 +55,8 @@ async function tlsServer() {
   const presentedBy = async (connect: () => Promise<unknown>): Promise<string> => {
     presented = '';
     await connect();
+    // Closing the traces waits only a second for the export.
+    await until(() => presented !== '');
     return presented;
   };
   return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, presentedBy };

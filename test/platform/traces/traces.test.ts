@@ -23,7 +23,7 @@ let traces: Traces;
 let rig: Rig;
 let lines: string[];
 
-beforeEach(async () => {
+async function start(exportTimeoutMs: number): Promise<void> {
   collector = new Collector();
   lines = [];
   const record = (_: unknown, message: string): void => void lines.push(message);
@@ -31,17 +31,21 @@ beforeEach(async () => {
   const settings = readTraces({
     OTEL_EXPORTER_OTLP_ENDPOINT: url,
     OTEL_EXPORTER_OTLP_HEADERS: 'authorization=Bearer%20secret',
-    OTEL_EXPORTER_OTLP_TIMEOUT: '300',
+    OTEL_EXPORTER_OTLP_TIMEOUT: String(exportTimeoutMs),
     OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment=test',
   });
   traces = new Traces(settings!, '9.9.9', systemClock, { info: record, warn: record });
   rig = await startRig({ traces });
-});
-afterEach(async () => {
+}
+
+async function stop(): Promise<void> {
   rig.stop();
   await traces.close();
   collector.close();
-});
+}
+
+beforeEach(() => start(10_000));
+afterEach(stop);
 
 test("a request joins its client's trace, with the id that its error and the log have", async () => {
   rig.worker.failWith = 'shard_unavailable';
@@ -137,6 +141,8 @@ test('without a collector nothing is done for a request', async () => {
 });
 
 test('a collector that does not respond loses spans, and no request waits for it', async () => {
+  await stop();
+  await start(300);
   collector.status = 0;
   // Open spans don't count towards the queue limit.
   const open = Array.from({ length: 2 * LIMITS.spansQueuedMax }, () => traces.begin('')!);
@@ -154,8 +160,8 @@ test('a collector that does not respond loses spans, and no request waits for it
   await until(async () => {
     await call(rig, 'GET', '/v1/locks/a');
     expect(collector.spans.map(({ name }) => name)).toContain('GET /v1/locks/{name}');
+    expect(lines.at(-1)).toBe('traces are sent again');
   }, SOON);
-  expect(lines.at(-1)).toBe('traces are sent again');
 });
 
 test('spans that the collector rejects are counted, and its status is logged', async () => {
