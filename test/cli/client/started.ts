@@ -37,7 +37,11 @@ export class Started {
       this.onOutput();
     });
     this.exited = new Promise((resolve) => {
-      this.process.once('exit', (code, signal) => resolve({ code, signal }));
+      // The last output may still be in the pipes, and the next turn of the event loop reads it. 'close'
+      // would also wait for descendants that have inherited the pipes.
+      this.process.once('exit', (code, signal) => {
+        setImmediate(() => setImmediate(() => resolve({ code, signal })));
+      });
     });
     running.add(this.process);
     void this.exited.then(() => running.delete(this.process));

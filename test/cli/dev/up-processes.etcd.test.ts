@@ -198,8 +198,9 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
     // 200 means that the killed process had already executed the request.
     for (const { status } of responses) expect([200, 201]).toContain(status);
     expect((await http.renew('kept', kept)).status).toBe(200);
-    await up!.says('process p0 (pid');
-    expect(up!.output).toMatch(/^process p0 \(pid \d+\) ended: SIGKILL; .*\n {2}\S.* serve --port \d+ /m);
+    await until(() =>
+      expect(up!.output).toMatch(/^process p0 \(pid \d+\) ended: SIGKILL; .*\n {2}\S.* serve --port \d+ /m),
+    );
   });
 
   it('rejects a port that is in use, before anything is started', async () => {
