@@ -1,6 +1,6 @@
 /** The scripts on a real Redis: entries never get older, in whatever order writes arrive. */
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/entries.ts';
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
@@ -9,6 +9,15 @@ import { redisMissing } from '../../../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../../../servers/redis.ts';
 import { until } from '../../../patience.ts';
 import { useFolder } from '../../../folder.ts';
+
+/** The lifetime of entries is multiplied by this, so that none expires during a pause of a busy machine. */
+const SCALE = vi.hoisted(() => 100);
+
+vi.mock(import('../../../../src/platform/limits.ts'), async (original) => {
+  const limits = await original();
+  Object.assign(limits.LIMITS, { cachedAgeMsMax: limits.LIMITS.cachedAgeMsMax * SCALE });
+  return limits;
+});
 
 interface Write {
   readonly revision: number;
@@ -77,7 +86,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
     await write(key, { revision: 1, since: 1 });
     const leftMs = await onRedis(server.port, (redis) => redis.pttl(key), 'p@ss/word');
     expect(leftMs).toBeGreaterThan(0);
-    expect(leftMs).toBeLessThanOrEqual(900);
+    expect(leftMs).toBeLessThanOrEqual(900 * SCALE);
   });
 
   test('a call with a wrong password fails, and the reason has no password', async () => {

@@ -129,6 +129,12 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
   test('failed over by its sentinel', async () => {
     const [master, replica] = await start(2);
     await onRedis(replica.port, (redis) => redis.replicaof('127.0.0.1', master.port));
+    // A sentinel asks the master for its replicas when it starts, and then only every 10 s.
+    await until(async () =>
+      expect(await onRedis(master.port, (redis) => redis.info('replication'))).toContain(
+        'connected_slaves:1',
+      ),
+    );
     const sentinel = await startSentinel(folder, master.port);
     servers.push(sentinel);
     await during(`redis+sentinel://127.0.0.1:${sentinel.port}/main`, async (world) => {
