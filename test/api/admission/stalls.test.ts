@@ -7,9 +7,9 @@ import { MAYBE_STALE } from '../../../src/api/admission/admission.ts';
 import { Freshness, Stalls } from '../../../src/api/admission/stalls.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
-import { systemClock } from '../../../src/platform/clock.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
+import { stall } from '../rig/turn-clock.ts';
 import { until } from '../../patience.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
@@ -18,11 +18,7 @@ const SHORT_MS = 100;
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 const REJECTED = { status: 503, code: MAYBE_STALE.code, retryable: true, detail: MAYBE_STALE.detail };
 
-/** Blocks the front and its clients, which share this thread. The kernel keeps the data that was sent. */
-function stall(ms: number): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-}
-
+// A stall blocks the front and its clients, which share this thread. The kernel keeps the data that was sent.
 describe('requests from before the end of a stall', () => {
   let rig: Rig;
   let json: Client;
@@ -30,7 +26,7 @@ describe('requests from before the end of a stall', () => {
   let http: Socket;
 
   beforeEach(async () => {
-    rig = await startRig({ requestTimeoutMs: REQUEST_TIMEOUT_MS, clock: systemClock });
+    rig = await startRig({ requestTimeoutMs: REQUEST_TIMEOUT_MS });
     json = await Client.open(rig.url, 'holdfast.v1.json');
     binary = await Client.open(rig.url, 'holdfast.v1.bin');
     http = connect(rig.port, '127.0.0.1');

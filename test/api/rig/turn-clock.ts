@@ -39,4 +39,10 @@ export const turnClock: Clock = {
   },
 };
 
+/** Blocks this thread. Unlike other pauses, this one counts in full. */
+export function stall(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  base += ms;
+}
+
 export const sleep = (ms: number): Promise<void> => sleepOn(turnClock, ms);
