@@ -258,20 +258,27 @@ describe('the keys of an issuer', () => {
   });
 
   test('while they are being fetched, unauthenticated bodies do not exhaust memory', async () => {
+    await until(() => expect(asked).toBe(1));
     reply = { status: HANGS, body: '' };
+    // The test decides when the fetch times out, because a busy machine may need longer to send the bodies.
+    const timeout = new AbortController();
+    const startTimeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(timeout.signal);
     rig.front.replaceCallers(callers([{ rights: ['lock'] }]));
+    expect(startTimeout).toHaveBeenCalledWith(LIMITS.issuerKeysTimeoutMs);
+    startTimeout.mockRestore();
     const token = await tokenOf();
     const ops = 'x'.repeat(LIMITS.batchBytesMax / 2);
     const send = () => callRig(rig, 'POST', '/v1/batch', { ops }, { authorization: `Bearer ${token}` });
-    const from = performance.now();
-    const replies = await Promise.all(
-      Array.from({ length: 80 }, () => send().then((reply) => [reply, performance.now() - from] as const)),
+    let responded = 0;
+    const sending = Promise.all(Array.from({ length: 80 }, () => send().finally(() => responded++)));
+    // Requests over the limit are rejected at once, and the others when the fetch times out.
+    await until(() => expect(responded).toBeGreaterThanOrEqual(15));
+    timeout.abort(new DOMException('The fetch timed out', 'TimeoutError'));
+    const replies = await sending;
+    for (const reply of replies) expectProblem(reply, 'overloaded');
+    expect(replies.map(({ body }) => body.detail)).toContainEqual(
+      expect.stringContaining('cannot be fetched'),
     );
-    for (const [reply] of replies) expectProblem(reply, 'overloaded');
-    // Requests over the limit were rejected at once, and the others when the fetch timed out.
-    const early = replies.filter(([, ms]) => ms < LIMITS.issuerKeysTimeoutMs - 500).length;
-    expect(early).toBeGreaterThanOrEqual(15);
-    expect(early).toBeLessThan(80);
   });
 
   test.each([
