@@ -137,7 +137,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     }, WAIT);
     for (const { process } of left) {
       process.kill('SIGTERM');
-      await once(process, 'exit');
+      await once(process, 'close');
     }
     for (const { output } of sinks) expect(output).not.toContain('OffsetCommit');
     const counts = sinks.map(({ output }) => Number(/stopped \{"events":(\d+)\}/.exec(output)?.[1]));
