@@ -130,7 +130,7 @@ func TestALongWaitIsContinued(t *testing.T) {
 func TestFailedRenewalsAreRetriedAndBecomeTheCause(t *testing.T) {
 	t.Parallel()
 	s := newService(t, "renew")
-	lock := mustLock(t, acquireLater(background, s.client(), TTL(3*time.Second)))
+	lock := mustLock(t, acquireLater(background, s.client(), TTL(5*time.Second)))
 	s.next("renew").reject(500, "internal")
 	s.next("renew").reject(500, "internal")
 	await(t, lock.Context().Done())

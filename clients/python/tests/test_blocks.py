@@ -128,7 +128,7 @@ def test_a_cancelled_block_stays_cancelled_and_releases(service: Service) -> Non
 
 def test_a_cancellation_that_crosses_the_grant_releases_it(service: Service) -> None:
     async def main() -> None:
-        task = asyncio.create_task(client.acquire("a", ttl=1))
+        task = asyncio.create_task(client.acquire("a", ttl=3))
         await asyncio.sleep(0)
         # While this loop is blocked, the client's thread gets the grant and begins to renew it.
         service.next("renew")

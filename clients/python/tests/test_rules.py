@@ -94,7 +94,7 @@ def test_a_long_wait_is_continued(
 
 def test_failed_renewals_are_retried_and_become_the_cause(client: Holdfast, service: Service) -> None:
     service.manual = {"acquire", "renew"}
-    acquiring = in_background(lambda: client.acquire("a", ttl=3))
+    acquiring = in_background(lambda: client.acquire("a", ttl=5))
     service.next("acquire").grant()
     lock = acquiring.result(PATIENCE)
     for _ in range(2):
