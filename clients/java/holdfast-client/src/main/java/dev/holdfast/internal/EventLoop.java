@@ -83,13 +83,15 @@ public final class EventLoop {
     } while (!tasks.isEmpty() && !isRunning.getAndSet(true));
   }
 
+  /** Due timers come first, so that an acquire never overtakes the release of an ended lease. */
   private void turn() {
-    if (!timers.isEmpty() && timers.first().at() <= now()) {
+    boolean hasTask = !tasks.isEmpty();
+    long now = now();
+    while (!timers.isEmpty() && timers.first().at() <= now) {
       timers.pollFirst().task().run();
     }
-    Runnable task = tasks.poll();
-    if (task != null) {
-      task.run();
+    if (hasTask) {
+      tasks.remove().run();
     } else if (!timers.isEmpty()) {
       parked = Thread.currentThread();
       if (tasks.isEmpty() && !Thread.interrupted()) {
