@@ -306,6 +306,17 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     expect(await failureOf(callConnected(port, 300, message(10)))).toMatchObject({ reason: 'no_quorum' });
   });
 
+  it('that has no leader and cancels a call at its deadline is reported as having no quorum', async () => {
+    const cancelLate = (stream: ServerHttp2Stream): void => {
+      // Blocking keeps the call's own timer from coming first.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+      stream.close(constants.NGHTTP2_CANCEL);
+    };
+    const port = await startMember(cancelLate, { hasLeader: false });
+    const failure = await failureOf(callConnected(port, 300, message(10)));
+    expect(failure).toMatchObject({ outcome: 'unknown', reason: 'no_quorum' });
+  });
+
   it('that reveals only in a call that it cannot serve is replaced by the next member', async () => {
     const learner = await startMember((stream) => {
       stream.resume();

@@ -15,6 +15,12 @@ const QUIET_MS_MAX = 500;
 /** Interval for further pings during a long call. The connection limits how often it sends one. */
 const PING_AGAIN_MS = 6_000;
 
+/**
+ * etcd resets a stream at the deadline that its request names, which often comes before the call's own timer.
+ * That deadline is rounded down, and etcd's clock may run faster.
+ */
+const PEER_EARLY_MS = 5;
+
 /** A proxy in front of etcd has not passed the request on. */
 const HTTP_TOO_LARGE = 413;
 
@@ -85,10 +91,9 @@ export class Call implements Receiver {
   private checkPing(ping: Ping): void {
     setImmediate(() => {
       if (!this.open) return;
-      const within = `within ${Math.round(this.timeoutMs)} ms`;
       const leftMs = this.deadline - performance.now();
-      if (!ping.responded) this.connection.cut(`the member does not respond to pings ${within}`);
-      else if (leftMs <= 0) this.connection.cut(`no response ${within}`);
+      if (!ping.responded) this.connection.cut(`the member does not respond to pings ${this.within}`);
+      else if (leftMs <= 0) this.connection.cut(`no response ${this.within}`);
       else if (leftMs > PING_AGAIN_MS) this.timer = setTimeout(() => this.sendPing(), PING_AGAIN_MS);
       else this.timer = setTimeout(() => this.checkPing(ping), leftMs);
     });
@@ -125,8 +130,14 @@ export class Call implements Receiver {
     // The response has nearly always arrived by now. Creating an error with its stack would cost more than
     // the call.
     if (!this.open) return;
+    const isAtDeadline = performance.now() > this.deadline - PEER_EARLY_MS;
     if (isRejected) this.fail(neverSent('stream refused', this.where()));
+    else if (isAtDeadline) this.connection.cut(`no response ${this.within}`);
     else this.fail(new EtcdError(-1, 'the stream ended without a response', this.where()));
+  }
+
+  private get within(): string {
+    return `within ${Math.round(this.timeoutMs)} ms`;
   }
 
   private where(): { address: string } {
