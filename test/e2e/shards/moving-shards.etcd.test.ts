@@ -8,8 +8,10 @@
  *   HOLDFAST_MOVES_RATE=3000      locks acquired and released per second
  *   HOLDFAST_MOVES_SPEED=200      slots moved per second
  */
+import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { env } from 'node:process';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -61,6 +63,16 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     await moving.checkHeld();
   }
 
+  /** The moves can outlast the longest wait, so a request with the same token continues it before it ends. */
+  async function waitFor(name: string) {
+    const request = { op: 'acquire', name, lockToken: randomUUID(), waitMs: WAIT_MS, ttlMs: TTL_MS };
+    for (;;) {
+      const nearlyOver = sleep(0.8 * WAIT_MS, undefined, { ref: false });
+      const claim = await Promise.race([waiting.begin(request, WAIT_MS).response, nearlyOver]);
+      if (claim !== undefined) return claim;
+    }
+  }
+
   /** The cumulative histogram of slot pauses in both processes, in ms. */
   async function pauses(): Promise<string> {
     const counts = new Map<string, number>();
@@ -77,8 +89,7 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     waiting = await JsonSocket.open(moving.places[0].wsUrl);
     const queue = moving.held.slice(0, Math.ceil(WAITERS / 2)).flatMap((lock) => [lock, lock]);
     waits = queue.slice(0, WAITERS).map(async ({ name }, i) => {
-      const claim = await waiting.begin({ op: 'acquire', name, waitMs: WAIT_MS, ttlMs: TTL_MS }, WAIT_MS)
-        .response;
+      const claim = await waitFor(name);
       expect(claim.status).toBe(201);
       granted.push(i);
       await moving.http().release(name, claim.lockToken);
