@@ -7,6 +7,9 @@ import { writeRequest } from '../../../src/protocol/binary/request.ts';
 import { decodeText, tokenText } from '../../../src/protocol/field-checks.ts';
 import { until } from '../../patience.ts';
 
+/** Ends a wait before the test's own time limit does, whose error does not show what the test waited for. */
+const SILENCE_MS = 120_000;
+
 export interface Closed {
   code: number;
   reason: string;
@@ -20,7 +23,8 @@ export class Client {
   private wake: () => void = () => {};
 
   constructor(url: string, protocols: string[], headers: Record<string, string> = {}) {
-    this.ws = new WebSocket(url.replace('http', 'ws'), protocols, { headers, perMessageDeflate: false });
+    const options = { headers, perMessageDeflate: false, handshakeTimeout: SILENCE_MS };
+    this.ws = new WebSocket(url.replace('http', 'ws'), protocols, options);
     this.ws.on('message', (data, isBinary) => {
       this.frames.push({ data: data as Buffer, isBinary });
       this.wake();
@@ -44,9 +48,12 @@ export class Client {
   }
 
   async frame(): Promise<Buffer> {
-    if (this.frames.length === 0 && this.closed === undefined)
+    if (this.frames.length === 0 && this.closed === undefined) {
+      const timer = setTimeout(() => this.wake(), SILENCE_MS).unref();
       await new Promise<void>((resolve) => (this.wake = resolve));
-    if (this.frames.length === 0) throw new Error(`closed without a frame: ${JSON.stringify(this.closed)}`);
+      clearTimeout(timer);
+    }
+    if (this.frames.length === 0) throw new Error(`no frame; closed: ${JSON.stringify(this.closed)}`);
     return this.frames.shift()!.data;
   }
 

@@ -42,9 +42,9 @@ test('sockets get events for claims and watches at another process', async () =>
   const [front, owner] = await start(2);
   const [json, binary] = [await open(front, 'holdfast.v1.json'), await open(front, 'holdfast.v1.bin')];
   json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
-  await jsonResponses(json, 1);
+  expect(await jsonResponses(json, 1)).toMatchObject([{ status: 201 }]);
   binary.ws.send(frameOf({ id: 2, name: 'b', token: TOKEN_BYTES, flags: OpFlag.events }));
-  await binaryResponses(binary, 1);
+  expect(await binaryResponses(binary, 1)).toMatchObject([{ status: 201 }]);
   binary.ws.send(frameOf({ kind: Kind.watch, id: 3, name: 'a' }));
   expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 3, status: Event.changed });
   const waiting = call(owner, 'POST', '/v1/locks/a', { waitMs: 60_000 });
