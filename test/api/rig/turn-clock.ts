@@ -10,8 +10,17 @@ const TURN_MS_MAX = 5;
 let turnedAt = systemClock.now();
 /** The time of this clock at `turnedAt`. */
 let base = turnedAt;
+/** The latest time that was returned. */
+let latest = base;
 
-const timeAt = (real: number): number => base + Math.min(real - turnedAt, TURN_MS_MAX);
+/**
+ * The system clock jumps back while another test file in this process uses fake timers. This clock must not:
+ * a worker ignores timers at negative times.
+ */
+function timeAt(real: number): number {
+  latest = Math.max(latest, base + Math.min(real - turnedAt, TURN_MS_MAX));
+  return latest;
+}
 
 function turn(): void {
   const real = systemClock.now();
