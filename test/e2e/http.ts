@@ -1,4 +1,7 @@
 /** An HTTP client for tests. It returns responses as data, whatever their status. */
+import { deepStrictEqual } from 'node:assert';
+import { until } from '../patience.ts';
+
 export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
@@ -76,6 +79,15 @@ export class HttpClient {
 
   batch(ops: readonly object[], rest: object = {}): Promise<HttpResponse> {
     return this.call('POST', '/v1/batch', { body: { ops, ...rest } });
+  }
+
+  /** A worker or process that pauses for a second is left out of a report, so this waits for a complete one. */
+  completeReport(path: string): Promise<any> {
+    return until(async () => {
+      const { body } = await this.call('GET', path);
+      deepStrictEqual(body.missing, []);
+      return body;
+    });
   }
 }
 

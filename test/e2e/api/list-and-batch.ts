@@ -5,13 +5,7 @@ import { until } from '../../patience.ts';
 
 export const listAndBatch: Suite = (stage) => {
   describe('the busiest locks', () => {
-    /** A worker that pauses for a second is left out of a response, so this waits for a complete one. */
-    const top = (query: string) =>
-      until(async () => {
-        const { body } = await stage.http.call('GET', `/v1/top${query}`);
-        expect(body.missing ?? []).toEqual([]);
-        return body;
-      });
+    const top = (query: string) => stage.http.completeReport(`/v1/top${query}`);
 
     test('are ranked by contention, by rate and by hold time, with their holders', async () => {
       const { http } = stage;
@@ -68,7 +62,8 @@ export const listAndBatch: Suite = (stage) => {
       ['?order=held', 'query/order'],
       ['/history?by=held', 'query/by'],
     ])('%s is rejected', async (query, pointer) => {
-      expect(await top(query)).toMatchObject({ code: 'bad_request', errors: [{ pointer }] });
+      const { body } = await stage.http.call('GET', `/v1/top${query}`);
+      expect(body).toMatchObject({ code: 'bad_request', errors: [{ pointer }] });
     });
   });
 

@@ -1,18 +1,8 @@
 /** Tests that any of several processes serves any request, whichever process owns the slot. */
 import { expect, test } from 'vitest';
-import type { HttpClient } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import type { Several } from './several.ts';
 import { until } from '../../patience.ts';
-
-/** A process that pauses for a second is left out of a report, so this waits for a complete one. */
-function completeReport(http: HttpClient, path: string): Promise<any> {
-  return until(async () => {
-    const { body } = await http.call('GET', path);
-    expect(body.missing).toEqual([]);
-    return body;
-  });
-}
 
 export const anyProcess = (several: Several): void => {
   const names = (tag: string, count = 60) => Array.from({ length: count }, (_, i) => `${tag}/${i}`);
@@ -105,7 +95,7 @@ export const anyProcess = (several: Several): void => {
     );
     expect(new Set(rejected.map(({ status }) => status))).toEqual(new Set([409]));
     for (const http of several.https) {
-      const body = await completeReport(http, '/v1/top?by=contention&limit=100&prefix=top%2F');
+      const body = await http.completeReport('/v1/top?by=contention&limit=100&prefix=top%2F');
       expect(body.locks.map(({ name }: { name: string }) => name).toSorted()).toEqual(all.toSorted());
       for (const lock of body.locks)
         expect(lock).toMatchObject({ waited: several.https.length, taken: 1, holders: [{}] });
@@ -119,7 +109,7 @@ export const anyProcess = (several: Several): void => {
       ),
     );
     for (const http of several.https) {
-      const body = await completeReport(http, '/v1/activity?scope=cluster');
+      const body = await http.completeReport('/v1/activity?scope=cluster');
       expect(new Set(body.processes.map(({ process }: { process: string }) => process))).toEqual(all);
       for (const { ops } of body.processes) expect(ops.acquire).toBeGreaterThan(0);
     }
