@@ -13,6 +13,7 @@ import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
 import { renewRow } from './claim-ops.ts';
+import { hasLostPrincipal } from './journal/session-labels.ts';
 import { type Outcome, SessionSlot } from './outcome.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
 import { confirmBatch, openStub, setSessionSlot } from './transitions.ts';
@@ -23,7 +24,7 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   const { slot } = decision;
   const row = endIfExpired(decision, found);
   if (op.kind === Kind.sessionOpen) return openSession(decision, row, op, out);
-  if (row === 0 || !hasSamePrincipal(decision, row, op)) return out.reject('session_ended');
+  if (row === 0 || !mayUse(decision, row, op)) return out.reject('session_ended');
   out.status = 200;
   out.setClaim(slot.claims, row);
   switch (op.kind) {
@@ -51,14 +52,18 @@ function openSession(decision: Decision, found: number, op: Op, out: Outcome): v
   const { slot, effects } = decision;
   const { claims } = slot;
   if (found !== 0) {
-    if (!hasSamePrincipal(decision, found, op)) return out.reject('idempotency_mismatch');
+    if (!mayUse(decision, found, op)) return out.reject('idempotency_mismatch');
     out.status = 200;
     return out.setClaim(claims, found);
   }
   if (slot.hasEndedStub(op.bytes, op.keyAt, op.keyLength, decision.now)) return out.reject('session_ended');
   if (slot.isFull) return out.reject('overloaded');
   const ttlMs = op.ttlMs === 0 ? LIMITS.ttlMsDefault : op.ttlMs;
+  // The parsers repeat the id as the op's token. Only the key is stored, so the row has no token either.
+  const { tokenLength } = op;
+  op.tokenLength = 0;
   const row = openStub(slot, op, RowKind.session, decision.nextNumber(), ttlMs);
+  op.tokenLength = tokenLength;
   effects.opened(slot, row);
   claims.disarm(row);
   out.status = 201;
@@ -83,7 +88,9 @@ function joinSlot(decision: Decision, row: number, of: number, state: SessionSlo
 
 function decideStub(decision: Decision, op: Op, out: Outcome): void {
   const { slot } = decision;
-  const row = endIfExpired(decision, slot.findStub(op.bytes, op.keyAt, op.keyLength));
+  const found = endIfExpired(decision, slot.findStub(op.bytes, op.keyAt, op.keyLength));
+  const isForeign = found !== 0 && slot.claims.kind(found) === RowKind.stub && !mayUse(decision, found, op);
+  const row = isForeign ? 0 : found;
   if (op.kind === Kind.stubEnd) {
     out.status = 200;
     if (row !== 0) out.released = closeWithClaims(decision, row, EndReason.released);
@@ -126,6 +133,12 @@ function endIfExpired(decision: Decision, row: number): number {
   return 0;
 }
 
-function hasSamePrincipal({ slot }: Decision, row: number, op: Op): boolean {
-  return slot.claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength);
+/**
+ * A session or its stub belongs to one principal. If an earlier version lost the session's principal, only
+ * its length can be compared. The stubs still have the principal, so a stranger who knows the secret id
+ * can neither extend nor release the session's locks.
+ */
+function mayUse({ slot: { claims } }: Decision, row: number, op: Op): boolean {
+  if (hasLostPrincipal(claims, row)) return claims.principalLength(row) === op.principalLength;
+  return claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength);
 }

@@ -13,6 +13,7 @@ import { decodeGroup } from './group-checkpoint.ts';
 import { fingerprintText } from '../table/ended-tokens.ts';
 import { SessionSlot } from '../outcome.ts';
 import type { ClaimRecord } from './records.ts';
+import { isLostPrincipal } from './session-labels.ts';
 import { RowKind } from '../table/row-kinds.ts';
 import { stubKindOf } from '../transitions.ts';
 
@@ -57,6 +58,8 @@ export interface StubDescription {
   readonly ttlMs: number;
   readonly owner?: string;
   readonly principal?: string;
+  /** An earlier version stored the session without its principal. */
+  readonly principalLost?: true;
 }
 
 export type EffectDescription = { readonly slot: number; readonly number: number } & (
@@ -191,7 +194,9 @@ function describeStub(stub: ClaimRecord): StubDescription {
     hash: hex(stub.hash),
     ttlMs: stub.ttlMs,
     ...describeOwner(stub),
-    ...describePrincipal(stub),
+    ...(isLostPrincipal(stub.bytes, stub.principalAt, stub.principalLength)
+      ? { principalLost: true }
+      : describePrincipal(stub)),
   };
 }
 

@@ -15,7 +15,8 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
 import type { ByteReader, ByteWriter } from './codec.ts';
 import { type RowSource, stubKindOf } from '../transitions.ts';
-import { MODE_UNIT, RowFlag } from '../table/row-kinds.ts';
+import { beginsLikeId, ESCAPE, repairLabels } from './session-labels.ts';
+import { MODE_UNIT, RowFlag, RowKind } from '../table/row-kinds.ts';
 import type { Slot } from '../slot.ts';
 
 /** A name, and before it a namespace with its separator. */
@@ -211,7 +212,12 @@ export function writeStub(writer: ByteWriter, { claims }: Slot, row: number): vo
   writer.varint(keyLength);
   if (ownerLength > 0) writer.varint(ownerLength);
   if (principalLength > 0) writer.varint(principalLength);
-  writer.copyWords(claims.arena.view, claims.keyAt(row), keyLength + ownerLength + principalLength);
+  const keyAt = writer.at;
+  const labelsLength = ownerLength + principalLength;
+  writer.copyWords(claims.arena.view, claims.keyAt(row), keyLength);
+  writer.copyWords(claims.arena.view, claims.ownerAt(row), labelsLength);
+  if (claims.kind(row) === RowKind.session && beginsLikeId(writer.bytes, keyAt, keyLength, labelsLength))
+    writer.bytes[keyAt + keyLength] = ESCAPE;
 }
 
 export function readStub(reader: ByteReader, flags: number, into: ClaimRecord): void {
@@ -234,8 +240,9 @@ export function readStub(reader: ByteReader, flags: number, into: ClaimRecord): 
   into.keyAt = reader.skip(into.keyLength);
   into.ownerAt = reader.skip(into.ownerLength);
   into.principalAt = reader.skip(into.principalLength);
-  if (stubKindOf(into.bytes, into.keyAt, into.keyLength) === undefined)
-    reader.fail('the session has the key of a lock', into.keyAt);
+  const kind = stubKindOf(into.bytes, into.keyAt, into.keyLength);
+  if (kind === undefined) reader.fail('the session has the key of a lock', into.keyAt);
+  if (kind === RowKind.session) repairLabels(into);
 }
 
 export function readTtl(reader: ByteReader): number {

@@ -6,6 +6,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Mode, type Op } from '../../platform/op.ts';
 import { ByteWriter } from './codec.ts';
 import { holdersOf } from '../lock-view.ts';
+import { beginsLikeId, hasLostPrincipal } from './session-labels.ts';
 import type { Slot } from '../slot.ts';
 import { EndReason, RowKind, WithdrawReason } from '../table/row-kinds.ts';
 import { boundRowsOf } from '../transitions.ts';
@@ -214,7 +215,7 @@ export class TrailWriter {
     const { claims } = slot;
     const { out } = this;
     const ownerLength = claims.ownerLength(row);
-    const principalLength = claims.principalLength(row);
+    const principalLength = shownPrincipalLength(slot, row);
     const keyLength = claims.keyLength(row);
     const more = this.moreOf(slot, row, kind, why, op);
     out.u8(
@@ -227,7 +228,9 @@ export class TrailWriter {
     out.varint(slot.counter);
     out.u8(more);
     // A waiter gets the number of this effect as its fencing token.
-    out.varint(why === TrailWhy.waited ? 0 : slot.counter - claims.fencingToken(row));
+    const isOwnNumber =
+      why === TrailWhy.waited || (kind === TrailKind.sessionEnded && looksDamaged(slot, row));
+    out.varint(isOwnNumber ? 0 : slot.counter - claims.fencingToken(row));
     out.varint(value);
     out.varint(keyLength);
     if (ownerLength > 0) out.varint(ownerLength);
@@ -275,7 +278,7 @@ export class TrailWriter {
     out.copyWords(
       claims.arena.view,
       claims.ownerAt(row),
-      claims.ownerLength(row) + claims.principalLength(row),
+      claims.ownerLength(row) + shownPrincipalLength(slot, row),
     );
     if (more & TrailMore.session) out.copyWords(claims.arena.view, claims.keyAt(session) + id, idLength);
     if (more & TrailMore.reason) out.copy(op!.bytes, op!.metadataAt, op!.metadataLength);
@@ -293,6 +296,17 @@ export class TrailWriter {
 
 function newBuffer(): ByteWriter {
   return new ByteWriter(new Uint8Array(LIMITS.trailEntryBytesMax + RECORD_BYTES_MAX), HEAD_BYTES);
+}
+
+function shownPrincipalLength({ claims }: Slot, row: number): number {
+  return hasLostPrincipal(claims, row) ? 0 : claims.principalLength(row);
+}
+
+/** Whether a reader would take the session's labels for damaged ones, unless `back` is 0 (see trail.ts). */
+function looksDamaged(slot: Slot, session: number): boolean {
+  const { claims } = slot;
+  const length = claims.ownerLength(session) + shownPrincipalLength(slot, session);
+  return beginsLikeId(claims.bytes, claims.keyAt(session), claims.keyLength(session), length);
 }
 
 /** The claim's grant time, encoded as in a record. */

@@ -16,6 +16,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
 import { ByteReader, JournalError } from './codec.ts';
+import { beginsLikeId } from './session-labels.ts';
 
 export const TRAIL_VERSION = 1;
 /** The clock of an entry, and when a claim was granted, count in this unit. */
@@ -132,6 +133,7 @@ export function readTrail(bytes: Uint8Array, visit: (record: TrailRecord) => voi
   while (!reader.done) {
     readRecord(clock);
     visit(record);
+    if (record.bytes !== bytes) record.bytes = bytes;
   }
 }
 
@@ -177,6 +179,25 @@ function readBody(head: number, clock: number): void {
       record.byLength +
       record.addressLength,
   );
+  if (kind === TrailKind.sessionEnded && record.fencingToken !== record.number) dropDamagedLabels();
+}
+
+/**
+ * An earlier version that reloaded a session recorded its end with bytes of the session id as the owner
+ * and the principal (session-labels.ts). Intact labels that look the same are written with `back` = 0.
+ */
+function dropDamagedLabels(): void {
+  const { bytes, keyAt, keyLength } = record;
+  const length = record.ownerLength + record.principalLength;
+  if (!beginsLikeId(bytes, keyAt, keyLength, length)) return;
+  const labelsAt = keyAt + keyLength;
+  record.bytes = Buffer.concat([
+    bytes.subarray(keyAt, labelsAt),
+    bytes.subarray(labelsAt + length, reader.at),
+  ]);
+  record.keyAt = 0;
+  record.ownerLength = 0;
+  record.principalLength = 0;
 }
 
 function readAddressLength(): number {

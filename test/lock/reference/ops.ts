@@ -254,6 +254,7 @@ export class Reference extends ReferenceSlot {
       this.closeStub(stub);
       stub = undefined;
     }
+    if (stub?.of === 'stub' && stub.principal !== (op.principal ?? '')) stub = undefined;
     if (op.kind === 'stubEnd') {
       const released = stub === undefined ? 0 : this.closeStub(stub);
       return { ...say(200), ...(released > 0 && { released }) };
