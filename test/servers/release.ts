@@ -14,7 +14,8 @@ import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 
 /** The released commits, oldest first. */
-export const RELEASES = ['97bb1a7', '97d1ec6', 'b1265511'];
+export const RELEASES = ['97bb1a7', '97d1ec6', 'b1265511', '71d64cba'];
+export const LATEST_RELEASE = RELEASES.at(-1)!;
 /** The release that benchmarks compare with. */
 export const [RELEASE] = RELEASES;
 
