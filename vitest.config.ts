@@ -6,6 +6,8 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
+/** The other groups run their servers on the image's Node, with uWebSockets.js. */
+const ON_OWN_NODE = ['unit', 'isolated', 'embedded', 'node-front', 'long', 'nodes'];
 const CLIENTS = 'test/**/*.clients.test.ts';
 const NODE_VERSIONS = 'test/node-versions/*.test.ts';
 const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, CLIENTS, NODE_VERSIONS];
@@ -60,6 +62,7 @@ function group(name: string, test: TestProjectInlineConfiguration['test']): Test
       testTimeout: UNIT_TEST_MS,
       hookTimeout: UNIT_TEST_MS,
       ...test,
+      env: { ...(ON_OWN_NODE.includes(name) && { HOLDFAST_TEST_NODE: process.execPath }), ...test?.env },
     },
   };
 }

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
-import { TEST_FRONT } from './front.ts';
+import { serverRuntime } from './runtime.ts';
 import { until } from '../patience.ts';
 
 const READY_MS = 90_000;
@@ -157,16 +157,13 @@ export async function spawnHoldfast(options: ServerOptions): Promise<HoldfastSer
     await writeFile(path, shardsYaml(options.etcd));
     args.push('--shards', path);
   }
-  const env = { ...withoutSettings(), HOLDFAST_FRONT: TEST_FRONT, ...options.env };
-  const child = spawn(
-    process.execPath,
-    [...(options.nodeArgs ?? []), main, ...args, ...(options.args ?? [])],
-    {
-      cwd: options.folder,
-      env,
-      stdio: ['ignore', 'pipe', 'pipe'],
-    },
-  );
+  const { node, front } = await serverRuntime();
+  const env = { ...withoutSettings(), HOLDFAST_FRONT: front, ...options.env };
+  const child = spawn(node, [...(options.nodeArgs ?? []), main, ...args, ...(options.args ?? [])], {
+    cwd: options.folder,
+    env,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   const server = new HoldfastServer(child, port);
   running.add(server);
   void server.ended.then(() => running.delete(server));

@@ -18,6 +18,7 @@ import {
 import { provideTool } from './programs/table.ts';
 import { ROOT } from './holdfast.ts';
 import { provideRelease, RELEASES } from './release.ts';
+import { serverRuntime } from './runtime.ts';
 
 const PROGRAMS = {
   ETCD: () => provideProgram('etcd'),
@@ -50,6 +51,7 @@ const NEEDS: Readonly<Record<string, readonly Program[]>> = {
 export default async function setup({ name: group }: TestProject): Promise<void> {
   if (isFirstTime('DIST')) build('dist/', 'tools/build.js', '--if-changed');
   const needs = NEEDS[group] ?? [];
+  if (needs.length > 0) await serverRuntime();
   if (needs.length > 0 && isFirstTime('BENCH'))
     build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json');
   for (const name of needs) if (isFirstTime(name)) await provide(name);

@@ -129,20 +129,17 @@ async function go(work: string, ...args: string[]): Promise<void> {
 export function condaForge(name: string, version: string, program = name): Source {
   const action = `installing the conda-forge package ${name}`;
   const source = cachedInPlace(`${name}-${version}`, join('bin', program), action, async (folder, say) => {
-    await requireTool('micromamba', '--version');
     say(`installing ${name} ${version} from conda-forge, once; it is kept in ${folder}`);
-    const channel = ['--override-channels', '--channel', 'conda-forge'];
-    await mustRun('micromamba', [
-      'create',
-      '--yes',
-      '--quiet',
-      '--prefix',
-      folder,
-      ...channel,
-      `${name}==${version}`,
-    ]);
+    await condaInstall(folder, `${name}==${version}`);
   });
   return { ...source, version };
+}
+
+/** Installs packages of conda-forge, each given as `name==version`, into a new folder. */
+export async function condaInstall(folder: string, ...packages: string[]): Promise<void> {
+  await requireTool('micromamba', '--version');
+  const channel = ['--override-channels', '--channel', 'conda-forge'];
+  await mustRun('micromamba', ['create', '--yes', '--quiet', '--prefix', folder, ...channel, ...packages]);
 }
 
 /** A folder with a Java library and its dependencies, downloaded by Maven. */
