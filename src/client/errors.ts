@@ -9,7 +9,7 @@ const CODES = (
   ' bad_request unauthenticated forbidden not_found method_not_allowed lock_held wait_timeout mode_conflict ' +
   'session_bound cancelled not_held session_ended too_large unsupported_media_type idempotency_mismatch ' +
   'rate_limited quota_exceeded queue_full internal shard_unavailable overloaded moving draining outcome_unknown ' +
-  'not_owner shards_refused shards_changed mixed_versions'
+  'not_owner shards_refused shards_changed mixed_versions wrong_cluster'
 ).split(' ');
 
 /**
@@ -22,7 +22,7 @@ export function codeOf(wire: number, status: number): string {
 
 /** Whether the same request may be sent again. */
 export function isRetryable(code: string, status: number): boolean {
-  return status === 429 || status > 502 || code === 'lock_held' || code === 'wait_timeout';
+  return status === 421 || status === 429 || status > 502 || code === 'lock_held' || code === 'wait_timeout';
 }
 
 /** The base class of all errors of this client. */

@@ -27,6 +27,7 @@ export const CODES = {
   session_ended: { wire: 12, status: 410, retryable: false, title: 'The session has ended' },
   too_large: { wire: 13, status: 413, retryable: false, title: 'The request is too large' },
   unsupported_media_type: { wire: 14, status: 415, retryable: false, title: 'The body is not JSON' },
+  wrong_cluster: { wire: 29, status: 421, retryable: true, title: 'This process belongs to another cluster' },
   idempotency_mismatch: {
     wire: 15,
     status: 422,

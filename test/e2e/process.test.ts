@@ -73,5 +73,14 @@ describe('a failed start', () => {
     const { status } = await new HttpClient(server.url).call('GET', '/healthz');
     expect(status).toBe(200);
     expect((await server.stop()).code).toBe(0);
+    expect(server.output).not.toContain('a cluster of its own');
+  });
+
+  test('settings for peers with embedded shards cause a warning', async () => {
+    const key = join(stage.folder, 'cluster-key');
+    await writeFile(key, 'k'.repeat(32), { mode: 0o600 });
+    const server = await stage.start({ args: ['--cluster-key', key] });
+    await server.stop();
+    expect(server.output).toMatch(/--cluster-key is set, but all shards are embedded.*--shards/);
   });
 });

@@ -40,6 +40,8 @@ export const UNKNOWN_ORIGIN =
   'This origin is not allowed. The setting allow-origin lists the origins that may call the service.';
 
 export interface ExchangeContext {
+  /** undefined during startup, until the shards have been read. */
+  readonly clusterId?: string;
   /** Whether the audit trail is on. It records client addresses. */
   readonly hasTrail?: boolean;
   /** undefined during startup, when the log already explains why all requests fail. */
@@ -283,6 +285,14 @@ export class Exchange {
     this.fault(code, detail, isWrong ? { 'WWW-Authenticate': 'Bearer error="invalid_token"' } : {});
   }
 
+  /** Whether the request expects this cluster, or none in particular. If not, responds with 421. */
+  isForThisCluster(request: HttpRequest): boolean {
+    const expected = request.getHeader('holdfast-cluster');
+    if (expected === '' || expected === this.context.clusterId) return true;
+    this.fault('wrong_cluster');
+    return false;
+  }
+
   /** Whether the caller has this ability. If not, responds with 403. */
   allowed(ability: Ability): boolean {
     const { identity } = this;
@@ -430,9 +440,11 @@ export class Exchange {
   /** Renders the status line and the headers. */
   private headOf(status: number, caching: string, headers: Readonly<Record<string, string>>): string {
     let head = `${STATUS_LINES[status]}\r\nX-Request-Id: ${this.requestId}\r\nCache-Control: ${caching}`;
+    if (this.context.clusterId !== undefined) head += `\r\nHoldfast-Cluster: ${this.context.clusterId}`;
     if (this.allowedOrigin !== '') {
       head += `\r\nAccess-Control-Allow-Origin: ${this.allowedOrigin}`;
-      head += '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After\r\nVary: Origin';
+      head +=
+        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster\r\nVary: Origin';
     }
     if (headers !== NO_HEADERS) for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
     return head;

@@ -19,6 +19,7 @@ import {
   RESPONSE_STATUS_AT,
   ResponseBytes,
   FINAL_STATUS_MIN,
+  Section,
   writeResponse,
 } from '../../protocol/binary/response.ts';
 import type { KeyedTokens } from '../../protocol/keyed-token.ts';
@@ -43,6 +44,7 @@ import { viewOf } from '../../platform/byte-ranges.ts';
 export const NO_ID = 0xffff_ffff;
 
 export interface SocketContext {
+  readonly clusterId: string;
   readonly connections: Connections;
   readonly routing: Routing;
   readonly clock: Clock;
@@ -73,6 +75,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   /** The handshake's request id. A request's own id is this, a dot, and the id that the client chose. */
   private readonly requestId: string;
   private readonly hasSentOnce: boolean;
+  private readonly namesCluster: boolean;
   private readonly number: number;
   readonly freshness: Freshness;
   /** Number of open single-op requests. */
@@ -99,7 +102,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     identity: Identity,
     address: Uint8Array,
     requestId: string,
-    { hasSentOnce }: Subprotocol,
+    { hasSentOnce, namesCluster }: Subprotocol,
   ) {
     this.context = context;
     this.writer = writer;
@@ -107,6 +110,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.address = address;
     this.requestId = requestId;
     this.hasSentOnce = hasSentOnce;
+    this.namesCluster = namesCluster;
     this.untracked = new UntrackedWaits(context.coordinators.waits);
     this.spans = context.traces && new OpenSpans(context.traces, requestId);
     this.number = context.connections.add(this);
@@ -348,7 +352,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
    */
   private isOverRate(view: DataView, at: number, now: number): boolean {
     const { identity } = this;
-    if (identity.admitOp(view.getUint8(at + 2), now)) return false;
+    const kind = view.getUint8(at + 2);
+    if ((kind === PING && this.namesCluster) || identity.admitOp(kind, now)) return false;
     writeRejection(this.own, readRequestId(view, at), 'rate_limited', NO_TOKEN, '', identity.rate.waitMs);
     return true;
   }
@@ -408,7 +413,11 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     response.id = id;
     response.status = 200;
     response.code = 0;
-    response.sections = 0;
+    response.sections = this.namesCluster ? Section.token : 0;
+    if (this.namesCluster) {
+      response.tokenBytes = Buffer.from(this.context.clusterId);
+      response.tokenLength = response.tokenBytes.length;
+    }
     writeResponse(this.own, response);
   }
 

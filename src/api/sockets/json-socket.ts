@@ -64,6 +64,7 @@ export class JsonSocket implements Connection, RequestHost {
   /** The handshake's request id. A request's own id is this, a dot, and the id that the client chose. */
   private readonly requestId: string;
   private readonly hasSentOnce: boolean;
+  private readonly namesCluster: boolean;
   private readonly number: number;
   readonly freshness: Freshness;
   /** Open single-op requests. */
@@ -89,7 +90,7 @@ export class JsonSocket implements Connection, RequestHost {
     identity: Identity,
     address: Uint8Array,
     requestId: string,
-    { hasSentOnce }: Subprotocol,
+    { hasSentOnce, namesCluster }: Subprotocol,
   ) {
     this.context = context;
     this.writer = writer;
@@ -98,6 +99,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.address = address;
     this.requestId = requestId;
     this.hasSentOnce = hasSentOnce;
+    this.namesCluster = namesCluster;
     this.untracked = new UntrackedWaits(context.coordinators.waits);
     this.spans = context.traces && new OpenSpans(context.traces, requestId);
     this.number = context.connections.add(this);
@@ -251,7 +253,8 @@ export class JsonSocket implements Connection, RequestHost {
     }
     if (fields.op === 'cancel') return this.cancel(clientId);
     const kind = typeof fields.op === 'string' ? SOCKET_OPS.get(fields.op) : undefined;
-    if (!this.isAdmitted(clientId, kind, inArray)) return;
+    const isExempt = fields.op === 'ping' && this.namesCluster;
+    if (!this.isAdmitted(clientId, kind, inArray, isExempt)) return;
     if (fields.op === 'ping') return this.ping(clientId, fields, inArray);
     if (kind === undefined) {
       const detail = `must be one of ${[...SOCKET_OPS.keys(), 'ping', 'cancel'].join(', ')}`;
@@ -274,13 +277,18 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   /** Rejects a request whose id is in use or that exceeds the rate limit. Returns whether it may proceed. */
-  private isAdmitted(clientId: ClientId, kind: number | undefined, inArray: boolean): boolean {
+  private isAdmitted(
+    clientId: ClientId,
+    kind: number | undefined,
+    inArray: boolean,
+    isExempt = false,
+  ): boolean {
     if (this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId))) {
       const detail = 'another open request has this id';
       this.rejected(null, detail, [{ pointer: '/id', detail }], inArray);
       return false;
     }
-    if (this.identity.admitOp(kind, this.receivedAt)) return true;
+    if (isExempt || this.identity.admitOp(kind, this.receivedAt)) return true;
     this.rateLimited(clientId, inArray);
     return false;
   }
@@ -347,7 +355,7 @@ export class JsonSocket implements Connection, RequestHost {
       const problem = { pointer: `/${field.slice(0, 64)}`, detail: 'unknown field' };
       return this.rejected(clientId, 'the request is malformed', [problem], inArray);
     }
-    this.respond(clientId, 200, '', inArray);
+    this.respond(clientId, 200, this.namesCluster ? `"cluster":"${this.context.clusterId}"` : '', inArray);
   }
 
   private finish(id: number): KeptRequest | undefined {

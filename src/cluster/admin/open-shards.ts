@@ -14,7 +14,7 @@ import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
 import { readPlan } from './plan-copies.ts';
-import { engineOf } from '../../storage/engines.ts';
+import { engineOf, isSharedShard } from '../../storage/engines.ts';
 import { checkClusterId, checkExpectedCluster, recordCluster } from '../../storage/expected-cluster.ts';
 import type { DataFolderLock } from '../../storage/local-shards.ts';
 import { openStore } from '../../storage/open.ts';
@@ -60,6 +60,7 @@ export async function openShards(
         await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
           if (settings.clusterId === undefined) log.warn({ err, cluster: cluster.id }, NOT_RECORDED);
         });
+        warnIfAlone(settings, cluster, plan, log);
         void reportUnchecked();
         return { cluster, plan };
       } catch (error) {
@@ -75,6 +76,22 @@ export async function openShards(
   } finally {
     await Promise.all(stores.map((store) => store.close()));
   }
+}
+
+/** Settings for peers suggest that `--shards` was forgotten, as on a machine that was rebuilt. */
+function warnIfAlone(
+  { clusterKey, advertise }: Settings,
+  { id }: ClusterRecord,
+  plan: ShardsPlan,
+  log: Log,
+): void {
+  if ((clusterKey ?? advertise) === undefined || plan.shards.some(isSharedShard)) return;
+  const setting = clusterKey === undefined ? '--advertise' : '--cluster-key';
+  log.warn(
+    { cluster: id },
+    `${setting} is set, but all shards are embedded: this process is a cluster of its own, and shares no locks ` +
+      "with other processes. To join a cluster, pass that cluster's shards file with --shards",
+  );
 }
 
 /**

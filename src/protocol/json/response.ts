@@ -57,6 +57,8 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
     'The shard did not respond in time, so the request may have taken effect. Retry it with the same lockToken.',
   shards_refused: 'This change to the shards is not possible right now. Nothing was changed.',
   shards_changed: 'The shards were changed in the meantime. Review their current state and try again.',
+  wrong_cluster:
+    'The header Holdfast-Cluster names another cluster than that of this response. Nothing was done; use another address.',
   mixed_versions:
     'The request uses a feature, such as permits or a downgrade, that an older process in GET /v1/cluster ' +
     'does not support. Nothing was changed; finish the upgrade first.',

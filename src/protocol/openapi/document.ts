@@ -40,6 +40,14 @@ const PUBLIC_LIMITS = {
   socketBackpressureBytesMax: LIMITS.socketBackpressureBytesMax,
 };
 
+const CLUSTER_HEADER = {
+  schema: { type: 'string', pattern: '^[0-9a-f]{16}$' },
+  description:
+    "The cluster's id, once the process has opened its shards. Any request may send this header too: " +
+    'a process of another cluster then rejects it with wrong_cluster',
+};
+const RESPONSE_HEADERS = { 'Holdfast-Cluster': { $ref: '#/components/headers/Cluster' } };
+
 let cached: { version: string; text: string } | undefined;
 
 export function openApiText(version: string): string {
@@ -61,6 +69,7 @@ function openApi(version: string): object {
     paths: paths(),
     components: {
       schemas: components,
+      headers: { Cluster: CLUSTER_HEADER },
       securitySchemes: {
         key: { type: 'http', scheme: 'bearer', description: 'An API key, or an access token (JWT)' },
       },
@@ -83,6 +92,7 @@ function paths(): object {
 
 interface Response {
   readonly description: string;
+  readonly headers: object;
   readonly content?: object;
 }
 
@@ -90,12 +100,16 @@ function operation(operationId: string, route: Route): object {
   const { summary, description, isOpen, parameters, body, errors } = route;
   const responses: Record<string, Response> = {};
   for (const [status, component] of Object.entries(route.responses)) {
-    responses[status] = { description: summary, ...(component && { content: contentOf(component) }) };
+    responses[status] = {
+      description: summary,
+      headers: RESPONSE_HEADERS,
+      ...(component && { content: contentOf(component) }),
+    };
   }
   for (const status of new Set(errors.map((code) => CODES[code].status))) {
     const codes = errors.filter((code) => CODES[code].status === status);
     const content = { ...responses[status]?.content, ...contentOf('Problem') };
-    responses[status] = { description: codes.join(', '), content };
+    responses[status] = { description: codes.join(', '), headers: RESPONSE_HEADERS, content };
   }
   return {
     operationId,

@@ -32,11 +32,12 @@ export interface Route {
 }
 
 /** Errors of routes that need no key. */
-const OPEN_PATH_ERRORS: readonly ErrorCode[] = ['bad_request', 'forbidden', 'internal'];
+const OPEN_PATH_ERRORS: readonly ErrorCode[] = ['bad_request', 'forbidden', 'wrong_cluster', 'internal'];
 const COMMON_ERRORS: readonly ErrorCode[] = [
   'bad_request',
   'unauthenticated',
   'forbidden',
+  'wrong_cluster',
   'rate_limited',
   'internal',
   'shard_unavailable',
@@ -79,7 +80,6 @@ const NAME = {
 const SESSION_ID = { name: 'id', in: 'path', required: true, schema: jsonSchema(schemas.sessionId) };
 /** The parameter that each placeholder in a path stands for. */
 export const PATH_PARAMETERS = [NAME, SESSION_ID];
-
 const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(schemas.lockToken) };
 const PREFIX = query('prefix', jsonSchema(schemas.text(0, LIMITS.nameBytesMax)));
 const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
@@ -377,7 +377,7 @@ export const ROUTES = {
     path: '/v1/ws',
     summary: 'Open a WebSocket',
     description:
-      'Accepts only a WebSocket handshake, with the subprotocol holdfast.v1.json, holdfast.v1.bin, or their v1.1',
+      'Accepts only a WebSocket handshake, with the subprotocol holdfast.v1.json, holdfast.v1.bin, or their v1.1 and v1.2',
     responses: { 101: undefined },
     errors: [...TOP_ERRORS, 'quota_exceeded'],
   },

@@ -17,6 +17,7 @@ import { GatedWorker } from './gated-worker.ts';
 import { turnClock } from './turn-clock.ts';
 
 /** Few, because each rig's worker loads them all. */
+export const CLUSTER_ID = '5f0c2a9e41d7b386';
 export const SLOTS = 32;
 
 const SHARDS = [
@@ -123,6 +124,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const { routing } = core;
   routing.unowned.log = undefined;
   const front = new Front({
+    clusterId: CLUSTER_ID,
     settings: { allowOrigins: [], ...settings },
     auth: auth ?? new Authenticator(undefined),
     keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
