@@ -250,6 +250,7 @@ function createFront(services: Services): Front {
   const allowOrigins = [...settings.allowOrigin, ...ownOrigins(port, settings.tls !== undefined)];
   return new Front({
     core,
+    clusterId: cluster.id,
     settings: { allowOrigins, hosts },
     listener,
     auth,

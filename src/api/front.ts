@@ -33,6 +33,7 @@ export interface FrontSettings {
 
 export interface FrontDependencies {
   readonly core: FrontCore;
+  readonly clusterId: string;
   readonly settings: FrontSettings;
   /** The listening port. The front starts handling its requests in `serve`. */
   readonly listener: Listener;
@@ -89,6 +90,7 @@ export class Front {
     const { identity, workers, clock, requestTimeoutMs, log } = core.settings;
     return {
       requestTimeoutMs,
+      clusterId: dependencies.clusterId,
       hosts: settings.hosts,
       workers: workers.count,
       process: identity.id,
@@ -170,6 +172,7 @@ export class Front {
     const { clock, requestTimeoutMs, log } = core.settings;
     const peerContext = core.peerContext(this.dependencies);
     const context: SocketContext = {
+      clusterId: this.dependencies.clusterId,
       connections: this.connections,
       routing: core.routing,
       clock,

@@ -161,6 +161,7 @@ export class Http {
     const endpoint = this.router.find(path);
     // Browsers send preflight requests without a key.
     if (method === 'OPTIONS' && origin !== '' && endpoint !== undefined) return preflight(exchange, endpoint);
+    if (!exchange.isForThisCluster(request)) return;
     if (endpoint?.isOpen) return this.respond(exchange, request, endpoint);
     let headers: RequestHeaders = request;
     const respond = (): void => {
@@ -400,7 +401,7 @@ function preflight(exchange: Exchange, endpoint: Endpoint<Handler>): void {
   exchange.empty(204, {
     'Access-Control-Allow-Methods': endpoint.allow,
     'Access-Control-Allow-Headers':
-      'Authorization, Content-Type, Holdfast-Lock-Token, Idempotency-Key, X-Request-Id, Traceparent',
+      'Authorization, Content-Type, Holdfast-Cluster, Holdfast-Lock-Token, Idempotency-Key, X-Request-Id, Traceparent',
     'Access-Control-Max-Age': '600',
   });
 }
