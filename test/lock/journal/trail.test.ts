@@ -161,10 +161,7 @@ describe('the content of a record', () => {
     const ofSession = { session: 'a session of 22 letters', name: 'team\0c' } as const;
     const [, granted] = after({ ...acquire, ...ofSession, flags: ['newStub'] });
     expect(granted.texts[3]).toBe('a session of 22 letters');
-    const [, ended] = [
-      {},
-      ...after({ kind: 'stubEnd', ...ofSession, principal: acquire.principal }),
-    ] as Seen[];
+    const [, ended] = [{}, ...after({ kind: 'stubEnd', ...ofSession, principal: 'ci' })] as Seen[];
     expect(ended).toMatchObject({ kind: TrailKind.released, why: TrailWhy.session });
   });
 });
