@@ -33,6 +33,7 @@ import { chooseListener } from './api/server/choose-listener.ts';
 import type { Listener } from './api/server/listener.ts';
 import { respondWhileStarting } from './api/health/starting.ts';
 import type { WorkerMessage } from './worker/channel/messages.ts';
+import { failureTimes } from './platform/failure-times.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
 import { ActivityRecorder } from './platform/metrics/activity-recorder.ts';
@@ -185,6 +186,7 @@ async function startServices(context: Context, failed: (error: Error) => void): 
   const keeper = startKeeper({
     shards: list.settings,
     progress,
+    leaseMs: failureTimes(settings.failureTimeoutMs).leaseMs,
     onLog: (report) => log[report.level](report.fields, report.message),
     onFailure: failed,
   });

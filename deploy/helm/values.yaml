@@ -194,6 +194,8 @@ monitoring:
     holdfastUid: holdfast-service
 
 workers: 1
+# How long a pod may pause before the others take over its locks, such as 5s. Default: 1.4s.
+failureTimeout: ''
 # debug, info, warn, error or fatal. Default: info.
 logLevel: ''
 # Origins that may use the API from a browser, such as the console's public address.

@@ -132,7 +132,7 @@ export class FrontCore {
       (reachable, place) => this.reachableChanged(reachable, place),
     );
     this.silent = new SilentProcesses((processes) => workers.setSilent(processes));
-    this.suspects = new Suspects(identity.address, (suspects) => workers.setSuspects(suspects));
+    this.suspects = new Suspects(identity, (suspects) => workers.setSuspects(suspects));
     peers.onVacated = () => this.updateReachability(clock.now());
   }
 

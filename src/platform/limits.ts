@@ -345,7 +345,10 @@ export const LIMITS = {
   endedTokensMax: 65_536,
 
   // ---- shard
-  /** TTL of a term's lease. It ends the terms of a dead process that is not evicted sooner. */
+  /**
+   * TTL of a term's lease with the default failure timeout. It ends the terms of a dead process that is not
+   * evicted sooner.
+   */
   leaseTtlMs: 4_000,
   /** How often a worker reads which terms are alive and which slot records name it. */
   termPollMs: 200,
@@ -616,6 +619,13 @@ export const LIMITS = {
   peerConnectMs: 250,
   /** Delay before the first reconnect of a broken link. A killed process has closed its port by then. */
   peerProbeMs: 10,
+  /**
+   * Default and range of the `failure-timeout` setting, which scales the silence and the grace below
+   * (platform/failure-times.ts). The shortest leaves time for one late ping.
+   */
+  failureTimeoutMsDefault: 1_400,
+  failureTimeoutMsMin: 500,
+  failureTimeoutMsMax: 60_000,
   /** A process is suspected to be frozen after this long without a message: five pings. */
   suspectSilenceMs: 1_000,
   /** Suspects without terms that are remembered, in case they begin new ones while still unreachable. */

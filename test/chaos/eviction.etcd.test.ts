@@ -1,5 +1,6 @@
 /**
- * Evictions between real processes, also of the released versions. The log shows that an eviction ended
+ * Evictions between real processes with the default failure timeout, also of the released versions.
+ * The log shows that an eviction ended
  * the terms, so no test measures time. fencing.etcd.test.ts has the faults that only a lease can end.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -7,7 +8,7 @@ import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { TERM_PREFIX } from '../../src/storage/slots/records.ts';
 import { type Change, eachEntry } from '../../src/storage/store.ts';
 import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../servers/etcd.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { releaseMissing } from '../servers/missing/release.ts';
 import { Owners } from '../servers/owners.ts';
@@ -16,7 +17,6 @@ import { provideRelease, RELEASES } from '../servers/release.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { HeldLocks } from './held-locks.ts';
-import { withLongGrace } from '../servers/long-grace.ts';
 import { until } from '../patience.ts';
 
 const SOON = { timeout: 30_000, interval: 50 };
@@ -64,8 +64,6 @@ const peers = [
 describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $version', ({ release }) => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
-  /** The program of the current version. */
-  let current: string;
   let processes: Processes;
   let evictor: ManagedProcess;
   let victim: ManagedProcess;
@@ -75,11 +73,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
   beforeAll(async () => {
     folder = await temporaryFolder();
     etcd = await startTestEtcd({ settings: LONG_LEASES });
-    current = await withLongGrace(folder.path);
-    const program =
-      release === undefined
-        ? current
-        : await withLongGrace(folder.path, (await provideRelease(release)).path);
+    const program = release === undefined ? ROOT : (await provideRelease(release)).path;
     const args = ['--workers', release === undefined ? '2' : '1'];
     processes = await Processes.start({
       count: 2,
@@ -91,7 +85,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
     [evictor, victim] = processes.places;
     if (release !== undefined) {
       await evictor.stop();
-      evictor.program = current;
+      evictor.program = ROOT;
       await evictor.start();
       await processes.settled();
     }
@@ -150,7 +144,7 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
     await held.renew(victim.wsUrl, names);
     await victim.kill();
     await detachFromLeases(etcd);
-    victim.program = current;
+    victim.program = ROOT;
     await victim.start();
     await held.renew(victim.wsUrl, names);
     await until(() => expect(evictions(victim, victim)).toEqual(['restarted']), SOON);

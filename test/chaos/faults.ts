@@ -6,7 +6,7 @@
  *
  *   for each event: calm ─► fault ─► healed ─► all own their slots again ─► calm
  */
-import { LIMITS } from '../../src/platform/limits.ts';
+import { failureTimes } from '../../src/platform/failure-times.ts';
 import { leaderOf, type EtcdCluster } from '../servers/etcd.ts';
 import { pause } from '../servers/holdfast.ts';
 import type { ManagedProcess, Processes } from '../servers/processes.ts';
@@ -20,6 +20,8 @@ export interface FaultSettings {
   readonly shards: readonly EtcdCluster[];
   /** The request timeout of the processes. */
   readonly requestTimeoutMs: number;
+  /** Their failure timeout, unless it is the default. */
+  readonly failureTimeoutMs?: number;
   /** Locks per second that the steady load acquires and releases. */
   readonly rate: number;
   /** Groups of slots whose pauses are measured separately. Each group is one slot. */
@@ -203,7 +205,7 @@ export class Faults {
 
   private async freeze(place: ManagedProcess): Promise<void> {
     place.freeze();
-    await pause(LIMITS.leaseTtlMs + 2_000);
+    await pause(failureTimes(this.settings.failureTimeoutMs).leaseMs + 2_000);
     place.wake();
   }
 

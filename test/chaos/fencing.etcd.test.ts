@@ -21,7 +21,7 @@ import { Processes, type ManagedProcess } from '../servers/processes.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
-import { withLongGrace } from '../servers/long-grace.ts';
+import { LONG_FAILURE_TIMEOUT } from '../servers/failure-timeout.ts';
 import { Steady } from './steady.ts';
 import { until } from '../patience.ts';
 
@@ -190,9 +190,8 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
     folder = await temporaryFolder();
     shards = await startTestShards([1, 1]);
     const etcd = shards.map((shard) => shard.endpoints);
-    const env = { NODE_OPTIONS: `--import ${PRELOAD}` };
-    const program = await withLongGrace(folder.path);
-    processes = await Processes.start({ count: 3, etcd, folder: folder.path, env, program });
+    const env = { ...LONG_FAILURE_TIMEOUT, NODE_OPTIONS: `--import ${PRELOAD}` };
+    processes = await Processes.start({ count: 3, etcd, folder: folder.path, env });
   }, PROVISION_MS);
 
   afterAll(async () => {

@@ -3,12 +3,13 @@
  * fault: the short form of `npm run bench:faults`.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { failureTimes } from '../../src/platform/failure-times.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
-import { withLongGrace } from '../servers/long-grace.ts';
+import { LONG_FAILURE_TIMEOUT, LONG_FAILURE_TIMEOUT_MS } from '../servers/failure-timeout.ts';
 import { Processes } from '../servers/processes.ts';
 import { Faults, faultTable, type EventReport } from './faults.ts';
 import { ResponseLog } from './pauses.ts';
@@ -32,10 +33,11 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
       etcd,
       folder: folder.path,
       args: ['--request-timeout-ms', String(REQUEST_TIMEOUT_MS)],
-      program: await withLongGrace(folder.path),
+      env: LONG_FAILURE_TIMEOUT,
     });
     const faults = new Faults({
       processes,
+      failureTimeoutMs: LONG_FAILURE_TIMEOUT_MS,
       shards,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
       rate: 240,
@@ -74,7 +76,7 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
 
   test.each([
     ['kill -9 of p0', 0, LIMITS.goneGraceMs],
-    ['frozen past its lease', 1, LIMITS.suspectSilenceMs],
+    ['frozen past its lease', 1, failureTimes(LONG_FAILURE_TIMEOUT_MS).silenceMs],
   ])('%s: its slots pause, and the others reject nothing', (words, process, leastMs) => {
     const { slotPauseMs, pauseMs, processRejected } = report(words);
     expect(slotPauseMs).toBeGreaterThan(leastMs);

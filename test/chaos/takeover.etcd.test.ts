@@ -16,7 +16,7 @@ import { pause, ROOT, type HoldfastServer } from '../servers/holdfast.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
-import { withLongGrace } from '../servers/long-grace.ts';
+import { LONG_FAILURE_TIMEOUT } from '../servers/failure-timeout.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 
 /**
@@ -37,9 +37,8 @@ beforeEach(async () => {
 });
 
 async function startBoth(): Promise<void> {
-  const program = await withLongGrace(stage.folder);
-  first = await stage.start({ ...PATIENT, program });
-  second = await stage.spawn({ ...PATIENT, program });
+  first = await stage.start({ ...PATIENT, env: LONG_FAILURE_TIMEOUT });
+  second = await stage.spawn({ ...PATIENT, env: LONG_FAILURE_TIMEOUT });
   await second.listening();
 }
 afterEach(() => stage.close());
@@ -100,9 +99,7 @@ test.skipIf(etcdMissing)(
     const claims = contenders.held.length;
     await until(() => contenders.held.length > claims + NAMES.length);
     await contenders.stop();
-    console.log(
-      `takeover after kill -9: every slot served after ${tookMs.toFixed(0)} ms (lease ${LIMITS.leaseTtlMs} ms)`,
-    );
+    console.log(`takeover after kill -9: every slot served after ${tookMs.toFixed(0)} ms`);
     // A failover causes a delay but no errors, except for requests that were on their way to the killed
     // process.
     expect(rejected).toBe(0);
@@ -124,7 +121,7 @@ test.skipIf(etcdMissing)(
     // A handover leaves checkpoints.
     await first.stop();
     await second.serving();
-    const third = await stage.spawn({ program: await withLongGrace(stage.folder) });
+    const third = await stage.spawn({ env: LONG_FAILURE_TIMEOUT });
     await third.listening();
     // Its workers still rebut every vote, so it is not evicted.
     writeFileSync(join(stage.folder, 'fault.json'), JSON.stringify({ fault: 'block', threads: 'main' }));
@@ -154,9 +151,8 @@ test.skipIf(etcdMissing)('after SIGTERM the other serves at once', async () => {
 
 // A forward that crosses the closing of its link has an unknown outcome.
 test.skipIf(etcdMissing)('a stopping process lets its peer close their link', async () => {
-  const program = await withLongGrace(stage.folder);
-  first = await stage.start({ ...PATIENT, program });
-  second = await stage.start({ ...PATIENT, program });
+  first = await stage.start({ ...PATIENT, env: LONG_FAILURE_TIMEOUT });
+  second = await stage.start({ ...PATIENT, env: LONG_FAILURE_TIMEOUT });
   await until(() => expect(second.output).toContain('connected to a peer'));
   const before = second.output.length;
   let isStopped = false;

@@ -37,6 +37,7 @@ const CLUSTER_KEY = 'a secret of the cluster';
 /** The values that the page has no example for. */
 const OTHER_VALUES = JSON.stringify({
   keys: { file: 'keys: []\n', clusterKey: CLUSTER_KEY },
+  failureTimeout: '5s',
   etcd: {
     shards: 3,
     quotaBytes: 4 * 2 ** 30,
@@ -214,7 +215,12 @@ describe.skipIf(programs === undefined)('the chart', () => {
   it('applies the values that have no example', async () => {
     const manifests = await render([OTHER_VALUES]);
     const settings = settingsOf(manifests);
-    expect(settings).toMatchObject({ workers: 4, log: 'ecs', redis: { hosts: [{ host: 'cache' }] } });
+    expect(settings).toMatchObject({
+      workers: 4,
+      failureTimeoutMs: 5_000,
+      log: 'ecs',
+      redis: { hosts: [{ host: 'cache' }] },
+    });
     expect(readFileSync(settings.keys!, 'utf8')).toBe('keys: []\n');
     expect(readShardsFile(settings.shards!).shards.map(({ name }) => name)).toEqual(['s0', 's1', 's2']);
     expect(find(manifests, 'Deployment', 'holdfast').spec).toMatchObject({

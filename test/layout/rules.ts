@@ -83,7 +83,14 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   console: ['protocol/claim-fields'],
 
   // Client commands start quickly, so they load nothing of the server.
-  'cli/client': ['cli/client', 'cli/exit', 'cli/flag-values', 'client', 'platform/config/error'],
+  'cli/client': [
+    'cli/client',
+    'cli/exit',
+    'cli/flag-values',
+    'client',
+    'platform/config/error',
+    'platform/duration',
+  ],
   'cli/client/seen-plans': ['cli/client', 'platform/limits'],
   // Loaded only for `holdfast shards`, which must read a shards file as the server does.
   'cli/client/shards': ['cli', 'client', 'platform/config/error', 'platform/config/shards'],

@@ -48,7 +48,9 @@ export type SeenMessage = WorkerMessage & { readonly by: RigWorker; readonly at:
 
 type Ownership = Extract<WorkerMessage, { readonly kind: 'owned' | 'lost' }>;
 
-type TrailSettings = Pick<WorkerDependencies, 'hasTrail' | 'trailsRenewals'>;
+type ProcessSettings = Pick<WorkerDependencies, 'hasTrail' | 'trailsRenewals'> & {
+  failureTimeoutMs?: number;
+};
 
 let lastId = 0;
 
@@ -97,8 +99,8 @@ export class WorkerRig {
   }
 
   /** Starts a process with one worker. */
-  start(process: string, trail: TrailSettings = { hasTrail: true }): RigWorker {
-    const worker = new RigWorker(this, process, this.random.fork(process), trail);
+  start(process: string, settings: ProcessSettings = { hasTrail: true }): RigWorker {
+    const worker = new RigWorker(this, process, this.random.fork(process), settings);
     this.workers.push(worker);
     return worker;
   }
@@ -208,7 +210,7 @@ export class RigWorker {
   private readonly leases = new Set<string>();
   private readonly response = new OpResponse();
 
-  constructor(rig: WorkerRig, process: string, random: Random, trail: TrailSettings) {
+  constructor(rig: WorkerRig, process: string, random: Random, settings: ProcessSettings) {
     this.rig = rig;
     this.name = process;
     this.domain = new Domain(process);
@@ -222,7 +224,12 @@ export class RigWorker {
     this.worker = new WorkerLoop({
       worker: 0,
       workers: 1,
-      process: { id: process, address: `${process}:1`, version: 'test' },
+      process: {
+        id: process,
+        address: `${process}:1`,
+        version: 'test',
+        ...(settings.failureTimeoutMs && { failureTimeoutMs: settings.failureTimeoutMs }),
+      },
       stores: connections,
       ...(rig.positionsOf && { positions: rig.positionsOf(connection, clock.for(this.domain)) }),
       slots: SLOTS,
@@ -233,8 +240,8 @@ export class RigWorker {
       },
       counters: this.counters,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      hasTrail: trail.hasTrail,
-      trailsRenewals: trail.trailsRenewals ?? false,
+      hasTrail: settings.hasTrail,
+      trailsRenewals: settings.trailsRenewals ?? false,
       cacheConnection: CACHE,
       randomHex: (bytes) => random.hex(bytes),
       emit: (message) => this.receive(structuredClone(message)),

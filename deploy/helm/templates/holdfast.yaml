@@ -27,6 +27,7 @@
 {{- end -}}
 
 {{- include "holdfast.env" (list $container "HOLDFAST_WORKERS" (int $values.workers)) -}}
+{{- with $values.failureTimeout }}{{ include "holdfast.env" (list $container "HOLDFAST_FAILURE_TIMEOUT" .) }}{{ end -}}
 {{- with $values.clusterId }}{{ include "holdfast.env" (list $container "HOLDFAST_CLUSTER_ID" .) }}{{ end -}}
 {{- if eq (include "holdfast.anyAddress" .) "[::]" }}{{ include "holdfast.env" (list $container "HOLDFAST_HOST" "::") }}{{ end -}}
 {{- if eq (include "holdfast.ipFamily" .) "IPv6" }}{{ include "holdfast.env" (list $container "HOLDFAST_ADVERTISE" "[$(POD_IP)]:7420") }}{{ end -}}

@@ -26,7 +26,9 @@
  * itself be too old to be served.
  */
 import { Buffer } from 'node:buffer';
-import { LIMITS } from '../../platform/limits.ts';
+
+/** The times of a cache. A server uses those in LIMITS. */
+export type CacheTimes = Readonly<Record<'cachedAgeMsMax' | 'cacheRenewMs' | 'cacheCallMsMax', number>>;
 
 const REVISION_DIGITS = 16;
 const SINCE_DIGITS = 13;
@@ -50,7 +52,7 @@ return {time[1] * 1000 + math.floor(time[2] / 1000), unpack(redis.call('MGET', u
  * KEYS are the keys, and ARGV has the entry for each. If Redis has no memory for a new state, the old state
  * is deleted. Heads consist of digits, so comparing them as strings compares revision and then since.
  */
-export const WRITE_SCRIPT = `
+export const writeScript = (lifetimeMs: number): string => `
 local failed
 for i, key in ipairs(KEYS) do
   local entry = ARGV[i]
@@ -60,7 +62,7 @@ for i, key in ipairs(KEYS) do
     if oldSince > string.sub(head, ${REVISION_DIGITS + 1}) then
       entry = string.sub(head, 1, ${REVISION_DIGITS}) .. oldSince .. string.sub(entry, ${ENTRY_HEAD_BYTES + 1})
     end
-    local reply = redis.pcall('SET', key, entry, 'PX', ${LIMITS.cachedAgeMsMax})
+    local reply = redis.pcall('SET', key, entry, 'PX', ${lifetimeMs})
     if reply.err then
       failed = reply
       redis.call('DEL', key)

@@ -40,6 +40,7 @@ export class Part {
   failedWrites = 0;
   private readonly link: RedisLink;
   private readonly clock: Clock;
+  private readonly timeoutMs: number;
   private readonly reader: Reader;
   private readonly probeKey: string;
   private readonly onChange: (reason: string) => void;
@@ -70,12 +71,14 @@ export class Part {
   constructor(
     link: RedisLink,
     clock: Clock,
+    timeoutMs: number,
     probeKey: string,
     reader: Reader,
     onChange: (reason: string) => void,
   ) {
     this.link = link;
     this.clock = clock;
+    this.timeoutMs = timeoutMs;
     this.probeKey = probeKey;
     this.reader = reader;
     this.onChange = onChange;
@@ -175,7 +178,7 @@ export class Part {
     );
   }
 
-  /** Calls `succeeded` or `failed` once, at the latest after LIMITS.cacheCallMsMax. */
+  /** Calls `succeeded` or `failed` once, at the latest after the timeout. */
   private call<Reply>(reply: Promise<Reply>, succeeded: (reply: Reply) => void, failed: () => void): void {
     let isOpen = true;
     const fail = (reason: string): void => {
@@ -184,8 +187,8 @@ export class Part {
       this.markDown(reason);
       failed();
     };
-    const late = (): void => fail(`no response in ${LIMITS.cacheCallMsMax} ms`);
-    const timer = this.clock.after(LIMITS.cacheCallMsMax, late);
+    const late = (): void => fail(`no response in ${this.timeoutMs} ms`);
+    const timer = this.clock.after(this.timeoutMs, late);
     this.calls++;
     const end = (): void => {
       this.calls--;

@@ -36,7 +36,16 @@ import {
 } from '../../protocol/binary/response.ts';
 import { ProtocolError, readU64 } from '../../protocol/bytes.ts';
 import type { CacheChecker } from './checker.ts';
-import { ENTRY_HEAD_BYTES, entryOf, hasState, keyPrefix, NEVER_MS, sinceOf, TAGS } from './entries.ts';
+import {
+  type CacheTimes,
+  ENTRY_HEAD_BYTES,
+  entryOf,
+  hasState,
+  keyPrefix,
+  NEVER_MS,
+  sinceOf,
+  TAGS,
+} from './entries.ts';
 import { Part, type Reader } from './part.ts';
 import { RecentStates } from './recent-states.ts';
 import { type RedisLink, remedyFor } from './redis-link.ts';
@@ -46,6 +55,8 @@ export interface ReadCacheDependencies {
   /** The cluster's id: several clusters may use one Redis. */
   readonly cluster: string;
   readonly clock: Clock;
+  /** Default: LIMITS. */
+  readonly times?: CacheTimes;
   /** Sends a read to the owner of its slot. */
   readonly askOwner: (op: Op) => void;
   readonly deliver: Deliver;
@@ -83,7 +94,8 @@ export class RedisReadCache implements Reader {
   private readonly dependencies: ReadCacheDependencies;
   private readonly parts: readonly Part[];
   private readonly prefixes: readonly string[];
-  private readonly recent = new RecentStates();
+  private readonly times: CacheTimes;
+  private readonly recent: RecentStates;
   private isSendDue = false;
   private readonly open = new Map<number, Miss>();
   /** Hashes of the names that are being refreshed in the background. */
@@ -98,7 +110,9 @@ export class RedisReadCache implements Reader {
 
   constructor(dependencies: ReadCacheDependencies) {
     this.dependencies = dependencies;
-    const { link, clock, cluster, log } = dependencies;
+    const { link, clock, cluster, log, times = LIMITS } = dependencies;
+    this.times = times;
+    this.recent = new RecentStates(times.cacheRenewMs);
     this.prefixes = Array.from({ length: TAGS }, (_, tag) => keyPrefix(cluster, tag));
     let wasUp: boolean | undefined;
     /** Remedies already logged during this outage, whose cause may change over time. */
@@ -118,7 +132,7 @@ export class RedisReadCache implements Reader {
     };
     this.parts = this.prefixes
       .slice(0, link.isCluster ? TAGS : 1)
-      .map((prefix) => new Part(link, clock, prefix, this, onChange));
+      .map((prefix) => new Part(link, clock, times.cacheCallMsMax, prefix, this, onChange));
     this.probeLater();
   }
 
@@ -165,7 +179,7 @@ export class RedisReadCache implements Reader {
     if (ageMs === Infinity) this.misses++;
     else {
       this.hits++;
-      if (ageMs < LIMITS.cacheRenewMs || this.renewed.has(op.hash)) return;
+      if (ageMs < this.times.cacheRenewMs || this.renewed.has(op.hash)) return;
       this.renewed.add(op.hash);
       op.connection = NOBODY;
     }
@@ -224,7 +238,7 @@ export class RedisReadCache implements Reader {
   private respondFromEntry(entry: Buffer, key: string, op: Op, toMs: number): number {
     if (!hasState(entry)) return Infinity;
     const ageMs = Math.ceil(toMs - sinceOf(entry));
-    if (!(ageMs > 0 && ageMs <= LIMITS.cachedAgeMsMax)) return Infinity;
+    if (!(ageMs > 0 && ageMs <= this.times.cachedAgeMsMax)) return Infinity;
     if (!this.respondFrom(entry, op, ageMs)) return Infinity;
     const now = this.dependencies.clock.now();
     this.recent.add(key, { entry, since: now - ageMs, isOwn: false }, now);

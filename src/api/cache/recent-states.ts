@@ -26,11 +26,17 @@ export class RecentStates {
   private readonly states = new Map<string, Kept>();
   /** When to look for old states next. */
   private dropAt = 0;
+  private readonly renewMs: number;
+
+  /** @param renewMs the age at which a state is due for a refresh */
+  constructor(renewMs: number = LIMITS.cacheRenewMs) {
+    this.renewMs = renewMs;
+  }
 
   /** Returns undefined if the state is unknown or due for a refresh. */
   get(key: string, now: number): RecentState | undefined {
     const state = this.states.get(key);
-    if (state === undefined || now - state.since >= LIMITS.cacheRenewMs) return undefined;
+    if (state === undefined || now - state.since >= this.renewMs) return undefined;
     return state.isOwn || now - state.addedAt < LIMITS.cacheRecentMs ? state : undefined;
   }
 
@@ -60,7 +66,7 @@ export class RecentStates {
   private dropOld(now: number): void {
     this.dropAt = now + LIMITS.cacheRecentMs;
     for (const [key, { addedAt }] of this.states) {
-      if (now - addedAt < LIMITS.cacheRenewMs) return;
+      if (now - addedAt < this.renewMs) return;
       this.states.delete(key);
     }
   }

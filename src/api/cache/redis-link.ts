@@ -4,7 +4,7 @@ import type * as Library from 'ioredis';
 import type { Cluster, Redis } from 'ioredis';
 import type { RedisAddress } from '../../platform/config/urls/redis-url.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { entryOf, NEVER_MS, READ_SCRIPT, WRITE_SCRIPT } from './entries.ts';
+import { entryOf, NEVER_MS, READ_SCRIPT, writeScript } from './entries.ts';
 import { tlsSettings } from './redis-tls.ts';
 
 /**
@@ -60,7 +60,7 @@ export function remedyFor(reason: string): string | undefined {
   return REMEDIES.find(([pattern]) => pattern.test(reason))?.[1];
 }
 
-export function connectRedis(address: RedisAddress): RedisLink {
+export function connectRedis(address: RedisAddress, lifetimeMs: number = LIMITS.cachedAgeMsMax): RedisLink {
   let connectionError = '';
   /**
    * The last error of an individual connection. With a cluster or sentinels, the client's own error only says
@@ -82,7 +82,7 @@ export function connectRedis(address: RedisAddress): RedisLink {
     for (const event of ['ready', 'error', 'close', 'end']) client.once(event, resolve);
   });
   client.defineCommand('readEntries', { lua: READ_SCRIPT, readOnly: true });
-  client.defineCommand('writeEntries', { lua: WRITE_SCRIPT });
+  client.defineCommand('writeEntries', { lua: writeScript(lifetimeMs) });
   const scripts = client as unknown as Scripts;
   return {
     isCluster: address.kind === 'cluster',
@@ -92,7 +92,7 @@ export function connectRedis(address: RedisAddress): RedisLink {
     probe: async (key) => {
       await firstAttempt;
       // The script writes only over an older entry, and the empty string is the oldest.
-      await client.set(key, '', 'PX', LIMITS.cachedAgeMsMax);
+      await client.set(key, '', 'PX', lifetimeMs);
       await client.mgetBuffer([key]);
       // On each connection a script runs with EVAL first, and with EVALSHA from then on.
       await scripts.readEntriesBuffer(1, [key]);

@@ -2,6 +2,7 @@
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { OwnerShare } from '../../cluster/routing/owner-shares.ts';
 import type { Clock } from '../../platform/clock.ts';
+import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
@@ -78,7 +79,8 @@ export class ClusterView {
     const states = this.names.map((name) => this.stateOf(name));
     if (states.includes('unknown') && now - this.respondedAt < LIMITS.openingReadMs) return false;
     this.heardAt ??= now;
-    const isLate = now - this.heardAt >= LIMITS.awaitOwnersMs;
+    const isLate =
+      now - this.heardAt >= LIMITS.awaitOwnersMs + failureTimes(this.identity.failureTimeoutMs).extraMs;
     this.wasReady = isLate || states.some((state) => state !== 'up') || !this.routing.lacksOwner();
     return this.wasReady;
   }

@@ -7,6 +7,7 @@
  *      ▲ └─────────── half of them or more again ◄─────────────────────┘ │ isolatedAfterMs
  *      └──────────────── half of them or more ─────────── isolated ◄─────┘
  */
+import { longestFailureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 
@@ -26,16 +27,17 @@ export class Reachability {
     this.onChange = onChange;
   }
 
-  /** `others`: number of other living processes; `linked`: how many of them have a live link to this one. */
-  update(others: number, linked: number, now: number): void {
+  /** `others`: the other living processes; `linked`: how many of them have a live link to this one. */
+  update(others: readonly OtherProcess[], linked: number, now: number): void {
     const passedMs = Math.min(now - this.updatedAt, STEP_MS_MAX);
     this.updatedAt = now;
-    if (linked * 2 >= others) {
+    if (linked * 2 >= others.length) {
       this.doubtfulMs = 0;
       return this.report(true);
     }
     this.doubtfulMs += passedMs;
-    if (this.doubtfulMs >= LIMITS.isolatedAfterMs) this.report(false);
+    // The others may be the ones that have failed, so their leases must have had time to expire.
+    if (this.doubtfulMs >= LIMITS.isolatedAfterMs + longestFailureTimes(others).extraMs) this.report(false);
   }
 
   private report(reachable: boolean): void {
@@ -74,7 +76,7 @@ export class ReachabilityByPlace {
   ): void {
     for (const [place, reachability] of this.all) {
       const others = otherProcesses(map, ownId, (shard) => placeOf(shard) === place);
-      reachability.update(others.length, others.filter(({ id }) => heard.includes(id)).length, now);
+      reachability.update(others, others.filter(({ id }) => heard.includes(id)).length, now);
     }
   }
 }
@@ -83,6 +85,7 @@ export interface OtherProcess {
   readonly id: string;
   readonly address: string;
   readonly tls?: boolean;
+  readonly failureTimeoutMs?: number;
 }
 
 /**
@@ -98,8 +101,9 @@ export function otherProcesses(
   const others = new Map<string, OtherProcess>();
   for (const { info, shard } of map.living()) {
     if (!counts(shard)) continue;
-    const { process: id, address, tls } = info;
-    if (id !== ownId) others.set(id, { id, address, ...(tls && { tls }) });
+    const { process: id, address, tls, failureTimeoutMs } = info;
+    if (id !== ownId)
+      others.set(id, { id, address, ...(tls && { tls }), ...(failureTimeoutMs && { failureTimeoutMs }) });
   }
   return [...others.values()];
 }

@@ -2,7 +2,7 @@
  * Collects evidence from the links that another process has died or is frozen. Worker 0 acts on it
  * (worker/takeover/eviction.ts).
  *
- *   heard ─ nothing arrives for suspectSilenceMs ─► silent ─┐
+ *   heard ─ nothing arrives for silenceMs ────────► silent ─┐
  *     ▲ │                                                   ▼
  *     │ └─ it has no link here, and no longer has its address ─► gone
  *     └───────────────── any message from it ◄── silent, gone
@@ -12,6 +12,7 @@
  * over and over.
  */
 import type { PeerContact } from '../../cluster/peers/peers.ts';
+import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 
@@ -26,17 +27,22 @@ interface InboundLinks {
   heardSince(since: number): readonly string[];
 }
 
+/** What the term records of this process say. */
+interface OwnProcess {
+  readonly address: string;
+  readonly failureTimeoutMs?: number;
+}
+
 export class Suspects {
-  private readonly ownAddress: string;
+  private readonly own: OwnProcess;
   private readonly onChange: (suspects: ReadonlyMap<string, EvictionCause>) => void;
   /** By process id, oldest first. */
   private readonly suspects = new Map<string, EvictionCause>();
   private silentMs = new Map<string, number>();
   private updatedAt = -Infinity;
 
-  /** @param ownAddress the address in the term records of this process */
-  constructor(ownAddress: string, onChange: (suspects: ReadonlyMap<string, EvictionCause>) => void) {
-    this.ownAddress = ownAddress;
+  constructor(own: OwnProcess, onChange: (suspects: ReadonlyMap<string, EvictionCause>) => void) {
+    this.own = own;
     this.onChange = onChange;
   }
 
@@ -50,6 +56,7 @@ export class Suspects {
     const justHeard = inbound.heardSince(updatedAt);
     const linked = inbound.heardSince(now - LIMITS.peerSilenceMs);
     const silentMs = new Map<string, number>();
+    const { silenceMs } = failureTimes(this.own.failureTimeoutMs);
     let hasChanged = false;
     for (const contact of contacts) {
       const { process } = contact;
@@ -58,7 +65,7 @@ export class Suspects {
       const ms = isHeard || contact.isBarred ? 0 : (this.silentMs.get(process) ?? -stepMs) + stepMs;
       silentMs.set(process, ms);
       const before = suspects.get(process);
-      const cause = nextCause(isHeard ? undefined : before, this.goneCause(contact, linked), ms);
+      const cause = nextCause(isHeard ? undefined : before, this.goneCause(contact, linked), ms >= silenceMs);
       if (cause === before) continue;
       hasChanged = true;
       if (cause === undefined) suspects.delete(process);
@@ -73,7 +80,7 @@ export class Suspects {
 
   private goneCause(contact: PeerContact, linked: readonly string[]): EvictionCause | undefined {
     if (linked.includes(contact.process)) return undefined;
-    return contact.address === this.ownAddress ? 'restarted' : contact.vacated;
+    return contact.address === this.own.address ? 'restarted' : contact.vacated;
   }
 
   /** Dead processes never send a message again, so only the latest ones without terms are kept. */
@@ -87,8 +94,8 @@ export class Suspects {
 function nextCause(
   current: EvictionCause | undefined,
   gone: EvictionCause | undefined,
-  silentMs: number,
+  isSilent: boolean,
 ): EvictionCause | undefined {
   if (current !== undefined && current !== 'silent') return current;
-  return gone ?? (silentMs >= LIMITS.suspectSilenceMs ? 'silent' : current);
+  return gone ?? (isSilent ? 'silent' : current);
 }

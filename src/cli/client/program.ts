@@ -10,7 +10,8 @@ import type { RunFlags } from './run/run.ts';
 import type { ServiceFlags } from './service.ts';
 import type { RestoredFlags, ShardsFlags } from './shards.ts';
 import type { ForceFlags, ListFlags, VerifyFlags } from './states.ts';
-import { parseDuration, printable, quoted } from './text.ts';
+import { parseDuration } from '../../platform/duration.ts';
+import { printable, quoted } from './text.ts';
 import type { TopFlags } from './top.ts';
 
 const TTL_MS_MIN = 1_000;

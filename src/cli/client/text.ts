@@ -2,6 +2,7 @@
  * Formats text and durations for a terminal. Names and owners come from users, and may contain escape
  * sequences that move the cursor or reverse the reading direction.
  */
+import { DURATION_UNITS } from '../../platform/duration.ts';
 
 /** Control characters, line separators, and marks that change the direction of what follows. */
 const UNPRINTABLE = /[\p{Cc}\p{Cs}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu;
@@ -33,34 +34,12 @@ export function quoted(text: string): string {
   return printable(JSON.stringify(text));
 }
 
-const UNITS: readonly (readonly [unit: string, ms: number])[] = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['m', 60_000],
-  ['s', 1_000],
-  ['ms', 1],
-];
-
-/**
- * `30s`, `1m30s`, `500ms`, `1.5h`; a bare number is seconds, as with sleep(1).
- * Returns milliseconds, or undefined if `text` is not a duration.
- */
-export function parseDuration(text: string): number | undefined {
-  if (/^\d{1,9}(\.\d{1,3})?$/.test(text)) return Math.round(Number(text) * 1_000);
-  const parts = text.match(/\d{1,9}(\.\d{1,3})?(ms|[smhd])/g);
-  if (parts === null || parts.join('') !== text) return undefined;
-  return parts.reduce((sum, part) => {
-    const unit = part.replace(/^[\d.]+/, '');
-    return sum + Math.round(parseFloat(part) * UNITS.find(([name]) => name === unit)![1]);
-  }, 0);
-}
-
 /** The two largest units that are not zero: `1h30m`, `12s`, `0.4s`. */
 export function showDuration(ms: number): string {
   if (ms < 1_000) return `${(Math.max(0, ms) / 1_000).toFixed(1)}s`;
   let left = Math.round(ms / 1_000) * 1_000;
   const parts: string[] = [];
-  for (const [unit, unitMs] of UNITS) {
+  for (const [unit, unitMs] of DURATION_UNITS) {
     const count = Math.floor(left / unitMs);
     left -= count * unitMs;
     if (count > 0) parts.push(`${count}${unit}`);

@@ -4,6 +4,7 @@ import type { Callers } from '../../platform/config/access/keys.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
+import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { isSharedShard } from '../../storage/engines.ts';
 
@@ -21,10 +22,13 @@ export function checkLimits(
 
 function* inSettings(settings: Settings, shards: readonly ShardSettings[]): Generator<Finding> {
   const { requestTimeoutMs, workers, audit, data } = settings;
-  if (shards.some(isSharedShard) && requestTimeoutMs <= LIMITS.leaseTtlMs) {
+  const { leaseMs, extraMs } = failureTimes(settings.failureTimeoutMs);
+  if (shards.some(isSharedShard) && requestTimeoutMs <= leaseMs) {
     yield check.warn(
-      `request-timeout-ms is ${requestTimeoutMs}, but a failover takes more than ${LIMITS.leaseTtlMs} ms, so requests fail during one`,
-      `use the default of ${LIMITS.requestTimeoutMsDefault}`,
+      `request-timeout-ms is ${requestTimeoutMs}, but a failover takes more than ${leaseMs} ms, so requests fail during one`,
+      extraMs === 0
+        ? `use the default of ${LIMITS.requestTimeoutMsDefault}`
+        : `raise it to ${Math.min(LIMITS.requestTimeoutMsMax, LIMITS.requestTimeoutMsDefault + extraMs)}, or lower failure-timeout`,
     );
   }
   const neededBytes = 2 * workers * LIMITS.workerSpaceBytesMin;

@@ -15,6 +15,7 @@ import { sleep, systemClock } from '../../platform/clock.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { isLoopback, isWildcard, parseAddress } from '../../platform/config/urls/address.ts';
 import { Check, type Finding, messageOf } from '../../platform/finding.ts';
+import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { decodeTermRecord, TERM_PREFIX } from '../../storage/slots/records.ts';
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
@@ -33,7 +34,7 @@ export async function checkPeers(
   let processes = await probeAll(stores, credentials);
   if (processes.some(({ failure }) => failure !== undefined && !isAboutKey(failure))) {
     // A process that has just died keeps its terms until their leases expire.
-    await sleep(systemClock, 1.5 * LIMITS.leaseTtlMs);
+    await sleep(systemClock, 1.5 * failureTimes(settings.failureTimeoutMs).leaseMs);
     processes = await probeAll(stores, credentials);
   }
   const { address } = newProcessIdentity(settings, settings.port);

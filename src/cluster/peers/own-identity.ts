@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Settings } from '../../platform/config/settings.ts';
 import { isWildcard } from '../../platform/config/urls/address.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { VERSION } from '../../platform/version.ts';
 import type { ProcessIdentity } from '../../worker/channel/messages.ts';
 
@@ -10,7 +11,7 @@ import type { ProcessIdentity } from '../../worker/channel/messages.ts';
  * @param port the port that the process listens on
  */
 export function newProcessIdentity(
-  { host, advertise, tls, region }: Settings,
+  { host, advertise, tls, region, failureTimeoutMs }: Settings,
   port: number,
 ): ProcessIdentity {
   return {
@@ -19,6 +20,7 @@ export function newProcessIdentity(
     tls: tls !== undefined,
     version: VERSION,
     ...(region !== undefined && { region }),
+    ...(failureTimeoutMs !== LIMITS.failureTimeoutMsDefault && { failureTimeoutMs }),
   };
 }
 

@@ -12,6 +12,7 @@
 import { availableParallelism } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import * as z from 'zod';
+import { parseDuration } from '../duration.ts';
 import { LIMITS } from '../limits.ts';
 import {
   isHost,
@@ -66,6 +67,8 @@ export interface Settings extends FoundTraces {
   readonly log: 'pretty' | 'json' | 'ecs';
   readonly logLevel: LogLevel;
   readonly requestTimeoutMs: number;
+  /** How long this process may pause before the others take over its slots. */
+  readonly failureTimeoutMs: number;
   /** HOST:PORT at which other processes reach this one. Defaults to the listening address. */
   readonly advertise: string | undefined;
   /** The secret shared by the processes of a cluster. Without one, they trust loopback addresses. */
@@ -157,6 +160,20 @@ function parsed<Value>(allowed: string, parse: (value: string) => Value | undefi
     return result;
   });
 }
+
+const FAILURE_TIMEOUT = `a duration from ${LIMITS.failureTimeoutMsMin}ms to ${LIMITS.failureTimeoutMsMax / 1_000}s, such as 5s`;
+
+/** Commands count in seconds and the other settings in ms. A bare number is in range in only one of the two. */
+function parseFailureTimeout(value: string): number | undefined {
+  return [parseDuration(value), parseDuration(`${value}ms`)].find(
+    (ms = 0) => ms >= LIMITS.failureTimeoutMsMin && ms <= LIMITS.failureTimeoutMsMax,
+  );
+}
+
+const failureTimeout = z.preprocess(
+  (value) => (typeof value === 'number' ? String(value) : value),
+  parsed(FAILURE_TIMEOUT, parseFailureTimeout),
+);
 
 const REGION_NAME = 'a name of 1–32 characters a–z, 0–9 and -';
 const CLUSTER_ID = 'the 16 hex digits that holdfast shards status --json shows as cluster, quoted in YAML';
@@ -275,6 +292,13 @@ const TABLE: readonly Setting[] = [
     integer(LIMITS.requestTimeoutMsMin, LIMITS.requestTimeoutMsMax),
     'request timeout',
     String(LIMITS.requestTimeoutMsDefault),
+  ),
+  setting(
+    'failure-timeout',
+    '<duration>',
+    failureTimeout,
+    'how long this process may pause before the others take over its locks, such as 5s',
+    `${LIMITS.failureTimeoutMsDefault / 1_000}s`,
   ),
   setting(
     'advertise',
@@ -490,6 +514,7 @@ export function readSettings(
     log: value<Settings['log']>('log', 'pretty'),
     logLevel: value<LogLevel>('log-level', 'info'),
     requestTimeoutMs: value<number>('request-timeout-ms', LIMITS.requestTimeoutMsDefault),
+    failureTimeoutMs: value<number>('failure-timeout', LIMITS.failureTimeoutMsDefault),
     advertise: value<string | undefined>('advertise', undefined),
     clusterKey:
       keyFile === undefined ? undefined : readSecret(keyFile, sources.get('cluster-key')!, CLUSTER_KEY_BYTES),

@@ -32,6 +32,8 @@ export interface KeeperThreadOptions {
   readonly shards: readonly ShardSettings[];
   /** The progress counters of the workers and, last, of the main thread. */
   readonly progress: SharedArrayBuffer;
+  /** The TTL that workers request for their leases. */
+  readonly leaseMs: number;
   readonly onLog: (report: KeeperReport) => void;
   /**
    * Called if the thread dies, which is a bug. The process should exit, because
@@ -41,7 +43,11 @@ export interface KeeperThreadOptions {
 }
 
 export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
-  const data: KeeperThreadData = { shards: options.shards, progress: options.progress };
+  const data: KeeperThreadData = {
+    shards: options.shards,
+    progress: options.progress,
+    leaseMs: options.leaseMs,
+  };
   const entry = new URL(`./thread${extname(import.meta.url)}`, import.meta.url);
   const worker = new Worker(entry, { workerData: data, name: 'keeper' });
   let stopping = false;

@@ -12,7 +12,7 @@
  *
  * TTL is the time that the store granted, which may be longer than requested. Every renewal returns it.
  *
- * Every shard has its own connection, and every renewal has a deadline of TTL/4. So a dead shard does not
+ * Every shard has its own connection, and every renewal has a short deadline. So a dead shard does not
  * delay the others, and if one member is frozen, another is tried long before the lease ends.
  */
 import type { ShardSettings } from '../../platform/config/shards.ts';
@@ -57,6 +57,7 @@ export class KeeperLoop {
   private readonly progress: Int32Array;
   private readonly log: KeeperLog;
   private readonly onRenewalError: (shard: string) => void;
+  private readonly leaseMs: number;
   private readonly kept = new Map<string, KeptLease>();
   /** Shards for which a warning about long leases was logged. */
   private readonly warnedShards = new Set<string>();
@@ -67,18 +68,20 @@ export class KeeperLoop {
 
   /**
    * `progress` has one counter for each worker and a last one for the main thread.
-   * The threads increment them while they work.
+   * The threads increment them while they work. `leaseMs` is the TTL that workers request.
    */
   constructor(
     shards: readonly ShardSettings[],
     progress: Int32Array,
     log: KeeperLog,
     onRenewalError: (shard: string) => void,
+    leaseMs: number = LIMITS.leaseTtlMs,
   ) {
     this.setShards(shards);
     this.progress = progress;
     this.log = log;
     this.onRenewalError = onRenewalError;
+    this.leaseMs = leaseMs;
     this.timer = setInterval(() => this.tick(performance.now()), TICK_MS);
   }
 
@@ -110,7 +113,7 @@ export class KeeperLoop {
       worker,
       shard,
       lease,
-      ttlMs: LIMITS.leaseTtlMs,
+      ttlMs: this.leaseMs,
       // Send the first keep-alive now, because its response contains the TTL.
       dueAt: now,
       inFlight: false,
@@ -144,7 +147,7 @@ export class KeeperLoop {
     kept.ttlMs = ttlMs;
     if (ttlMs <= before || this.warnedShards.has(kept.shard)) return;
     this.warnedShards.add(kept.shard);
-    this.log('warn', renewer.longLeaseWarning(ttlMs), { shard: kept.shard, wantedMs: LIMITS.leaseTtlMs });
+    this.log('warn', renewer.longLeaseWarning(ttlMs), { shard: kept.shard, wantedMs: this.leaseMs });
   }
 
   private readProgress(thread: number, now: number): void {

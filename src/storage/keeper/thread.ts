@@ -7,6 +7,7 @@ import { KeeperLoop, type KeeperMessage } from './loop.ts';
 export interface KeeperThreadData {
   readonly shards: readonly ShardSettings[];
   readonly progress: SharedArrayBuffer;
+  readonly leaseMs: number;
 }
 
 /** A message from the main thread to the keeper thread. */
@@ -35,6 +36,7 @@ function serve(main: MessagePort, data: KeeperThreadData): void {
     new Int32Array(data.progress),
     (level, message, fields) => post({ kind: 'log', report: { level, message, fields } }),
     (shard) => post({ kind: 'renewal-error', shard }),
+    data.leaseMs,
   );
   main.on('message', (task: KeeperTask) => {
     if (task.kind === 'stop') {

@@ -236,6 +236,8 @@ export interface TermRecord {
   readonly region?: string;
   /** How long a call to the store took when the term began. Missing if it is negligible, and in older versions. */
   readonly roundTripMs?: number;
+  /** The process's failure timeout, unless it is the default. */
+  readonly failureTimeoutMs?: number;
   /** These two fields have a fixed width and come last, because the commit path overwrites them in place. */
   readonly state: TermState;
   readonly seq: number;

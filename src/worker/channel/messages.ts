@@ -56,6 +56,8 @@ export interface ProcessIdentity {
   readonly version: string;
   /** Where the process runs, if the cluster has places. */
   readonly region?: string;
+  /** The process's failure timeout, unless it is the default. */
+  readonly failureTimeoutMs?: number;
 }
 
 /** What the two ends of a worker's channel share (channel.ts). `port` is transferred. */
@@ -218,6 +220,8 @@ export interface TermInfo {
   readonly version: string;
   /** Where the process runs, if the cluster has places. */
   readonly region?: string;
+  /** The process's failure timeout, unless it is the default. */
+  readonly failureTimeoutMs?: number;
   readonly worker: number;
   readonly state: TermState;
   /** False: slots can't move between shards while this process lives. */

@@ -22,14 +22,18 @@ export class OwnerMapPublisher {
   publishTerms(living: ReadonlyMap<string, TermRecord>): void {
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
-      const { process, address, tls, version, region, lane: worker, state } = record;
+      const { process, address, tls, version, region, failureTimeoutMs, lane: worker, state } = record;
       const { moves, forwards, claims } = writableFormats([record]);
       const knows = {
         supportsMoves: moves > 0,
         acceptsAddresses: forwards > 0,
         ...(claims < READABLE_FORMATS.claims && { claimFormat: claims }),
       };
-      const own = { ...(tls && { tls }), ...(region !== undefined && { region }) };
+      const own = {
+        ...(tls && { tls }),
+        ...(region !== undefined && { region }),
+        ...(failureTimeoutMs !== undefined && { failureTimeoutMs }),
+      };
       terms.push({ id, process, address, ...own, version, worker, state, ...knows });
     }
     const json = JSON.stringify(terms);

@@ -23,6 +23,7 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 import { sleep } from '../../platform/clock.ts';
+import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { backoffMs } from '../../platform/backoff.ts';
 import type { Change, Commit, LeaseKeeper, ShardStore } from '../../storage/store.ts';
@@ -142,7 +143,7 @@ export class Term {
     const startedAt = clock.now();
     const { revision: born } = await store.range(termKey(''), termKey('0'), { limit: 1, keysOnly: true });
     const readAt = clock.now();
-    const lease = await store.grantLease(LIMITS.leaseTtlMs);
+    const lease = await store.grantLease(failureTimes(process.failureTimeoutMs).leaseMs);
     // The faster call shows the distance. The other may have waited for a connection or for the CPU.
     const roundTripMs = Math.round(Math.min(readAt - startedAt, clock.now() - readAt));
     const record: TermRecord = {
@@ -155,6 +156,7 @@ export class Term {
       ...(process.tls && { tls: true }),
       ...(process.region !== undefined && { region: process.region }),
       ...(roundTripMs > 0 && { roundTripMs }),
+      ...(process.failureTimeoutMs !== undefined && { failureTimeoutMs: process.failureTimeoutMs }),
       state: 'serving',
       seq: 0,
     };

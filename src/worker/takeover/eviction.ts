@@ -12,13 +12,15 @@
  * key of the suspect. One vote is enough if the suspect has lost its address. If it is only silent, a
  * majority of the other processes must vote.
  *
- * The time for a rebuttal grows with the suspect's own distance from the store, which its term records give.
+ * The time for a rebuttal grows with the suspect's own distance from the store and with its failure timeout,
+ * which its term records give.
  * A process that has outlived an eviction for a lost address gets as long as a silent one in all.
  *
  * The evicting transaction requires the evictor's own vote, and deletes the suspect's vote against the
  * evictor. So if two processes suspect each other, at most one of them is evicted.
  */
 import { sleep } from '../../platform/clock.ts';
+import { type FailureTimes, failureTimes, longestFailureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import {
@@ -69,6 +71,7 @@ export class Eviction {
   private readonly cause: EvictionCause;
   private readonly wasPresumedDead: boolean;
   private readonly voteKey: string;
+  private readonly beganAt: number;
   private endsAt: number;
   /** Ids of the terms that the suspect had at first. */
   private suspectTerms: readonly string[] | undefined;
@@ -91,7 +94,8 @@ export class Eviction {
     this.cause = cause;
     this.wasPresumedDead = wasPresumedDead;
     this.voteKey = voteKey(suspect, host.process.id);
-    this.endsAt = host.clock.now() + LIMITS.evictionMsMax;
+    this.beganAt = host.clock.now();
+    this.endsAt = this.beganAt + LIMITS.evictionMsMax;
   }
 
   cancel(): void {
@@ -128,12 +132,15 @@ export class Eviction {
     const isStopping = before.some(({ state }) => state === 'leaving');
     const needsMajority = this.cause === 'silent' || isStopping;
     if (!this.isOpen) return true;
+    const times = longestFailureTimes([process, ...before]);
+    this.endsAt = this.beganAt + LIMITS.evictionMsMax + VOTES_MAX * times.extraMs;
     const voteMs = await this.vote();
     // A slow store, or a busy machine, also delays the suspect's watch and its commit.
     const roundTripMs = Math.min(LIMITS.commitTimeoutMs, ...before.map((term) => term.roundTripMs ?? 0));
     const delayMs = Math.max(2 * voteMs, REBUTTAL_ROUND_TRIPS * roundTripMs);
-    const grace = sleep(clock, this.graceMs(isStopping) + delayMs);
-    this.recordLease ??= await this.shard.store.grantLease(LIMITS.evictionRecordMs);
+    const grace = sleep(clock, this.graceMs(isStopping, times) + delayMs);
+    const recordMs = LIMITS.evictionRecordMs + VOTES_MAX * times.extraMs;
+    this.recordLease ??= await this.shard.store.grantLease(recordMs);
     await grace;
     for (; this.isOpen; await sleep(clock, POLL_MS)) {
       const living = await this.readTerms();
@@ -148,11 +155,11 @@ export class Eviction {
     return true;
   }
 
-  private graceMs(isStopping: boolean): number {
-    if (this.cause === 'silent') return LIMITS.silentGraceMs;
-    return isStopping || this.wasPresumedDead
-      ? LIMITS.suspectSilenceMs + LIMITS.silentGraceMs
-      : LIMITS.goneGraceMs;
+  private graceMs(isStopping: boolean, { silenceMs, graceMs }: FailureTimes): number {
+    // A silent suspect has been silent only for as long as this process's own setting says.
+    if (this.cause === 'silent')
+      return silenceMs + graceMs - failureTimes(this.host.process.failureTimeoutMs).silenceMs;
+    return isStopping || this.wasPresumedDead ? silenceMs + graceMs : LIMITS.goneGraceMs;
   }
 
   /** Returns how long the write took, in ms. */

@@ -9,6 +9,7 @@
  * No decision depends on data that was read ahead. A checkpoint never changes, and it is used only if the
  * claimed record still names it. The journal is always read after the claim.
  */
+import { longestFailureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Arena, Arenas } from '../../lock/table/arena.ts';
 import { newestReader } from '../../storage/store.ts';
@@ -70,7 +71,8 @@ export class ReadAhead {
     const { reading } = this;
     if (reading !== undefined) {
       const isNeeded = isClaimDue || reading.suspects.some((id) => suspects.includes(id));
-      if (!isNeeded || reading.term !== term || now - reading.begunAt > LIMITS.readAheadKeepMs) this.drop();
+      const keepMs = LIMITS.readAheadKeepMs + 2 * longestFailureTimes(living.values()).extraMs;
+      if (!isNeeded || reading.term !== term || now - reading.begunAt > keepMs) this.drop();
     } else if (now >= this.restUntil && suspects.length > this.tried.length) {
       const untried = suspects.filter((id) => !this.tried.includes(id));
       this.tried = suspects;

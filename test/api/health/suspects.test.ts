@@ -17,7 +17,13 @@ class Front {
   now = 0;
   /** When the last frame arrived on the link that process `a` has opened. Undefined without that link. */
   inboundAt: number | undefined;
-  private readonly suspects = new Suspects('own:1', (all) => this.reports.push(Object.fromEntries(all)));
+  private readonly suspects: Suspects;
+
+  constructor(own = {}) {
+    this.suspects = new Suspects({ address: 'own:1', ...own }, (all) =>
+      this.reports.push(Object.fromEntries(all)),
+    );
+  }
 
   sweep(contacts: readonly PeerContact[], afterMs = SWEEP_MS): void {
     const heardSince = (since: number) =>
@@ -40,6 +46,14 @@ it('suspects a process after a second without a message, until the next one arri
   front.run(5_000);
   front.sweep([{ ...PEER, heardAt: front.now + 1 }]);
   expect(front.reports).toEqual([{ a: 'silent' }, {}]);
+});
+
+it('waits longer with a longer failure timeout', () => {
+  const front = new Front({ failureTimeoutMs: 7_000 });
+  front.run(5_000);
+  expect(front.reports).toEqual([]);
+  front.run(SWEEP_MS);
+  expect(front.reports).toEqual([{ a: 'silent' }]);
 });
 
 it('counts a message on either link as a sign of life', () => {

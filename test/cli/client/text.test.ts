@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { LockState } from '../../../src/client/index.ts';
-import { parseDuration, printable, quoted, showDuration } from '../../../src/cli/client/text.ts';
+import { parseDuration } from '../../../src/platform/duration.ts';
+import { printable, quoted, showDuration } from '../../../src/cli/client/text.ts';
 import { Activities } from '../../../src/cli/client/listed-activity.ts';
 
 describe('durations', () => {

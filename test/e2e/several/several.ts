@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startTestShards, type EtcdCluster } from '../../servers/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
-import { withLongGrace } from '../../servers/long-grace.ts';
+import { LONG_FAILURE_TIMEOUT } from '../../servers/failure-timeout.ts';
 import { Owners } from '../../servers/owners.ts';
 import { Processes, type ManagedProcess } from '../../servers/processes.ts';
 import { HttpClient } from '../http.ts';
@@ -29,7 +29,7 @@ export class Several {
       etcd: this.shards.map((shard) => shard.endpoints),
       folder: this.folder.path,
       args: ['--cluster-key', key],
-      program: await withLongGrace(this.folder.path),
+      env: LONG_FAILURE_TIMEOUT,
     });
     this.https = this.places.map((place) => new HttpClient(place.url));
   }

@@ -57,6 +57,7 @@ const GOOD: readonly [
   ['front', 'front', ['node', 'node'], ['uws', 'uws']],
   ['log', 'log', ['json', 'json'], ['ecs', 'ecs']],
   ['log-level', 'logLevel', ['debug', 'debug'], ['warn', 'warn']],
+  ['failure-timeout', 'failureTimeoutMs', ['2.5s', 2_500], ['5000', 5_000]],
   ['request-timeout-ms', 'requestTimeoutMs', ['100', 100], ['60000', 60_000]],
   ['audit', 'audit', ['/var/audit', '/var/audit'], ['/x y', '/x y']],
   ['audit-days', 'auditDays', ['1', 1], ['3650', 3650]],
@@ -92,6 +93,7 @@ describe('readSettings', () => {
       log: 'pretty',
       logLevel: 'info',
       requestTimeoutMs: 8_000,
+      failureTimeoutMs: 1_400,
       advertise: undefined,
       clusterKey: undefined,
       tls: undefined,
@@ -106,6 +108,15 @@ describe('readSettings', () => {
       traces: undefined,
     });
     expect(workers).toBeGreaterThanOrEqual(1);
+  });
+
+  it.each([
+    ['5', 5_000],
+    ['0.5', 500],
+    ['500', 500],
+    ['1m', 60_000],
+  ])('reads a failure timeout of %s as %i ms', (text, ms) => {
+    expect(readSettings({ 'failure-timeout': text }, {}).failureTimeoutMs).toBe(ms);
   });
 
   it('covers every setting of this version in this test', () => {
@@ -273,6 +284,9 @@ describe('readSettings', () => {
     ['log-level', 'verbose', 'debug, info, warn, error or fatal'],
     ['log', 'xml', 'pretty, json or ecs'],
     ['log', 'JSON', 'pretty, json or ecs'],
+    ['failure-timeout', '499ms', 'a duration from 500ms to 60s, such as 5s'],
+    ['failure-timeout', '61', 'a duration from 500ms to 60s, such as 5s'],
+    ['failure-timeout', 'soon', 'a duration from 500ms to 60s, such as 5s'],
     ['request-timeout-ms', '99', 'an integer 100–60000'],
     ['request-timeout-ms', '60001', 'an integer 100–60000'],
     ['request-timeout-ms', '8s', 'an integer 100–60000'],

@@ -27,7 +27,7 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a silent process is never suspected',
     file: SUSPECTS,
-    find: "silentMs >= LIMITS.suspectSilenceMs ? 'silent' : current",
+    find: "isSilent ? 'silent' : current",
     replace: 'current',
     profile: 'failover',
     seeds: 10,

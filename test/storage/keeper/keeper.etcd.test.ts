@@ -192,6 +192,7 @@ describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
     const failures: Error[] = [];
     const logs: string[] = [];
     const thread = startKeeper({
+      leaseMs: LIMITS.leaseTtlMs,
       shards: [shardOn(clusters[0])],
       progress,
       onLog: ({ message }) => logs.push(message),

@@ -16,7 +16,7 @@ function start(shards: readonly ShardSettings[]) {
     renewalErrors: () => 0,
     stop: async () => void calls.push('stop'),
   };
-  const options = { shards, progress, onLog: () => undefined, onFailure: () => undefined };
+  const options = { shards, progress, leaseMs: 4_000, onLog: () => undefined, onFailure: () => undefined };
   const keeper = startKeeper(options, (given) => {
     calls.push(['start', given.shards]);
     return thread;

@@ -1,5 +1,6 @@
 /** Checks the etcd shards before a restore. Only `etcdutl`, on each member's machine, can load a snapshot. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { longestFailureTimes } from '../../../platform/failure-times.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { maintenanceOf } from '../../../storage/maintenance/engines.ts';
 import { WAITING_KEY } from '../../../storage/slots/halt.ts';
@@ -33,7 +34,9 @@ export async function checkUnused(store: ShardStore): Promise<void> {
     if (signs.length === 0) return;
     const [{ key, value, modRevision }] = signs.sort((a, b) => b.modRevision - a.modRevision);
     first ??= modRevision;
-    if (modRevision <= first && performance.now() < until) continue;
+    const terms = signs.filter((sign) => sign.key.startsWith(TERM_PREFIX));
+    const { extraMs } = longestFailureTimes(terms.map((term) => decodeTermRecord(term.value)));
+    if (modRevision <= first && performance.now() < until + extraMs) continue;
     const who = key.startsWith(TERM_PREFIX) ? `process ${decodeTermRecord(value).address}` : 'a process';
     throw new CommandError(
       Exit.unavailable,

@@ -1,23 +1,18 @@
 /** The scripts on a real Redis: entries never get older, in whatever order writes arrive. */
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/entries.ts';
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
+import { LIMITS } from '../../../../src/platform/limits.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../../../servers/redis.ts';
 import { until } from '../../../patience.ts';
 import { useFolder } from '../../../folder.ts';
 
 /** The lifetime of entries is multiplied by this, so that none expires during a pause of a busy machine. */
-const SCALE = vi.hoisted(() => 100);
-
-vi.mock(import('../../../../src/platform/limits.ts'), async (original) => {
-  const limits = await original();
-  Object.assign(limits.LIMITS, { cachedAgeMsMax: limits.LIMITS.cachedAgeMsMax * SCALE });
-  return limits;
-});
+const SCALE = 100;
 
 interface Write {
   readonly revision: number;
@@ -34,7 +29,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
   beforeAll(async () => {
     server = await startRedis(folder, ['--requirepass', 'p@ss/word']);
     const url = `redis://:${encodeURIComponent('p@ss/word')}@127.0.0.1:${server.port}`;
-    link = connectRedis(parseRedisUrl(url)!);
+    link = connectRedis(parseRedisUrl(url)!, LIMITS.cachedAgeMsMax * SCALE);
     await until(async () => (await link.probe('probe').catch(() => '')) === 'OK');
   });
 

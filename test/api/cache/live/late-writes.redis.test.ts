@@ -1,10 +1,11 @@
 /** Writes that reach Redis long after their state was current must never be served. */
-import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { RedisReadCache } from '../../../../src/api/cache/read-cache.ts';
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { systemClock } from '../../../../src/platform/clock.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
+import { LIMITS } from '../../../../src/platform/limits.ts';
 import { Kind, Op, OpFlag } from '../../../../src/platform/op.ts';
 import { readAge } from '../../../../src/protocol/binary/aged-response.ts';
 import {
@@ -21,14 +22,12 @@ import { until } from '../../../patience.ts';
 import { useFolder } from '../../../folder.ts';
 
 /** The time limits of the cache and the pauses below are multiplied by this, for slow machines. */
-const SCALE = vi.hoisted(() => 5);
-
-vi.mock(import('../../../../src/platform/limits.ts'), async (original) => {
-  const limits = await original();
-  for (const name of ['cachedAgeMsMax', 'cacheRenewMs', 'cacheCallMsMax'] as const)
-    Object.assign(limits.LIMITS, { [name]: limits.LIMITS[name] * SCALE });
-  return limits;
-});
+const SCALE = 5;
+const TIMES = {
+  cachedAgeMsMax: LIMITS.cachedAgeMsMax * SCALE,
+  cacheRenewMs: LIMITS.cacheRenewMs * SCALE,
+  cacheCallMsMax: LIMITS.cacheCallMsMax * SCALE,
+};
 
 const CACHE = 1;
 const CLIENT = 2;
@@ -45,11 +44,12 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
 
   beforeAll(async () => {
     server = await startRedis(folder);
-    link = connectRedis(parseRedisUrl(`redis://127.0.0.1:${server.port}`)!);
+    link = connectRedis(parseRedisUrl(`redis://127.0.0.1:${server.port}`)!, TIMES.cachedAgeMsMax);
     cache = new RedisReadCache({
       link,
       cluster: 'test',
       clock: systemClock,
+      times: TIMES,
       askOwner: ({ id }) => asked.push(id),
       deliver: (_connection, source, at, end) => {
         const response = new OpResponse();

@@ -6,7 +6,7 @@ import { Contenders } from '../../../chaos/contenders.ts';
 import { holdfast, type Ran } from '../../../cli/command.ts';
 import { type EtcdCluster, startTestShards } from '../../../servers/etcd.ts';
 import { temporaryFolder } from '../../../servers/holdfast.ts';
-import { withLongGrace } from '../../../servers/long-grace.ts';
+import { LONG_FAILURE_TIMEOUT } from '../../../servers/failure-timeout.ts';
 import { type ManagedProcess, Processes } from '../../../servers/processes.ts';
 import { HttpClient } from '../../http.ts';
 
@@ -45,8 +45,12 @@ export class MovingShards {
     const folder = (this.folder = await temporaryFolder());
     this.shards = await startTestShards([1, 1, 1, 1]);
     const etcd = this.shards.slice(0, 2).map((shard) => shard.endpoints);
-    const program = await withLongGrace(folder.path);
-    this.processes = await Processes.start({ count: 2, etcd, folder: folder.path, program });
+    this.processes = await Processes.start({
+      count: 2,
+      etcd,
+      folder: folder.path,
+      env: LONG_FAILURE_TIMEOUT,
+    });
     for (let at = 0; at < held; at += BATCH) {
       const names = Array.from({ length: Math.min(BATCH, held - at) }, (_, i) => `held/${at + i}`);
       const ops = names.map((name) => ({ op: 'acquire', name, ttlMs: TTL_MS }));
