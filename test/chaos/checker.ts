@@ -10,6 +10,8 @@ export interface Held {
   readonly name: string;
   readonly client: string;
   readonly fencingToken: number;
+  /** The permits of a semaphore. */
+  readonly limit?: number;
   /** When the client sent the first request with this lock token. */
   readonly askedAt: number;
   /** When the client learned of the grant. */
@@ -36,15 +38,16 @@ export function checkClaims(claims: readonly Held[]): string[] {
   return wrong;
 }
 
-/** Checks that two clients never believe at the same time that they hold the same lock. */
+/** Checks that no more clients believe at the same time that they hold a lock than it allows. */
 function checkExclusion(claims: readonly Held[], wrong: string[]): void {
-  const byTime = claims.toSorted((a, b) => a.grantedAt - b.grantedAt);
-  let last: Held | undefined;
-  for (const claim of byTime) {
-    if (last !== undefined && claim.grantedAt < last.believedUntil && claim.believedUntil > claim.grantedAt) {
-      wrong.push(`two holders: ${shown(last)} and ${shown(claim)}`);
-    }
-    if (last === undefined || claim.believedUntil > last.believedUntil) last = claim;
+  let holders: Held[] = [];
+  for (const claim of claims.toSorted((a, b) => a.grantedAt - b.grantedAt)) {
+    if (claim.believedUntil <= claim.grantedAt) continue;
+    holders = [...holders.filter(({ believedUntil }) => claim.grantedAt < believedUntil), claim];
+    if (holders.length <= (claim.limit ?? 1)) continue;
+    wrong.push(
+      `${holders.length === 2 ? 'two' : holders.length} holders: ${holders.map(shown).join(' and ')}`,
+    );
   }
 }
 

@@ -15,8 +15,13 @@ import { until } from '../patience.ts';
 const ALL_OWN_MS = 90_000;
 const POLL_MS = 300;
 
-export interface ProcessesOptions extends Pick<ServerOptions, 'args' | 'env' | 'nodeArgs' | 'program'> {
+export interface ProcessesOptions extends Pick<
+  ServerOptions,
+  'args' | 'env' | 'nodeArgs' | 'program' | 'apiKey'
+> {
   readonly count: number;
+  /** Whether `args` turn TLS on. This process must trust the certificate. */
+  readonly isTls?: boolean;
   /** Every second process gets `--front node`. */
   readonly mixesFronts?: boolean;
   /** Endpoints of each shard. */
@@ -25,17 +30,19 @@ export interface ProcessesOptions extends Pick<ServerOptions, 'args' | 'env' | '
   readonly folder: string;
 }
 
+type ProcessOptions = ServerOptions & Pick<ProcessesOptions, 'isTls'>;
+
 /** The port and folder of a process, and its current run. */
 export class ManagedProcess {
   readonly name: string;
   readonly port: number;
-  private readonly options: ServerOptions;
+  private readonly options: ProcessOptions;
   /** The folder that contains the dist/ for the next start. undefined means the current version. */
   program: string | undefined;
   /** The last started process. */
   server!: HoldfastServer;
 
-  constructor(name: string, port: number, options: ServerOptions) {
+  constructor(name: string, port: number, options: ProcessOptions) {
     this.name = name;
     this.port = port;
     this.program = options.program;
@@ -52,11 +59,11 @@ export class ManagedProcess {
   }
 
   get url(): string {
-    return `http://127.0.0.1:${this.port}`;
+    return `${this.options.isTls ? 'https' : 'http'}://${this.address}`;
   }
 
   get wsUrl(): string {
-    return `ws://127.0.0.1:${this.port}/v1/ws`;
+    return `${this.url.replace('http', 'ws')}/v1/ws`;
   }
 
   /** Starts the process, with further arguments for this run. Resolves once it listens. */
@@ -87,9 +94,10 @@ export class ManagedProcess {
 
   /** Returns the number of slots that the process reports in its metrics, or 0 if it does not respond. */
   async slotsOwned(): Promise<number> {
-    const response = await fetch(`${this.url}/metrics`, { signal: AbortSignal.timeout(2_000) }).catch(
-      () => {},
-    );
+    const { apiKey } = this.options;
+    const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
+    const signal = AbortSignal.timeout(2_000);
+    const response = await fetch(`${this.url}/metrics`, { headers, signal }).catch(() => {});
     return slotsOwnedIn((await response?.text().catch(() => '')) ?? '');
   }
 }
@@ -109,7 +117,7 @@ export class Processes {
 
   /** Starts all processes. Resolves once each owns its share of the slots. */
   static async start(options: ProcessesOptions): Promise<Processes> {
-    const { count, folder, etcd, args, env, nodeArgs, program, mixesFronts } = options;
+    const { count, folder, etcd, args, env, nodeArgs, program, mixesFronts, apiKey, isTls } = options;
     const ports = await freePorts(count);
     const places = ports.map((port, i) => {
       const own = { etcd, folder: join(folder, `p${i}`) };
@@ -119,6 +127,8 @@ export class Processes {
         env: { ...env, ...(mixesFronts && i % 2 === 1 && { HOLDFAST_FRONT: 'node' }) },
         ...(nodeArgs && { nodeArgs }),
         ...(program && { program }),
+        ...(apiKey && { apiKey }),
+        ...(isTls && { isTls }),
       });
     });
     const processes = new Processes(places);

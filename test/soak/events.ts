@@ -1,0 +1,127 @@
+/** What happens to the soak test's deployment. Each round has every event once, in an order that the seed chooses. */
+import { failureTimes } from '../../src/platform/failure-times.ts';
+import { until } from '../patience.ts';
+import { pause } from '../servers/holdfast.ts';
+import type { Random } from '../sim/world/random.ts';
+import type { Deployment } from './deployment.ts';
+import type { History } from './history.ts';
+import { newKeys } from './secrets.ts';
+
+interface Event {
+  readonly name: string;
+  /** Whether clients may notice it. Planned work and outages of Redis, Kafka and the sink must not affect locks. */
+  readonly isFailure: boolean;
+  run(deployment: Deployment, random: Random): Promise<void>;
+}
+
+const CALM_MS = 2_000;
+const AWAY_MS_MAX = 2 * failureTimes().leaseMs;
+
+const EVENTS: readonly Event[] = [
+  { name: 'a rolling restart', isFailure: false, run: rollingRestart },
+  { name: 'new secrets', isFailure: false, run: rotateSecrets },
+  {
+    name: 'new weights',
+    isFailure: false,
+    run: (deployment, random) => deployment.rebalance(random.pick(WEIGHTS)),
+  },
+  { name: 'an outage of Redis, Kafka and the sink', isFailure: false, run: interruptOptionalParts },
+  {
+    name: 'kill -9 of a process',
+    isFailure: true,
+    async run(deployment, random) {
+      const place = random.pick(deployment.processes.places);
+      await place.kill();
+      await pause(random.below(AWAY_MS_MAX));
+      await deployment.startAgain(place);
+    },
+  },
+  {
+    name: 'a frozen process',
+    isFailure: true,
+    async run({ processes }, random) {
+      const place = random.pick(processes.places);
+      place.freeze();
+      await pause(random.between(1_000, AWAY_MS_MAX));
+      place.wake();
+      await processes.settled();
+    },
+  },
+  {
+    name: 'kill -9 of an etcd',
+    isFailure: true,
+    async run({ cluster, processes }, random) {
+      const [member] = random.pick(cluster.shards).members;
+      await member.kill();
+      await pause(random.below(AWAY_MS_MAX));
+      await member.start();
+      await processes.settled();
+    },
+  },
+];
+
+/** None is the first plan, so that the first change moves slots. */
+const WEIGHTS = [
+  [1, 2],
+  [2, 1],
+  [1, 3],
+  [3, 1],
+];
+
+/** Runs events until `ms` have passed, and at least one round. */
+export async function runEvents(
+  deployment: Deployment,
+  history: History,
+  random: Random,
+  ms: number,
+): Promise<void> {
+  const endsAt = performance.now() + ms;
+  let round: Event[] = [];
+  for (let done = 0; done < EVENTS.length || performance.now() < endsAt; done++) {
+    if (round.length === 0) round = [...EVENTS];
+    const [{ name, isFailure, run }] = round.splice(random.below(round.length), 1);
+    await pause(CALM_MS);
+    const event = { name, isFailure, from: performance.now(), to: Infinity };
+    history.events.push(event);
+    console.log(`${new Date().toISOString()} ${name}`);
+    await run(deployment, random.fork(`event ${done}`));
+    event.to = performance.now();
+  }
+}
+
+async function rollingRestart(deployment: Deployment): Promise<void> {
+  for (const place of deployment.processes.places) {
+    const { code, signal } = await place.stop();
+    if (code !== 0) throw new Error(`${place.name} ended with ${signal ?? code} after SIGTERM`);
+    await deployment.startAgain(place);
+  }
+}
+
+/** Follows docs/operating/access.md: add the new keys, switch the clients, then revoke the old keys. */
+async function rotateSecrets({ secrets, processes }: Deployment): Promise<void> {
+  const reloads = (): number[] =>
+    processes.places.map(({ server }) => server.output.split(' reloaded"').length);
+  const change = async (files: number, write: () => void): Promise<void> => {
+    const before = reloads();
+    write();
+    await until(() => reloads().every((count, i) => count >= before[i] + files));
+  };
+  const keys = newKeys();
+  await change(3, () => {
+    secrets.writeKeys(secrets.keys, keys);
+    secrets.writeCertificate();
+    secrets.writeClusterKey();
+  });
+  secrets.keys = keys;
+  await change(1, () => secrets.writeKeys(keys));
+}
+
+async function interruptOptionalParts(deployment: Deployment, random: Random): Promise<void> {
+  const { kafka, redis, sink } = deployment;
+  if (!sink.isRunning) throw new Error('the sink ended by itself');
+  kafka.pause();
+  await Promise.all([redis.kill(), sink.kill()]);
+  await pause(random.between(1_000, AWAY_MS_MAX));
+  kafka.resume();
+  await Promise.all([redis.start(), deployment.startSink()]);
+}
