@@ -8,15 +8,17 @@
  *
  * A block that belonged to one table may later belong to another, so use `tableOf` to find the
  * table of a row id. A timer belongs to the block: it serves the row that is there when it fires.
+ *
+ * Unit tests and the simulation check each access and each free: test/lock/table/arena-checks.ts.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
 import { Listeners } from './listeners.ts';
-import { RowIndex } from './row-index.ts';
+import { RowHeads } from './row-heads.ts';
 import { RowBits, RowField } from './row-layout.ts';
 
-const { TIMER, LENGTHS, CLASS } = RowField;
+const { TIMER, LENGTHS, CLASS, HEAD_BYTES } = RowField;
 const { TABLE_SHIFT, TABLE_MASK } = RowBits;
 
 /** As many as a row can tell apart. */
@@ -44,6 +46,7 @@ const KEPT_UNITS_MAX = 2 ** 17;
 const SPARE_UNITS_MIN = 32;
 /** Ids have 31 bits. When `base` reaches this value, arenas are no longer released. */
 const BASE_MAX = 2 ** 30;
+const WORDS_PER_CACHE_LINE = 16;
 
 const NO_ARENA = new ArrayBuffer(RESERVED_UNITS * 8);
 const NO_BYTES = new Uint8Array(NO_ARENA);
@@ -52,7 +55,7 @@ const NO_U32 = new Uint32Array(NO_ARENA);
 const NO_I32 = new Int32Array(NO_ARENA);
 const NO_F64 = new Float64Array(NO_ARENA);
 
-export class Arena extends RowIndex {
+export class Arena extends RowHeads {
   /**
    * Views of the arena's memory. They are replaced when it grows, so read them again
    * after an insert or setMetadata of any of its tables.
@@ -125,6 +128,17 @@ export class Arena extends RowIndex {
 
   setTimerAt(row: number, at: number): void {
     this.f64[row - this.base + TIMER] = at;
+  }
+
+  /** Loads the row's first two cache lines. Store the result, because unused loads are optimized away. */
+  prefetch(row: number): number {
+    const word = 2 * (row - this.base);
+    return this.cells[word] ^ this.cells[word + WORDS_PER_CACHE_LINE];
+  }
+
+  /** Allocates the block of a row that has `bytes` after its head. */
+  allocateRow(bytes: number): number {
+    return this.allocateBlock(HEAD_BYTES + bytes, 0);
   }
 
   /**

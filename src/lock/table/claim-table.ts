@@ -31,7 +31,7 @@ import { SummaryField } from './slot-summary.ts';
 import type { Usage } from './usage.ts';
 import type { Listener } from '../waiter.ts';
 
-const { PROMISED, FREE, HEAD_BYTES } = RowField;
+const { PROMISED, FREE } = RowField;
 const { TEXT_BYTES, COUNT, HELD, TABLE, SUMMARY_BYTES } = SummaryField;
 
 export class ClaimTable extends RowFields {
@@ -157,7 +157,7 @@ export class ClaimTable extends RowFields {
     const stringBytes = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
     const extraBytes = extraBytesOf(flags);
     const { arena } = this;
-    const at = arena.allocateBlock(HEAD_BYTES + stringBytes + extraBytes, 0);
+    const at = arena.allocateRow(stringBytes + extraBytes);
     const { view } = arena;
     initRow(arena, at, number, from.hash, ttlMs, flags);
     setLengths(
@@ -170,7 +170,7 @@ export class ClaimTable extends RowFields {
       from.principalLength,
     );
     const source = viewOf(from.bytes);
-    let to = 8 * at + HEAD_BYTES;
+    let to = arena.keyAt(at);
     to = copyWords(source, from.keyAt, from.keyLength, view, to);
     to = copyWords(source, from.tokenAt, from.tokenLength, view, to);
     if (from.ownerLength > 0) to = copyWords(source, from.ownerAt, from.ownerLength, view, to);

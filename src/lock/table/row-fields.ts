@@ -1,4 +1,4 @@
-/** The fields of a row, and their accessors. row-layout.ts describes the head, which all rows have. */
+/** The fields of a row, by the row's id. row-layout.ts describes the head, which all rows have. */
 import type { Mode } from '../../platform/op.ts';
 import { Arena } from './arena.ts';
 import { RowFlag, RowKind } from './row-kinds.ts';
@@ -6,9 +6,8 @@ import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
 import { batchAt, limitAt, lockDelayAt, modeAt, permitsAt, stubAt } from './row-options.ts';
 import { hasNumber, hasOwnTime } from './rows.ts';
 
-const { PROMISED, FREE, HASH, TTL, METADATA, LENGTHS, MORE, GRANTED } = RowField;
-const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK, OWNER_SHIFT, NOT_PLAIN } = RowBits;
+const { MORE, GRANTED } = RowField;
+const { NOT_PLAIN } = RowBits;
 
 /** The source of a new row: an `Op`, an effect that is replayed, or an instance of this class. */
 export class ClaimSource {
@@ -54,24 +53,24 @@ export abstract class RowFields {
     return this.arena.bytes;
   }
 
-  // For a row that was removed, these return undefined or meaningless values. Check with `exists`.
+  // The row must exist in this table. Check an id that may be stale with `exists` or `hasNumber`.
 
   fencingToken(row: number): number {
-    return this.arena.f64[row - this.arena.base];
+    return this.arena.fencingToken(row - this.arena.base);
   }
   /**
    * Monotonic ms until which the client may rely on the claim. For a bound row this
    * is the time of its stub. 0 = the grant is not committed yet.
    */
   promisedUntil(row: number): number {
-    return this.arena.f64[this.timeRow(row) - this.arena.base + PROMISED];
+    return this.arena.promisedUntil(this.timeRow(row) - this.arena.base);
   }
   /**
    * When the claim was granted or taken over by this owner, in monotonic ms rounded to 10 ms. 0 =
    * not armed yet.
    */
   grantedAt(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + GRANTED] * GRANTED_UNIT_MS;
+    return this.arena.grantedAt(row - this.arena.base);
   }
   /** For a claim that is never armed, because it has the times of its stub. */
   setGrantedAt(row: number, at: number): void {
@@ -82,11 +81,11 @@ export abstract class RowFields {
    * stub. Infinity = unarmed.
    */
   freeAt(row: number): number {
-    return this.arena.f64[this.timeRow(row) - this.arena.base + FREE];
+    return this.arena.freeAt(this.timeRow(row) - this.arena.base);
   }
   /** For rows that are not armed by a round: waiters and delays. */
   setFreeAt(row: number, at: number): void {
-    this.arena.f64[row - this.arena.base + FREE] = at;
+    this.arena.setFreeAt(row - this.arena.base, at);
   }
   /** When the timer of the row's block fires: see Arena.timerAt. */
   timerAt(row: number): number {
@@ -95,49 +94,49 @@ export abstract class RowFields {
   setTimerAt(row: number, at: number): void {
     this.arena.setTimerAt(row, at);
   }
-  /** The hash is signed, because V8 allocates an object for each number above 2^31 that is passed on. */
+  /** A signed 32-bit integer. */
   hash(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + HASH] | 0;
+    return this.arena.hash(row - this.arena.base);
   }
   /** The row's own TTL. For a row that is bound to a session, use `effectiveTtlMs`. */
   ttlMs(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + TTL];
+    return this.arena.ttlMs(row - this.arena.base);
   }
   setTtlMs(row: number, ttlMs: number): void {
-    this.arena.u32[2 * (row - this.arena.base) + TTL] = ttlMs;
+    this.arena.setTtlMs(row - this.arena.base, ttlMs);
   }
   effectiveTtlMs(row: number): number {
     return this.ttlMs(this.hasOwnTime(row) ? row : this.stub(row) || row);
   }
   keyAt(row: number): number {
-    return 8 * (row - this.arena.base) + HEAD_BYTES;
+    return this.arena.keyAt(row - this.arena.base);
   }
   keyLength(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + LENGTHS] & KEY_LENGTH_MASK;
+    return this.arena.keyLength(row - this.arena.base);
   }
   tokenAt(row: number): number {
     return this.keyAt(row) + this.keyLength(row);
   }
   tokenLength(row: number): number {
-    return this.arena.bytes[8 * (row - this.arena.base) + TOKEN_LENGTH];
+    return this.arena.tokenLength(row - this.arena.base);
   }
   ownerAt(row: number): number {
     return this.tokenAt(row) + this.tokenLength(row);
   }
   ownerLength(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + LENGTHS] >>> OWNER_SHIFT;
+    return this.arena.ownerLength(row - this.arena.base);
   }
   principalAt(row: number): number {
     return this.ownerAt(row) + this.ownerLength(row);
   }
   principalLength(row: number): number {
-    return this.arena.bytes[8 * (row - this.arena.base) + PRINCIPAL_LENGTH];
+    return this.arena.principalLength(row - this.arena.base);
   }
   metadataAt(row: number): number {
-    return this.metadataLength(row) === 0 ? 0 : 8 * this.arena.u32[2 * (row - this.arena.base) + METADATA];
+    return this.metadataLength(row) === 0 ? 0 : this.arena.metadataAt(row - this.arena.base);
   }
   metadataLength(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + MORE] & 0xffff;
+    return this.arena.metadataLength(row - this.arena.base);
   }
 
   // ---- fields that most rows do not have
@@ -147,7 +146,7 @@ export abstract class RowFields {
     return (this.arena.u32[2 * (row - this.arena.base) + MORE] & NOT_PLAIN) === 0;
   }
   flags(row: number): number {
-    return this.arena.u32[2 * (row - this.arena.base) + MORE] >>> 16;
+    return this.arena.flags(row - this.arena.base);
   }
   setFlags(row: number, flags: number): void {
     const { u32, base } = this.arena;

@@ -52,6 +52,16 @@ export abstract class RowIndex {
     return this.regions[REGION_WORDS * table + MASK];
   }
 
+  /** The position in `cells` at which the search for `value` begins. */
+  homeCellOf(table: number, value: number): number {
+    return this.startOf(table) + 2 * homeOf(value, this.maskOf(table));
+  }
+
+  /** The row in the cell at this position, 0 = none. */
+  rowIn(cell: number): number {
+    return this.cells[cell];
+  }
+
   /** May replace the views of the arena, unless a row of this table was just taken out of the index. */
   indexRow(table: number, value: number, row: number): void {
     const used = ++this.regions[REGION_WORDS * table + USED];

@@ -22,7 +22,7 @@
  * Hot modules destructure these objects into their own constants: V8 folds a module's
  * own constants into the code, but loads imported ones at every use.
  */
-import { RowFlag } from './row-kinds.ts';
+import { NOT_PLAIN_FLAGS, RowFlag } from './row-kinds.ts';
 
 /** Indexes of fields relative to the row, in the arena's view of each field's width. */
 export const RowField = {
@@ -46,9 +46,6 @@ export const RowField = {
   HEAD_BYTES: 64,
 } as const;
 
-const NOT_PLAIN = (0xffff & ~(RowFlag.listener | RowFlag.resent)) << 16;
-const SIMPLE = RowFlag.principal | RowFlag.mode | RowFlag.options | RowFlag.lockDelay | RowFlag.extras;
-
 export const RowBits = {
   // In the word LENGTHS.
   KEY_LENGTH_MASK: 0x07ff,
@@ -58,13 +55,9 @@ export const RowBits = {
   // In the word MORE.
   LISTENER: RowFlag.listener << 16,
   /** The flags that a plain row doesn't have. */
-  NOT_PLAIN,
-  /** The flags that a simple claim doesn't have: the only row of its lock, without a stub or an Idempotency-Key. */
-  NOT_SIMPLE: NOT_PLAIN & ~(SIMPLE << 16),
+  NOT_PLAIN: NOT_PLAIN_FLAGS << 16,
   /** With any of these flags, a copy of the row's acquire may exist whatever its client knows. */
   MAY_HAVE_COPY: (RowFlag.resent | RowFlag.keyed | RowFlag.bound) << 16,
-  /** With any of these flags, the row's times are its stub's. */
-  TIMED_BY_STUB: (RowFlag.bound | RowFlag.pending) << 16,
 } as const;
 
 /** `grantedAt` is used only for reporting. In this unit, 32 bits last 497 days. */

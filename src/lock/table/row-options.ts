@@ -7,16 +7,17 @@ import type { Arena } from './arena.ts';
 import { MODE_UNIT, RowFlag } from './row-kinds.ts';
 import { RowBits, RowField } from './row-layout.ts';
 
-const { LENGTHS, MORE, TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
+const { LENGTHS, TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
 const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
 const { mode: MODE, options: HAS_LIMIT, lockDelay: HAS_LOCK_DELAY, bound: BOUND, pending: PENDING } = RowFlag;
 
+// Offsets of the words, in bytes.
 const STUB = 0;
-const BATCH = 1;
+const BATCH = 4;
 /** The limit (16 bits), then the permits (16 bits, 0 for a single permit). */
-const LIMIT = 2;
+const LIMIT = 8;
 /** Only rows with a lock delay have this word. */
-const LOCK_DELAY = 3;
+const LOCK_DELAY = 12;
 const PADDING_BYTES_MAX = 3;
 
 /** The flags of a row with these options. */
@@ -26,8 +27,8 @@ export function optionFlagsOf(limit: number, lockDelayMs: number): number {
 
 /** The bytes that a row with these flags needs after its strings. */
 export function extraBytesOf(flags: number): number {
-  if (flags & HAS_LOCK_DELAY) return PADDING_BYTES_MAX + 4 * (LOCK_DELAY + 1);
-  return flags & (BOUND | PENDING | HAS_LIMIT) ? PADDING_BYTES_MAX + 4 * (LIMIT + 1) : 0;
+  if (flags & HAS_LOCK_DELAY) return PADDING_BYTES_MAX + LOCK_DELAY + 4;
+  return flags & (BOUND | PENDING | HAS_LIMIT) ? PADDING_BYTES_MAX + LIMIT + 4 : 0;
 }
 
 /** For a new row that has extra words. */
@@ -39,19 +40,19 @@ export function setOptions(
   lockDelayMs: number,
 ): void {
   const words = wordsAt(arena, at);
-  arena.u32[words + LIMIT] = limit | (permits << 16);
-  if (lockDelayMs !== 0) arena.u32[words + LOCK_DELAY] = lockDelayMs;
+  arena.view.setUint32(words + LIMIT, limit | (permits << 16), true);
+  if (lockDelayMs !== 0) arena.view.setUint32(words + LOCK_DELAY, lockDelayMs, true);
 }
 
 /** For a new row that has extra words. */
 export function setStubs(arena: Arena, at: number, stub: number, batch: number): void {
   const words = wordsAt(arena, at);
-  arena.u32[words + STUB] = stub;
-  arena.u32[words + BATCH] = batch;
+  arena.view.setUint32(words + STUB, stub, true);
+  arena.view.setUint32(words + BATCH, batch, true);
 }
 
-export function modeAt({ u32 }: Arena, at: number): Mode {
-  return (((u32[2 * at + MORE] >>> 16) & MODE) / MODE_UNIT) as Mode;
+export function modeAt(arena: Arena, at: number): Mode {
+  return ((arena.flags(at) & MODE) / MODE_UNIT) as Mode;
 }
 
 export function limitAt(arena: Arena, at: number): number {
@@ -76,10 +77,10 @@ export function batchAt(arena: Arena, at: number): number {
 
 /** Returns 0 unless the row has `flag`. */
 function wordOf(arena: Arena, at: number, flag: number, word: number): number {
-  return (arena.u32[2 * at + MORE] >>> 16) & flag ? arena.u32[wordsAt(arena, at) + word] : 0;
+  return arena.flags(at) & flag ? arena.view.getUint32(wordsAt(arena, at) + word, true) : 0;
 }
 
-/** The index of the first extra word in `u32`. */
+/** The offset of the first extra word in `view`. */
 function wordsAt({ u32, view }: Arena, at: number): number {
   const lengths = u32[2 * at + LENGTHS];
   const strings =
@@ -87,5 +88,5 @@ function wordsAt({ u32, view }: Arena, at: number): number {
     (lengths >>> OWNER_SHIFT) +
     view.getUint8(8 * at + TOKEN_LENGTH) +
     view.getUint8(8 * at + PRINCIPAL_LENGTH);
-  return 2 * at + ((HEAD_BYTES + strings + PADDING_BYTES_MAX) >>> 2);
+  return 8 * at + ((HEAD_BYTES + strings + PADDING_BYTES_MAX) & ~3);
 }

@@ -15,7 +15,9 @@ import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
 
 const { PROMISED, FREE, HASH, TTL, ARMINGS, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, METADATA_CLASS, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK, TABLE_SHIFT, OWNER_SHIFT, LISTENER, TIMED_BY_STUB, MAY_HAVE_COPY } = RowBits;
+const { KEY_LENGTH_MASK, TABLE_SHIFT, OWNER_SHIFT, LISTENER, MAY_HAVE_COPY } = RowBits;
+/** With any of these flags, the row's times are its stub's. */
+const TIMED_BY_STUB = RowFlag.bound | RowFlag.pending;
 
 /** Returns the first row of the lock with this key, 0 = none. Does not find stubs. */
 export function findRow(
@@ -89,7 +91,7 @@ export function addMetadata(arena: Arena, at: number, source: DataView, from: nu
 /** Returns the length of the metadata that was removed. */
 export function dropMetadata(arena: Arena, at: number): number {
   const { u32 } = arena;
-  const length = u32[2 * at + MORE] & 0xffff;
+  const length = arena.metadataLength(at);
   if (length === 0) return 0;
   arena.freeMetadataBlock(u32[2 * at + METADATA], arena.view.getUint8(8 * at + METADATA_CLASS));
   u32[2 * at + METADATA] = 0;
@@ -101,7 +103,7 @@ export function dropMetadata(arena: Arena, at: number): number {
 export function setListener(arena: Arena, at: number, peer: number, origin: number): void {
   dropListener(arena, at);
   const { u32 } = arena;
-  if (peer === 0 && origin !== 0 && (u32[2 * at + MORE] & 0xffff) === 0) u32[2 * at + METADATA] = origin;
+  if (peer === 0 && origin !== 0 && arena.metadataLength(at) === 0) u32[2 * at + METADATA] = origin;
   else arena.listeners.set(arena.base + at, peer, origin);
   u32[2 * at + MORE] |= LISTENER;
 }
@@ -115,8 +117,8 @@ export function dropListener(arena: Arena, at: number): void {
 }
 
 /** The listener's socket if it is stored in the row itself, else 0. */
-export function inlineListener({ u32 }: Arena, at: number): number {
-  return (u32[2 * at + MORE] & 0xffff) === 0 ? u32[2 * at + METADATA] : 0;
+export function inlineListener(arena: Arena, at: number): number {
+  return arena.metadataLength(at) === 0 ? arena.u32[2 * at + METADATA] : 0;
 }
 
 /**
@@ -147,8 +149,8 @@ export function hasNumber(arena: Arena, table: number, row: number, number: numb
 }
 
 /** False for a row that is bound to a stub, and therefore has the stub's times. */
-export function hasOwnTime({ u32 }: Arena, at: number): boolean {
-  return (u32[2 * at + MORE] & TIMED_BY_STUB) === 0;
+export function hasOwnTime(arena: Arena, at: number): boolean {
+  return (arena.flags(at) & TIMED_BY_STUB) === 0;
 }
 
 /**
@@ -162,9 +164,9 @@ export function mustRememberToken(arena: Arena, at: number, opFlags: number, ser
 }
 
 /** Call when a grant or renewal is decided: the claim can't expire before its round is committed. */
-export function disarm({ u32, f64 }: Arena, at: number): void {
-  f64[at + FREE] = Infinity;
-  u32[2 * at + ARMINGS]++;
+export function disarm(arena: Arena, at: number): void {
+  arena.setFreeAt(at, Infinity);
+  arena.u32[2 * at + ARMINGS]++;
 }
 
 /**
@@ -176,7 +178,7 @@ export function disarm({ u32, f64 }: Arena, at: number): void {
  */
 export function arm(arena: Arena, at: number, promisedUntil: number, freeAt: number): boolean {
   const { u32, f64 } = arena;
-  if (u32[2 * at + MORE] > 0xffff && !canBeArmed(arena, at)) return false;
+  if (arena.flags(at) !== 0 && !canBeArmed(arena, at)) return false;
   if (f64[at + PROMISED] === 0) u32[2 * at + GRANTED] = (promisedUntil - u32[2 * at + TTL]) / GRANTED_UNIT_MS;
   f64[at + PROMISED] = promisedUntil;
   const armings = u32[2 * at + ARMINGS];
@@ -191,6 +193,6 @@ export function arm(arena: Arena, at: number, promisedUntil: number, freeAt: num
 
 /** Waiters, lock delays and rows that are bound to a stub don't get their times from a commit. */
 function canBeArmed(arena: Arena, at: number): boolean {
-  const kind = (arena.u32[2 * at + MORE] >>> 16) & RowFlag.kind;
+  const kind = arena.flags(at) & RowFlag.kind;
   return hasOwnTime(arena, at) && kind !== RowKind.waiter && kind !== RowKind.delay;
 }

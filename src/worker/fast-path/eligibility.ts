@@ -1,7 +1,6 @@
 /** Which ops and rows the fast path handles. Each function returns the reason against it, or NO_REASON. */
 import type { Arena } from '../../lock/table/arena.ts';
-import { RowFlag } from '../../lock/table/row-kinds.ts';
-import { RowBits, RowField } from '../../lock/table/row-layout.ts';
+import { NOT_SIMPLE_FLAGS, RowFlag } from '../../lock/table/row-kinds.ts';
 import { permitsAt } from '../../lock/table/row-options.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
 import { Kind, OpFlag } from '../../platform/op.ts';
@@ -10,8 +9,7 @@ import { hasExtension, OPTIONS_BYTES_MAX } from '../../protocol/binary/options.t
 import { optionalFieldsAt, RecordField } from '../channel/op-record.ts';
 
 const { FLAGS } = RecordField;
-const { FREE, MORE } = RowField;
-const { NOT_SIMPLE } = RowBits;
+const NOT_SIMPLE = NOT_SIMPLE_FLAGS;
 const { SESSION_LENGTH, BATCH_LENGTH } = ContextField;
 const { release: RELEASE, verify: VERIFY } = Kind;
 const PLAIN_FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.forwarded | OpFlag.events;
@@ -32,10 +30,10 @@ export function reasonOfOp(view: DataView, record: number, kind: number): MaybeR
 
 /** `at` is the position of the lock's first row in the arena. */
 export function reasonOfRow(arena: Arena, at: number, now: number): MaybeReason {
-  const flags = (arena.u32[2 * at + MORE] & NOT_SIMPLE) >>> 16;
+  const flags = arena.flags(at) & NOT_SIMPLE;
   if (flags !== 0) return reasonOfRowFlags(flags);
   if (permitsAt(arena, at) !== 1) return Reason.permits;
-  return arena.f64[at + FREE] <= now ? Reason.expired : NO_REASON;
+  return arena.freeAt(at) <= now ? Reason.expired : NO_REASON;
 }
 
 function reasonOfKind(kind: number): Reason {

@@ -29,7 +29,6 @@ import { TrailKind } from '../../lock/journal/trail.ts';
 import { sizeBytesBound } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
 import { RowKind } from '../../lock/table/row-kinds.ts';
-import { GRANTED_UNIT_MS, RowField } from '../../lock/table/row-layout.ts';
 import { lockDelayAt, modeAt } from '../../lock/table/row-options.ts';
 import { disarm, findRow, mustRememberToken, removeRow, setListener } from '../../lock/table/rows.ts';
 import type { Usage } from '../../lock/table/usage.ts';
@@ -56,7 +55,6 @@ const { HAS_ADDRESS, KIND_BITS } = RecordBits;
 const { COUNTER, CHANGED_IN, SERVED_FROM, TEXT_BYTES, COUNT, HELD, TABLE, SUMMARY_BYTES } = SummaryField;
 const { FLAGS: SLOT_FLAGS } = SummaryField;
 const { EXTRAS, CLEAN } = SummaryFlag;
-const { PROMISED, TTL: ROW_TTL, GRANTED } = RowField;
 const { acquire: ACQUIRE, renew: RENEW, release: RELEASE, get: GET } = Kind;
 const { events: EVENTS, forwarded: FORWARDED, madeToken: MADE_TOKEN } = OpFlag;
 const { hasEffect: HAS_EFFECT, hasTimes: HAS_TIMES, hasToken: HAS_TOKEN } = ResponseFlag;
@@ -194,7 +192,7 @@ export class FastPath {
     const sizeBytes = sizeBytesBound(rows, summaries.getFloat64(summary + TEXT_BYTES, true));
     if (sizeBytes >= LIMITS.slotBytesMax || arena.isOutOfSpace) return this.decline(Reason.low_space);
     const granted = insertClaim(view, record, arena, table);
-    arena.f64[granted] = this.nextNumber(slot);
+    arena.setFencingToken(granted, this.nextNumber(slot));
     this.countRows(slot, 1, textBytesOf(view, record));
     usage?.add(RowKind.claim, 1);
     if (lockDelayAt(arena, granted) > 0) this.host.ttls.sawLockDelay();
@@ -216,7 +214,7 @@ export class FastPath {
     rejectedRequests?.see(this.opAt(record));
     const start = writeLockHeld(this.round.responses, this.view.getInt32(record + ID, true), arena, at);
     const i = this.addResponse(record, slot, CODES.lock_held.wire, HAS_TIMES, start);
-    this.round.setRow(i, arena.base + at, arena.f64[at], start + HOLDER_EXPIRES_AT);
+    this.round.setRow(i, arena.base + at, arena.fencingToken(at), start + HOLDER_EXPIRES_AT);
     return true;
   }
 
@@ -225,9 +223,9 @@ export class FastPath {
     const { effects } = this.round;
     if (!isHolder(view, record, arena, at)) return this.decline(Reason.not_held);
     if (view.getUint16(record + METADATA_LENGTH, true) > 0) return this.decline(Reason.metadata);
-    const ttlMs = view.getUint32(record + TTL, true) || arena.u32[2 * at + ROW_TTL];
-    if (ttlMs !== arena.u32[2 * at + ROW_TTL] || effects.hasAllRenewals) {
-      arena.u32[2 * at + ROW_TTL] = ttlMs;
+    const ttlMs = view.getUint32(record + TTL, true) || arena.ttlMs(at);
+    if (ttlMs !== arena.ttlMs(at) || effects.hasAllRenewals) {
+      arena.setTtlMs(at, ttlMs);
       writeRenewed(effects, slot, this.nextNumber(slot), arena, at);
       if (effects.trail !== undefined) this.audit(TrailKind.renewed, record, slot, arena, at);
     }
@@ -238,7 +236,7 @@ export class FastPath {
   private release(record: number, slot: number, arena: Arena, table: number, at: number): boolean {
     const { view, now, round, usage } = this;
     if (!isHolder(view, record, arena, at)) return this.decline(Reason.not_held);
-    const grantedAt = arena.u32[2 * at + GRANTED] * GRANTED_UNIT_MS;
+    const grantedAt = arena.grantedAt(at);
     this.notifications.counters.recordHold(grantedAt === 0 ? 0 : Math.max(0, now - grantedAt));
     writeReleased(round.effects, slot, this.nextNumber(slot), arena, at);
     if (round.effects.trail !== undefined) this.audit(TrailKind.released, record, slot, arena, at);
@@ -272,21 +270,23 @@ export class FastPath {
       at,
     );
     const i = this.addResponse(record, slot, 0, at === 0 ? 0 : HAS_TIMES, start);
-    if (at !== 0) this.round.setRow(i, arena.base + at, arena.f64[at], start + STATE_HOLDER_EXPIRES_AT);
+    if (at !== 0)
+      this.round.setRow(i, arena.base + at, arena.fencingToken(at), start + STATE_HOLDER_EXPIRES_AT);
     return true;
   }
 
   private verify(record: number, slot: number, arena: Arena, at: number): true {
     const { view, round } = this;
     const wanted = view.getFloat64(record + FENCING_TOKEN, true);
-    const isCurrent = wanted > 0 ? at !== 0 && arena.f64[at] === wanted : isHolder(view, record, arena, at);
+    const isCurrent =
+      wanted > 0 ? at !== 0 && arena.fencingToken(at) === wanted : isHolder(view, record, arena, at);
     const start = writeVerdict(
       round.responses,
       view.getInt32(record + ID, true),
-      isCurrent ? arena.f64[at] : 0,
+      isCurrent ? arena.fencingToken(at) : 0,
     );
     const i = this.addResponse(record, slot, 0, isCurrent ? HAS_TIMES : 0, start);
-    if (isCurrent) round.setRow(i, arena.base + at, arena.f64[at], start + VERDICT_EXPIRES_AT);
+    if (isCurrent) round.setRow(i, arena.base + at, arena.fencingToken(at), start + VERDICT_EXPIRES_AT);
     return true;
   }
 
@@ -343,7 +343,7 @@ export class FastPath {
     const start = writeClaim(round.responses, view.getInt32(record + ID, true), status, flags, arena, at);
     const slot = view.getUint16(record + SLOT, true);
     const i = this.addResponse(record, slot, 0, CLAIM_RESPONSE | (flags & MADE_TOKEN ? HAS_TOKEN : 0), start);
-    round.setClaim(i, arena.base + at, arena.f64[at], arena.u32[2 * at + ROW_TTL], arena.f64[at + PROMISED]);
+    round.setClaim(i, arena.base + at, arena.fencingToken(at), arena.ttlMs(at), arena.promisedUntil(at));
   }
 
   private addResponse(record: number, slot: number, code: number, flags: number, start: number): number {

@@ -10,13 +10,10 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { OpFlag } from '../../platform/op.ts';
 import type { Arena } from '../../lock/table/arena.ts';
-import { RowBits, RowField } from '../../lock/table/row-layout.ts';
 import { limitAt, modeAt } from '../../lock/table/row-options.ts';
 import { RESPONSE_HEAD_BYTES, Section } from '../../protocol/binary/response.ts';
 import { type GrowingBytes, writeU64 } from '../../protocol/bytes.ts';
 
-const { TTL, METADATA, LENGTHS, MORE, TOKEN_LENGTH, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
 const { madeToken: WITH_TOKEN, full: WITH_LABELS } = OpFlag;
 const { claim: CLAIM, token: TOKEN, labels: LABELS, holder: HOLDER, queue: QUEUE } = Section;
 const { state: STATE, verdict: VERDICT } = Section;
@@ -36,13 +33,13 @@ export function writeClaim(
   const view = reserve(out);
   let to = out.length + BODY;
   let sections = CLAIM;
-  writeU64(view, to, arena.f64[at]);
-  view.setUint32(to + 8, arena.u32[2 * at + TTL], true);
+  writeU64(view, to, arena.fencingToken(at));
+  view.setUint32(to + 8, arena.ttlMs(at), true);
   view.setFloat64(to + 12, 0, true);
   to += 20;
   if (opFlags & WITH_TOKEN) {
     sections |= TOKEN;
-    const length = arena.view.getUint8(8 * at + TOKEN_LENGTH);
+    const length = arena.tokenLength(at);
     view.setUint8(to, length);
     to = copyWords(arena.view, tokenAt(arena, at), length, view, to + 1);
   }
@@ -50,7 +47,7 @@ export function writeClaim(
     sections |= LABELS;
     view.setUint8(to, modeAt(arena, at));
     view.setUint16(to + 1, limitAt(arena, at), true);
-    view.setUint16(to + 3, ownerLength(arena, at), true);
+    view.setUint16(to + 3, arena.ownerLength(at), true);
     to = copyOwner(arena, at, view, to + 5);
     // The claim has no session.
     view.setUint8(to++, 0);
@@ -91,12 +88,11 @@ export function writeState(
   view.setUint16(to + 16, holders, true);
   to += 18;
   if (at !== 0) {
-    const metadataLength = arena.u32[2 * at + MORE] & 0xffff;
+    const metadataLength = arena.metadataLength(at);
     to = writeHolder(view, to, arena, at);
     view.setUint16(to, metadataLength, true);
     to = copyOwner(arena, at, view, to + 2);
-    if (metadataLength > 0)
-      to = copyWords(arena.view, 8 * arena.u32[2 * at + METADATA], metadataLength, view, to);
+    if (metadataLength > 0) to = copyWords(arena.view, arena.metadataAt(at), metadataLength, view, to);
   }
   return finish(out, id, 200, 0, STATE, to);
 }
@@ -114,30 +110,20 @@ export function writeVerdict(out: GrowingBytes, id: number, fencingToken: number
 /** Writes expiresInMs, fencingToken, mode and ownerLength. Returns the offset after them. */
 function writeHolder(view: DataView, to: number, arena: Arena, at: number): number {
   view.setUint32(to, 0, true);
-  writeU64(view, to + 4, arena.f64[at]);
+  writeU64(view, to + 4, arena.fencingToken(at));
   view.setUint8(to + 12, modeAt(arena, at));
-  view.setUint16(to + 13, ownerLength(arena, at), true);
+  view.setUint16(to + 13, arena.ownerLength(at), true);
   return to + 15;
 }
 
-function tokenAt({ u32 }: Arena, at: number): number {
-  return 8 * at + HEAD_BYTES + (u32[2 * at + LENGTHS] & KEY_LENGTH_MASK);
-}
-
-function ownerLength({ u32 }: Arena, at: number): number {
-  return u32[2 * at + LENGTHS] >>> OWNER_SHIFT;
+function tokenAt(arena: Arena, at: number): number {
+  return arena.keyAt(at) + arena.keyLength(at);
 }
 
 function copyOwner(arena: Arena, at: number, view: DataView, to: number): number {
-  const length = ownerLength(arena, at);
+  const length = arena.ownerLength(at);
   if (length === 0) return to;
-  return copyWords(
-    arena.view,
-    tokenAt(arena, at) + arena.view.getUint8(8 * at + TOKEN_LENGTH),
-    length,
-    view,
-    to,
-  );
+  return copyWords(arena.view, tokenAt(arena, at) + arena.tokenLength(at), length, view, to);
 }
 
 function reserve(out: GrowingBytes): DataView {

@@ -4,7 +4,6 @@
  */
 import type { Arena } from '../../lock/table/arena.ts';
 import { MODE_UNIT, RowFlag } from '../../lock/table/row-kinds.ts';
-import { RowBits, RowField } from '../../lock/table/row-layout.ts';
 import { extraBytesOf, optionFlagsOf, setOptions } from '../../lock/table/row-options.ts';
 import { addMetadata, initRow, setLengths } from '../../lock/table/rows.ts';
 import type { Usage } from '../../lock/table/usage.ts';
@@ -15,20 +14,13 @@ import { optionalFieldsAt, RecordField } from '../channel/op-record.ts';
 
 const { HASH, TTL, KEY_LENGTH, OWNER_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, PRINCIPAL_LENGTH, KEY } =
   RecordField;
-const {
-  LENGTHS,
-  HEAD_BYTES,
-  TOKEN_LENGTH: ROW_TOKEN_LENGTH,
-  PRINCIPAL_LENGTH: ROW_PRINCIPAL_LENGTH,
-} = RowField;
-const { OWNER_SHIFT } = RowBits;
 const { MODE, LIMIT, LOCK_DELAY } = OptionField;
 
 /** True if the lock is held, and the op has the claim's token and principal. */
 export function isHolder(view: DataView, record: number, arena: Arena, at: number): boolean {
   if (at === 0 || !hasToken(view, record, arena, at)) return false;
   const length = view.getUint8(record + PRINCIPAL_LENGTH);
-  if (length !== arena.view.getUint8(8 * at + ROW_PRINCIPAL_LENGTH)) return false;
+  if (length !== arena.principalLength(at)) return false;
   return length === 0 || hasPrincipal(view, record, arena, at, length);
 }
 
@@ -36,15 +28,15 @@ export function hasToken(view: DataView, record: number, arena: Arena, at: numbe
   const keyLength = view.getUint16(record + KEY_LENGTH, true);
   const length = view.getUint8(record + TOKEN_LENGTH);
   return (
-    length === arena.view.getUint8(8 * at + ROW_TOKEN_LENGTH) &&
-    equalWords(arena.view, 8 * at + HEAD_BYTES + keyLength, view, record + KEY + keyLength, length)
+    length === arena.tokenLength(at) &&
+    equalWords(arena.view, arena.keyAt(at) + keyLength, view, record + KEY + keyLength, length)
   );
 }
 
 /** Call only if key and token are equal. */
 function hasPrincipal(view: DataView, record: number, arena: Arena, at: number, length: number): boolean {
   const both = view.getUint16(record + KEY_LENGTH, true) + view.getUint8(record + TOKEN_LENGTH);
-  const inRow = 8 * at + HEAD_BYTES + both + (arena.u32[2 * at + LENGTHS] >>> OWNER_SHIFT);
+  const inRow = arena.keyAt(at) + both + arena.ownerLength(at);
   return equalWords(arena.view, inRow, view, principalAt(view, record), length);
 }
 
@@ -93,10 +85,10 @@ export function insertClaim(view: DataView, record: number, arena: Arena, table:
   const extraBytes = extraBytesOf(flags);
   // Key, token and owner are adjacent in both the record and the row.
   const length = keyLength + tokenLength + ownerLength;
-  const at = arena.allocateBlock(HEAD_BYTES + length + principalLength + extraBytes, 0);
+  const at = arena.allocateRow(length + principalLength + extraBytes);
   initRow(arena, at, 0, hash, view.getUint32(record + TTL, true) || LIMITS.ttlMsDefault, flags);
   setLengths(arena, at, table, keyLength, tokenLength, ownerLength, principalLength);
-  const end = copyWords(view, record + KEY, length, arena.view, 8 * at + HEAD_BYTES);
+  const end = copyWords(view, record + KEY, length, arena.view, arena.keyAt(at));
   const metadataAt = record + KEY + length;
   if (principalLength > 0) copyWords(view, metadataAt + metadataLength, principalLength, arena.view, end);
   if (extraBytes > 0) setOptions(arena, at, limit, 0, lockDelayMs);

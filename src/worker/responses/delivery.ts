@@ -13,7 +13,6 @@
 import { CODES, codeOfWire } from '../../platform/errors.ts';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
 import type { Arena } from '../../lock/table/arena.ts';
-import { RowField } from '../../lock/table/row-layout.ts';
 import { arm, hasNumber, hasOwnTime } from '../../lock/table/rows.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
 import {
@@ -42,7 +41,6 @@ export interface RoundTimes {
 
 const { CONNECTION, START, END, STATE, SLOT, ROW, TTL, EXPIRES_AT, TICKET_WORDS } = TicketField;
 const { RECEIVED_AT, SINCE, FENCING_TOKEN, PROMISED, TICKET_DOUBLES } = TicketField;
-const { PROMISED: ROW_PROMISED } = RowField;
 const { startsTtl: STARTS_TTL, promisesClaim: PROMISES_CLAIM, hasTimes: HAS_TIMES } = ResponseFlag;
 const { sent: SENT, isEvent: IS_EVENT, replaced: IS_REPLACED, hasWaitedMs: HAS_WAITED_MS } = ResponseFlag;
 
@@ -133,7 +131,7 @@ export class Delivery {
     ) {
       if (state & STARTS_TTL) this.startTtl(arena, row, ttlMs, times);
       const at = row - arena.base;
-      if (hasOwnTime(arena, at)) until = arena.f64[at + ROW_PROMISED];
+      if (hasOwnTime(arena, at)) until = arena.promisedUntil(at);
       else until = slots.slotOf(slot, times.shard)!.promisedUntil(row);
     } else if (state & PROMISES_CLAIM) until = promiseOf(round, i, times);
     if ((state & SENT) === 0)

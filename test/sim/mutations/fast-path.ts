@@ -8,7 +8,7 @@ export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'the fast path treats an expired claim as held',
     file: 'src/worker/fast-path/eligibility.ts',
-    find: 'arena.f64[at + FREE] <= now',
+    find: 'arena.freeAt(at) <= now',
     replace: 'false',
     tests,
   },
