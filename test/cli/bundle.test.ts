@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
+import { FAILED_CHECK } from '../lock/table/arena-checks.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 
 const FILES_MAX = 80;
@@ -42,6 +43,14 @@ it('names the sources in stack traces of a thread', async () => {
   child.stderr.setEncoding('utf8').on('data', (text: string) => (output += text));
   await once(child, 'close');
   expect(output).toMatch(/at start \(.*src\/worker\/thread\.ts:\d+/);
+});
+
+it('has arenas without the checks that tests add to them', () => {
+  const folder = join(ROOT, 'dist/bundle');
+  const files = readdirSync(folder).filter((name) => name.endsWith('.js'));
+  const code = files.map((name) => readFileSync(join(folder, name), 'utf8')).join('\n');
+  expect(code.includes('freeMetadataBlock')).toBe(true);
+  expect(code.includes(FAILED_CHECK)).toBe(false);
 });
 
 it('has the licences of the packages in the bundle', () => {

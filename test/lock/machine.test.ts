@@ -285,9 +285,11 @@ it('never appends more than EFFECT_BYTES_MAX for one op', () => {
     batch: 'uuid:b',
     flags: ['newStub', 'keyed'],
   } as const;
+  // The rig arms rows of its own slot only.
+  const observer = { ...rig.observer, needsArming() {} };
   const run = (words: Partial<OpWords>, now: number) => {
     effects.reset();
-    apply(slot, opOf({ ...largest, ...words }), now, effects, out, rig.observer);
+    apply(slot, opOf({ ...largest, ...words }), now, effects, out, observer);
     expect(effects.at).toBeLessThanOrEqual(EFFECT_BYTES_MAX);
   };
   run({ token: 't'.repeat(64) }, 1);

@@ -9,6 +9,7 @@ import { STUB_ENDED } from '../../src/api/multi-step/session-acquire.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots/records.ts';
 import { OpFlag } from '../../src/platform/op.ts';
+import { checkArenas } from '../lock/table/arena-checks.ts';
 import { keepLarge } from './actors/ballast.ts';
 import { sendHerd } from './actors/herd.ts';
 import { changeShards } from './actors/operator.ts';
@@ -128,6 +129,7 @@ const ATTENTIVE: ReadonlySet<string> = new Set<keyof Faults>([
 ]);
 
 export async function run(seed: number, profileName?: ProfileName): Promise<RunResult> {
+  checkArenas();
   const random = new Random(seed, 'run');
   const name = profileName ?? PROFILE_NAMES[seed % PROFILE_NAMES.length];
   const profile: Profile = PROFILES[name];
