@@ -9,7 +9,6 @@
 import { copyWords } from '../../platform/byte-ranges.ts';
 import type { Arena } from '../table/arena.ts';
 import { EndReason } from '../table/row-kinds.ts';
-import { RowBits, RowField } from '../table/row-layout.ts';
 import { limitAt, lockDelayAt, modeAt } from '../table/row-options.ts';
 import { putVarint } from './codec.ts';
 import { EffectKind, type EffectWriter } from './effects.ts';
@@ -17,20 +16,18 @@ import { ClaimFlag, MoreFlag, UUID_BYTES } from './records.ts';
 import type { TrailWriter } from './trail-writer.ts';
 import { GRANT_UNKNOWN, JUST_GRANTED, TrailFlag, TrailKind, TrailMore } from './trail.ts';
 
-const { HASH, TTL, METADATA, LENGTHS, MORE, GRANTED, TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
-const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
 const GRANTED_HEAD = EffectKind.granted;
 const RELEASED_HEAD = EffectKind.ended | (EndReason.released << 4);
 const { uuid: HAS_UUID, owner: HAS_OWNER, metadata: HAS_METADATA, more: HAS_MORE } = ClaimFlag;
 
 export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, at: number): void {
-  const { u32, f64, view } = arena;
+  const { view } = arena;
   const out = effects.view;
-  const keyLength = u32[2 * at + LENGTHS] & KEY_LENGTH_MASK;
-  const ownerLength = u32[2 * at + LENGTHS] >>> OWNER_SHIFT;
-  const metadataLength = u32[2 * at + MORE] & 0xffff;
-  const tokenLength = view.getUint8(8 * at + TOKEN_LENGTH);
-  const principalLength = view.getUint8(8 * at + PRINCIPAL_LENGTH);
+  const keyLength = arena.keyLength(at);
+  const ownerLength = arena.ownerLength(at);
+  const metadataLength = arena.metadataLength(at);
+  const tokenLength = arena.tokenLength(at);
+  const principalLength = arena.principalLength(at);
   const isUuid = tokenLength === UUID_BYTES;
   const limit = limitAt(arena, at);
   const lockDelayMs = lockDelayAt(arena, at);
@@ -44,10 +41,10 @@ export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, 
     (metadataLength > 0 ? HAS_METADATA : 0) |
     (more !== 0 ? HAS_MORE : 0);
   out.setUint8(effects.at, GRANTED_HEAD | flags);
-  let to = putVarint(out, putVarint(out, effects.at + 1, slot), f64[at]);
+  let to = putVarint(out, putVarint(out, effects.at + 1, slot), arena.fencingToken(at));
   if (more !== 0) out.setUint8(to++, more);
-  out.setUint32(to, u32[2 * at + HASH], true);
-  to = putVarint(out, putVarint(out, to + 4, u32[2 * at + TTL]), keyLength);
+  out.setInt32(to, arena.hash(at), true);
+  to = putVarint(out, putVarint(out, to + 4, arena.ttlMs(at)), keyLength);
   if (!isUuid) out.setUint8(to++, tokenLength);
   if (ownerLength > 0) to = putVarint(out, to, ownerLength);
   if (metadataLength > 0) to = putVarint(out, to, metadataLength);
@@ -55,9 +52,9 @@ export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, 
   if (lockDelayMs > 0) to = putVarint(out, to, lockDelayMs);
   if (principalLength > 0) to = putVarint(out, to, principalLength);
   const length = keyLength + tokenLength + ownerLength;
-  to = copyWords(view, 8 * at + HEAD_BYTES, length, out, to);
-  if (metadataLength > 0) to = copyWords(view, 8 * u32[2 * at + METADATA], metadataLength, out, to);
-  if (principalLength > 0) to = copyWords(view, 8 * at + HEAD_BYTES + length, principalLength, out, to);
+  to = copyWords(view, arena.keyAt(at), length, out, to);
+  if (metadataLength > 0) to = copyWords(view, arena.metadataAt(at), metadataLength, out, to);
+  if (principalLength > 0) to = copyWords(view, arena.keyAt(at) + length, principalLength, out, to);
   effects.at = to;
   effects.count++;
 }
@@ -71,7 +68,7 @@ export function writeRenewed(
   at: number,
 ): void {
   writeReference(effects, EffectKind.renewed, slot, number, arena, at);
-  effects.varint(arena.u32[2 * at + TTL]);
+  effects.varint(arena.ttlMs(at));
 }
 
 export function writeReleased(
@@ -90,14 +87,14 @@ function writeReference(
   head: number,
   slot: number,
   number: number,
-  { u32, f64 }: Arena,
+  arena: Arena,
   at: number,
 ): void {
   const out = effects.view;
   out.setUint8(effects.at, head);
   const to = putVarint(out, putVarint(out, effects.at + 1, slot), number);
-  out.setUint32(to, u32[2 * at + HASH], true);
-  effects.at = putVarint(out, to + 4, number - f64[at]);
+  out.setInt32(to, arena.hash(at), true);
+  effects.at = putVarint(out, to + 4, number - arena.fencingToken(at));
   effects.count++;
 }
 
@@ -121,30 +118,35 @@ export function writeTrailRecord(
   arena: Arena,
   at: number,
 ): void {
-  const { u32, f64, view } = arena;
+  const { view } = arena;
   const { kind, number, addressLength } = event;
   const writer = trail.open;
   const out = writer.view;
-  const keyLength = u32[2 * at + LENGTHS] & KEY_LENGTH_MASK;
-  const ownerLength = u32[2 * at + LENGTHS] >>> OWNER_SHIFT;
-  const principalLength = view.getUint8(8 * at + PRINCIPAL_LENGTH);
+  const keyLength = arena.keyLength(at);
+  const ownerLength = arena.ownerLength(at);
+  const principalLength = arena.principalLength(at);
   const flags = (ownerLength > 0 ? TrailFlag.owner : 0) | (principalLength > 0 ? TrailFlag.principal : 0);
-  let value = u32[2 * at + TTL];
+  let value = arena.ttlMs(at);
   // A row stores its grant time in the trail's unit.
   if (kind === TrailKind.released)
-    value = f64[at] <= event.servedFrom ? GRANT_UNKNOWN : u32[2 * at + GRANTED] || JUST_GRANTED;
+    value =
+      arena.fencingToken(at) <= event.servedFrom ? GRANT_UNKNOWN : arena.grantedUnits(at) || JUST_GRANTED;
   out.setUint8(writer.at, kind | flags);
   let to = putVarint(out, putVarint(out, writer.at + 1, event.slot), number);
   out.setUint8(to, modeAt(arena, at) | (addressLength > 0 ? TrailMore.address : 0));
-  to = putVarint(out, putVarint(out, putVarint(out, to + 1, number - f64[at]), value), keyLength);
+  to = putVarint(
+    out,
+    putVarint(out, putVarint(out, to + 1, number - arena.fencingToken(at)), value),
+    keyLength,
+  );
   if (ownerLength > 0) to = putVarint(out, to, ownerLength);
   if (principalLength > 0) out.setUint8(to++, principalLength);
   const limit = limitAt(arena, at);
   if (limit > 0) to = putVarint(out, to, limit);
   if (addressLength > 0) out.setUint8(to++, addressLength);
-  to = copyWords(view, 8 * at + HEAD_BYTES, keyLength, out, to);
+  to = copyWords(view, arena.keyAt(at), keyLength, out, to);
   if (flags !== 0) {
-    const ownerAt = 8 * at + HEAD_BYTES + keyLength + view.getUint8(8 * at + TOKEN_LENGTH);
+    const ownerAt = arena.keyAt(at) + keyLength + arena.tokenLength(at);
     to = copyWords(view, ownerAt, ownerLength + principalLength, out, to);
   }
   writer.at = addressLength > 0 ? copyWords(request, event.addressAt, addressLength, out, to) : to;
