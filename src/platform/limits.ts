@@ -468,11 +468,18 @@ export const LIMITS = {
   auditEventBytesMax: 16 * KiB,
   /** Addresses, principals and session hashes that the audit thread keeps decoded, of each kind. */
   auditDecodedMax: 8_192,
-  /**
-   * Positions that a reader remembers in order to delete what all readers have passed: one per second for a
-   * quarter of an hour, then fewer.
-   */
+  /** A backlog at its limit is measured in this many parts, and dropped one part at a time. */
   trailMarksMax: 1_024,
+  /** Keys per page when looking for a position in a term's entries. One transaction deletes at most a page. */
+  trailPageKeys: 500,
+  /** How often a process trims a shard's trail while its own readers make no progress. */
+  trailTrimMs: 2_000,
+  /** Readers that keep up pass an entry within this time. Only an older backlog is read to measure its size. */
+  trailMeasureAfterMs: 10_000,
+  /** A reader that is this far behind warns. At 600,000 ops/s, an etcd of 8 GiB keeps about 75 s. */
+  trailLagWarnMs: 15_000,
+  /** How long `shards apply` waits for Kafka to receive the events of a shard that it removes. */
+  trailPublishedWaitMs: 6_000,
   /** Entries are no longer kept for a reader that has not recorded its position for this long. */
   trailReaderMs: 24 * 3_600_000,
   /** Up to this size, entries are kept without checking how full the shard is. */
@@ -491,6 +498,12 @@ export const LIMITS = {
    * three heartbeats in this time.
    */
   publisherMs: 6_000,
+  /** How often a publisher reads its share and reports its progress. A change of shares takes two or three polls. */
+  publisherPollMs: 500,
+  /** Keys of chain heads per transaction. A key has at most 8 KiB. */
+  publisherHeadsPerTxn: 64,
+  /** Processes that share the publishing: one for each key of heads of a place. Further ones stand by. */
+  publishersMax: 64,
   /** Interval between signatures of the heads of all audit chains. */
   headsSignMs: 60_000,
   /** Time that a sink has to store the events before a signed head. */
