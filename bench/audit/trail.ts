@@ -4,10 +4,10 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createRecordsBatch } from '@platformatic/kafka';
-import { Chain, type ChainedEvent } from '../../src/audit/chain.ts';
+import { Chain } from '../../src/audit/chain.ts';
 import { AuditLog } from '../../src/audit/log/log.ts';
-import { messageOf } from '../../src/audit/kafka/message.ts';
+import { EventBatch } from '../../src/audit/kafka/event-batch.ts';
+import { encodeRecordBatch } from '../../src/audit/kafka/record-batch.ts';
 import { ByteWriter } from '../../src/lock/journal/codec.ts';
 import { TRAIL_VERSION, TrailKind, TrailMore } from '../../src/lock/journal/trail.ts';
 import { compare } from '../runner/interleave.ts';
@@ -106,14 +106,21 @@ async function ofLog(folder: string): Promise<number> {
 }
 
 function ofKafka(): Promise<number> {
+  const batch = new EventBatch();
+  const header = {
+    compression: 'lz4',
+    producerId: 1n,
+    producerEpoch: 0,
+    firstSequence: 0,
+    wallMs: 0,
+  } as const;
   return measure(
     (entries, chain) => {
-      const events: ChainedEvent[] = [];
-      for (const entry of entries) chain.add('s0', entry, events);
-      chain.takeChanged();
-      void createRecordsBatch(events.map(messageOf), { compression: 'lz4' }).buffer;
+      batch.clear();
+      for (const entry of entries) chain.stream('s0', entry, { append: (event) => batch.add(event) });
+      encodeRecordBatch(batch, [...Array(batch.count).keys()], header);
     },
-    async () => {},
+    async (_, chain) => void chain.takeChanged(),
   );
 }
 

@@ -3,6 +3,7 @@ import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
+import type { AuditStage, ShardBacklog } from '../platform/metrics/audit.ts';
 import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { AuditLog } from './log/log.ts';
 import { type AuditQueries, type AuditTrail, AuditUnavailable, type Found, type Query } from './query.ts';
@@ -32,6 +33,9 @@ interface StageState {
   errors: number;
   /** A `performance.now()` time, or undefined while the stage works. */
   stuckSince: number | undefined;
+  /** The wall-clock time up to which all events have been delivered. Only the readers have it. */
+  reachedMs: number | undefined;
+  isBehind: boolean;
 }
 
 export class AuditThread implements AuditTrail, AuditQueries {
@@ -40,6 +44,8 @@ export class AuditThread implements AuditTrail, AuditQueries {
   private readonly pending = new Map<number, PendingQuery>();
   private readonly queryMs: number;
   private readonly states = new Map<StageName, StageState>();
+  private readonly backlogs = new Map<string, ShardBacklog>();
+  private published = 0;
   private lastId = 0;
   private worker: Worker | undefined;
   private restart: NodeJS.Timeout | undefined;
@@ -52,7 +58,10 @@ export class AuditThread implements AuditTrail, AuditQueries {
     this.queryMs = queryMs;
     const stages: StageName[] = data.kafka === undefined ? [] : ['kafka', 'heads', 'refusals'];
     if (data.log !== undefined) stages.push('log');
-    for (const stage of stages) this.states.set(stage, { errors: 0, stuckSince: undefined });
+    for (const stage of [...stages, 'backlog' as const]) {
+      const reachedMs = stage === 'kafka' || stage === 'log' ? Date.now() : undefined;
+      this.states.set(stage, { errors: 0, stuckSince: undefined, reachedMs, isBehind: false });
+    }
   }
 
   /**
@@ -64,6 +73,8 @@ export class AuditThread implements AuditTrail, AuditQueries {
     if (own !== undefined) await AuditLog.open(own.folder, identity.cluster, own.retention).close();
     const thread = new AuditThread(data, log, queryMs);
     thread.begin();
+    // On this thread, because the audit thread may be too busy or dead.
+    setInterval(() => thread.warnOfLag(), LIMITS.trailPollMs).unref();
     return thread;
   }
 
@@ -86,12 +97,15 @@ export class AuditThread implements AuditTrail, AuditQueries {
   }
 
   /** The state of each stage, for the metrics. */
-  stages(): { stage: StageName; errors: number; stuckMs: number }[] {
+  stages(): AuditStage[] {
     const now = performance.now();
-    return [...this.states].map(([stage, { errors, stuckSince = now }]) => ({
+    return [...this.states].map(([stage, { errors, stuckSince = now, reachedMs }]) => ({
       stage,
       errors,
       stuckMs: now - stuckSince,
+      ...(reachedMs !== undefined && { lagMs: Math.max(0, Date.now() - reachedMs) }),
+      ...(stage === 'kafka' && { published: this.published }),
+      ...(stage === 'backlog' && { backlogs: [...this.backlogs.values()] }),
     }));
   }
 
@@ -114,6 +128,7 @@ export class AuditThread implements AuditTrail, AuditQueries {
   /** Called when shards are added or removed. */
   setShards(shards: readonly ShardSettings[]): void {
     this.data = { ...this.data, shards };
+    for (const name of this.backlogs.keys()) if (!this.hasShard(name)) this.backlogs.delete(name);
     this.send({ kind: 'shards', shards });
   }
 
@@ -148,9 +163,35 @@ export class AuditThread implements AuditTrail, AuditQueries {
   private onReport(report: AuditReport): void {
     if (report.kind === 'log') return this.log(report.level, report.message, report.fields);
     if (report.kind === 'stage') return this.update(report);
+    if (report.kind === 'sent') return void (this.published += report.events);
+    if (report.kind === 'reached') return void (this.states.get(report.stage)!.reachedMs = report.wallMs);
+    if (report.kind === 'trimmed') {
+      const { shard, ratio } = report;
+      const droppedBytes = report.droppedBytes + (this.backlogs.get(shard)?.droppedBytes ?? 0);
+      if (this.hasShard(shard)) this.backlogs.set(shard, { shard, ratio, droppedBytes });
+      return;
+    }
     const query = this.takePending(report.id);
     if (report.kind === 'found') query?.resolve(report.found);
     else query?.reject(report.kind === 'failed' ? report.error : new AuditUnavailable(report.why));
+  }
+
+  private hasShard(shard: string): boolean {
+    return this.data.shards.some(({ name }) => name === shard);
+  }
+
+  private warnOfLag(): void {
+    for (const { stage, lagMs } of this.stages()) {
+      const state = this.states.get(stage as StageName)!;
+      // The lower threshold for recovery keeps a lag near the limit from filling the log.
+      const isBehind = (lagMs ?? 0) > LIMITS.trailLagWarnMs / (state.isBehind ? 2 : 1);
+      if (isBehind === state.isBehind || this.stopping) continue;
+      state.isBehind = isBehind;
+      const fields = { to: stage, lagMs };
+      if (isBehind)
+        this.log('warn', 'the audit trail is falling behind; the shards keep only so much', fields);
+      else this.log('info', 'the audit trail has caught up', fields);
+    }
   }
 
   private takePending(id: number): PendingQuery | undefined {

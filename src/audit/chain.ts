@@ -8,7 +8,9 @@
  * The conversion is deterministic: every reader produces identical events from the same records.
  */
 import type { Buffer } from 'node:buffer';
-import { readTrail, TrailKind, type TrailRecord } from '../lock/journal/trail.ts';
+import { JournalError } from '../lock/journal/codec.ts';
+import { readTrail, TRAIL_VERSION, TrailKind, type TrailRecord } from '../lock/journal/trail.ts';
+import { viewOf } from '../platform/byte-ranges.ts';
 import { TextWriter } from '../platform/text-writer.ts';
 import { HASH_CHARACTERS, writeHashOfEvent } from './event.ts';
 import { type CurrentEvent, EventWriter } from './event-writer.ts';
@@ -45,17 +47,36 @@ export interface EventConsumer {
 /** A full buffer is never written again, so events can refer to it. */
 const CHUNK_BYTES = 1024 * 1024;
 
+/** When the entry was committed, by its writer's clock. Undefined if it is malformed. */
+export function timeOf(entry: Uint8Array): number | undefined {
+  if (entry.length < 9 || entry[0] !== TRAIL_VERSION) return undefined;
+  const view = viewOf(entry);
+  return view.getUint32(1, true) + view.getUint32(5, true) * 2 ** 32;
+}
+
 export class Chain {
   private readonly heads: Heads;
   private readonly event: EventWriter;
   private readonly copies = new TextWriter(CHUNK_BYTES);
-  /** By slot: the last call of `isEarly` that saw a record of it. */
+  /** By slot: the last call of `earlySlots` that saw a record of it. */
   private readonly seenIn = new Float64Array(SLOTS);
   private checks = 0;
+  /** By unfinished slot: the entries up to this revision were added before this chain was created. */
+  private readonly skipUpTo: Map<number, number>;
+  private readonly share: Uint8Array;
 
-  /** @param heads the head of each slot that has events */
-  constructor({ cluster, secret }: ChainIdentity, heads: ReadonlyMap<number, Head>) {
+  /**
+   * @param heads the head of each slot that has events
+   * @param share by slot: 1 if its records become events. Other records are skipped
+   */
+  constructor(
+    { cluster, secret }: ChainIdentity,
+    heads: ReadonlyMap<number, Head>,
+    share: Uint8Array = new Uint8Array(SLOTS).fill(1),
+  ) {
+    this.share = share;
     this.heads = new Heads(heads);
+    this.skipUpTo = new Map(this.heads.revisions);
     this.event = new EventWriter(cluster, secret, this.heads);
   }
 
@@ -64,25 +85,34 @@ export class Chain {
     return this.heads.takeChanged();
   }
 
-  /** Whether earlier records of this entry's slots are missing. They may still arrive from another shard. */
-  isEarly(entry: Uint8Array): boolean {
-    let isEarly = false;
+  /** Returns the slots that lack records before this entry. Those may still arrive from another shard. */
+  earlySlots(entry: Uint8Array): number[] {
+    const { numbers, unfinished } = this.heads;
+    const early: number[] = [];
     const check = ++this.checks;
-    readTrail(entry, ({ slot, number }) => {
-      const last = this.heads.numbers[slot];
-      if (last > 0 && number > last + 1 && this.seenIn[slot] !== check) isEarly = true;
-      this.seenIn[slot] = check;
-    });
-    return isEarly;
+    try {
+      readTrail(entry, ({ slot, number }) => {
+        if (this.seenIn[slot] === check || this.share[slot] === 0) return;
+        this.seenIn[slot] = check;
+        if (number > numbers[slot] + 1 - unfinished[slot]) early.push(slot);
+      });
+    } catch (error) {
+      // `stream` meets the same record, and reports it.
+      if (!(error instanceof JournalError)) throw error;
+    }
+    return early;
   }
 
   /**
    * Passes on the events for the entry's records, skipping records already seen.
    *
+   * @param revision the entry's revision in its shard
    * @throws JournalError after the events before the malformed record, which are part of the chain
    */
-  stream(shard: string, entry: Uint8Array, consumer: EventConsumer): void {
-    readTrail(entry, (record) => this.addRecord(record, shard, consumer));
+  stream(shard: string, entry: Uint8Array, consumer: EventConsumer, revision = Infinity): void {
+    readTrail(entry, (record) => {
+      if (this.share[record.slot] === 1) this.addRecord(record, shard, revision, consumer);
+    });
   }
 
   /** Like `stream`, but appends a copy of each event to `events`, which it returns. */
@@ -100,13 +130,19 @@ export class Chain {
     return events;
   }
 
-  private addRecord(record: TrailRecord, shard: string, consumer: EventConsumer): void {
+  private addRecord(record: TrailRecord, shard: string, revision: number, consumer: EventConsumer): void {
     const { heads, event } = this;
     const { slot, number } = record;
     const last = heads.numbers[slot];
     const wasUnfinished = heads.unfinished[slot] === 1;
     const expected = wasUnfinished ? last : last + 1;
     if (number < expected) return;
+    if (wasUnfinished) {
+      if (number === last && revision <= (this.skipUpTo.get(slot) ?? 0)) return;
+      this.skipUpTo.delete(slot);
+      heads.revisions.delete(slot);
+    }
+    if (record.isUnfinished && revision !== Infinity) heads.revisions.set(slot, revision);
     if (last > 0 && heads.shards[slot] !== shard) {
       heads.set(slot, last, this.nextPlace(slot, last), wasUnfinished, shard);
       event.writeMove(record, shard);

@@ -39,6 +39,7 @@ export const FIELD_COUNT = Object.keys(Field).length;
 export interface CurrentEvent {
   readonly slot: number;
   readonly json: Uint8Array;
+  readonly isGap: boolean;
   /**
    * The JSON members that can't be derived from the position in the chain, divided into fields: `fields[i]` is
    * `view[fieldStarts[i], fieldStarts[i + 1])`.
@@ -49,7 +50,8 @@ export interface CurrentEvent {
   readonly fieldStarts: Int32Array;
   /** Hash of the previous event in the slot. */
   readonly previous: string | undefined;
-  /** The range of the lock key in the trail entry. The length is 0 if the event has no lock. */
+  /** The lock key (namespace, NUL, name) is `entry[keyAt, keyAt + keyLength)`. The length is 0 without a lock. */
+  readonly entry: Uint8Array;
   readonly keyAt: number;
   readonly keyLength: number;
   readonly principal: string | undefined;
@@ -125,9 +127,11 @@ const NUL = 0;
 /** Each event takes its position and its `previous` from the slot's head, which the caller must set first. */
 export class EventWriter implements CurrentEvent {
   slot = 0;
+  isGap = false;
   fieldCount = 0;
   readonly fields = new Uint8Array(FIELD_COUNT);
   readonly fieldStarts = new Int32Array(FIELD_COUNT + 1);
+  entry: Uint8Array = new Uint8Array(0);
   keyAt = 0;
   keyLength = 0;
   principal: string | undefined;
@@ -169,6 +173,7 @@ export class EventWriter implements CurrentEvent {
   /** @param next the record after the gap */
   writeGap(next: TrailRecord, why: 'before' | 'missing', from: number): void {
     this.begin(next, GAP);
+    this.isGap = true;
     this.out.ascii(`,"why":"${why}","from":${from}`);
     this.end();
   }
@@ -196,6 +201,7 @@ export class EventWriter implements CurrentEvent {
     this.begin(record, KIND_PHRASES[kind - 1]);
     const nameAt = this.writeNamespace(bytes, view, keyAt, ownerAt);
     if (!isSession) {
+      this.entry = bytes;
       this.keyAt = keyAt;
       this.keyLength = keyLength;
       this.writeText(BEFORE.lock, bytes, nameAt, ownerAt - nameAt);
@@ -242,6 +248,7 @@ export class EventWriter implements CurrentEvent {
       this.timeMs = timeMs;
     }
     this.slot = slot;
+    this.isGap = false;
     this.keyLength = 0;
     this.principal = undefined;
     this.by = undefined;

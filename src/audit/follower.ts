@@ -1,84 +1,63 @@
 /**
- * Follows the audit trail of all shards and delivers its events to one sink: this process's audit log, or
- * Kafka.
+ * Follows the audit trail of all shards and delivers its events to one sink: this process's audit log, or its
+ * share of Kafka.
  *
- *   read ─► chain ─► deliver ─► record the position ─► pause ─┐
- *    ▲                  └─ on failure: retry until it works   │
- *    └────────────────────────────────────────────────────────┘
+ *   read ─► chain ─► deliver ─► settle ─► pause ─┐
+ *    ▲                  └─ on failure: retry     │
+ *    └───────────────────────────────────────────┘
  *
+ * The first three steps overlap: while one group is delivered, the next is chained and a further page is read.
  * Only committed entries are read, and no lock operation waits for the follower. While delivery fails, the
- * shards keep the entries, up to a limit.
+ * shards keep the entries, up to a limit (backlog.ts).
  *
  * A slot that has moved has entries in two shards. Missing records may therefore be in another shard that was
- * read before they were committed, so all other shards are read again before a gap is reported.
+ * read before they were committed, so all other shards are followed up to the present before a gap is reported.
  */
 import { type Clock, sleep } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { nextBackoffMs } from '../platform/backoff.ts';
+import { decodeSlotRecord, slotKey } from '../storage/slots/records.ts';
 import { type KeyValue, ShardError, type ShardStore } from '../storage/store.ts';
+import { type Bookmark, bookmarkOf, type Position, positionIn } from '../storage/trail/readers.ts';
 import { JournalError } from '../lock/journal/codec.ts';
-import { Chain, type ChainedEvent, type ChainIdentity, type EventConsumer } from './chain.ts';
+import { Chain, type ChainIdentity, type EventConsumer, timeOf } from './chain.ts';
 import type { Head } from './heads.ts';
 import { Outbox } from './outbox.ts';
 import type { Stage } from './stage.ts';
 
-export type Positions = Readonly<Record<string, number>>;
-
-interface Reader {
-  /** Identifies this reader among the readers of all processes. */
-  readonly reader: string;
-  /** Another reader, for which entries are kept even before it has recorded a position in a shard. */
-  readonly expected?: string | undefined;
-  /** Returns the positions up to which delivery is durable, so that the shards can delete those entries. */
-  settle(): Promise<Positions>;
-}
-
-/** A sink that receives groups of events. */
-export interface Sink extends Reader {
-  /** Receives events in order. After a failure it may be called again with the same events. */
-  deliver(
-    events: readonly ChainedEvent[],
-    heads: ReadonlyMap<number, Head>,
-    positions: Positions,
-  ): Promise<void>;
-}
-
-/**
- * A sink that copies each event into a buffer of its own, which saves an object per event. It calls
- * `takeProgress` whenever it stores that buffer.
- */
-export interface StreamSink extends Reader, EventConsumer {
-  /** Called after each group. While it fails, it is retried and no further event is appended. */
-  flush(): Promise<void>;
-}
-
-/** Thrown by a sink that another process has taken over from. */
-export class SinkClosed extends Error {
-  override readonly name = 'SinkClosed';
+/** Copies each event into a buffer of its own, and calls `takeProgress` to learn what those events cover. */
+export interface Sink extends EventConsumer {
+  /** By slot: 1 if the sink wants its events. Undefined for all slots. */
+  readonly share?: Uint8Array;
+  /**
+   * Ends a group of events, and returns the call that delivers it. That call is made once the previous group has
+   * been delivered, and is retried until it succeeds.
+   */
+  endGroup(): () => Promise<void>;
+  /** Called whenever the follower has caught up and all groups have been delivered. */
+  settle(): Promise<void>;
 }
 
 /** How far the trail has been turned into events. */
-export interface Progress {
+export interface Progress extends Bookmark {
   readonly heads: ReadonlyMap<number, Head>;
-  readonly positions: Positions;
-}
-
-/** Events that are read and delivered together. */
-interface Group {
-  /** Empty for a StreamSink. */
-  readonly events: ChainedEvent[];
-  /** Size of the entries that were read. */
-  bytes: number;
 }
 
 interface Source {
   readonly outbox: Outbox;
-  /** The entries up to this revision, and no others, have been added to the chain. */
-  position: number;
-  /** An entry whose predecessors may still be in another shard, and all entries after it. */
+  /** The entries up to this position, and no others, have been added to the chain. */
+  position: Position;
+  /** Entries that were read but not added yet, oldest last. */
   waiting: KeyValue[];
-  /** The revisions up to which the other shards must be read before the first waiting entry is processed. */
-  targets: ReadonlyMap<Outbox, number> | undefined;
+  /** The history that the waiting entries belong to. */
+  history: string | undefined;
+  /** The revisions up to which the other shards may have predecessors of the waiting entries. */
+  targets: Map<Source, number> | undefined;
+  /** It is not tried again before the next pass. */
+  hasFailed: boolean;
+  /** Wall-clock times: of the last refresh, and before which all entries have been added. */
+  refreshedMs: number;
+  addedMs: number;
   /** The shard was removed. The source is dropped once it is fully read or unreadable. */
   isLeaving: boolean;
 }
@@ -88,14 +67,15 @@ export const UNDELIVERED = 'the audit trail cannot be delivered; the shards keep
 const RETRY_MS_MAX = 5_000;
 
 export class Follower {
-  private sources: readonly Source[] = [];
-  private readonly start: Positions;
+  private sources: readonly Source[];
   private readonly chain: Chain;
-  private readonly sink: Sink | StreamSink;
+  private readonly sink: Sink;
   private readonly clock: Clock;
   private readonly stage: Stage;
+  /** The group that is being chained: the size of its entries, and the time of the oldest. */
+  private group = { bytes: 0, oldestMs: Infinity };
+  private delivering: Promise<void> = Promise.resolve();
   private stopped = false;
-  private recordedAt = -Infinity;
   private running: Promise<void> = Promise.resolve();
   private next: Promise<void> | undefined;
   private endPause: (() => void) | undefined;
@@ -103,33 +83,23 @@ export class Follower {
   constructor(
     stores: readonly ShardStore[],
     identity: ChainIdentity,
-    { heads, positions }: Progress,
-    sink: Sink | StreamSink,
+    start: Progress,
+    sink: Sink,
     clock: Clock,
     stage: Stage,
   ) {
-    this.start = positions;
-    this.setStores(stores);
-    this.chain = new Chain(identity, heads);
+    this.chain = new Chain(identity, start.heads, sink.share);
     this.sink = sink;
     this.clock = clock;
     this.stage = stage;
+    this.sources = stores.map((store) => this.newSource(store, positionIn(start, store.name)));
   }
 
-  /** Called when shards are added or removed. */
+  /** Called when shards are added or removed. A new shard with an old name is another store. */
   setStores(stores: readonly ShardStore[]): void {
     for (const source of this.sources) source.isLeaving = !stores.includes(source.outbox.store);
     const added = stores.filter((store) => !this.sources.some(({ outbox }) => outbox.store === store));
-    this.sources = [
-      ...this.sources,
-      ...added.map((store) => ({
-        outbox: new Outbox(store, this.start[store.name] ?? 0),
-        position: this.start[store.name] ?? 0,
-        waiting: [],
-        targets: undefined,
-        isLeaving: false,
-      })),
-    ];
+    this.sources = [...this.sources, ...added.map((store) => this.newSource(store, { revision: 0 }))];
   }
 
   async run(): Promise<void> {
@@ -138,31 +108,23 @@ export class Follower {
         await this.catchUp();
         this.stage.succeeded('follow');
       } catch (error) {
-        if (error instanceof SinkClosed) return;
         if (!this.stopped) this.stage.failed('follow', 'following the audit trail failed; retrying', error);
       }
-      await this.pause();
+      await this.pause(LIMITS.trailPollMs);
     }
   }
 
   /** Delivers what has been committed, if that is possible in time, and ends `run`. */
   async stop(): Promise<void> {
-    this.recordedAt = -Infinity;
-    await Promise.race([this.catchUp(), sleep(this.clock, LIMITS.auditStopMs / 2)]).catch(() => undefined);
-    this.stopped = true;
-    this.endPause?.();
-    await Promise.race([this.running, sleep(this.clock, LIMITS.auditStopMs / 4)]).catch(() => undefined);
+    await this.waitFor(this.catchUp(), LIMITS.auditStopMs / 2);
+    await this.halt();
   }
 
-  private async pause(): Promise<void> {
-    if (this.stopped) return;
-    await new Promise<void>((resolve) => {
-      const timer = this.clock.after(LIMITS.trailPollMs, resolve);
-      this.endPause = () => {
-        timer.cancel();
-        resolve();
-      };
-    });
+  /** Delivers only the events that have been chained, if that is possible in time, and ends `run`. */
+  async halt(): Promise<void> {
+    this.stopped = true;
+    this.endPause?.();
+    await this.waitFor(this.running, LIMITS.auditStopMs / 4);
   }
 
   /** Resolves when everything that was committed before this call has been delivered. */
@@ -176,170 +138,211 @@ export class Follower {
     return this.next;
   }
 
+  /** Returns the heads that have changed since the last call, and the positions that match them. */
+  takeProgress(): Progress {
+    const kept = this.sources.filter(({ isLeaving }) => !isLeaving);
+    const bookmark = bookmarkOf(kept.map(({ outbox, position }) => [outbox.store.name, position]));
+    return { ...bookmark, heads: this.chain.takeChanged() };
+  }
+
+  private newSource(store: ShardStore, position: Position): Source {
+    const now = this.clock.wallMs();
+    return {
+      outbox: new Outbox(store, position),
+      position,
+      waiting: [],
+      history: undefined,
+      targets: undefined,
+      hasFailed: false,
+      refreshedMs: now,
+      addedMs: now,
+      isLeaving: false,
+    };
+  }
+
+  private async waitFor(work: Promise<void>, limitMs: number): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const timer = this.clock.after(limitMs, resolve);
+      void work.catch(() => undefined).then(() => (timer.cancel(), resolve()));
+    });
+  }
+
+  private async pause(ms: number): Promise<void> {
+    if (this.stopped) return;
+    await new Promise<void>((resolve) => {
+      const timer = this.clock.after(ms, resolve);
+      this.endPause = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+  }
+
   /**
    * Delivers up to each shard's current revision. Chasing later commits would never end under load, and would
    * deliver ever smaller groups.
    */
   private async deliverAll(): Promise<void> {
-    const goals = new Map<Source, number>();
-    for (let hasMore = true; hasMore && !this.stopped;) {
-      const group: Group = { events: [], bytes: 0 };
-      while (hasMore && group.bytes < LIMITS.trailGroupBytes) hasMore = await this.readShards(group, goals);
-      await this.deliver(group);
-      await this.recordPositions(this.sources.map(({ outbox }) => outbox));
+    if (this.stopped) return;
+    for (const source of this.sources) source.hasFailed = false;
+    await Promise.all(this.sources.map((source) => this.refresh(source)));
+    // Each shard is read once even without a new revision, to notice a change of its history.
+    let unread = this.sources.filter(({ hasFailed, waiting }) => !hasFailed && waiting.length === 0);
+    for (let hasAdded = true; (hasAdded || unread.length > 0) && !this.stopped;) {
+      await Promise.all(unread.map((source) => this.read(source)));
+      hasAdded = false;
+      for (const source of this.sources) if (await this.addEntries(source)) hasAdded = true;
+      unread = this.sources.filter(
+        ({ hasFailed, waiting, outbox }) =>
+          !hasFailed && waiting.length === 0 && outbox.complete < outbox.seen,
+      );
+    }
+    await this.endGroup();
+    await this.delivering;
+    if (!this.stopped) this.stage.reached(this.addedMs());
+    this.dropLeaving();
+    await this.sink.settle();
+  }
+
+  private async refresh(source: Source): Promise<void> {
+    const now = this.clock.wallMs();
+    await this.useShard(source, async () => {
+      await source.outbox.refresh();
+      source.refreshedMs = now;
+    });
+  }
+
+  private async read(source: Source): Promise<void> {
+    const { outbox } = source;
+    await this.useShard(source, async () => {
+      source.waiting = (await outbox.next()).reverse();
+      source.history = outbox.position.history;
+      source.targets = undefined;
+      if (source.waiting.length === 0) source.position = outbox.position;
+      this.noteAdded(source);
+      this.stage.succeeded(`read ${outbox.store.name}`);
+    });
+  }
+
+  private async useShard(source: Source, call: () => Promise<void>): Promise<void> {
+    try {
+      await call();
+    } catch (error) {
+      if (!(error instanceof ShardError)) throw error;
+      source.hasFailed = true;
+      this.stage.failed(
+        `read ${source.outbox.store.name}`,
+        'the audit trail of a shard cannot be read',
+        error,
+      );
     }
   }
 
-  /** Tells the shards which entries are no longer needed. */
-  private async recordPositions(outboxes: readonly Outbox[]): Promise<void> {
-    const now = this.clock.now();
-    if (now - this.recordedAt < LIMITS.trailPollMs) return;
-    this.recordedAt = now;
-    const { reader, expected } = this.sink;
-    const settled = await this.sink.settle();
-    for (const outbox of outboxes) {
-      const { name } = outbox.store;
-      try {
-        const dropped = await outbox.acknowledge(reader, settled[name] ?? 0, this.clock.wallMs(), expected);
-        if (dropped > 0)
-          this.stage.report('error', 'the audit trail has a gap: the shard could not keep more of it', {
-            shard: name,
-            bytes: dropped,
-          });
-        this.stage.succeeded(`acknowledge ${name}`);
-      } catch (error) {
-        if (!(error instanceof ShardError)) throw error;
-        this.stage.failed(`acknowledge ${name}`, 'the position in the audit trail cannot be recorded', error);
-      }
-    }
+  private noteAdded(source: Source): void {
+    const { waiting, outbox } = source;
+    if (waiting.length > 0) source.addedMs = timeOf(waiting.at(-1)!.value) ?? source.addedMs;
+    else if (outbox.complete >= outbox.seen) source.addedMs = source.refreshedMs;
   }
 
-  /**
-   * Reads the next entries of each shard. Returns false once every shard has been read up to its goal.
-   *
-   * @param goals each shard's revision at its first read in this pass
-   */
-  private async readShards(group: Group, goals: Map<Source, number>): Promise<boolean> {
-    let some = false;
-    let isBehind = false;
-    for (const source of this.sources) {
-      const { name } = source.outbox.store;
-      let entries: KeyValue[] = [];
-      try {
-        entries = await source.outbox.next();
-        const { seen, complete } = source.outbox;
-        if (!goals.has(source)) goals.set(source, seen);
-        if (complete < goals.get(source)!) isBehind = true;
-        this.stage.succeeded(`read ${name}`);
-      } catch (error) {
-        if (!(error instanceof ShardError)) throw error;
-        this.stage.failed(`read ${name}`, 'the audit trail of a shard cannot be read', error);
-      }
-      if (entries.length > 0) some = true;
-      for (const { value } of entries) group.bytes += value.length;
-      source.waiting.push(...entries);
-      if (source.isLeaving && source.waiting.length === 0) {
-        this.sources = this.sources.filter((other) => other !== source);
-        for (const step of ['read', 'acknowledge']) this.stage.succeeded(`${step} ${name}`);
-      }
-    }
-    for (const source of this.sources) if (await this.addEntries(source, group.events)) some = true;
-    return isBehind || (some && this.sources.some(({ waiting }) => waiting.length > 0));
+  private addedMs(): number {
+    return Math.min(this.clock.wallMs(), ...this.sources.map(({ addedMs }) => addedMs));
+  }
+
+  private dropLeaving(): void {
+    const gone = this.sources.filter(({ isLeaving, waiting }) => isLeaving && waiting.length === 0);
+    this.sources = this.sources.filter((source) => !gone.includes(source));
+    for (const { outbox } of gone) this.stage.succeeded(`read ${outbox.store.name}`);
   }
 
   /** Adds the source's waiting entries to the chain. Returns whether any entry was consumed. */
-  private async addEntries(source: Source, events: ChainedEvent[]): Promise<boolean> {
-    const { outbox, waiting } = source;
-    let done = 0;
-    for (; done < waiting.length; done++) {
-      const { value, key, modRevision } = waiting[done];
+  private async addEntries(source: Source): Promise<boolean> {
+    const { outbox, waiting, history } = source;
+    const before = waiting.length;
+    while (waiting.length > 0 && !this.stopped) {
+      const { value, key, modRevision } = waiting.at(-1)!;
+      const early = this.sources.length > 1 ? this.chain.earlySlots(value) : [];
+      if (early.length > 0 && !(await this.isGap(source, early))) break;
       try {
-        if (this.sources.length > 1 && this.chain.isEarly(value) && !(await this.areOthersRead(source)))
-          break;
-        source.targets = undefined;
-        if ('append' in this.sink) this.chain.stream(outbox.store.name, value, this.sink);
-        else this.chain.add(outbox.store.name, value, events);
+        this.chain.stream(outbox.store.name, value, this.sink, modRevision);
       } catch (error) {
         if (!(error instanceof JournalError)) throw error;
         // The entry's slots will show a gap.
         this.stage.report('error', 'an entry of the audit trail cannot be read', { key, err: error });
       }
-      source.position = modRevision;
+      waiting.pop();
+      source.position = { revision: modRevision, history };
+      this.group.bytes += value.length;
+      this.group.oldestMs = Math.min(this.group.oldestMs, source.addedMs);
+      this.noteAdded(source);
+      if (this.group.bytes >= LIMITS.trailGroupBytes) await this.endGroup();
     }
-    source.waiting = waiting.slice(done);
-    // The revisions of a restored shard go backwards.
-    source.position = source.waiting.length > 0 ? source.waiting[0].modRevision - 1 : outbox.position;
-    return done > 0;
+    return waiting.length < before;
   }
 
-  /** Whether every other shard has been read up to the revision that it had when this entry began to wait. */
-  private async areOthersRead(source: Source): Promise<boolean> {
-    const others = this.sources.filter((other) => other !== source).map(({ outbox }) => outbox);
-    try {
-      source.targets ??= new Map(
-        await Promise.all(others.map(async (other) => [other, await other.revision()] as const)),
-      );
-    } catch (error) {
-      if (!(error instanceof ShardError)) throw error;
-      return false;
+  /** Whether the records that these slots lack before the source's next entry are in no other shard either. */
+  private async isGap(source: Source, slots: readonly number[]): Promise<boolean> {
+    const targets = (source.targets ??= new Map());
+    let isUnreadable = false;
+    for (const other of this.sources) {
+      if (other === source) continue;
+      if (!targets.has(other) && !other.hasFailed) {
+        await this.refresh(other);
+        if (!other.hasFailed) targets.set(other, other.outbox.seen);
+      }
+      const next = other.waiting.at(-1);
+      if (next !== undefined) {
+        if (next.modRevision <= (targets.get(other) ?? Infinity) && !this.goesFirst(source, other))
+          return false;
+      } else if (other.hasFailed) isUnreadable ||= !other.isLeaving;
+      // A restore may have taken the shard back behind the target.
+      else if (other.outbox.complete < Math.min(targets.get(other)!, other.outbox.seen)) return false;
     }
-    return others.every((other) => other.complete >= (source.targets!.get(other) ?? 0));
+    return !isUnreadable || (await this.haveNeverMoved(source, slots));
   }
 
-  /** Returns the heads that have changed since the last call, and the positions that match them. */
-  takeProgress(): Progress {
-    const positions = Object.fromEntries(
-      this.sources.map(({ outbox, position }) => [outbox.store.name, position]),
-    );
-    return { heads: this.chain.takeChanged(), positions };
+  /** If two shards wait for each other, the older entry cannot depend on the newer one, so its gap is real. */
+  private goesFirst(source: Source, other: Source): boolean {
+    if (this.chain.earlySlots(other.waiting.at(-1)!.value).length === 0) return false;
+    const [own, its] = [source, other].map(({ waiting }) => timeOf(waiting.at(-1)!.value) ?? 0);
+    return own === its ? source.outbox.store.name <= other.outbox.store.name : own < its;
   }
 
-  private async deliver({ events, bytes }: Group): Promise<void> {
-    const { sink } = this;
-    if ('append' in sink) {
-      if (bytes > 0) await this.retry(() => sink.flush());
-      return;
-    }
-    const { heads, positions } = this.takeProgress();
-    if (heads.size > 0) await this.retry(() => sink.deliver(events, heads, positions));
+  private async haveNeverMoved(source: Source, slots: readonly number[]): Promise<boolean> {
+    let unmoved = 0;
+    await this.useShard(source, async () => {
+      for (const slot of slots) {
+        const entry = await source.outbox.store.get(slotKey(slot));
+        if (entry === undefined || decodeSlotRecord(entry.value).epoch > 1) return;
+        unmoved++;
+      }
+    });
+    return unmoved === slots.length;
   }
 
-  /** Retries until delivery succeeds. Meanwhile it keeps the shards' backlog within its limit. */
+  /** Waits for the previous group, and starts to deliver this one. */
+  private async endGroup(): Promise<void> {
+    const { bytes, oldestMs } = this.group;
+    if (bytes === 0) return;
+    this.group = { bytes: 0, oldestMs: Infinity };
+    const deliver = this.sink.endGroup();
+    await this.delivering;
+    this.stage.reached(Math.min(oldestMs, this.addedMs()));
+    this.delivering = this.retry(deliver);
+    // It fails only after a stop. The next wait for it then ends the pass, so no later group overtakes it.
+    this.delivering.catch(() => undefined);
+  }
+
   private async retry(deliver: () => Promise<void>): Promise<void> {
-    let scouts: readonly Outbox[] = [];
     for (let waitMs = 100; ; waitMs = nextBackoffMs(waitMs, RETRY_MS_MAX)) {
       try {
         await deliver();
         this.stage.succeeded('deliver');
         return;
       } catch (error) {
+        if (!this.stopped) this.stage.failed('deliver', UNDELIVERED, error);
+        if (!this.stopped) await sleep(this.clock, waitMs);
         if (this.stopped) throw error;
-        this.stage.failed('deliver', UNDELIVERED, error);
-      }
-      const before = scouts;
-      scouts = this.sources.map(
-        ({ outbox: { store, position } }) =>
-          before.find((scout) => scout.store === store) ?? new Outbox(store, position),
-      );
-      // The chain has moved past these events, so giving up on them here would lose them.
-      await this.scout(scouts).catch((error: unknown) => {
-        if (!(error instanceof ShardError)) throw error;
-      });
-      await sleep(this.clock, waitMs);
-    }
-  }
-
-  /**
-   * Reads ahead to measure the backlog, so that `acknowledge` can drop the oldest entries if it is too large.
-   */
-  private async scout(outboxes: readonly Outbox[]): Promise<void> {
-    for (const outbox of outboxes) {
-      try {
-        while ((await outbox.next()).length > 0);
-      } catch (error) {
-        if (!(error instanceof ShardError)) throw error;
       }
     }
-    await this.recordPositions(outboxes);
   }
 }

@@ -15,6 +15,11 @@ export interface Head {
   /** Hash of the last event, if there has been one. */
   readonly hash?: string | undefined;
   readonly shard: string;
+  /**
+   * Only if unfinished: the revision of the entry with the last record. Records of one number can't be told apart,
+   * so a reader that starts before that entry needs this to skip them.
+   */
+  readonly revision?: number | undefined;
 }
 
 /** A record can name any slot of 16 bits. */
@@ -25,6 +30,8 @@ export class Heads {
   readonly numbers = new Float64Array(SLOTS);
   readonly places = new Int32Array(SLOTS);
   readonly unfinished = new Uint8Array(SLOTS);
+  /** Only the slots that are unfinished. */
+  readonly revisions = new Map<number, number>();
   readonly shards: string[] = Array.from({ length: SLOTS }, () => '');
   /** HASH_CHARACTERS bytes per slot; zeros if it has no event. */
   readonly hashes = Buffer.alloc(SLOTS * HASH_CHARACTERS);
@@ -33,7 +40,8 @@ export class Heads {
   private readonly changed: number[] = [];
 
   constructor(stored: ReadonlyMap<number, Head>) {
-    for (const [slot, { number, place, unfinished, hash = '', shard }] of stored) {
+    for (const [slot, { number, place, unfinished, hash = '', shard, revision }] of stored) {
+      if (revision !== undefined) this.revisions.set(slot, revision);
       this.set(slot, number, place, unfinished, shard);
       this.hashes.write(hash, slot * HASH_CHARACTERS, HASH_CHARACTERS, 'latin1');
     }
@@ -69,6 +77,7 @@ export class Heads {
         unfinished: this.unfinished[slot] === 1,
         hash: this.hashOf(slot),
         shard: this.shards[slot],
+        revision: this.revisions.get(slot),
       });
     this.forgetChanges();
     return heads;

@@ -9,8 +9,11 @@ export type Report = (
   fields: Record<string, unknown>,
 ) => void;
 
-/** `log` is the audit log. The other stages are the Kafka topics for events, signed heads and rejections. */
-export type StageName = 'log' | 'kafka' | 'heads' | 'refusals';
+/**
+ * `log` is the audit log, and `backlog` the trimming of the shards. The other stages are the Kafka topics for
+ * events, signed heads and rejections.
+ */
+export type StageName = 'log' | 'backlog' | 'kafka' | 'heads' | 'refusals';
 
 export interface StageUpdate {
   readonly stage: StageName;
@@ -21,16 +24,36 @@ export interface StageUpdate {
 
 export class Stage {
   readonly report: Report;
+  /** Announces that all events from before this wall-clock time have been delivered. */
+  readonly reached: (wallMs: number) => void;
   private readonly name: StageName;
   private readonly onUpdate: (update: StageUpdate) => void;
   /** The last error of each failing step. */
   private readonly causes = new Map<string, string>();
   private hasUpdated = false;
 
-  constructor(name: StageName, report: Report, onUpdate: (update: StageUpdate) => void) {
+  constructor(
+    name: StageName,
+    report: Report,
+    onUpdate: (update: StageUpdate) => void,
+    reached: (wallMs: number) => void = () => {},
+  ) {
+    this.reached = reached;
     this.name = name;
     this.report = report;
     this.onUpdate = onUpdate;
+  }
+
+  /** Runs a step and records its outcome. Returns false if it failed. */
+  async attempt(step: string, message: string, run: () => Promise<void>): Promise<boolean> {
+    try {
+      await run();
+    } catch (error) {
+      this.failed(step, message, error);
+      return false;
+    }
+    this.succeeded(step);
+    return true;
   }
 
   /** Logs `message`, unless the step failed for the same cause last time. */

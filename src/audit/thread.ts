@@ -5,22 +5,24 @@
 import { randomUUID } from 'node:crypto';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
-import { systemClock } from '../platform/clock.ts';
+import { sleep, systemClock } from '../platform/clock.ts';
 import type { KafkaSettings } from '../platform/config/kafka.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { isSharedShard } from '../storage/engines.ts';
-import { openStore } from '../storage/open.ts';
-import type { ShardStore } from '../storage/store.ts';
+import { KAFKA_READER } from '../storage/trail/readers.ts';
 import type { ChainIdentity } from './chain.ts';
 import { History } from './log/history.ts';
 import { AuditLog, type Retention } from './log/log.ts';
 import { yieldToOtherThreads } from './priority.ts';
-import { type EventProducer, KAFKA_READER, Publisher } from './kafka/publisher.ts';
+import { OpenShards } from './open-shards.ts';
+import type { EventSender } from './kafka/event-batch.ts';
+import { Publisher } from './kafka/publisher.ts';
 import { type RejectionCode, Rejections, REJECTIONS_TOPIC } from './kafka/rejections.ts';
 import { AuditUnavailable, type Found, type Query } from './query.ts';
 import { type Report, Stage, type StageName, type StageUpdate } from './stage.ts';
+import { Trimmer } from './trimmer.ts';
 
 export interface AuditThreadData {
   readonly shards: readonly ShardSettings[];
@@ -46,6 +48,14 @@ export type AuditReport =
   | { readonly kind: 'failed'; readonly id: number; readonly error: Error }
   | { readonly kind: 'unavailable'; readonly id: number; readonly why: string }
   | ({ readonly kind: 'stage' } & StageUpdate)
+  | { readonly kind: 'sent'; readonly events: number }
+  | { readonly kind: 'reached'; readonly stage: StageName; readonly wallMs: number }
+  | {
+      readonly kind: 'trimmed';
+      readonly shard: string;
+      readonly ratio: number;
+      readonly droppedBytes: number;
+    }
   | {
       readonly kind: 'log';
       readonly level: 'info' | 'warn' | 'error';
@@ -56,39 +66,39 @@ export type AuditReport =
 async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
   const post = (message: AuditReport): void => main.postMessage(message);
   const report: Report = (level, message, fields) => post({ kind: 'log', level, message, fields });
-  const stageOf = (name: StageName): Stage =>
-    new Stage(name, report, (update) => post({ kind: 'stage', ...update }));
-  const { identity } = data;
+  const stageOf = (stage: StageName): Stage =>
+    new Stage(
+      stage,
+      report,
+      (update) => post({ kind: 'stage', ...update }),
+      (wallMs) => post({ kind: 'reached', stage, wallMs }),
+    );
+  const { identity, kafka } = data;
   // An embedded shard has one writer at a time, so workers would wait for a low-priority thread that holds
   // the write lock.
   if (data.shards.every(isSharedShard)) yieldToOtherThreads();
-  const opened = new Map<string, ShardStore>();
-  const open = (shards: readonly ShardSettings[]): ShardStore[] =>
-    shards.map((shard) => {
-      const store = opened.get(shard.name) ?? openStore(shard, data.dataFolder);
-      opened.set(shard.name, store);
-      return store;
-    });
-  const stores = open(data.shards);
-  const history =
-    data.log &&
-    new History(
-      stores,
-      identity,
-      AuditLog.open(data.log.folder, identity.cluster, data.log.retention),
-      stageOf('log'),
-      data.kafka && KAFKA_READER,
-    );
+  const shards = new OpenShards(data.dataFolder);
+  shards.set(data.shards);
+  const expected = kafka === undefined ? [] : [KAFKA_READER];
+  const trimmer = new Trimmer(expected, systemClock, stageOf('backlog'), (shard, { ratio, droppedBytes }) =>
+    post({ kind: 'trimmed', shard, ratio, droppedBytes }),
+  );
+  const history = data.log && (await openHistory(data.log, shards, identity, trimmer, stageOf('log')));
+  trimmer.setStores(shards.stores);
   const { publisher, rejections, lossy } =
-    (data.kafka && (await openKafka(data.kafka, stores, identity, stageOf))) ?? {};
+    (kafka &&
+      (await openKafka(kafka, identity, trimmer, stageOf, (events) => post({ kind: 'sent', events })))) ??
+    {};
+  publisher?.setStores(shards.stores, shards.draining);
   const timer = setInterval(() => void rejections?.publish(Date.now()), LIMITS.rejectedEveryMs);
   const ended = Promise.all([history?.follower.run(), publisher?.run()]);
   main.on('message', (task: AuditTask) => {
     if (task.kind === 'query') void respond(task.id, task.query);
     else if (task.kind === 'shards') {
-      const now = open(task.shards);
-      history?.follower.setStores(now);
-      publisher?.setStores(now);
+      shards.set(task.shards);
+      trimmer.setStores(shards.stores);
+      history?.follower.setStores(shards.stores);
+      publisher?.setStores(shards.stores, shards.draining);
     } else if (task.kind === 'rejected') rejections?.add(task.code, task.rejected);
     else void stop();
   });
@@ -104,25 +114,55 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
 
   async function stop(): Promise<void> {
     clearInterval(timer);
-    await Promise.all([history?.stop(), publisher?.stop(), lossy?.close()]);
+    publisher?.stop();
+    await Promise.all([history?.stop(), lossy?.close()]);
     await ended;
-    await Promise.all([...opened.values()].map((store) => store.close()));
+    await trimmer.stop();
+    await shards.close();
     await history?.log.close();
     main.close();
   }
 }
 
+/** Retries instead of ending the thread, which must go on trimming the shards. */
+async function openHistory(
+  { folder, retention }: NonNullable<AuditThreadData['log']>,
+  shards: OpenShards,
+  identity: ChainIdentity,
+  trimmer: Trimmer,
+  stage: Stage,
+): Promise<History> {
+  for (;;) {
+    try {
+      const log = AuditLog.open(folder, identity.cluster, retention);
+      return new History(shards.stores, identity, log, stage, (at) => trimmer.setBookmark(log.reader, at));
+    } catch (error) {
+      stage.failed('follow', 'the audit log cannot be opened; retrying', error);
+      trimmer.setStores(shards.stores);
+      await sleep(systemClock, LIMITS.auditRestartMs);
+    }
+  }
+}
+
 async function openKafka(
   settings: KafkaSettings,
-  stores: readonly ShardStore[],
   identity: ChainIdentity,
+  trimmer: Trimmer,
   stageOf: (name: StageName) => Stage,
-): Promise<{ publisher: Publisher; rejections: Rejections; lossy: EventProducer }> {
+  onSent: (events: number) => void,
+): Promise<{ publisher: Publisher; rejections: Rejections; lossy: EventSender }> {
   // Only processes that publish load the Kafka library.
   const { KafkaProducer } = await import('./kafka/producer.ts');
   const stages = { events: stageOf('kafka'), heads: stageOf('heads') };
-  const producer = new KafkaProducer(settings, LIMITS.kafkaSendMs, stages.events.report);
-  const publisher = new Publisher(stores, identity, randomUUID(), producer, systemClock, stages);
+  const publisher = new Publisher({
+    identity,
+    process: randomUUID(),
+    clock: systemClock,
+    stages,
+    onSent,
+    openSender: () => new KafkaProducer(settings, LIMITS.kafkaSendMs, stages.events.report),
+    onPublished: (bookmark) => trimmer.setBookmark(KAFKA_READER, bookmark),
+  });
   const lossy = new KafkaProducer(settings);
   const stage = stageOf('refusals');
   stage.reset();

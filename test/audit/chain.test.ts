@@ -106,7 +106,7 @@ describe('a chain of events', () => {
     const [before, granted] = chain.add('s0', third).map(eventOf);
     expect(before).toMatchObject({ event: 'gap', from: 1, number: 2, why: 'before' });
     expect(granted).toMatchObject({ event: 'granted', number: 3, lock: '3' });
-    expect(chain.isEarly(sixth)).toBe(true);
+    expect(chain.earlySlots(sixth)).toEqual([granted.slot]);
     const [missing] = chain.add('s0', sixth).map(eventOf);
     expect(missing).toMatchObject({ event: 'gap', from: 4, number: 5, why: 'missing' });
   });

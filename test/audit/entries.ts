@@ -1,4 +1,6 @@
 /** Makes trail entries of one slot from ops, as a worker would. */
+import type { ChainedEvent } from '../../src/audit/chain.ts';
+import { EventBatch } from '../../src/audit/kafka/event-batch.ts';
 import { readTrail } from '../../src/lock/journal/trail.ts';
 import { TrailWriter } from '../../src/lock/journal/trail-writer.ts';
 import type { Step } from '../lock/reference/histories.ts';
@@ -27,6 +29,12 @@ export class Entries {
     this.rig.trip();
     return this.step({ do: 'op', op })!;
   }
+}
+
+export function batchOf(events: readonly ChainedEvent[]): EventBatch {
+  const batch = new EventBatch();
+  for (const event of events) batch.add({ ...event, json: event.bytes.subarray(event.from, event.to) });
+  return batch;
 }
 
 export function numbersIn(entry: Uint8Array): number[] {

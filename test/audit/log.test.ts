@@ -74,7 +74,7 @@ describe('the audit log', () => {
     await log.close();
     open();
     expect(log.reader).toBe(reader);
-    expect(log.positions).toEqual({ s0: 2 });
+    expect(log.bookmark.positions).toEqual({ s0: 2 });
     await hold('a', 'ci');
     const head: Head = log.heads().get(SLOT)!;
     expect(verifySlot(log.eventsOfSlot(SLOT), head.hash)).toMatchObject({ events: 4, problems: [] });
@@ -129,7 +129,7 @@ describe('the audit log', () => {
       await expect(small.write({ heads, positions }, WALL)).rejects.toThrow(
         'the audit log cannot be written: No space left on device',
       );
-      expect(small.positions).toEqual({});
+      expect(small.bookmark.positions).toEqual({});
       rmSync(other);
       await small.write({ heads: chain.takeChanged(), positions }, WALL);
       expect(verifySlot(small.eventsOfSlot(SLOT), heads.get(SLOT)!.hash)).toMatchObject({

@@ -5,6 +5,7 @@
 
 interface KafkaError extends Error {
   readonly code?: unknown;
+  readonly canRetry?: boolean;
   readonly errors?: readonly unknown[];
   /** Name of the broker's error code, such as MESSAGE_TOO_LARGE. */
   readonly apiId?: string;
@@ -30,6 +31,11 @@ export function isTooLarge(error: unknown): boolean {
   return errorsIn(error).some(
     ({ apiId }) => apiId === 'MESSAGE_TOO_LARGE' || apiId === 'RECORD_LIST_TOO_LARGE',
   );
+}
+
+/** Whether the same request may succeed later, as after a change of leader. */
+export function isTemporary(error: unknown): boolean {
+  return errorsIn(error).some(({ canRetry }) => canRetry === true) && !isTooLarge(error);
 }
 
 /** Returns the distinct messages of the innermost errors. */

@@ -1,27 +1,32 @@
 /**
  * Sends events to Kafka. Each event is one message, with the lock as its key and the event's JSON as its
- * value. All events of a slot go to one partition, so each lock's events stay in order.
+ * value. All events of a slot go to one partition, and each partition has one batch in flight, so each lock's
+ * events stay in order.
  *
- * Only one send is in flight at a time. After a failure the events are resent by a new producer, so Kafka may
- * receive duplicates.
+ * The library connects, logs in and finds the leaders. A request is retried with the same sequence numbers for a
+ * while. After that the events are resent by a new producer, so Kafka may receive duplicates.
  */
 import { Buffer } from 'node:buffer';
+import { setTimeout as pause } from 'node:timers/promises';
 import { type BaseOptions, Producer, type ProducerOptions } from '@platformatic/kafka';
 import { DEFAULT_COMPRESSION, type KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import type { ChainedEvent } from '../chain.ts';
 import { withDeadline } from '../../platform/deadline.ts';
 import { closeClient, findBroker } from './connection.ts';
-import { explained, isTooLarge } from './errors.ts';
-import { AUDIT_TOPIC, type Message, messageOf } from './message.ts';
+import { explained, isTemporary, isTooLarge } from './errors.ts';
+import { AUDIT_TOPIC, type EventBatch, type EventSender } from './event-batch.ts';
+import { type PartitionRecords, type Produce, produceFor } from './produce.ts';
+import { encodeRecordBatch } from './record-batch.ts';
 import { HEADS_TOPIC } from '../signed-heads.ts';
 import type { Report } from '../stage.ts';
 
 export { AUDIT_TOPIC };
 
-/** Sequence numbers have 31 bits and the library does not wrap them, so a producer is replaced well before. */
+/** Sequence numbers have 31 bits and are not wrapped here, so a producer is replaced well before. */
 const MESSAGES_PER_PRODUCER_MAX = 2 ** 30;
 const RETRY_DELAY_MS = 1_000;
+/** Retries end before `kafkaSendMs`, so that the error names the cause. The follower then retries. */
+const RETRY_FOR_MS = LIMITS.kafkaSendMs - LIMITS.kafkaTimeoutMs;
 
 interface StringMessage {
   readonly topic: string;
@@ -29,15 +34,29 @@ interface StringMessage {
   readonly value: string;
 }
 
-export class KafkaProducer {
+/** One idempotent producer. */
+interface Session {
+  readonly producer: Producer;
+  /** The next sequence number of each partition of the audit topic. */
+  readonly sequences: Map<number, number>;
+  produce: Produce | undefined;
+  sent: number;
+}
+
+interface Part extends PartitionRecords {
+  /** Its messages in the EventBatch. */
+  readonly indexes: readonly number[];
+}
+
+export class KafkaProducer implements EventSender {
   private readonly settings: KafkaSettings;
   private readonly timeoutMs: number;
   private readonly report: Report | undefined;
-  private producer: Producer | undefined;
-  /** Messages sent by the current producer. */
-  private sent = 0;
-  /** Uncompressed bytes of one request. Lowered when the topic rejects a batch for its size. */
+  private session: Session | undefined;
+  /** Uncompressed bytes of one record batch. Lowered when the topic rejects a batch for its size. */
   private batchBytes: number = LIMITS.kafkaBatchBytes;
+  /** The largest record batch of the last request. */
+  private largest = { bytes: 0, count: 0 };
 
   constructor(settings: KafkaSettings, timeoutMs: number = LIMITS.kafkaSendMs, report?: Report) {
     this.settings = settings;
@@ -46,15 +65,13 @@ export class KafkaProducer {
   }
 
   /** Resolves when all in-sync replicas have all events. */
-  async send(events: readonly ChainedEvent[]): Promise<void> {
-    for (let at = 0; at < events.length;) {
-      const batch = events.slice(at, endOfBatch(events, at, this.batchBytes));
+  async send(batch: EventBatch): Promise<void> {
+    while (batch.count > 0 && batch.isSent.lastIndexOf(false, batch.count - 1) >= 0) {
       try {
-        await this.produce(batch.map(messageOf));
-        at += batch.length;
+        await this.withSession((session, signal) => this.sendSome(session, batch, signal));
       } catch (error) {
-        if (!isTooLarge(error) || batch.length === 1) throw explained(error, { topic: AUDIT_TOPIC });
-        this.batchBytes = batch.reduce((sum, { from, to }) => sum + to - from, 0) >> 1;
+        if (!isTooLarge(error) || this.largest.count <= 1) throw explained(error, { topic: AUDIT_TOPIC });
+        this.batchBytes = this.largest.bytes >> 1;
         this.report?.('info', 'a batch exceeded max.message.bytes of the topic; sending smaller ones', {
           topic: AUDIT_TOPIC,
           bytes: this.batchBytes,
@@ -67,29 +84,40 @@ export class KafkaProducer {
     await this.sendMessages([{ topic: HEADS_TOPIC, key: cluster, value: text }]);
   }
 
-  /** @param messages all for the same topic */
-  async sendMessages(messages: StringMessage[]): Promise<void> {
+  /** @param texts all for the same topic, which is not the audit topic */
+  async sendMessages(texts: StringMessage[]): Promise<void> {
+    const messages = texts.map(({ topic, key, value }) => ({
+      topic,
+      key: Buffer.from(key),
+      value: Buffer.from(value),
+    }));
     try {
-      await this.produce(
-        messages.map(({ topic, key, value }) => ({
-          topic,
-          key: Buffer.from(key),
-          value: Buffer.from(value),
-        })),
-      );
+      await this.withSession(async (session) => {
+        session.sent += messages.length;
+        await session.producer.send({ messages });
+      });
     } catch (error) {
-      throw explained(error, { topic: messages[0].topic });
+      throw explained(error, { topic: texts[0].topic });
     }
   }
 
-  private async produce(messages: Message[]): Promise<void> {
-    if (this.sent >= MESSAGES_PER_PRODUCER_MAX) await this.close();
-    this.producer ??= new Producer(optionsOf(await findBroker(this.settings), this.settings));
-    const { producer } = this;
-    this.sent += messages.length;
+  async close(): Promise<void> {
+    const { session } = this;
+    this.session = undefined;
+    if (session !== undefined) await closeClient(session.producer);
+  }
+
+  private async withSession(work: (session: Session, signal: AbortSignal) => Promise<void>): Promise<void> {
+    if ((this.session?.sent ?? 0) >= MESSAGES_PER_PRODUCER_MAX) await this.close();
+    const session = (this.session ??= {
+      producer: new Producer(optionsOf(await findBroker(this.settings), this.settings)),
+      sequences: new Map(),
+      produce: undefined,
+      sent: 0,
+    });
     const late = `no response from Kafka within ${this.timeoutMs} ms: check the brokers and their advertised.listeners`;
     try {
-      await withDeadline(this.timeoutMs, late, () => producer.send({ messages }));
+      await withDeadline(this.timeoutMs, late, (signal) => work(session, signal));
     } catch (error) {
       // The failed send may still reach a broker. If this producer reused its sequence numbers for other
       // events, the broker would drop them as duplicates.
@@ -98,22 +126,81 @@ export class KafkaProducer {
     }
   }
 
-  async close(): Promise<void> {
-    const { producer } = this;
-    this.producer = undefined;
-    this.sent = 0;
-    if (producer !== undefined) await closeClient(producer);
+  /** Sends one record batch to each partition that has unsent events. */
+  private async sendSome(session: Session, batch: EventBatch, signal: AbortSignal): Promise<void> {
+    const { producer } = session;
+    const retryUntil = performance.now() + RETRY_FOR_MS;
+    if (producer.producerId === undefined) await producer.initIdempotentProducer({});
+    session.produce ??= produceFor(await producer.listApis());
+    const { topics } = await producer.metadata({ topics: [AUDIT_TOPIC] });
+    signal.throwIfAborted();
+    let parts = this.encode(session, batch, topics.get(AUDIT_TOPIC)!.partitionsCount);
+    for (let retries = 0; ; retries++) {
+      try {
+        return await this.sendParts(session, parts, batch, signal);
+      } catch (error) {
+        if (performance.now() >= retryUntil || !isTemporary(error)) throw error;
+      }
+      // The first retry is immediate, because it usually just needs to find a new leader.
+      await pause(retries === 0 ? 0 : RETRY_DELAY_MS, undefined, { signal });
+      producer.clearMetadata();
+      parts = parts.filter(({ indexes }) => !batch.isSent[indexes[0]]);
+    }
   }
-}
 
-/** Returns the end index of the events that fit in one request, even if all go to the same partition. */
-function endOfBatch(events: readonly ChainedEvent[], from: number, bytesMax: number): number {
-  let bytes = 0;
-  for (let end = from; end < events.length; end++) {
-    bytes += events[end].to - events[end].from;
-    if (bytes > bytesMax && end > from) return end;
+  private encode(session: Session, batch: EventBatch, partitions: number): Part[] {
+    const { producer, sequences } = session;
+    const { count, slots, offsets, isSent } = batch;
+    const groups = Array.from({ length: partitions }, () => ({
+      indexes: [] as number[],
+      bytes: 0,
+      isFull: false,
+    }));
+    for (let i = 0; i < count; i++) {
+      const group = groups[slots[i] % partitions];
+      if (isSent[i] || group.isFull) continue;
+      const bytes = group.bytes + offsets[2 * i + 2] - offsets[2 * i];
+      group.isFull = bytes > this.batchBytes && group.bytes > 0;
+      if (group.isFull) continue;
+      group.indexes.push(i);
+      group.bytes = bytes;
+    }
+    this.largest = { bytes: 0, count: 0 };
+    const { compression = DEFAULT_COMPRESSION } = this.settings;
+    const header = { compression, producerId: producer.producerId!, producerEpoch: producer.producerEpoch! };
+    return groups.flatMap(({ indexes, bytes }, partition) => {
+      if (indexes.length === 0) return [];
+      if (bytes > this.largest.bytes && indexes.length > 1) this.largest = { bytes, count: indexes.length };
+      const firstSequence = sequences.get(partition) ?? 0;
+      sequences.set(partition, firstSequence + indexes.length);
+      session.sent += indexes.length;
+      const records = encodeRecordBatch(batch, indexes, { ...header, firstSequence, wallMs: Date.now() });
+      return { partition, records, indexes };
+    });
   }
-  return events.length;
+
+  /** Sends one request to each leader, and marks the events of those that succeed. */
+  private async sendParts(
+    { producer, produce }: Session,
+    parts: readonly Part[],
+    batch: EventBatch,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { topics, brokers } = await producer.metadata({ topics: [AUDIT_TOPIC] });
+    const leaderOf = ({ partition }: Part): number => topics.get(AUDIT_TOPIC)!.partitions[partition].leader;
+    const requests = [...new Set(parts.map(leaderOf))].map(async (leader) => {
+      const own = parts.filter((part) => leaderOf(part) === leader);
+      const broker = brokers.get(leader);
+      if (broker === undefined)
+        throw new Error(`partition ${own[0].partition} of ${AUDIT_TOPIC} has no leader`);
+      await produce!(await producer.connections.get(broker), AUDIT_TOPIC, own);
+      // After the deadline, the batch may hold other events.
+      signal.throwIfAborted();
+      for (const { indexes } of own) for (const index of indexes) batch.isSent[index] = true;
+    });
+    for (const result of await Promise.allSettled(requests))
+      if (result.status === 'rejected') throw result.reason;
+  }
 }
 
 function optionsOf(
@@ -125,9 +212,8 @@ function optionsOf(
     idempotent: true,
     acks: -1,
     compression,
-    // Give up before `kafkaSendMs`, so that the error names the cause. The follower then retries. For an
-    // idempotent producer, the library treats 0 or 1 as unlimited.
-    retries: Math.floor((LIMITS.kafkaSendMs - LIMITS.kafkaTimeoutMs) / RETRY_DELAY_MS),
+    // For an idempotent producer, the library treats 0 or 1 as unlimited.
+    retries: Math.floor(RETRY_FOR_MS / RETRY_DELAY_MS),
     retryDelay: RETRY_DELAY_MS,
   };
 }

@@ -1,297 +1,292 @@
 /**
- * Publishes the audit trail of all shards to Kafka. Only one process of the cluster publishes at a time:
+ * Publishes this process's share of the audit trail to Kafka. Every process polls the publishers' records, and
+ * writes a report that is also its heartbeat:
  *
- *   standby ──the last publisher is gone, or has stopped──► publishing ──another one took over──► standby
+ *   standby ──it is a member of a generation, and the others have left the last one──► publishing its share
+ *      ▲                                                                                      │
+ *      └──────────────── a new generation, because a process came or went ◄───────────────────┘
  *
- * The publisher's position and the head of each slot's chain are stored in one of the shards. They are
- * recorded after Kafka has acknowledged the events, in a transaction that fails if another process has taken
- * over. A successor regenerates identical events from the recorded position, so no event is lost, but some
- * may be published twice.
+ * One process also leads (leader.ts): it divides the slots, and records the positions that all shares have
+ * reached. Events are regenerated from those positions and the stored heads, so none is lost, but some may be
+ * published twice.
+ *
+ * The leader's record and the heads have the form in which older versions, which publish alone, store their
+ * progress. They take the leader for such a publisher and stand by, and either version continues after the other.
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { type Change, eachEntry, type KeyValue, type ShardStore } from '../../storage/store.ts';
-import { PUBLISHER_KEY, publisherHeadsKey, PUBLISHER_HEADS_PREFIX } from '../../storage/slots/records.ts';
-import type { ChainedEvent, ChainIdentity } from '../chain.ts';
+import { PUBLISHER_KEY } from '../../storage/slots/records.ts';
+import type { Change, ShardStore } from '../../storage/store.ts';
+import {
+  deleteReport,
+  type PublisherRecord,
+  type PublisherReport,
+  type Publishers,
+  putRecord,
+  putReport,
+  readPublishers,
+  sharingOf,
+} from '../../storage/trail/publishers.ts';
+import type { Bookmark } from '../../storage/trail/readers.ts';
+import type { ChainIdentity } from '../chain.ts';
 import type { Head } from '../heads.ts';
-import { Follower, type Positions, type Sink, SinkClosed } from '../follower.ts';
-import { signHeads } from '../signed-heads.ts';
 import type { Stage } from '../stage.ts';
+import type { EventSender } from './event-batch.ts';
+import { findHome, firstByName, moveHome } from './home.ts';
+import { Leader } from './leader.ts';
+import { Share } from './share.ts';
+import { Signer } from './signer.ts';
+import { shareOf, StoredHeads } from './stored-heads.ts';
 
-/**
- * Slots per stored key of heads. A compromise between few keys when all slots change and small values when
- * few do.
- */
-const SLOTS_A_KEY = 64;
-
-/** The publisher's id among the readers of the trail, in whichever process it runs. */
-export const KAFKA_READER = 'kafka';
-
-/** The value of PUBLISHER_KEY. */
-interface PublisherRecord {
-  /** Id of the publishing process, or '' after it has stopped. */
+export interface PublisherDependencies {
+  readonly identity: ChainIdentity;
+  /** An id that is unique to this start of the process. */
   readonly process: string;
-  /** By shard: the revision up to which everything is in Kafka. */
-  readonly positions: Positions;
+  readonly clock: Clock;
+  readonly stages: { readonly events: Stage; readonly heads: Stage };
+  /** Each share and the signed heads get a sender of their own. */
+  openSender(): EventSender;
+  /** Receives the positions that all shares have reached while this process leads, and otherwise undefined. */
+  onPublished(bookmark: Bookmark | undefined): void;
+  /** Receives the number of events that Kafka has just acknowledged to this process. */
+  readonly onSent?: (events: number) => void;
 }
 
-/** A head with its slot. `hash` is '' if the slot has no event yet. */
-type StoredHead = [
-  slot: number,
-  number: number,
-  place: number,
-  unfinished: 0 | 1,
-  hash: string,
-  shard: string,
-];
+const IDLE: PublisherReport = { positions: {} };
+const UNUSABLE = 'the record of the audit publisher cannot be used';
 
-export interface EventProducer {
-  send(events: readonly ChainedEvent[]): Promise<void>;
-  /** @param text the signed heads, in the format of audit/signed-heads.ts */
-  sendHeads(cluster: string, text: string): Promise<void>;
-  close(): Promise<void>;
-}
-
-interface PublisherStages {
-  readonly events: Stage;
-  readonly heads: Stage;
-}
-
-export class Publisher implements Sink {
-  readonly reader = KAFKA_READER;
-  private stores: readonly ShardStore[];
-  /** The shard that stores the record: the first shard by name, until that shard is removed. */
-  private home: ShardStore;
-  private readonly identity: ChainIdentity;
-  private readonly process: string;
-  private readonly producer: EventProducer;
-  private readonly clock: Clock;
-  private readonly stages: PublisherStages;
+export class Publisher {
+  private readonly dependencies: PublisherDependencies;
+  private readonly leader: Leader;
+  private readonly signer: Signer;
+  private stores: readonly ShardStore[] = [];
+  private draining: readonly ShardStore[] = [];
+  private home: ShardStore | undefined;
+  private share: Share | undefined;
+  /** What the last share has sent. It outlives a home that is lost or restored. */
+  private sentHeads: ReadonlyMap<number, Head> = new Map();
+  /** When each value last changed: the reports by process, the record as '', and the generation as '/'. */
+  private changes = new Map<string, { readonly version: unknown; readonly at: number }>();
+  private moveAt = -Infinity;
   private stopped = false;
   private endPause: (() => void) | undefined;
-  private follower: Follower | undefined;
-  private heads = new Map<number, Head>();
-  private record: PublisherRecord = { process: '', positions: {} };
-  private revision = 0;
-  /** Serializes writes to the record. */
-  private writing: Promise<unknown> = Promise.resolve();
-  private isReplaced = false;
+
+  constructor(dependencies: PublisherDependencies) {
+    const { identity, process, clock, stages } = dependencies;
+    this.dependencies = dependencies;
+    this.leader = new Leader(process);
+    this.signer = new Signer(identity, dependencies.openSender(), clock, stages.heads);
+  }
+
   /**
-   * The positions that Kafka has acknowledged, and the keys of heads that have changed since they were
-   * recorded.
+   * Call before `run`, and whenever the shards change.
+   *
+   * @param draining those of them that have weight 0, and so may be removed
    */
-  private positions: Positions = {};
-  private readonly unrecorded = new Set<number>();
-  /** Whether the heads may have changed since they were last signed. */
-  private isUnsigned = false;
-  private triedToSignAt = -Infinity;
-
-  /** @param process an id that is unique to this start of the process */
-  constructor(
-    stores: readonly ShardStore[],
-    identity: ChainIdentity,
-    process: string,
-    producer: EventProducer,
-    clock: Clock,
-    stages: PublisherStages,
-  ) {
+  setStores(stores: readonly ShardStore[], draining: readonly ShardStore[] = []): void {
     this.stores = stores;
-    this.home = firstOf(stores);
-    this.identity = identity;
-    this.process = process;
-    this.producer = producer;
-    this.clock = clock;
-    this.stages = stages;
+    this.draining = draining;
+    this.share?.follower.setStores(stores);
   }
 
+  /** Resolves after `stop`, once this process has handed over. */
   async run(): Promise<void> {
-    let seenRevision = -1;
-    let seenAt = 0;
+    const { clock, stages } = this.dependencies;
+    const poll = (): Promise<boolean> => stages.events.attempt('elect', UNUSABLE, () => this.poll());
     while (!this.stopped) {
-      try {
-        await this.read();
-        const now = this.clock.now();
-        if (this.revision !== seenRevision) seenAt = now;
-        seenRevision = this.revision;
-        // Only one process can open embedded shards, so the previous publisher is gone.
-        const isFree = this.record.process === '' || !this.home.engine.isShared;
-        if (isFree || now - seenAt > LIMITS.publisherMs) await this.publish();
-        this.stages.events.reset();
-        this.stages.heads.reset();
-      } catch (error) {
-        if (!(error instanceof SinkClosed))
-          this.stages.events.failed('elect', 'the record of the audit publisher cannot be used', error);
-      }
-      if (!this.stopped) await this.pause();
+      await poll();
+      if (this.stopped) break;
+      await new Promise<void>((resolve) => {
+        this.endPause = resolve;
+        clock.after(LIMITS.publisherPollMs, resolve);
+      });
     }
+    // If the others have just stopped, this process publishes what they have left.
+    await poll();
+    await this.share?.follower.stop();
+    await stages.events.attempt('elect', UNUSABLE, () => this.leave());
+    await Promise.all([this.share?.close(), this.signer.close()]);
   }
 
-  /** Called when shards are added or removed. */
-  setStores(stores: readonly ShardStore[]): void {
-    this.stores = stores;
-    this.follower?.setStores(stores);
-    if (this.follower === undefined || stores.includes(this.home)) return;
-    // The record and all heads move to another shard.
-    this.home = firstOf(stores);
-    this.revision = 0;
-    for (const slot of this.heads.keys()) this.unrecorded.add(Math.floor(slot / SLOTS_A_KEY));
-  }
-
-  async stop(): Promise<void> {
+  stop(): void {
     this.stopped = true;
     this.endPause?.();
-    await this.follower?.stop();
   }
 
-  /** Publishes until another process does, or until this one stops. */
-  private async publish(): Promise<void> {
-    this.isReplaced = false;
-    this.unrecorded.clear();
-    // The previous publisher may have died before it signed.
-    this.isUnsigned = true;
-    this.triedToSignAt = -Infinity;
-    await this.write({ process: this.process });
-    const stage = this.stages.events;
-    stage.succeeded('elect');
-    stage.report('info', 'this process publishes the audit trail', { to: 'kafka' });
-    const { heads, record } = this;
-    const start = { heads, positions: record.positions };
-    const follower = new Follower(this.stores, this.identity, start, this, this.clock, stage);
-    this.follower = follower;
-    // No other process can publish the trail of embedded shards, so heartbeats are hardly needed.
-    const beatMs = this.home.engine.isShared ? LIMITS.publisherMs / 3 : LIMITS.trailReaderMs;
-    const beat = setInterval(() => void this.write({}).catch(() => undefined), beatMs);
+  private async poll(): Promise<void> {
+    let view = await this.read();
+    const { process } = view.record?.value ?? { process: '' };
+    // Only one process can open embedded shards, so the previous leader is gone.
+    const isFree = process === '' || !view.home.engine.isShared || this.isSilent('');
+    if (isFree || process === this.dependencies.process) view = await this.lead(view);
+    else {
+      this.dependencies.onPublished(undefined);
+      this.dependencies.stages.heads.reset();
+    }
+    await this.follow(view);
+    await this.report(view);
+    if (view.record?.value.process === this.dependencies.process && !this.stopped)
+      await this.moveIfDraining(view);
+  }
+
+  private async read(): Promise<Publishers> {
+    const { home, stores } = this;
     try {
-      await follower.run();
-    } finally {
-      clearInterval(beat);
-      this.follower = undefined;
-      await this.producer.close();
-      if (this.stopped) await this.write({ process: '' }).catch(() => undefined);
-    }
-  }
-
-  async deliver(
-    events: readonly ChainedEvent[],
-    heads: ReadonlyMap<number, Head>,
-    positions: Positions,
-  ): Promise<void> {
-    // Sign the heads before the first events too, so that removing those events can be detected.
-    if (this.triedToSignAt === -Infinity) await this.sign();
-    await this.producer.send(events);
-    for (const [slot, head] of heads) {
-      this.heads.set(slot, head);
-      this.unrecorded.add(Math.floor(slot / SLOTS_A_KEY));
-    }
-    this.positions = positions;
-    this.isUnsigned = true;
-  }
-
-  async settle(): Promise<Positions> {
-    if (this.isReplaced) throw new SinkClosed();
-    if (this.unrecorded.size > 0) {
-      const changes = [...this.unrecorded].map((key) => this.headsChange(key));
-      await this.write({ process: this.process, positions: this.positions }, changes);
-      this.unrecorded.clear();
-    }
-    const isDue = this.stopped || this.clock.now() - this.triedToSignAt >= LIMITS.headsSignMs;
-    if (this.isUnsigned && isDue) await this.sign();
-    return this.record.positions;
-  }
-
-  /** A failure loses nothing, because the next attempt signs heads that cover the same events. */
-  private async sign(): Promise<void> {
-    this.triedToSignAt = this.clock.now();
-    try {
-      const text = signHeads(this.identity, this.heads, this.clock.wallMs());
-      await this.producer.sendHeads(this.identity.cluster, text);
-      this.isUnsigned = false;
-      this.stages.heads.succeeded('sign');
+      let view = home && (await readPublishers(home));
+      if (view?.record === undefined) view = await findHome(stores);
+      this.home = view.home;
+      this.observe(view);
+      return view;
     } catch (error) {
-      this.isUnsigned = true;
-      if (!this.stopped)
-        this.stages.heads.failed('sign', 'signed heads of the audit trail could not be sent', error);
+      // Nobody can write a heartbeat to a home that is down, so its silence proves nothing.
+      this.changes.clear();
+      if (home !== undefined && !stores.includes(home)) this.home = undefined;
+      throw error;
     }
   }
 
-  private headsChange(key: number): Change {
-    const heads: StoredHead[] = [];
-    for (let slot = key * SLOTS_A_KEY; slot < (key + 1) * SLOTS_A_KEY; slot++) {
-      const head = this.heads.get(slot);
-      if (head === undefined) continue;
-      const { number, place, unfinished, hash = '', shard } = head;
-      heads.push([slot, number, place, unfinished ? 1 : 0, hash, shard]);
-    }
-    return { put: publisherHeadsKey(key), value: Buffer.from(JSON.stringify(heads)), unwatched: true };
+  private observe({ record, reports }: Publishers): void {
+    const at = this.dependencies.clock.now();
+    const versions: [string, unknown][] = [
+      ['', record?.modRevision],
+      ['/', sharingOf(record?.value)?.generation],
+      ...Array.from(reports, ([process, { modRevision }]): [string, unknown] => [process, modRevision]),
+    ];
+    this.changes = new Map(
+      versions.map(([name, version]) => {
+        const last = this.changes.get(name);
+        return [name, last !== undefined && last.version === version ? last : { version, at }];
+      }),
+    );
   }
 
-  private async read(): Promise<void> {
-    this.home = firstOf(this.stores);
-    let entry: KeyValue | undefined;
-    // A shard whose name sorts first may have been added since the record was written.
-    for (const store of this.stores) {
-      entry = await store.get(PUBLISHER_KEY);
-      if (entry !== undefined) this.home = store;
-      if (entry !== undefined) break;
+  private isSilent(name: string, forMs: number = LIMITS.publisherMs): boolean {
+    return this.dependencies.clock.now() - (this.changes.get(name)?.at ?? Infinity) > forMs;
+  }
+
+  /** No other process can publish the trail of embedded shards, so they need no heartbeats. */
+  private mustWrite(name: string, home: ShardStore, stored: object | undefined, value: object): boolean {
+    const isBeatDue = home.engine.isShared && this.isSilent(name, LIMITS.publisherMs / 6);
+    return isBeatDue || JSON.stringify(stored) !== JSON.stringify(value);
+  }
+
+  private nextRecord({ home, record, reports }: Publishers): { next: PublisherRecord; dead: string[] } {
+    const { process, clock } = this.dependencies;
+    const others = [...reports.keys()].filter((other) => other !== process);
+    const dead = others.filter((other) => !home.engine.isShared || this.isSilent(other));
+    const living = new Map(
+      others.filter((one) => !dead.includes(one)).map((one) => [one, reports.get(one)!.value]),
+    );
+    living.set(process, this.share?.report ?? IDLE);
+    return { next: this.leader.nextRecord(record?.value, living, clock.now()), dead };
+  }
+
+  /** Returns the records as they are afterwards. */
+  private async lead(view: Publishers): Promise<Publishers> {
+    const { home, record } = view;
+    const { process, stages } = this.dependencies;
+    const isNew = record?.value.process !== process;
+    if (isNew) await this.signer.signStart(home);
+    const { next, dead } = this.nextRecord(view);
+    let led = view;
+    if (dead.length > 0 || this.mustWrite('', home, record?.value, next)) {
+      const deleted = dead.slice(0, LIMITS.txnOpsMax - 1);
+      const modRevision = await this.replace(view, next, deleted.map(deleteReport));
+      if (modRevision === undefined) return readPublishers(home);
+      const reports = new Map([...view.reports].filter(([one]) => !deleted.includes(one)));
+      led = { home, record: { value: next, modRevision }, reports };
+      this.observe(led);
     }
-    this.revision = entry?.modRevision ?? 0;
-    if (entry !== undefined) this.record = recordIn(entry.value);
-    this.heads = new Map();
-    await eachEntry(this.home, PUBLISHER_HEADS_PREFIX, {}, ({ value }) => {
-      const heads = JSON.parse(Buffer.from(value).toString()) as StoredHead[];
-      for (const [slot, number, place, unfinished, hash, shard] of heads)
-        this.heads.set(slot, { number, place, unfinished: unfinished === 1, hash: hash || undefined, shard });
+    if (isNew) stages.events.report('info', 'this process leads the publishers of the audit trail', {});
+    if (JSON.stringify(next.positions) !== JSON.stringify(record?.value.positions ?? {}))
+      this.signer.isOutdated = true;
+    this.dependencies.onPublished(next);
+    this.signer.poll(home);
+    return led;
+  }
+
+  /** Returns the new mod revision, or undefined if another process has written the record first. */
+  private async replace(
+    { home, record }: Publishers,
+    next: PublisherRecord,
+    more: readonly Change[],
+  ): Promise<number | undefined> {
+    const { succeeded, revision } = await home.txn({
+      compares: [{ key: PUBLISHER_KEY, modRevision: record?.modRevision ?? 0 }],
+      changes: [putRecord(next), ...more],
     });
+    return succeeded ? revision : undefined;
   }
 
-  /**
-   * Changes the record as it is after the writes before this one, so that it undoes none of them.
-   *
-   * @throws SinkClosed if another process has taken over
-   */
-  private write(update: Partial<PublisherRecord>, changes: readonly Change[] = []): Promise<void> {
-    const write = async (): Promise<void> => {
-      const record = { ...this.record, ...update };
-      const put: Change = { put: PUBLISHER_KEY, value: Buffer.from(JSON.stringify(record)), unwatched: true };
-      for (;;) {
-        const compares = [{ key: PUBLISHER_KEY, modRevision: this.revision }];
-        const result = await this.home.txn({
-          compares,
-          changes: [put, ...changes],
-          orElseGet: [PUBLISHER_KEY],
-        });
-        if (result.succeeded) {
-          this.revision = result.revision;
-          this.record = record;
-          return;
-        }
-        const found = result.found.at(0);
-        // The mismatch may come from an earlier write of this process whose response was lost.
-        const isOwn = found !== undefined && recordIn(found.value).process === this.process;
-        if (!isOwn) {
-          this.isReplaced = true;
-          throw new SinkClosed();
-        }
-        this.revision = found.modRevision;
-      }
-    };
-    const written = this.writing.then(write, write);
-    this.writing = written;
-    return written;
+  /** Makes this process publish the share that the record gives it. */
+  private async follow({ home, record, reports }: Publishers): Promise<void> {
+    const { identity, process, clock, stages, onSent } = this.dependencies;
+    const sharing = sharingOf(record?.value);
+    if (this.share?.report.generation !== sharing?.generation) await this.endShare();
+    if (this.share !== undefined) return;
+    const index = sharing?.members.indexOf(process) ?? -1;
+    if (sharing === undefined || index < 0) {
+      stages.events.reset();
+      return stages.events.reached(clock.wallMs());
+    }
+    // Waiting for the last heads of the others avoids duplicates. Nothing else depends on it.
+    const { generation, members } = sharing;
+    const isAwaited = [...reports].some(
+      ([other, { value }]) => other !== process && (value.generation ?? generation) !== generation,
+    );
+    if (isAwaited && !this.isSilent('/', LIMITS.publisherMs / 2)) return;
+    const share = shareOf(index, members.length);
+    const stored = new StoredHeads(home);
+    await stored.load(share);
+    stored.advance([...this.sentHeads].filter(([slot]) => share[slot] === 1));
+    this.sentHeads = stored.heads;
+    const common = { stores: this.stores, identity, clock, stage: stages.events, onSent };
+    const sender = this.dependencies.openSender();
+    this.share = new Share({ ...common, generation, share, home, stored, start: record!.value, sender });
+    const fields = { to: 'kafka', share: index + 1, shares: members.length };
+    stages.events.report('info', 'this process publishes the audit trail', fields);
+    void this.share.follower.run();
   }
 
-  private async pause(): Promise<void> {
-    await Promise.race([
-      sleep(this.clock, LIMITS.publisherMs / 3),
-      new Promise<void>((resolve) => (this.endPause = resolve)),
-    ]);
+  private async endShare(): Promise<void> {
+    const { share } = this;
+    if (share === undefined) return;
+    await share.follower.halt();
+    this.share = undefined;
+    this.dependencies.stages.events.reset();
+    // A broker that hangs must not delay the heartbeat.
+    void share.close();
   }
-}
 
-function recordIn(value: Uint8Array): PublisherRecord {
-  return JSON.parse(Buffer.from(value).toString()) as PublisherRecord;
-}
+  private async report({ home, reports }: Publishers): Promise<void> {
+    const { process } = this.dependencies;
+    const report = this.share?.report ?? IDLE;
+    if (this.mustWrite(process, home, reports.get(process)?.value, report))
+      await home.txn({ compares: [], changes: [putReport(process, report)] });
+  }
 
-function firstOf(stores: readonly ShardStore[]): ShardStore {
-  return stores.reduce((first, store) => (store.name < first.name ? store : first));
+  private async moveIfDraining(view: Publishers): Promise<void> {
+    const { clock, stages } = this.dependencies;
+    const staying = this.stores.filter((store) => !this.draining.includes(store));
+    if (staying.length === 0 || staying.includes(view.home)) return stages.events.succeeded('move');
+    if (clock.now() < this.moveAt) return;
+    const message = 'the record of the audit publisher cannot be moved to another shard';
+    const isMoved = await stages.events.attempt('move', message, () => moveHome(view, firstByName(staying)));
+    // Each failed attempt delays the heartbeat.
+    if (!isMoved) this.moveAt = clock.now() + LIMITS.publisherMs;
+    if (this.stores.includes(view.home)) this.home = undefined;
+  }
+
+  /** Lets the others continue at once. */
+  private async leave(): Promise<void> {
+    const { process, clock } = this.dependencies;
+    const view = await this.read();
+    if (view.record?.value.process === process) {
+      const next = { ...this.nextRecord(view).next, process: '', sharing: undefined };
+      if ((await this.replace(view, next, [])) !== undefined) this.dependencies.onPublished(next);
+    }
+    await view.home.txn({ compares: [], changes: [deleteReport(process)] });
+    if (this.sentHeads.size > 0)
+      await Promise.race([this.signer.flush(view.home), sleep(clock, LIMITS.auditStopMs / 4)]);
+  }
 }

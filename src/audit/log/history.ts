@@ -2,8 +2,9 @@
 import { systemClock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
+import type { Bookmark } from '../../storage/trail/readers.ts';
 import type { ChainIdentity } from '../chain.ts';
-import { Follower, type StreamSink, UNDELIVERED } from '../follower.ts';
+import { Follower, type Sink, UNDELIVERED } from '../follower.ts';
 import type { AuditLog } from './log.ts';
 import { AuditUnavailable, type Found, type Query } from '../query.ts';
 import type { Stage } from '../stage.ts';
@@ -12,6 +13,7 @@ export class History {
   readonly log: AuditLog;
   readonly follower: Follower;
   private readonly stage: Stage;
+  private readonly onWritten: (bookmark: Bookmark) => void;
   private isStopping = false;
   private writtenAt = -Infinity;
   /** Why the last write failed, or undefined if it succeeded. */
@@ -19,29 +21,26 @@ export class History {
   /** Rejects the queries that wait for the follower, which retries a failed write forever. */
   private readonly waiting = new Set<(error: Error) => void>();
 
-  /** @param expected the reader that publishes the same trail, if there is one */
+  /** @param onWritten receives the positions up to which the log is durable */
   constructor(
     stores: readonly ShardStore[],
     identity: ChainIdentity,
     log: AuditLog,
     stage: Stage,
-    expected?: string,
+    onWritten: (bookmark: Bookmark) => void,
   ) {
     this.log = log;
     this.stage = stage;
-    const sink: StreamSink = {
-      reader: log.reader,
-      expected,
+    this.onWritten = onWritten;
+    const sink: Sink = {
       append: (event) => log.append(event),
-      flush: () => this.writeIfDue(),
-      settle: async () => {
-        // `write` has already reported the failure, and the positions stay unchanged.
-        await this.writeIfDue().catch(() => undefined);
-        return log.positions;
-      },
+      endGroup: () => () => this.writeIfDue(),
+      // `write` has already reported the failure, and the positions stay unchanged.
+      settle: () => this.writeIfDue().catch(() => undefined),
     };
-    const start = { heads: log.heads(), positions: log.positions };
+    const start = { ...log.bookmark, heads: log.heads() };
     this.follower = new Follower(stores, identity, start, sink, systemClock, stage);
+    onWritten(log.bookmark);
   }
 
   /** The result has everything that was committed before the query. @throws AuditUnavailable */
@@ -82,6 +81,7 @@ export class History {
       throw this.failure;
     }
     this.failure = undefined;
+    this.onWritten(this.log.bookmark);
     this.stage.succeeded('deliver');
     this.writtenAt = systemClock.now();
   }

@@ -24,7 +24,8 @@ import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
 import { type AuditEvent, eventText, hashOfEvent } from '../event.ts';
 import type { CurrentEvent } from '../event-writer.ts';
-import type { Positions, Progress } from '../follower.ts';
+import type { Bookmark } from '../../storage/trail/readers.ts';
+import type { Progress } from '../follower.ts';
 import type { Head } from '../heads.ts';
 import { DICTIONARY } from './deflater.ts';
 import { type CompressedEvents, PendingEvents } from './pending-events.ts';
@@ -45,15 +46,13 @@ const OVERHEAD_BYTES = 64;
 
 const POSITION = /"slot":(\d+),"number":(\d+),"place":(\d+)/;
 
-interface State {
+interface State extends Bookmark {
   readonly format: string;
   readonly cluster: string;
   /** Identifies this log among the readers of the trail. */
   readonly reader: string;
   readonly group: number;
   readonly bytes: number;
-  /** The revision up to which each shard has been read, by shard name. */
-  readonly positions: Positions;
 }
 
 interface Group {
@@ -128,8 +127,10 @@ export class AuditLog {
     return this.state.reader;
   }
 
-  get positions(): Positions {
-    return this.state.positions;
+  /** How far the written events reach. */
+  get bookmark(): Bookmark {
+    const { positions, histories } = this.state;
+    return { positions, histories };
   }
 
   /** Whether retention has deleted old events, in which case a slot may have none left. */
@@ -170,7 +171,10 @@ export class AuditLog {
     return this.writing;
   }
 
-  private async writeGroup({ slots, principals, heads, positions }: SealedGroup, now: number): Promise<void> {
+  private async writeGroup(
+    { slots, principals, heads, positions, histories }: SealedGroup,
+    now: number,
+  ): Promise<void> {
     // LMDB prints each failed commit to standard error, bypassing the process's log.
     if (isFull(this.folder)) throw new Error(`${UNWRITABLE}: No space left on device`);
     const number = this.state.group + 1;
@@ -186,7 +190,7 @@ export class AuditLog {
     const group: Group = { at: now, bytes, slots: [...slots.keys()], principals: [...principals.keys()] };
     this.state = await this.commit(() => {
       for (const [at, value] of values) void this.db.put(at, value);
-      let next: State = { ...this.state, positions };
+      let next: State = { ...this.state, positions, histories };
       if (slots.size > 0) {
         void this.db.put(groupKey(number), Buffer.from(JSON.stringify(group)));
         next = { ...next, group: number, bytes: this.deleteOld(this.state.bytes + bytes, now) };

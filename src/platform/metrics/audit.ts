@@ -6,6 +6,18 @@ export interface AuditStage {
   readonly errors: number;
   /** 0 while the stage works. */
   readonly stuckMs: number;
+  /** The age of the oldest event that may be undelivered. Only the stages that read the trail have it. */
+  readonly lagMs?: number;
+  /** Only the stage that publishes events has it. */
+  readonly published?: number;
+  /** Only the stage that trims the shards has them. */
+  readonly backlogs?: readonly ShardBacklog[];
+}
+
+export interface ShardBacklog {
+  readonly shard: string;
+  readonly ratio: number;
+  readonly droppedBytes: number;
 }
 
 export function addAuditMetrics(registry: Registry, stages: () => readonly AuditStage[]): void {
@@ -27,5 +39,46 @@ export function addAuditMetrics(registry: Registry, stages: () => readonly Audit
       for (const { stage, errors: count } of stages()) this.inc({ stage }, count);
     },
   });
-  void [stuck, errors];
+  const lag = new Gauge({
+    ...common,
+    name: 'holdfast_audit_lag_seconds',
+    help: 'How far a reader of the audit trail is behind the commits.',
+    collect() {
+      for (const { stage, lagMs } of stages()) if (lagMs !== undefined) this.set({ stage }, lagMs / 1_000);
+    },
+  });
+  const sent = new Counter({
+    name: 'holdfast_audit_published_total',
+    help: 'Audit events that this process has published to Kafka.',
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const { published = 0 } of stages()) this.inc(published);
+    },
+  });
+  void [stuck, errors, lag, sent];
+  addBacklogMetrics(registry, () => stages().flatMap(({ backlogs = [] }) => backlogs));
+}
+
+function addBacklogMetrics(registry: Registry, backlogs: () => readonly ShardBacklog[]): void {
+  const common = { labelNames: ['shard'], registers: [registry] };
+  const ratios = new Gauge({
+    ...common,
+    name: 'holdfast_audit_backlog_ratio',
+    help: 'The unread audit trail of a shard as a share of its limit; 0 while all readers keep up.',
+    collect() {
+      this.reset();
+      for (const { shard, ratio } of backlogs()) this.set({ shard }, ratio);
+    },
+  });
+  const dropped = new Counter({
+    ...common,
+    name: 'holdfast_audit_dropped_bytes_total',
+    help: 'Audit records that this process deleted unread, because the backlog had reached its limit.',
+    collect() {
+      this.reset();
+      for (const { shard, droppedBytes } of backlogs()) this.inc({ shard }, droppedBytes);
+    },
+  });
+  void [ratios, dropped];
 }

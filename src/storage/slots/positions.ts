@@ -15,7 +15,7 @@ import {
 } from './records.ts';
 import { compareMarks, type RestoreMark } from './restore-mark.ts';
 
-const ID_KEY = 'holdfast/shard-id';
+export const SHARD_ID_KEY = 'holdfast/shard-id';
 
 /**
  * A copy from before a grant lacks one of these writes. Its revision can hide that, because expiring leases
@@ -50,9 +50,9 @@ export function decodePosition(value: Uint8Array): ShardPosition {
 /** Returns the id of the shard's data. If it has none yet, `next` is stored as its id. */
 export async function shardId(store: ShardStore, next: string): Promise<string> {
   const { succeeded, found } = await store.txn({
-    compares: [{ key: ID_KEY, modRevision: 0 }],
-    changes: [{ put: ID_KEY, value: Buffer.from(next) }],
-    orElseGet: [ID_KEY],
+    compares: [{ key: SHARD_ID_KEY, modRevision: 0 }],
+    changes: [{ put: SHARD_ID_KEY, value: Buffer.from(next) }],
+    orElseGet: [SHARD_ID_KEY],
   });
   return succeeded ? next : Buffer.from(found[0].value).toString('utf8');
 }

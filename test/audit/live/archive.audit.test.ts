@@ -22,6 +22,7 @@ import { type S3Server, startS3 } from '../../servers/s3.ts';
 import { chained, eventOf, textOf } from '../../servers/audit-events.ts';
 import { Entries } from '../entries.ts';
 import { S3Proxy } from './s3-proxy.ts';
+import { batchOf } from '../entries.ts';
 import { until } from '../../patience.ts';
 
 const PASSWORD = 'only-for-tests';
@@ -135,7 +136,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     const events = Array.from({ length: 50_000 }, (_, i) =>
       eventAt(now + i, i + 1, { lock: `lock-${i % 100}`, fencingToken: i + 1 }),
     );
-    const send = (from: number, to: number): Promise<void> => producer.send(events.slice(from, to));
+    const send = (from: number, to: number): Promise<void> => producer.send(batchOf(events.slice(from, to)));
     await send(0, 10_000);
     const sending = send(10_000, 40_000);
     await arrives(1);
@@ -146,7 +147,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     await postgres.kill();
     // Other producers may write to the topic too.
     const strange = ['{', '{"id":"a/b"}', textOf(eventAt(now, 99_999, { lock: 'a\0b' }))];
-    await producer.send(strange.map((text) => chained(eventOf(events[0]), text)));
+    await producer.send(batchOf(strange.map((text) => chained(eventOf(events[0]), text))));
     await send(40_000, 49_999);
     await until(() => expect(sink.output).toContain('PostgreSQL failed'), WAIT);
     await postgres.start();
@@ -172,7 +173,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
       eventAt(at + 62_000, 70_004, { ...claim, namespace: 'other', fencingToken: 11 }),
       eventAt(at + 63_000, 70_005, { event: 'gap', from: 70_005, why: 'missing' }),
     ];
-    await producer.send(theirs);
+    await producer.send(batchOf(theirs));
     await arrives(50_005);
     const ask = async (...args: string[]): Promise<unknown> => {
       const ran = await holdfast(['audit', ...args, '--json', '--postgres', url], folder.path);
@@ -206,7 +207,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
       entries.rig.run({ kind: 'acquire', name: token, token });
       return chain.add('s0', entries.trail.take(Date.now(), 0)!.slice());
     });
-    await producer.send(events);
+    await producer.send(batchOf(events));
     const span = { first, last: await sign(2) };
     const verify = (...args: string[]): ReturnType<typeof holdfast> =>
       holdfast(['audit', 'verify', '--postgres', url, '--json', ...args], folder.path, settings);
@@ -250,7 +251,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
       eventAt(midnight + i, 80_000 + i, { lock: `old-${i % 10}`, owner: 'Zoë “\\n”' }),
     );
     const before = await count();
-    await producer.send(events);
+    await producer.send(batchOf(events));
     await arrives(before + events.length);
     proxy.isDown = true;
     expect(await sink.end('SIGTERM')).toBe(0);

@@ -8,10 +8,10 @@ import { text } from 'node:stream/consumers';
 import { Consumer, MessagesStreamModes, stringDeserializers } from '@platformatic/kafka';
 import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type AuditEvent, parseEvent } from '../../../src/audit/event.ts';
+import { type AuditEvent, hashOfEvent, parseEvent } from '../../../src/audit/event.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
 import { REJECTIONS_TOPIC } from '../../../src/audit/kafka/rejections.ts';
-import { HEADS_TOPIC, readSignedHeads } from '../../../src/audit/signed-heads.ts';
+import { HEADS_TOPIC, readSignedHeads, type SignedHeads } from '../../../src/audit/signed-heads.ts';
 import { verifySlot } from '../../../src/audit/verify.ts';
 import { holdfast } from '../../cli/command.ts';
 import { type Authority, createAuthority } from '../../../src/cli/dev/local-authority.ts';
@@ -22,7 +22,8 @@ import { type EtcdCluster, startTestEtcd } from '../../servers/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { kafkaMissing } from '../../servers/missing/kafka.ts';
 import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
-import { Processes } from '../../servers/processes.ts';
+import { type ManagedProcess, Processes } from '../../servers/processes.ts';
+import { provideRelease } from '../../servers/release.ts';
 import { until } from '../../patience.ts';
 
 const PASSWORD = 'only for tests';
@@ -54,10 +55,12 @@ class Reader {
     this.consumer = newConsumer(address);
   }
 
-  async read(): Promise<void> {
+  /** @param cluster only the events of this cluster are kept */
+  async read(cluster = ''): Promise<void> {
     const stream = await this.consumer.consume({ topics: [AUDIT_TOPIC], mode: MessagesStreamModes.EARLIEST });
     stream.on('data', ({ key, value }) => {
       const event = parseEvent(value);
+      if (!event.id.startsWith(cluster)) return;
       expect(key).toBe(event.lock ?? `slot ${event.slot}`);
       if (this.ids.has(event.id)) this.duplicates++;
       else this.events.push({ event, text: value });
@@ -139,7 +142,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     await until(() => expect(granted).toBeGreaterThan(100), WAIT);
   }
 
-  /** Summed over all processes, because only one of them publishes. */
+  /** The longest of all processes. */
   async function stuckSeconds(): Promise<number> {
     const pages = await Promise.all(
       processes.places.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()),
@@ -315,4 +318,112 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       expect(Number(/^\d+/.exec(verified.stdout))).toBeGreaterThan(granted);
     }
   });
+
+  it('is shared by three processes, and stays whole through an upgrade, a failover, moves and a rollback', async ({
+    onTestFinished,
+  }) => {
+    await processes.kill();
+    await reader?.close();
+    const [{ path: release }, ...etcds] = await Promise.all([
+      provideRelease('71d64cba'),
+      startTestEtcd(),
+      startTestEtcd(),
+    ]);
+    onTestFinished(async () => void (await Promise.all(etcds.map((one) => one.stop()))));
+    processes = await Processes.start({
+      count: 3,
+      etcd: etcds.map(({ endpoints }) => endpoints),
+      folder: join(folder.path, 'shared'),
+      program: release,
+      args: ['--kafka', kafka.address, '--workers', '1', '--request-timeout-ms', '60000'],
+    });
+    const { places } = processes;
+    const [first, second, third] = places;
+    const { cluster } = (await (await fetch(`${first.url}/v1/shards?brief=true`)).json()) as {
+      cluster: string;
+    };
+    reader = new Reader(kafka.address);
+    await reader.read(cluster);
+    const tokens = new Map<string, number>();
+    const grant = async ({ url }: ManagedProcess): Promise<void> => {
+      const names = Array.from({ length: 300 }, (_, i) => `shared-${tokens.size + i}`);
+      const ops = names.map((name) => ({ op: 'acquire', name, ttlMs: 3_600_000 }));
+      const headers = { 'content-type': 'application/json' };
+      const response = await fetch(`${url}/v1/batch`, {
+        method: 'POST',
+        headers,
+        body: JSON.stringify({ ops }),
+      });
+      const { results } = (await response.json()) as { results: { fencingToken: number }[] };
+      for (const [i, name] of names.entries()) tokens.set(name, results[i].fencingToken);
+    };
+    const allArrived = (): Promise<unknown> => until(() => expect(reader.verify()).toEqual(tokens), WAIT);
+    const restartAll = async (program: string | undefined): Promise<void> => {
+      for (const place of places) {
+        await grant(place);
+        await place.stop();
+        place.program = program;
+        await place.start();
+        await processes.settled();
+      }
+    };
+    const published = (): Promise<number[]> =>
+      Promise.all(
+        places.map(({ url }) =>
+          fetch(`${url}/metrics`).then(async (page) =>
+            Number(/^holdfast_audit_published_total (.*)$/m.exec(await page.text())![1]),
+          ),
+        ),
+      );
+
+    await restartAll(undefined);
+    for (const { server } of places) await until(() => expect(server.output).toMatch(/shares\W+3/), WAIT);
+    await allArrived();
+    const before = await published();
+    await grant(first);
+    await until(async () => {
+      const shares = (await published()).map((count, i) => count - before[i]);
+      expect(shares[0] + shares[1] + shares[2]).toBeGreaterThanOrEqual(300);
+      expect(Math.min(...shares)).toBeGreaterThan(50);
+    }, WAIT);
+
+    await grant(second);
+    await third.kill();
+    const shards = etcds.map(({ endpoints }, i) => ({ name: `s${i}`, engine: 'etcd', endpoints, weight: i }));
+    await writeFile(join(folder.path, 'drained.yaml'), JSON.stringify({ shards }));
+    await third.start();
+    await processes.settled();
+    const apply = ['shards', 'apply', '--shards', 'drained.yaml', '--url', first.url, '--rate', '10000'];
+    const [applied] = await Promise.all([holdfast(apply, folder.path), grant(first)]);
+    expect(applied).toMatchObject({ code: 0 });
+    await grant(second);
+    await allArrived();
+
+    await restartAll(release);
+    await grant(first);
+    await allArrived();
+    // A signature of the shared publishers covers all shares, and shows a chain that was cut short.
+    const hashes = new Set(reader.events.map(({ text: json }) => hashOfEvent(json)));
+    const signed = await firstSignedWith(cluster, 1_000);
+    for (const { hash } of signed.values()) expect(hashes).toContain(hash);
+    const [[slot, { hash }]] = signed;
+    const texts = reader.events.filter(({ event }) => event.slot === slot).map((one) => one.text);
+    const covered = texts.slice(0, texts.findIndex((json) => hashOfEvent(json) === hash) + 1);
+    expect(verifySlot(covered, hash).problems).toEqual([]);
+    expect(verifySlot(covered.slice(0, -1), hash).problems).not.toEqual([]);
+  });
+
+  async function firstSignedWith(cluster: string, slots: number): Promise<SignedHeads['heads']> {
+    const consumer = newConsumer(kafka.address);
+    try {
+      const stream = await consumer.consume({ topics: [HEADS_TOPIC], mode: MessagesStreamModes.EARLIEST });
+      for await (const { value } of stream) {
+        const signed = readSignedHeads(value);
+        if (signed.cluster === cluster && signed.heads.size >= slots) return signed.heads;
+      }
+      throw new Error('the topic of the heads has ended');
+    } finally {
+      await consumer.close(true);
+    }
+  }
 });

@@ -16,6 +16,7 @@ import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../servers/postgres.ts';
 import { chained } from '../../servers/audit-events.ts';
+import { batchOf } from '../entries.ts';
 import { until } from '../../patience.ts';
 
 const PARTITIONS = 6;
@@ -113,7 +114,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     let isOver = false;
     const load = (async () => {
       while (!isOver) {
-        await producer.send(Array.from({ length: 100 }, () => eventAt(sent++)));
+        await producer.send(batchOf(Array.from({ length: 100 }, () => eventAt(sent++))));
         await pause(20);
       }
     })();
@@ -160,7 +161,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
         ...more,
       });
       // The service retries too.
-      await until(() => producer.send(events), WAIT).finally(() => producer.close());
+      await until(() => producer.send(batchOf(events)), WAIT).finally(() => producer.close());
     }
     const next = (length: number): ChainedEvent[] => Array.from({ length }, () => eventAt(sent++));
 

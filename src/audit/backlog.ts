@@ -1,0 +1,148 @@
+/**
+ * The trail entries that one shard keeps. They are deleted once all readers have passed them, or when they take too
+ * much space. Everything is derived from the shard, so it doesn't matter which process has read an entry, or when.
+ */
+import type { Clock } from '../platform/clock.ts';
+import { LIMITS } from '../platform/limits.ts';
+import type { ShardStore } from '../storage/store.ts';
+import { findTerms, passEntries, type TrailTerms } from '../storage/trail/entries.ts';
+import { passedIn, readHistory, readReaders } from '../storage/trail/readers.ts';
+import { Outbox } from './outbox.ts';
+
+/** Just below half of the quota, at which a shard starts to reject acquires. */
+const TIGHT_SHARE = 0.45;
+
+/** Consecutive entries, up to `revision`. */
+interface Part {
+  revision: number;
+  bytes: number;
+}
+
+export interface Trimmed {
+  /** The size of the backlog as a share of its limit. It is 0 while all readers keep up. */
+  readonly ratio: number;
+  /** Size of the entries that were deleted although `losers` had not read them. */
+  readonly droppedBytes: number;
+  readonly losers: readonly string[];
+}
+
+export class Backlog {
+  readonly store: ShardStore;
+  private readonly clock: Clock;
+  private history = '';
+  private revision = 0;
+  /** A revision of the shard and when it was seen, to time how long the readers take to pass it. */
+  private probe = { revision: Infinity, at: -Infinity };
+  private isLagging = true;
+  /** Reads the entries for their sizes, which etcd doesn't tell otherwise. Undefined while the readers keep up. */
+  private scout: Outbox | undefined;
+  private parts: Part[] = [];
+  /** Revision of the last entry that was deleted although a reader needed it. */
+  private droppedTo = 0;
+
+  constructor(store: ShardStore, clock: Clock) {
+    this.store = store;
+    this.clock = clock;
+  }
+
+  /**
+   * @param expected readers that exist for certain, whatever their records say
+   * @throws ShardError
+   */
+  async trim(expected: readonly string[]): Promise<Trimmed> {
+    const found = await findTerms(this.store);
+    if (found.terms.size === 0) {
+      this.probe = { revision: found.revision, at: this.clock.now() };
+      this.isLagging = false;
+      this.stopMeasuring();
+      return { ratio: 0, droppedBytes: 0, losers: [] };
+    }
+    const readers = await this.findReaders(expected, found.revision);
+    const needed = readers.size === 0 ? 0 : Math.min(found.revision, ...readers.values());
+    await this.deleteUpTo(needed, found);
+    const gone = Math.max(needed, Math.min(...found.terms.values()) - 1);
+    this.timeReaders(gone, found.revision);
+    const { bytes, bytesMax } = await this.measure(gone);
+    let droppedBytes = 0;
+    let dropTo = 0;
+    for (const part of this.parts) {
+      if (bytes - droppedBytes <= bytesMax) break;
+      droppedBytes += part.bytes;
+      dropTo = part.revision;
+    }
+    await this.deleteUpTo(dropTo, found);
+    this.droppedTo = Math.max(this.droppedTo, dropTo);
+    const losers = [...readers].filter(([, passed]) => passed < dropTo).map(([id]) => id);
+    return { ratio: (bytes - droppedBytes) / bytesMax, droppedBytes, losers };
+  }
+
+  /** Returns the position of each reader for which entries are kept. */
+  private async findReaders(expected: readonly string[], revision: number): Promise<Map<string, number>> {
+    const [records, history] = await Promise.all([readReaders(this.store), readHistory(this.store)]);
+    if (history !== this.history || revision < this.revision) {
+      this.probe = { revision: Infinity, at: -Infinity };
+      this.droppedTo = 0;
+      this.stopMeasuring();
+    }
+    this.history = history;
+    this.revision = revision;
+    const readers = new Map(expected.map((id) => [id, passedIn(history, records.get(id))]));
+    for (const [id, record] of records) {
+      const passed = passedIn(history, record);
+      // A reader that has let the backlog overflow would keep it at its limit.
+      const isAlive = this.clock.wallMs() - record.at < LIMITS.trailReaderMs && passed >= this.droppedTo;
+      if (isAlive) readers.set(id, passed);
+    }
+    return readers;
+  }
+
+  /** One transaction per page, so that its size depends neither on the terms nor on the backlog. */
+  private async deleteUpTo(revision: number, { terms }: TrailTerms): Promise<void> {
+    for (const [prefix, oldest] of terms) {
+      if (oldest > revision) continue;
+      for await (const upTo of passEntries(this.store, prefix, revision))
+        await this.store.txn({ compares: [], changes: [{ delete: prefix, upTo, unwatched: true }] });
+    }
+  }
+
+  /** @param gone the revision up to which no entry is left */
+  private timeReaders(gone: number, revision: number): void {
+    const now = this.clock.now();
+    const isLate = now - this.probe.at > LIMITS.trailMeasureAfterMs;
+    const isPassed = gone >= this.probe.revision;
+    if (isLate || isPassed) this.isLagging = isLate;
+    if (isPassed || this.probe.revision === Infinity) this.probe = { revision, at: now };
+  }
+
+  /** The limit is a quarter of the shard's quota, and less once it is nearly half full: locks have priority. */
+  private async measure(gone: number): Promise<{ bytes: number; bytesMax: number }> {
+    const { quotaBytes, bytesInUse } = await this.store.status();
+    const isTight = quotaBytes > 0 && bytesInUse > TIGHT_SHARE * quotaBytes;
+    const usualMax = Math.max(LIMITS.trailBytesMin, quotaBytes === 0 ? LIMITS.trailBytesMax : quotaBytes / 4);
+    const size = (): number => this.parts.reduce((sum, part) => sum + part.bytes, 0);
+    this.parts = this.parts.filter((part) => part.revision > gone);
+    if (this.isLagging || isTight || size() > usualMax / 2) await this.readSizes(gone, usualMax);
+    else this.stopMeasuring();
+    const bytes = size();
+    const isShrinking = isTight && bytes >= LIMITS.trailBytesMin;
+    return { bytes, bytesMax: isShrinking ? Math.min(usualMax, bytes / 2) : usualMax };
+  }
+
+  private async readSizes(gone: number, bytesMax: number): Promise<void> {
+    const scout = (this.scout ??= new Outbox(this.store, { revision: gone, history: this.history }));
+    await scout.refresh();
+    do {
+      for (const { modRevision: revision, value } of await scout.next()) {
+        const last = this.parts.at(-1);
+        if (last === undefined || last.bytes >= bytesMax / LIMITS.trailMarksMax)
+          this.parts.push({ revision, bytes: value.length });
+        else Object.assign(last, { revision, bytes: last.bytes + value.length });
+      }
+    } while (scout.complete < scout.seen);
+  }
+
+  private stopMeasuring(): void {
+    this.scout = undefined;
+    this.parts = [];
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Records the positions of this process's readers in the shards, and keeps each shard's backlog within its limit.
+ * Each shard has a loop of its own that waits for no reader and no other shard, so the limit holds whatever else
+ * has failed.
+ */
+import { type Clock, sleep } from '../platform/clock.ts';
+import { LIMITS } from '../platform/limits.ts';
+import type { ShardStore } from '../storage/store.ts';
+import { type Bookmark, positionIn, type ReaderRecord, writeReader } from '../storage/trail/readers.ts';
+import { Backlog, type Trimmed } from './backlog.ts';
+import type { Stage } from './stage.ts';
+
+const WARNING_RATIO = 0.5;
+
+interface Shard {
+  readonly backlog: Backlog;
+  /** By reader: what this process has written last. */
+  readonly recorded: Map<string, ReaderRecord>;
+  trimmedAt: number;
+  hasWarned: boolean;
+  /** The pass that is running or was the last. */
+  pass: Promise<void>;
+}
+
+export class Trimmer {
+  private readonly expected: readonly string[];
+  private readonly clock: Clock;
+  private readonly stage: Stage;
+  private readonly onTrimmed: (shard: string, trimmed: Trimmed) => void;
+  private readonly bookmarks = new Map<string, Bookmark>();
+  private readonly shards = new Map<ShardStore, Shard>();
+
+  /** @param expected readers for which entries are kept even if this process has no bookmark of theirs */
+  constructor(
+    expected: readonly string[],
+    clock: Clock,
+    stage: Stage,
+    onTrimmed: (shard: string, trimmed: Trimmed) => void,
+  ) {
+    this.expected = expected;
+    this.clock = clock;
+    this.stage = stage;
+    this.onTrimmed = onTrimmed;
+  }
+
+  /** Starts trimming these shards, and stops trimming all others. */
+  setStores(stores: readonly ShardStore[]): void {
+    for (const store of this.shards.keys()) if (!stores.includes(store)) this.shards.delete(store);
+    for (const store of stores) if (!this.shards.has(store)) void this.run(store);
+  }
+
+  /** @param bookmark how far the reader has delivered durably; undefined if another process speaks for it now */
+  setBookmark(reader: string, bookmark: Bookmark | undefined): void {
+    if (bookmark !== undefined) return void this.bookmarks.set(reader, bookmark);
+    this.bookmarks.delete(reader);
+    for (const { recorded } of this.shards.values()) recorded.delete(reader);
+  }
+
+  /** Records the last positions, and stops. */
+  async stop(): Promise<void> {
+    const shards = [...this.shards.values()];
+    this.shards.clear();
+    await Promise.all(shards.map((shard) => shard.pass.then(() => this.pass(shard))));
+  }
+
+  private async run(store: ShardStore): Promise<void> {
+    const shard: Shard = {
+      backlog: new Backlog(store, this.clock),
+      recorded: new Map(),
+      trimmedAt: -Infinity,
+      hasWarned: false,
+      pass: Promise.resolve(),
+    };
+    this.shards.set(store, shard);
+    while (this.shards.get(store) === shard) {
+      await (shard.pass = this.pass(shard));
+      await sleep(this.clock, LIMITS.trailPollMs);
+    }
+    for (const step of ['record', 'trim']) this.stage.succeeded(`${step} ${store.name}`);
+  }
+
+  /** A full shard rejects the positions but accepts deletions, so the two steps fail independently. */
+  private async pass(shard: Shard): Promise<void> {
+    const { name } = shard.backlog.store;
+    await this.stage.attempt(`record ${name}`, 'the position in the audit trail cannot be recorded', () =>
+      this.record(shard),
+    );
+    if (this.clock.now() - shard.trimmedAt < LIMITS.trailTrimMs) return;
+    await this.stage.attempt(`trim ${name}`, 'the audit trail of a shard cannot be trimmed', () =>
+      this.trim(shard),
+    );
+  }
+
+  private async record(shard: Shard): Promise<void> {
+    const { store } = shard.backlog;
+    for (const [reader, bookmark] of this.bookmarks) {
+      const record = { ...positionIn(bookmark, store.name), at: this.clock.wallMs() };
+      const last = shard.recorded.get(reader);
+      const isSame = last?.revision === record.revision && last.history === record.history;
+      if (isSame && record.at - last.at < LIMITS.trailReaderMs / 24) continue;
+      await writeReader(store, reader, record);
+      shard.recorded.set(reader, record);
+      shard.trimmedAt = -Infinity;
+    }
+  }
+
+  private async trim(shard: Shard): Promise<void> {
+    shard.trimmedAt = this.clock.now();
+    const { name } = shard.backlog.store;
+    const trimmed = await shard.backlog.trim([...this.expected, ...this.bookmarks.keys()]);
+    const { ratio, droppedBytes: bytes, losers: readers } = trimmed;
+    if (bytes > 0)
+      this.stage.report('error', 'the audit trail has a gap: the shard could not keep more of it', {
+        shard: name,
+        bytes,
+        readers,
+      });
+    else if (ratio > WARNING_RATIO && !shard.hasWarned)
+      this.stage.report('warn', 'the unread audit trail takes more than half of what the shard can keep', {
+        shard: name,
+      });
+    shard.hasWarned = ratio > WARNING_RATIO;
+    this.onTrimmed(name, trimmed);
+  }
+}

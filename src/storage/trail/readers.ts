@@ -1,0 +1,70 @@
+/**
+ * How far the readers of the audit trail have come. A position is a revision of a shard, and means something only
+ * within one history of that shard: a restore uses revisions again, and so does a new shard with an old name.
+ */
+import { SHARD_ID_KEY } from '../slots/positions.ts';
+import { RESTORES_KEY, TRAIL_READER_PREFIX, trailReaderKey } from '../slots/records.ts';
+import { eachEntry, type ShardStore } from '../store.ts';
+
+/** The id that the publishers share among the readers. Its position is that of the slowest one. */
+export const KAFKA_READER = 'kafka';
+
+export interface Position {
+  readonly revision: number;
+  /** Older versions don't record it. Their revisions are taken as they are. */
+  readonly history?: string | undefined;
+}
+
+/** A reader's position in each shard, by name. The two halves are separate because older versions read the first. */
+export interface Bookmark {
+  readonly positions: Readonly<Record<string, number>>;
+  readonly histories?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface ReaderRecord extends Position {
+  /** When the record was written, in ms since the epoch. */
+  readonly at: number;
+}
+
+export function positionIn({ positions, histories = {} }: Bookmark, shard: string): Position {
+  return {
+    revision: Object.hasOwn(positions, shard) ? positions[shard] : 0,
+    history: Object.hasOwn(histories, shard) ? histories[shard] : undefined,
+  };
+}
+
+export function bookmarkOf(byShard: readonly (readonly [string, Position])[]): Bookmark {
+  return {
+    positions: Object.fromEntries(byShard.map(([shard, { revision }]) => [shard, revision])),
+    histories: Object.fromEntries(
+      byShard.flatMap(([shard, { history }]) => (history === undefined ? [] : [[shard, history]])),
+    ),
+  };
+}
+
+/** Returns the revision up to which a reader has passed the entries of the given history. */
+export function passedIn(history: string, position: Position | undefined): number {
+  return position !== undefined && (position.history ?? history) === history ? position.revision : 0;
+}
+
+/** Returns a string that changes with each accepted restore, and with the shard's identity. @throws ShardError */
+export async function readHistory(store: ShardStore): Promise<string> {
+  const entries = await Promise.all([store.get(SHARD_ID_KEY), store.get(RESTORES_KEY)]);
+  return entries.map((entry) => Buffer.from(entry?.value ?? []).toString()).join('/');
+}
+
+/** Returns the records by reader id. @throws ShardError */
+export async function readReaders(store: ShardStore): Promise<Map<string, ReaderRecord>> {
+  const readers = new Map<string, ReaderRecord>();
+  await eachEntry(store, TRAIL_READER_PREFIX, {}, ({ key, value }) => {
+    const record = JSON.parse(Buffer.from(value).toString()) as ReaderRecord;
+    readers.set(key.slice(TRAIL_READER_PREFIX.length), record);
+  });
+  return readers;
+}
+
+/** @throws ShardError */
+export async function writeReader(store: ShardStore, id: string, record: ReaderRecord): Promise<void> {
+  const value = Buffer.from(JSON.stringify(record));
+  await store.txn({ compares: [], changes: [{ put: trailReaderKey(id), value, unwatched: true }] });
+}

@@ -1,0 +1,77 @@
+/** A seeded run of commits and faults, after which Kafka must have exactly the events that were committed. */
+import { expect } from 'vitest';
+import { CALM } from '../sim/world/model-connection.ts';
+import { bySlot, TrailCluster, type TrailProcess } from './trail-cluster.ts';
+
+/** Two slots in each of twelve keys of heads. */
+export const SLOTS = Array.from({ length: 24 }, (_, i) => 32 * i);
+const STEPS = 30;
+const FAULTS = { ...CALM, reject: 0.01, loseRequest: 0.01, loseReply: 0.02, late: 0.01, lateMsMax: 8_000 };
+
+/**
+ * @param runRelease starts an older version in some of the processes. Slots then stay in their shards, because
+ *   that version reports false gaps after some moves
+ */
+export async function runWithFaults(
+  seed: number,
+  runRelease?: (process: TrailProcess) => void,
+): Promise<void> {
+  const cluster = new TrailCluster(seed, ['s0', 's1', 's2']);
+  const { random, scheduler, shards } = cluster;
+  const homes = new Map(SLOTS.map((slot) => [slot, random.pick(shards)]));
+  const start = (): unknown => cluster.start(runRelease && random.chance(0.4) ? runRelease : undefined);
+  const write = (): void => {
+    const shard = random.pick(shards);
+    const slots = SLOTS.filter((slot) => homes.get(slot) === shard && random.chance(0.3));
+    const term = random.pick(['a', 'b']);
+    if (slots.length === 0) return;
+    cluster.commit(shard, slots, { term });
+    if (runRelease === undefined && random.chance(0.2)) homes.set(random.pick(slots), random.pick(shards));
+  };
+  const forAWhile = (begin: () => void, end: () => void): void => {
+    begin();
+    scheduler.after(random.between(500, 12_000), 'recover', end);
+  };
+  const faults: ((process: TrailProcess) => void)[] = [
+    (process) => (cluster.kill(process), start()),
+    (process) => (cluster.stop(process), start()),
+    (process) => (cluster.processes.length > 2 ? cluster.stop(process) : start()),
+    ({ domain }) =>
+      forAWhile(
+        () => scheduler.pause(domain),
+        () => scheduler.resume(domain),
+      ),
+    ({ connections: [one] }) =>
+      forAWhile(
+        () => (one.partitioned = true),
+        () => one.heal(),
+      ),
+    () =>
+      forAWhile(
+        () => (cluster.isKafkaDown = true),
+        () => (cluster.isKafkaDown = false),
+      ),
+    () => runRelease ?? cluster.setShards(shards, [random.pick(shards).name]),
+  ];
+  cluster.setFaults(FAULTS);
+  for (let i = 0; i < 3; i++) start();
+  for (let step = 0; step < STEPS; step++) {
+    // One effect of this slot has its records in several commits, and other slots' records come between them.
+    const long = random.pick(SLOTS);
+    cluster.commit(homes.get(long)!, [long], { isUnfinished: true });
+    await cluster.pass(random.between(0, 1_500));
+    cluster.commit(homes.get(long)!, [long]);
+    for (let i = random.below(12); i > 0; i--) {
+      write();
+      await cluster.pass(random.between(0, 600));
+    }
+    random.pick(faults)(random.pick(cluster.processes));
+  }
+  cluster.setFaults(CALM);
+  await cluster.pass(45_000);
+  expect(cluster.received).toEqual(bySlot(cluster.expected));
+  // An older version leaves entries behind that it has read before a restart.
+  if (runRelease !== undefined) cluster.start();
+  await cluster.pass(5_000);
+  expect(shards.flatMap((shard) => cluster.entriesIn(shard))).toEqual([]);
+}
