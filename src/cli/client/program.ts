@@ -296,6 +296,7 @@ function addShards(program: Command): void {
     )
       .option(detach, detached)
       .addOption(ifVersion())
+      .option('--accept-audit-gap', 'remove shards even if Kafka lacks some of their audit events')
       .option(
         '--lost <shard>',
         'instead of applying the file, recreate the slots of a shard that has lost all its members and data',

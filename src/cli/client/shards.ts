@@ -19,6 +19,7 @@ export interface ShardsFlags extends ServiceFlags {
   readonly detach?: boolean;
   /** The version of the shards that the operator saw; by default the one that `plan` saw. */
   readonly ifVersion?: number;
+  readonly acceptAuditGap?: boolean;
   /** Propose weights. */
   readonly balance?: boolean;
   /** The name of a shard that has lost all its data. `yes` must have the same value, as a confirmation. */
@@ -165,7 +166,10 @@ export async function apply(flags: ShardsFlags): Promise<void> {
   const wanted = { ...content, movesPerSecond: flags.rate, version };
   const planned = await request<Planned>(flags, 'POST', '/plan', wanted);
   if (!flags.json) printPlan(planned);
-  const applied = await request<Status>(flags, 'POST', '/apply', wanted);
+  const applied = await request<Status>(flags, 'POST', '/apply', {
+    ...wanted,
+    acceptAuditGap: flags.acceptAuditGap,
+  });
   try {
     seen.delete();
   } catch (error) {

@@ -16,7 +16,7 @@ import { GROUP as SINK_GROUP } from '../../audit/archive/intake.ts';
 import { GROUP as HEADS_GROUP } from '../../audit/archive/s3/heads.ts';
 import { findBroker } from '../../audit/kafka/connection.ts';
 import { causesOf, errorsIn } from '../../audit/kafka/errors.ts';
-import { AUDIT_TOPIC } from '../../audit/kafka/message.ts';
+import { AUDIT_TOPIC } from '../../audit/kafka/event-batch.ts';
 import { REJECTIONS_TOPIC } from '../../audit/kafka/rejections.ts';
 import { HEADS_TOPIC } from '../../audit/signed-heads.ts';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';

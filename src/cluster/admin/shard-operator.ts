@@ -64,6 +64,7 @@ import {
   plannedMoves,
   slotsChangedBy,
 } from './shards-report.ts';
+import { whyPublishersNeed } from './unpublished-trail.ts';
 
 /** The operator's request can't be carried out. */
 export class OperatorRejection extends Error {
@@ -94,6 +95,8 @@ export interface WantedShards {
   readonly movesPerSecond?: number | undefined;
   /** The version that the operator saw. */
   readonly version?: number | undefined;
+  /** Remove shards even if Kafka lacks some of their audit events. */
+  readonly acceptAuditGap?: boolean | undefined;
 }
 
 /** An operator's request to accept a shard that was restored from older data. */
@@ -238,7 +241,7 @@ export class ShardOperator {
 
   /** @param by name of the caller's API key */
   async apply(
-    { file, movesPerSecond, version }: WantedShards,
+    { file, movesPerSecond, version, acceptAuditGap = false }: WantedShards,
     by: string,
   ): Promise<Pick<ShardsPlanned, 'notes'>> {
     const { list, routing } = this.dependencies;
@@ -255,7 +258,10 @@ export class ShardOperator {
     const removed = list.current.filter(({ name }) => !file.shards.some((shard) => shard.name === name));
     await this.withStores([...file.shards, ...removed], async (stores) => {
       const kept = stores.slice(0, file.shards.length);
-      for (const store of stores.slice(kept.length)) await this.checkUnneeded(store, kept);
+      for (const store of stores.slice(kept.length)) {
+        await this.checkUnneeded(store, kept);
+        if (!acceptAuditGap) await this.checkPublished(store, stores);
+      }
       await this.join(kept, file);
       const paused = false;
       const rate = movesPerSecond ?? LIMITS.movesPerSecondDefault;
@@ -485,6 +491,19 @@ export class ShardOperator {
       if (slots === 0) return;
       if (clock.now() >= until) throw notEmpty(removed.name, slots);
       await sleep(clock, LIMITS.termPollMs);
+    }
+  }
+
+  /** Publishers that work need a few seconds for the last events of a shard that has just been emptied. */
+  private async checkPublished(removed: ShardStore, all: readonly ShardStore[]): Promise<void> {
+    const { clock, list } = this.dependencies;
+    const others = all.filter((store) => store !== removed && list.names.includes(store.name));
+    const until = clock.now() + LIMITS.trailPublishedWaitMs;
+    for (;;) {
+      const why = await whyPublishersNeed(removed, others, clock.wallMs());
+      if (why === undefined) return;
+      if (clock.now() >= until) throw rejected(`${why}, or pass --accept-audit-gap`);
+      await sleep(clock, LIMITS.publisherPollMs);
     }
   }
 

@@ -246,7 +246,13 @@ const WITHOUT_PLACES = eachShard({ ...without('place'), properties: { endpoints:
 const PLACE_RULES = conditional({ required: ['places'] }, WITH_PLACES, WITHOUT_PLACES);
 
 export const shardsBody = z
-  .strictObject(shardsFields)
+  .strictObject({
+    ...shardsFields,
+    acceptAuditGap: z
+      .boolean()
+      .optional()
+      .describe('Remove shards even if Kafka lacks some of their audit events'),
+  })
   .meta({ description: 'A shards file as JSON', ...PLACE_RULES });
 export const planBody = z
   .strictObject({ ...shardsFields, shards: shardsFields.shards.optional(), balance: z.boolean().optional() })

@@ -11,6 +11,7 @@ interface WantedShards {
   readonly file: ReturnType<typeof checkShards>;
   readonly movesPerSecond: number | undefined;
   readonly version: number | undefined;
+  readonly acceptAuditGap?: boolean;
 }
 
 /** The operations behind these calls, wired up in main.ts. */
@@ -78,7 +79,7 @@ export function submitShardCall(
 /** The body fields that each call accepts. */
 const FIELDS: Readonly<Record<PlanCall, readonly string[]>> = {
   plan: ['shards', 'slots', 'places', 'version', 'movesPerSecond', 'balance'],
-  apply: ['shards', 'slots', 'places', 'version', 'movesPerSecond'],
+  apply: ['shards', 'slots', 'places', 'version', 'movesPerSecond', 'acceptAuditGap'],
   pause: [],
   resume: ['movesPerSecond'],
   undo: ['movesPerSecond'],
@@ -89,16 +90,19 @@ interface Asked {
   readonly file: WantedShards['file'] | undefined;
   readonly movesPerSecond: number | undefined;
   readonly version: number | undefined;
+  readonly acceptAuditGap: boolean;
 }
 
 function readFields(exchange: Exchange, call: PlanCall, fields: Fields): Asked {
   const known = FIELDS[call];
   for (const name of Object.keys(fields)) if (!known.includes(name)) exchange.problem(name, 'is unknown');
-  const { balance = false } = fields;
+  const { balance = false, acceptAuditGap = false } = fields;
+  if (typeof acceptAuditGap !== 'boolean') exchange.problem('acceptAuditGap', 'must be true or false');
   if (typeof balance !== 'boolean') exchange.problem('balance', 'must be true or false');
   else if (balance && fields['shards'] !== undefined)
     exchange.problem('shards', 'must be absent with balance: weights are proposed for the existing shards');
   return {
+    acceptAuditGap: acceptAuditGap === true,
     movesPerSecond: readNumber(exchange, fields, 'movesPerSecond', 1, LIMITS.movesPerSecondMax),
     version: readNumber(exchange, fields, 'version', 0, Number.MAX_SAFE_INTEGER),
     file: known.includes('shards') && balance === false ? readShards(exchange, fields) : undefined,
@@ -108,7 +112,7 @@ function readFields(exchange: Exchange, call: PlanCall, fields: Fields): Asked {
 async function run(
   operations: ShardOperations,
   call: PlanCall,
-  { file, movesPerSecond, version }: Asked,
+  { file, movesPerSecond, version, acceptAuditGap }: Asked,
   by: string,
 ): Promise<object> {
   switch (call) {
@@ -116,7 +120,7 @@ async function run(
       if (file === undefined) return operations.planBalance(movesPerSecond);
       return operations.plan({ file, movesPerSecond, version });
     case 'apply': {
-      const applied = await operations.apply({ file: file!, movesPerSecond, version }, by);
+      const applied = await operations.apply({ file: file!, movesPerSecond, version, acceptAuditGap }, by);
       return { ...(await operations.status(true)), ...applied };
     }
     case 'undo':

@@ -1,0 +1,39 @@
+/** Finds what Kafka's publishers still need from a shard that is being removed. The removal would lose it. */
+import { LIMITS } from '../../platform/limits.ts';
+import { prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { findTerms, passEntries } from '../../storage/trail/entries.ts';
+import { readPublishers, sharingOf } from '../../storage/trail/publishers.ts';
+import { KAFKA_READER, passedIn, readHistory, readReaders } from '../../storage/trail/readers.ts';
+
+/**
+ * Returns why the shard is still needed, or undefined if it is not.
+ *
+ * @throws ShardError
+ */
+export async function whyPublishersNeed(
+  removed: ShardStore,
+  others: readonly ShardStore[],
+  wallMs: number,
+): Promise<string | undefined> {
+  const records = await Promise.all(
+    [removed, ...others].map(async (store) => (await readReaders(store)).get(KAFKA_READER)),
+  );
+  if (!records.some((record) => record !== undefined && wallMs - record.at < LIMITS.trailReaderMs))
+    return undefined;
+  if (await hasEntriesAfter(removed, passedIn(await readHistory(removed), records[0])))
+    return `shard ${removed.name} has audit events that are not in Kafka yet: try again when they are published`;
+  const record = (await readPublishers(removed)).record?.value;
+  // A running publisher of an older version moves its record only after the removal.
+  if (record === undefined || (record.process !== '' && sharingOf(record) === undefined)) return undefined;
+  return `shard ${removed.name} has the progress of publishing the audit trail to Kafka: give it weight 0 and apply that, while a process with --kafka runs`;
+}
+
+async function hasEntriesAfter(store: ShardStore, revision: number): Promise<boolean> {
+  for (const prefix of (await findTerms(store)).terms.keys()) {
+    let from = prefix;
+    for await (const key of passEntries(store, prefix, revision)) from = key;
+    const { entries } = await store.range(from, prefixEnd(prefix), { limit: 1, keysOnly: true });
+    if (entries.length > 0) return true;
+  }
+  return false;
+}
