@@ -37,6 +37,7 @@ describe('the rule files', () => {
   /** The console does not receive their metrics. docs/guides/console.md lists them. */
   const NOT_VISIBLE = [
     'EtcdMemberDown',
+    'HoldfastAuditDropped',
     'HoldfastSinkBehind',
     'HoldfastSinkFailing',
     'HoldfastSinkLostMessages',
@@ -66,6 +67,7 @@ describe('the rule files', () => {
     HoldfastCacheDown: 'holdfast_cache_up == 0',
     HoldfastCacheWrong: `sum by (job) (increase(holdfast_cache_checks_total{result=~"different|old"}${window})) > 0`,
     HoldfastAuditStuck: `holdfast_audit_stuck_seconds{stage!="${T.ignoredAuditStage}"} > 0`,
+    HoldfastAuditBehind: `holdfast_audit_lag_seconds > ${T.auditLagMs / 1_000}`,
     EtcdDatabaseLarge: `etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > ${T.quotaShare}`,
     'job:holdfast_ops:rate5m': rate('holdfast_ops_total'),
     'job:holdfast_faults:rate5m': rate(`holdfast_ops_total{code=~"${FAULTS.join('|')}"}`),
@@ -105,7 +107,7 @@ class Process {
   readonly counters = new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']);
   readonly cache = { isUp: true, checks: { different: 0, old: 0 } };
   readonly stages = [
-    { stage: 'kafka', errors: 0, stuckMs: 0 },
+    { stage: 'kafka', errors: 0, stuckMs: 0, lagMs: 0 },
     { stage: 'refusals', errors: 1, stuckMs: 9_000 },
   ];
   private now = 0;
@@ -186,6 +188,7 @@ const CASES: readonly (readonly [alert: string, harmless: Change, harmful: Chang
   ['HoldfastCacheDown', () => {}, (p) => (p.cache.isUp = false)],
   ['HoldfastCacheWrong', () => {}, (p) => p.cache.checks.old++],
   ['HoldfastAuditStuck', () => {}, (p) => (p.stages[0].stuckMs = 1)],
+  ['HoldfastAuditBehind', (p) => (p.stages[0].lagMs = 15_000), (p) => (p.stages[0].lagMs = 15_001)],
   ['EtcdDatabaseLarge', (p) => p.fill(40, 100), (p) => p.fill(41, 100)],
   ['Shard s0 is full and accepts only deletions.', (p) => p.fill(99, 0), (p) => p.fill(1, 100, true)],
   [

@@ -153,6 +153,21 @@ groups:
           summary: The audit trail of {{ $labels.instance }} is stuck in the stage {{ $labels.stage }}
           description: Its log says why. Locks are not affected, but the shards buffer only a limited number of events.
           runbook: docs/operating/alerts.md#holdfastauditstuck
+      - alert: HoldfastAuditBehind
+        expr: holdfast_audit_lag_seconds > 15
+        for: 15s
+        labels: { severity: warning }
+        annotations:
+          summary: The audit trail of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind in the stage {{ $labels.stage }}
+          description: The shards buffer only a limited number of events, and then drop the oldest.
+          runbook: docs/operating/alerts.md#holdfastauditbehind
+      - alert: HoldfastAuditDropped
+        expr: sum by (job, shard) (increase(holdfast_audit_dropped_bytes_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Shard {{ $labels.shard }} has dropped audit events that were not read yet
+          description: The log names the readers that have lost them.
+          runbook: docs/operating/alerts.md#holdfastauditdropped
       - alert: HoldfastSinkBehind
         # A busy sink always lags by a few thousand events, so alert only if the lag keeps growing.
         expr: job:holdfast_sink_lag:sum > 1000 and deriv(job:holdfast_sink_lag:sum[5m]) > 0

@@ -18,6 +18,7 @@ export const THRESHOLDS = {
   contendedShare: 0.5,
   contendedPerSecond: 0.1,
   quotaShare: 0.4,
+  auditLagMs: 15_000,
   /** This stage runs only when there is something to send, so its last failure can be long ago. */
   ignoredAuditStage: 'refusals',
 } as const;
@@ -192,6 +193,17 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
       return `The audit trail of ${where} is stuck in the stage "${stage}". The log has the cause.`;
     });
   }),
+  HoldfastAuditBehind: warning((facts) =>
+    ['log', 'kafka'].map((stage) => {
+      const lagOf = ({ auditLagMs }: Activity): number => auditLagMs?.[stage] ?? 0;
+      const seconds = Math.round(Math.max(0, ...facts.processes.map(lagOf)) / 1_000);
+      const isBehind = (process: Activity): boolean => lagOf(process) > THRESHOLDS.auditLagMs;
+      return (
+        facts.processes.some(isBehind) &&
+        `The audit trail of ${facts.where(isBehind)} is ${seconds} s behind in the stage "${stage}".`
+      );
+    }),
+  ),
   EtcdDatabaseLarge: warning(
     perShard(({ processes }, shard) => {
       const { bytesInUse = 0, quotaBytes = 0 } = sizeOf(processes, shard) ?? {};

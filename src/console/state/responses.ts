@@ -76,6 +76,7 @@ export interface Activity extends Counters {
   readonly held: number;
   readonly waiters: number;
   readonly auditStuck?: readonly string[];
+  readonly auditLagMs?: Readonly<Record<string, number>>;
   /** The counters at the start of each alert window, by its length in ms. */
   readonly earlier?: Readonly<Record<number, Counters>>;
 }

@@ -40,6 +40,8 @@ export interface Activity {
   readonly cache: { readonly up: boolean; readonly wrong: number } | undefined;
   /** The stages of the audit trail that are failing now. */
   readonly auditStuck: readonly string[];
+  /** By reader of the audit trail: how far it is behind. */
+  readonly auditLagMs: Readonly<Record<string, number>>;
 }
 
 interface ShardActivity {
@@ -89,6 +91,9 @@ export function activityOf({ writers, shardNames, cache, audit }: Sources): Acti
         ? undefined
         : { up: isUp, wrong: (checks?.['different'] ?? 0) + (checks?.['old'] ?? 0) },
     auditStuck: (audit?.() ?? []).filter(({ stuckMs }) => stuckMs > 0).map(({ stage }) => stage),
+    auditLagMs: Object.fromEntries(
+      (audit?.() ?? []).flatMap(({ stage, lagMs }) => (lagMs === undefined ? [] : [[stage, lagMs]])),
+    ),
   };
 }
 

@@ -289,6 +289,8 @@ tests:
     input_series:
       - { series: 'holdfast_audit_stuck_seconds{job="holdfast", stage="kafka"}', values: '0+60x20 0x400' }
       - { series: 'holdfast_audit_stuck_seconds{job="holdfast", stage="refusals"}', values: '0+60x420' }
+      - { series: 'holdfast_audit_lag_seconds{job="holdfast", stage="kafka"}', values: '0+60x20 1x400' }
+      - { series: 'holdfast_audit_dropped_bytes_total{job="holdfast", shard="s0"}', values: '0x5 9x415' }
       - { series: 'holdfast_sink_stuck_seconds{job="sink", what="Kafka"}', values: '0+60x20 0x400' }
       - { series: 'holdfast_sink_lost_messages_total{job="sink", topic="holdfast.audit"}', values: '5x420' }
       - { series: 'holdfast_sink_overdue_days{job="sink"}', values: '1x420' }
@@ -297,6 +299,8 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: '{alertname="HoldfastAuditStuck"}', value: 1 }
+          - { labels: '{alertname="HoldfastAuditBehind"}', value: 1 }
+          - { labels: '{alertname="HoldfastAuditDropped"}', value: 1 }
           - { labels: '{alertname="HoldfastSinkFailing"}', value: 1 }
           - { labels: '{alertname="HoldfastSinkLostMessages"}', value: 1 }
       - expr: group by (alertname) (ALERTS{alertstate="firing", alertname=~"Holdfast(Audit|Sink|Archive).*"})
