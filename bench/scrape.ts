@@ -21,7 +21,8 @@ async function metricsOf(url: string): Promise<string> {
   return (await fetch(`${url}/metrics`)).text();
 }
 
-function valuesOf(text: string, sample: string): Map<string, number> {
+/** Like `scrape`, for metrics that have already been fetched. */
+export function valuesOf(text: string, sample: string): Map<string, number> {
   const values = new Map<string, number>();
   for (const line of text.split('\n')) {
     const match = /^([a-z_:]+)(\{.*\})? (\S+)$/.exec(line);

@@ -113,6 +113,8 @@ profiles:
     targets:
       p50Ms: 7
       p95Ms: 25
+      # A log that keeps up is one or two seconds behind.
+      auditLagMs: 3000
 
   cluster:
     about: the load of steady on three processes, which forward two thirds of the ops
@@ -126,6 +128,22 @@ profiles:
     targets:
       p50Ms: 7
       p95Ms: 25
+
+  kafka:
+    about: the load of steady, with every event in a Kafka broker that has six partitions
+    # A backlog shows only in a long run, which doesn't fit into the ten minutes of the other service levels.
+    stretch: true
+    workload: client-example
+    rate: 66667
+    sockets: 8
+    opsPerFrame: 64
+    kafka: true
+    seconds: 60
+    warmupSeconds: 10
+    targets:
+      p50Ms: 7
+      p95Ms: 25
+      auditLagMs: 5000
 
   summit:
     about: one million durable lock ops per second

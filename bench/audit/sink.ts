@@ -6,8 +6,8 @@ import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Client } from 'pg';
-import type { ChainedEvent } from '../../src/audit/chain.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
+import { EventBatch } from '../../src/audit/kafka/event-batch.ts';
 import { KafkaProducer } from '../../src/audit/kafka/producer.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
@@ -17,6 +17,7 @@ import { TestKafka } from '../../test/servers/kafka.ts';
 import { startPostgres } from '../../test/servers/postgres.ts';
 import { CoresSampler } from '../alternatives/cores.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { createAuditTopic } from '../slo/audit-lag.ts';
 
 const command = scenarioCommand('sink')
   .argument('[events]', 'events that are in Kafka at the start, to measure the peak rate', number, 2_000_000)
@@ -25,11 +26,12 @@ const command = scenarioCommand('sink')
   .parse();
 const [events, seconds, rate] = command.processedArgs as number[];
 const WARMUP_MS = 5_000;
-const CHUNK = 20_000;
+/** As many as a publisher sends at once. */
+const CHUNK = 6_000;
 const SLOTS = 4_096;
 
 /** Odd events release the claim that the preceding event granted. */
-function eventOf(i: number): ChainedEvent {
+function addEvent(batch: EventBatch, i: number): void {
   const claim = i >> 1;
   const isEnd = i % 2 === 1;
   const slot = (claim * 2_654_435_761) % SLOTS;
@@ -50,15 +52,17 @@ function eventOf(i: number): ChainedEvent {
     ...(isEnd && { heldMs: 12 }),
     previous: hash('md5', String(i), 'base64url'),
   };
-  return chained(event);
+  const serialized = chained(event);
+  batch.add({ ...serialized, json: serialized.bytes });
 }
 
 let sent = 0;
 async function send(producer: KafkaProducer, upTo: number): Promise<void> {
   while (sent < upTo) {
     const count = Math.min(CHUNK, upTo - sent);
-    const from = sent;
-    await producer.send(Array.from({ length: count }, (_, i) => eventOf(from + i)));
+    const batch = new EventBatch();
+    for (let i = 0; i < count; i++) addEvent(batch, sent + i);
+    await producer.send(batch);
     sent += count;
   }
 }
@@ -83,13 +87,16 @@ await runScenario(command, async (cluster) => {
   await chmod(cluster.folder, 0o711);
   const settings = ['shared_buffers=1GB', 'max_wal_size=8GB', 'synchronous_commit=on'];
   const kafka = cluster.stopLater(await TestKafka.start());
+  await createAuditTopic(kafka);
   const postgres = cluster.stopLater(await startPostgres(cluster.folder, settings));
   const producer = new KafkaProducer({ brokers: [kafka.address], ca: undefined, login: undefined });
   await send(producer, events);
 
   const metrics = `127.0.0.1:${(await freePorts(1))[0]}`;
   const args = ['audit', 'sink', '--kafka', kafka.address, '--postgres', postgres.url, '--metrics', metrics];
-  const sink = spawn(process.execPath, [join(ROOT, 'dist', 'cli', 'main.js'), ...args], { stdio: 'inherit' });
+  const sink = spawn(process.execPath, [...process.execArgv, join(ROOT, 'dist', 'cli', 'main.js'), ...args], {
+    stdio: 'inherit',
+  });
   killAtExit(sink);
 
   const fed = rate > 0 ? feed(producer) : undefined;

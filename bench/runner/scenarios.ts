@@ -21,6 +21,10 @@ export const SCENARIOS = {
   rates: [new URL('../api/rates.js', import.meta.url), 'the CPU time of the rate check'],
   console: [new URL('../api/console.js', import.meta.url), 'the CPU time that console viewers cost'],
   trail: [new URL('../audit/trail.js', import.meta.url), "the audit thread's CPU time per event"],
+  publishers: [
+    new URL('../audit/publishers.js', import.meta.url),
+    'publishing to Kafka from one process and from three',
+  ],
   sink: [new URL('../audit/sink.js', import.meta.url), 'audit events from Kafka to PostgreSQL'],
   held: [new URL('../worker/held.js', import.meta.url), 'the memory and the takeover of many held locks'],
   expiry: [new URL('../worker/expiry.js', import.meta.url), 'many claims that expire at once'],

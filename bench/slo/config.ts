@@ -34,6 +34,8 @@ const targetsShape = {
   strongOverCached: positive.optional(),
   /** Minimum share of cached reads that are served without querying the lock's owner. */
   cacheHits: part.optional(),
+  /** Maximum lag of the audit trail at the end of the load, in ms. */
+  auditLagMs: positive.optional(),
 };
 
 /** Settings of the load driver. The workload supplies the defaults. */
@@ -69,6 +71,8 @@ const profileSchema = strict({
   secured: z.boolean('true or false').optional(),
   /** Whether each process keeps an audit log. */
   audit: z.boolean('true or false').optional(),
+  /** Whether the processes publish the audit trail to a Kafka broker. */
+  kafka: z.boolean('true or false').optional(),
   /** Whether to measure the ceiling (the bare journal) at the same rate too. */
   ceiling: z.boolean('true or false').default(false),
   /** The profile is not a service level: it runs only with `--stretch` or when `--only` names it. */

@@ -34,7 +34,8 @@ export function saturationOf(
   rate: number,
   available: number,
 ): Saturation | undefined {
-  const usedBy = (run: Measurement): number => sum(Object.values(coresOf(run)));
+  const usedBy = (run: Measurement): number =>
+    sum(Object.values(coresOf(run))) + (run.cpu['kafka']?.total ?? 0);
   const used = median(runs.map(usedBy));
   if (!(used > SATURATED * available)) return undefined;
   const atFullRate = runs.map((run) => {

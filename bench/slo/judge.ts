@@ -1,6 +1,6 @@
 /**
  * Decides whether a profile met its targets. Latencies and the achieved rate are judged by their medians over
- * the runs, and errors over all runs together. A run that died or violated lock safety always fails the
+ * the runs, errors over all runs together, and the audit trail by its worst run. A run that died or violated lock safety always fails the
  * profile.
  */
 import {
@@ -110,6 +110,7 @@ function measuredBy(
   errorRate: number,
 ): Measured {
   const handOffs = runs.map(({ result }) => result.handOff).filter(({ count }) => count > 0);
+  const lags = runs.flatMap(({ auditLagMs }) => auditLagMs ?? []);
   return {
     achieved: median(runs.map(({ result }) => result.achieved / result.offered)),
     errorRate: runs.length === 0 ? undefined : errorRate,
@@ -121,6 +122,7 @@ function measuredBy(
     overCeilingP50Ms:
       figures === undefined || ceiling === undefined ? undefined : figures.p50Ms - ceiling.p50Ms,
     ...cachedReadsOf(runs),
+    auditLagMs: lags.length === 0 ? undefined : Math.max(...lags),
   };
 }
 

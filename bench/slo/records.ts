@@ -43,6 +43,8 @@ export interface Measurement extends RunOf {
   readonly cpu: Readonly<Record<string, ProcessCpu>>;
   readonly footprint: Footprint;
   readonly counters: Counters;
+  /** How far the audit trail was behind at the end; undefined without one. */
+  readonly auditLagMs?: number;
 }
 
 export interface CeilingMeasurement extends RunOf {

@@ -4,7 +4,7 @@
  *   for each run ─► for each profile ─► (ceiling) ─► new Holdfast ─► load ─► stop
  */
 import { runCeilingProgram, runLoadDriver } from '../children.ts';
-import { getWhenReady, type Target } from '../security.ts';
+import type { Target } from '../security.ts';
 import type { Profile } from './config.ts';
 import type { Plan } from './options.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';
@@ -120,6 +120,7 @@ export class Runner {
   ): Promise<Omit<Measurement, 'run' | 'startedAt'>> {
     const holdfasts = targets.map(({ server }) => server);
     const countersUntilNow = await this.servers.countersFromNow(targets, profile.redis);
+    const auditLagAfter = await this.servers.auditFromNow(targets, profile);
     const { servers, redis, names } = profile;
     const files = servers > 1 && redis && names ? await this.servers.writeNames(holdfasts, names) : {};
     const { result, cpu, steal } = await runLoadDriver(
@@ -133,21 +134,12 @@ export class Runner {
       this.servers.pids(holdfasts),
       this.deadline(profile),
     );
-    const counters = await countersUntilNow();
+    const [counters, auditLagMs] = await Promise.all([countersUntilNow(), auditLagAfter(result)]);
     const footprint = this.servers.footprint(holdfasts[0]);
-    if (profile.audit === true) await Promise.all(targets.map((target) => this.checkAuditLog(target)));
     // The per-second histograms are only needed for merging, and they make up most of the file.
     const timeline = result.timeline.map((second) => ({ ...second, histogram: '' }));
-    return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), steal, footprint, counters };
-  }
-
-  /**
-   * A history query fails if the audit log is too far behind to catch up within the request timeout.
-   * A quick run does not judge speed, so it waits for the log.
-   */
-  private async checkAuditLog(target: Target): Promise<void> {
-    const path = '/v1/locks/any/history';
-    await (this.plan.isQuick ? getWhenReady(target, path) : target.get(path));
+    const more = { steal, footprint, counters, ...(auditLagMs !== undefined && { auditLagMs }) };
+    return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), ...more };
   }
 
   /** Aborts a program that hangs, and any program when the gate is interrupted. */

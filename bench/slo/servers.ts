@@ -16,6 +16,9 @@ import type { HoldfastServer } from '../../test/servers/holdfast.ts';
 import { Owners } from '../../test/servers/owners.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { startRedis } from '../../test/servers/redis.ts';
+import { TestKafka } from '../../test/servers/kafka.ts';
+import type { LoadResult } from '../../loadtest/results/result.ts';
+import { createAuditTopic, eventsInTopic, kafkaLagMs, logLagMs } from './audit-lag.ts';
 import type { Profile } from './config.ts';
 import type { Counters, Footprint } from './records.ts';
 import { startTargets, totalsOf } from '../runner/system.ts';
@@ -25,6 +28,7 @@ export class Servers {
   private readonly etcd: EtcdCluster;
   private readonly nodeArgs: readonly string[];
   private redis: RedisServer | undefined;
+  private kafka: TestKafka | undefined;
 
   private constructor(cluster: Cluster, nodeArgs: readonly string[]) {
     this.cluster = cluster;
@@ -52,11 +56,12 @@ export class Servers {
     return this.etcd.endpoints;
   }
 
-  /** The pids of all servers of a run, by a label that starts with "holdfast", "etcd" or "redis". */
+  /** The pids of all servers of a run, by a label that starts with "holdfast", "etcd", "redis" or "kafka". */
   pids(holdfasts: readonly HoldfastServer[] = []): Map<string, number> {
     const pids = new Map(memberPids(this.etcd));
     for (const [i, { pid }] of holdfasts.entries()) pids.set(i === 0 ? 'holdfast' : `holdfast-${i + 1}`, pid);
     if (this.redis?.pid !== undefined) pids.set('redis', this.redis.pid);
+    if (this.kafka?.pid !== undefined) pids.set('kafka', this.kafka.pid);
     return pids;
   }
 
@@ -75,8 +80,9 @@ export class Servers {
   }
 
   /** The report takes its counters and memory usage from the first process. */
-  async startHoldfasts({ workers, servers, redis, secured, audit }: Profile): Promise<Target[]> {
+  async startHoldfasts({ workers, servers, redis, secured, audit, kafka }: Profile): Promise<Target[]> {
     const args = redis ? ['--redis', await this.redisUrl()] : [];
+    if (kafka === true) args.push('--kafka', await this.kafkaAddress());
     const { cluster, nodeArgs } = this;
     return startTargets(cluster, { processes: servers, lanes: workers, secured, audit, args, nodeArgs });
   }
@@ -85,6 +91,29 @@ export class Servers {
   private async redisUrl(): Promise<string> {
     this.redis ??= this.cluster.stopLater(await startRedis(this.cluster.folder));
     return `redis://127.0.0.1:${this.redis.port}`;
+  }
+
+  /** One broker serves all runs. */
+  private async kafkaAddress(): Promise<string> {
+    if (this.kafka === undefined) {
+      this.kafka = this.cluster.stopLater(await TestKafka.start());
+      await createAuditTopic(this.kafka);
+    }
+    return this.kafka.address;
+  }
+
+  /** Call before the load. The returned function measures the lag of the audit trail after it, if there is one. */
+  async auditFromNow(
+    targets: readonly Target[],
+    { audit, kafka }: Profile,
+  ): Promise<(result: LoadResult) => Promise<number | undefined>> {
+    const broker = kafka === true ? this.kafka : undefined;
+    const before = broker === undefined ? 0 : await eventsInTopic(broker);
+    return async ({ toWallMs: endedAtMs }) => {
+      const lags = audit === true ? targets.map((target) => logLagMs(target, endedAtMs)) : [];
+      if (broker !== undefined) lags.push(kafkaLagMs(broker, targets, before, endedAtMs));
+      return lags.length === 0 ? undefined : Math.max(...(await Promise.all(lags)));
+    };
   }
 
   /**

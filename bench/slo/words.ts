@@ -18,6 +18,7 @@ const NAMES: Readonly<Record<TargetName, string>> = {
   cachedP50Ms: 'P50 of cached reads',
   strongOverCached: 'P50 of forwarded strong reads ÷ P50 of cached ones',
   cacheHits: 'cache hits',
+  auditLagMs: 'audit lag',
 };
 
 export function targetName(target: TargetName): string {

@@ -42,7 +42,7 @@ test('by default the gate checks the seven service levels', () => {
     ['peak', 600_000, { ...all, p95Ms: 50 }],
     ['mixed', 600_000, { ...all, p95Ms: 50 }],
     ['cached-cluster', 1_000, { ...all, cachedP50Ms: 1, cacheHits: 0.8 }],
-    ['production', 66_667, { ...all, p50Ms: 7, p95Ms: 25 }],
+    ['production', 66_667, { ...all, p50Ms: 7, p95Ms: 25, auditLagMs: 3_000 }],
     ['cluster', 66_667, { ...all, p50Ms: 7, p95Ms: 25 }],
   ]);
   expect(members).toBe(1);
@@ -60,7 +60,7 @@ test('--only accepts stretch profiles, and --stretch runs all profiles', () => {
   ]);
   expect(planOf('--config', FILE, '--stretch').profiles.map(({ name }) => name)).toEqual([
     ...['steady', 'busy', 'peak', 'mixed', 'cached-cluster', 'production', 'cluster'],
-    ...['summit', 'renew', 'reads', 'contended', 'hot', 'small', 'sockets', 'cached'],
+    ...['kafka', 'summit', 'renew', 'reads', 'contended', 'hot', 'small', 'sockets', 'cached'],
   ]);
 });
 

@@ -1,0 +1,82 @@
+/**
+ * Measures what publishing to a real broker costs the audit threads, with one process and with three. It includes
+ * reading from etcd, sending and trimming.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { TickSampler, ticksOf } from '../../loadtest/cpu.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
+import { TestKafka } from '../../test/servers/kafka.ts';
+import { runLoadDriver } from '../children.ts';
+import { compare } from '../runner/interleave.ts';
+import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { sum } from '../runner/statistics.ts';
+import { startSystem, totalsOf } from '../runner/system.ts';
+import { createAuditTopic, eventsInTopic, kafkaLagMs } from '../slo/audit-lag.ts';
+
+const command = scenarioCommand('publishers')
+  .argument('[ops/s]', 'offered rate', number, 66_667)
+  .argument('[seconds]', 'measured time of each run', number, 15)
+  .option('--warmup <s>', 'warm-up before each run', number, 15)
+  .option('--runs <n>', 'runs for each number of processes', number, 3)
+  .parse();
+const [rate, seconds] = command.processedArgs as number[];
+const { warmup: warmupSeconds, runs } = command.opts<{ warmup: number; runs: number }>();
+const NICE_FIELD = 16;
+
+/** The audit thread is the only one with a lower priority than the main thread. */
+function auditThreadOf(pid: number): string {
+  const niceOf = (path: string): number => {
+    const stat = readFileSync(path, 'latin1');
+    return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[NICE_FIELD]);
+  };
+  const paths = readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/stat`);
+  const found = paths.find((path) => niceOf(path) > niceOf(`/proc/${pid}/stat`));
+  if (found === undefined) throw new Error(`process ${pid} has no thread with a lowered priority`);
+  return found;
+}
+
+async function measure(
+  parent: Cluster,
+  kafka: TestKafka,
+  processes: number,
+): Promise<Record<string, number>> {
+  const before = await eventsInTopic(kafka);
+  const { cluster, targets, pids } = await startSystem(parent, {
+    processes,
+    args: ['--kafka', kafka.address],
+  });
+  try {
+    const threads = targets.map(({ server }) => auditThreadOf(server.pid));
+    const sampler = new TickSampler(() => new Map(threads.map((path) => [path, ticksOf(path) ?? 0])));
+    const url = targets.map(({ wsUrl }) => wsUrl).join(',');
+    const load = {
+      url,
+      workload: 'client-example',
+      rate,
+      seconds,
+      warmupSeconds,
+      sockets: 9,
+      opsPerFrame: 64,
+    };
+    const { result } = await runLoadDriver(load, pids).finally(() => sampler.stop());
+    const lagMs = await kafkaLagMs(kafka, targets, before, result.toWallMs);
+    const cores = sum([...sampler.between(result.fromWallMs, result.toWallMs).values()]);
+    const shares = await Promise.all(
+      targets.map((one) => totalsOf([one], ['holdfast_audit_published_total'])),
+    );
+    return {
+      cpuUsPerEvent: (1e6 * cores) / result.achieved,
+      largestShare: Math.max(...shares.flat()) / sum(shares.flat()),
+      achieved: result.achieved,
+      lagMs,
+    };
+  } finally {
+    await cluster.stop();
+  }
+}
+
+await runScenario(command, async (cluster) => {
+  const kafka = cluster.stopLater(await TestKafka.start());
+  await createAuditTopic(kafka);
+  return { rows: await compare(['1', '3'], runs, (processes) => measure(cluster, kafka, Number(processes))) };
+});
