@@ -25,6 +25,7 @@ import { SocketQuotas } from './admission/socket-quotas.ts';
 import { Connections } from './connections.ts';
 import { ClusterView } from './health/cluster.ts';
 import type { Outages } from '../cluster/routing/outages.ts';
+import { OwnerAccess } from './health/owner-access.ts';
 import { otherProcesses, ReachabilityByPlace } from './health/reachability.ts';
 import { SilentProcesses } from './health/silent-processes.ts';
 import { Suspects } from './health/suspects.ts';
@@ -76,6 +77,7 @@ export class FrontCore {
   readonly peers: Peers;
   readonly coordinators: ReturnType<typeof createCoordinators>;
   readonly cluster: ClusterView;
+  readonly access: OwnerAccess;
   readonly socketQuotas = new SocketQuotas();
   /** Set while the process drains. Determines which client requests are rejected. */
   restriction: Restriction | undefined;
@@ -124,9 +126,10 @@ export class FrontCore {
       peers.setWantedSlots(slots);
     });
 
-    this.cluster = new ClusterView(identity, shards.settings, workers.count, routing, outages, clock, () =>
-      peers.report(),
-    );
+    const links = () => peers.report();
+    const access = (this.access = new OwnerAccess({ routing, links, heard: () => this.heard(), clock, log }));
+    const { count } = workers;
+    this.cluster = new ClusterView(identity, shards.settings, count, routing, outages, clock, links, access);
     this.reachability = new ReachabilityByPlace(
       shards.settings.filter((shard) => isServedIn(shard, identity.region)).map(({ place }) => place?.name),
       (reachable, place) => this.reachableChanged(reachable, place),
@@ -145,7 +148,7 @@ export class FrontCore {
     });
   }
 
-  /** Resolves the first time that `/readyz` would return 200. */
+  /** Resolves when startup is over. `/readyz` then returns 200, unless the process is cut off. */
   async ready(): Promise<void> {
     while (this.cluster.startingDetail !== undefined) await sleep(this.settings.clock, POLL_MS);
   }
@@ -295,16 +298,18 @@ export class FrontCore {
 
   private updateReachability(now: number): void {
     const { identity, shards } = this.settings;
-    const heard = this.inbound.heardSince(now - LIMITS.peerSilenceMs);
-    this.reachability.update(
-      this.routing.map,
-      identity.id,
-      (shard) => shards.settings[shard].place?.name,
-      heard,
-      now,
-    );
+    const heard = this.heard();
+    const placeOf = (shard: number) => shards.settings[shard].place?.name;
+    this.access.update(this.cluster.hasStarted);
+    if (this.access.mustYield) this.reachability.isolate();
+    else this.reachability.update(this.routing.map, identity.id, placeOf, heard, now);
     this.silent.update(this.peers.report(), heard, now);
     this.suspects.update(this.peers.contacts(), this.inbound, now);
+  }
+
+  /** The processes that have a live link to this one. */
+  private heard(): string[] {
+    return this.inbound.heardSince(this.settings.clock.now() - LIMITS.peerSilenceMs);
   }
 
   private reachableChanged(reachable: boolean, place: string | undefined): void {

@@ -198,6 +198,26 @@ describe('peers', () => {
     expect(one.reached).toEqual([false, true]);
   });
 
+  test('a new process with another key takes no slots and sends clients away; the owner stays ready', async () => {
+    mayLog(/not connected to a peer|rejected a link|reach/);
+    const owner = await startRig({ key: Buffer.from('a'.repeat(32)) });
+    const added = await startRig({ process: 2, key: Buffer.from('b'.repeat(32)), owned: false, ready: false });
+    rigs.push(owner, added);
+    introduce(owner, added);
+    for (const i of [0, 1]) give(rigs, i, owner);
+    for (const shard of ['s0', 's1'])
+      added.front.core.workerMessage(0, { kind: 'shard', shard, up: true, reason: '', detail: '' });
+    expect(added.front.cluster.readiness().ready).toBe(false);
+    await until(() => added.reached.length > 0);
+    expect(added.reached).toEqual([false]);
+    const cause = expect.stringContaining('the cluster keys differ');
+    expect(await call(added, 'GET', '/readyz')).toMatchObject({ status: 503, body: { reason: cause } });
+    const { body } = await call(added, 'POST', '/v1/locks/a', {});
+    expect(body).toMatchObject({ code: 'shard_unavailable', detail: cause });
+    await expect(open(added, 'holdfast.v1.bin')).rejects.toThrow(/503/);
+    expect((await call(owner, 'GET', '/readyz')).status).toBe(200);
+  });
+
   test('a wrong cluster key and a web page are rejected, without affecting clients', async () => {
     const [one, two] = [
       await startRig({ key: Buffer.from('a'.repeat(32)) }),

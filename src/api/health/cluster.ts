@@ -8,6 +8,7 @@ import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
+import type { OwnerAccess } from './owner-access.ts';
 import { readinessBody, startingDetail } from './starting.ts';
 
 interface OwnerReport {
@@ -19,6 +20,8 @@ interface OwnerReport {
   readonly slots: number;
 }
 
+type Access = Pick<OwnerAccess, 'cutOff' | 'isConnecting' | 'update'>;
+
 export class ClusterView {
   private readonly identity: ProcessIdentity;
   /** The list may grow. A shard with an empty name has been removed. */
@@ -28,10 +31,10 @@ export class ClusterView {
   private readonly outages: Outages;
   private readonly clock: Clock;
   private readonly links: () => readonly PeerReport[];
+  private readonly access: Access;
   /** The last report of each worker about each shard. */
   private readonly states = new Map<string, (WorkerShardState | undefined)[]>();
-  /** Whether the process has been ready at some time. */
-  private wasReady = false;
+  private isStarted = false;
   /** When a shard first responded. */
   private respondedAt: number | undefined;
   /** When the state of every shard was known for the first time. */
@@ -45,6 +48,7 @@ export class ClusterView {
     outages: Outages,
     clock: Clock,
     links: () => readonly PeerReport[],
+    access: Access,
   ) {
     this.identity = identity;
     this.shards = shards;
@@ -53,6 +57,16 @@ export class ClusterView {
     this.outages = outages;
     this.clock = clock;
     this.links = links;
+    this.access = access;
+  }
+
+  get hasStarted(): boolean {
+    return this.isStarted;
+  }
+
+  /** Undefined unless this process can't reach the owners of the slots. */
+  get cutOffDetail(): string | undefined {
+    return this.access.cutOff?.detail;
   }
 
   shardState(worker: number, state: WorkerShardState): void {
@@ -73,7 +87,7 @@ export class ClusterView {
    * to take over their slots.
    */
   private isMapLoaded(): boolean {
-    if (this.wasReady) return true;
+    if (this.isStarted) return true;
     const now = this.clock.now();
     this.respondedAt ??= now;
     const states = this.names.map((name) => this.stateOf(name));
@@ -81,28 +95,34 @@ export class ClusterView {
     this.heardAt ??= now;
     const isLate =
       now - this.heardAt >= LIMITS.awaitOwnersMs + failureTimes(this.identity.failureTimeoutMs).extraMs;
-    this.wasReady = isLate || states.some((state) => state !== 'up') || !this.routing.lacksOwner();
-    return this.wasReady;
+    // The first attempt to connect shows whether the owners accept this process.
+    this.access.update(false);
+    if (this.access.isConnecting && !isLate) return false;
+    this.isStarted = isLate || states.some((state) => state !== 'up') || !this.routing.lacksOwner();
+    return this.isStarted;
   }
 
   /**
-   * Describes what startup is waiting for. Returns undefined once the process has been ready: it then stays
+   * Describes what startup is waiting for. Returns undefined once startup is over: the process then stays
    * in service while shards come and go.
    */
   get startingDetail(): string | undefined {
     this.readiness();
-    return this.wasReady ? undefined : startingDetail(this.names, this.outages);
+    return this.isStarted ? undefined : startingDetail(this.names, this.outages);
   }
 
   /**
-   * After startup, the process is ready as long as one shard is up and one slot has an owner. An unowned slot
-   * affects all processes alike, so a load balancer that removed them would take down the other slots too.
+   * After startup, the process is ready as long as one shard is up, one slot has an owner, and it is not cut
+   * off. An unowned slot affects all processes alike, so a load balancer that removed them would take down
+   * the other slots too.
    */
   readiness(): { ready: boolean; body: string } {
     const shards = this.names.map((name) => ({ name, up: this.stateOf(name) === 'up' }));
     const { unowned } = this.routing;
-    const ready = shards.some((shard) => shard.up) && this.isMapLoaded() && !unowned.areAll;
-    return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups) };
+    const hasSlots = shards.some((shard) => shard.up) && this.isMapLoaded() && !unowned.areAll;
+    const reason = this.access.cutOff?.reason;
+    const ready = hasSlots && reason === undefined;
+    return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups, reason) };
   }
 
   report(): string {
@@ -127,6 +147,7 @@ export class ClusterView {
       slots: this.routing.slots,
       shards,
       unowned: this.routing.unowned.groups,
+      cutOff: this.access.cutOff?.reason,
     });
   }
 

@@ -40,6 +40,11 @@ export class Reachability {
     if (this.doubtfulMs >= LIMITS.isolatedAfterMs + longestFailureTimes(others).extraMs) this.report(false);
   }
 
+  /** Gives up the slots at once, until an update finds that this process is reachable. */
+  isolate(): void {
+    this.report(false);
+  }
+
   private report(reachable: boolean): void {
     if (reachable === this.reported) return;
     this.reported = reachable;
@@ -61,6 +66,10 @@ export class ReachabilityByPlace {
   ) {
     for (const place of new Set(places))
       this.all.set(place, new Reachability((reachable) => onChange(reachable, place)));
+  }
+
+  isolate(): void {
+    for (const reachability of this.all.values()) reachability.isolate();
   }
 
   /**

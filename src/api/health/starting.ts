@@ -38,6 +38,7 @@ export function readinessBody(
   shards: readonly { readonly name: string; readonly up: boolean }[],
   outages: Outages,
   unowned: readonly UnownedGroup[] = [],
+  cutOffReason?: string,
 ): string {
   const states = shards.map(({ name, up }) => ({
     name,
@@ -45,7 +46,7 @@ export function readinessBody(
     reason: up ? undefined : outages.of(name)?.reason,
   }));
   const groups = unowned.map(({ shard, slots, forMs, reason }) => ({ shard, slots, forMs, reason }));
-  return JSON.stringify({ ready, shards: states, ...(groups.length > 0 && { unowned: groups }) });
+  return JSON.stringify({ ready, reason: cutOffReason, shards: states, ...(groups.length > 0 && { unowned: groups }) });
 }
 
 /** The error detail for requests that arrive during startup. */

@@ -312,7 +312,7 @@ export class Http {
   private admitted(exchange: Exchange, kind: number): boolean {
     const restriction = this.settings.restriction();
     if (restriction === undefined || restriction.allows(kind)) return true;
-    exchange.fault(restriction.code);
+    exchange.fault(restriction.code, restriction.detail || undefined);
     return false;
   }
 

@@ -236,8 +236,8 @@ export class WebSockets {
       return (exchange) => exchange.malformed([{ pointer: 'header/Sec-WebSocket-Protocol', detail }]);
     }
     if (http.isDraining()) return (exchange) => exchange.fault('draining');
-    const starting = http.cluster.startingDetail;
-    if (starting !== undefined) return (exchange) => exchange.fault('shard_unavailable', starting);
+    const unready = http.cluster.startingDetail ?? http.cluster.cutOffDetail;
+    if (unready !== undefined) return (exchange) => exchange.fault('shard_unavailable', unready);
     if (this.clients >= LIMITS.socketsMax) return (exchange) => exchange.fault('overloaded');
     return undefined;
   }

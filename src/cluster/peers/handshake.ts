@@ -71,6 +71,18 @@ export function isAddressReused(closeReason: string): boolean {
   return closeReason.endsWith(ADDRESS_REUSED) || closeReason.endsWith(ADDRESS_REUSED_FIRST);
 }
 
+/**
+ * If a link failed because the settings or versions of the two processes don't match, returns how they differ.
+ * The result never quotes `closeReason`, which may come from a stranger.
+ */
+export function mismatchOf(closeReason: string): string | undefined {
+  if (closeReason.includes(KEYS_DIFFER_OR_PROXY)) return KEYS_DIFFER_OR_PROXY;
+  if (closeReason.includes(KEYS_DIFFER)) return KEYS_DIFFER;
+  if (closeReason.includes('without a cluster key')) return 'a process has no cluster key';
+  if (closeReason.includes('of the peer protocol')) return 'the versions of the peer protocol differ';
+  return undefined;
+}
+
 const HELLO = 1;
 const CHALLENGE = 2;
 const PROOF = 3;
@@ -81,11 +93,10 @@ const MAC_BYTES = 32;
 const TEXT_BYTES_MAX = 255;
 
 const UNEXPECTED: Step = { kind: 'rejected', reason: 'unexpected message during the handshake' };
-const WRONG_KEY: Step = { kind: 'rejected', reason: 'the cluster keys differ' };
-const WRONG_KEY_OR_CERTIFICATE: Step = {
-  kind: 'rejected',
-  reason: 'the cluster keys differ, or a proxy between the two processes terminates TLS',
-};
+const KEYS_DIFFER = 'the cluster keys differ';
+const KEYS_DIFFER_OR_PROXY = `${KEYS_DIFFER}, or a proxy between the two processes terminates TLS`;
+const WRONG_KEY: Step = { kind: 'rejected', reason: KEYS_DIFFER };
+const WRONG_KEY_OR_CERTIFICATE: Step = { kind: 'rejected', reason: KEYS_DIFFER_OR_PROXY };
 
 interface Parties {
   readonly cluster: string;

@@ -233,6 +233,11 @@ export class Routing {
     this.ownership.shardDown(name, isDown);
   }
 
+  /** Records which living processes this one can't connect to, which also determines that error. */
+  setUnreachable(processes: readonly string[]): void {
+    this.ownership.unreachable = processes;
+  }
+
   /** Reroutes the op records that a worker sent back. */
   bounced(buffer: ArrayBuffer, length: number, now: number): void {
     const batch = new BatchBytes(buffer, length);

@@ -15,6 +15,8 @@ import { type OwnerShare, sharesOf } from './owner-shares.ts';
 export class SlotOwnership {
   /** The owners according to the records in the shards. */
   readonly map: OwnerMap;
+  /** Living processes that this one can't connect to. */
+  unreachable: readonly string[] = [];
   private readonly slots: number;
   private readonly shards: readonly string[];
   private readonly local: LocalOwnership;
@@ -129,6 +131,8 @@ export class SlotOwnership {
 
   /** The error for an op that found no owner before its timeout. */
   errorWithoutOwner(slot: number): ErrorCode {
+    // Clients respond to `shard_unavailable` by trying another process.
+    if (this.unreachable.includes(this.map.remote(slot)?.process ?? '')) return 'shard_unavailable';
     const shard = this.map.at(slot)?.shard ?? this.local.shardOf[slot];
     const isDown = shard === NOBODY ? this.isDown.includes(true) : this.isDown[shard];
     return isDown ? 'shard_unavailable' : 'moving';

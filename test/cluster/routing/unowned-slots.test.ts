@@ -34,7 +34,8 @@ function start() {
   const shards = NAMES.map((name) => ({ name, engine: 'etcd' as const, endpoints: [], weight: 1 }));
   const outages = new Outages({ info: () => undefined, warn: () => undefined }, clock);
   const identity = { id: 'me', address: 'me:1', version: 'test' };
-  const view = new ClusterView(identity, shards, 1, routing, outages, clock, () => []);
+  const access = { cutOff: undefined, isConnecting: false, update() {} };
+  const view = new ClusterView(identity, shards, 1, routing, outages, clock, () => [], access);
   const report = (shard: string, reason = '', detail = ''): void =>
     view.shardState(0, { kind: 'shard', shard, up: reason === '', reason, detail });
   for (const name of NAMES) report(name);
