@@ -673,6 +673,11 @@ export const LIMITS = {
   notOwnerRetryMsMax: 500,
   /** An owner hands its slots over when fewer than half of the other processes have reached it for this long. Longer than a lease: otherwise it could give slots to a process that has just died. */
   isolatedAfterMs: 6_000,
+  /**
+   * How long a new process yields to a minority of owners that reject its links. The kubelet needs up to about
+   * 90 s to give a new cluster key to running pods.
+   */
+  joinYieldMs: 120_000,
   /** How long a starting process waits for other processes to claim their slots: a lease, and a little more. */
   awaitOwnersMs: 6_000,
   /** A slot that has had no owner for this long is reported: a failover takes about a second once the lease has ended. */
@@ -801,6 +806,11 @@ export const LIMITS = {
    */
   spansBatchMax: 512,
   spansEveryMs: 250,
+  /** Log lines wait in memory for a slow reader up to this size. Further lines are dropped. */
+  logBacklogBytesMax: 1 * MiB,
+  logRetryMs: 50,
+  /** How long an exiting process waits for the reader of its log. */
+  logExitMs: 1_000,
   /** How long a stopping process waits for the collector. */
   spansCloseMs: 1_000,
 
