@@ -74,6 +74,9 @@ if (process.argv[2] !== 'run') {
   });
 }
 
+// A request to reload may come while the service still loads its code. It reads its files afterwards.
+if (process.argv[2] === 'serve') process.on('SIGHUP', () => {});
+
 try {
   const program = await build(process.argv[2]);
   await program.parseAsync();

@@ -16,6 +16,7 @@ import { FolderLockError } from '../storage/embedded/folder-lock.ts';
 import { ShardError } from '../storage/store.ts';
 import { ClusterMismatch } from '../storage/slots/bootstrap.ts';
 import { CommandError, Exit } from './exit.ts';
+import { ignoreOutputErrors, onHangup } from './outputs.ts';
 
 /** A part of the service failed. The process supervisor should start it again. */
 const EXIT_FAILED = 1;
@@ -35,6 +36,7 @@ export async function runService(
   settings: Settings,
   cleanUp: () => Promise<void> = async () => {},
 ): Promise<void> {
+  ignoreOutputErrors();
   const log = openLog(settings.log, settings.logLevel);
   if (settings.clusterKey !== undefined && hasByteOrderMark(settings.clusterKey))
     log.warn({}, BYTE_ORDER_MARK);
@@ -62,12 +64,12 @@ export async function runService(
   };
   process.on('SIGTERM', onSignal);
   process.on('SIGINT', onSignal);
-  // Without keys and TLS, SIGHUP ends the process, as usual when a terminal is closed.
-  if (settings.keys !== undefined || settings.tls !== undefined)
-    process.on('SIGHUP', () => {
-      if (server === undefined) isReloadDue = true;
-      else server.reload();
-    });
+  const reload = (): void => {
+    if (server === undefined) isReloadDue = true;
+    else server.reload();
+  };
+  // Both the shell and the kernel may report a closed terminal.
+  onHangup(reload, () => void (stopping || onSignal('SIGHUP')));
   try {
     server = await serve(settings, log, failed);
   } catch (error) {

@@ -4,12 +4,15 @@
  * (`--log json`) and `ecs` write everything as JSON lines to standard output. Every line
  * is redacted, because errors of libraries and other servers may quote passwords.
  */
-import { Writable } from 'node:stream';
+import { writeSync } from 'node:fs';
 import { pino } from 'pino';
-import { PinoPretty } from 'pino-pretty';
+import { prettyFactory } from 'pino-pretty';
+import { systemClock } from './clock.ts';
 import { redact, redactingReplacer } from './config/redact.ts';
 import type { LogLevel } from './config/log-level.ts';
 import { ecsOptions } from './ecs.ts';
+import { LIMITS } from './limits.ts';
+import { LogOutput } from './log-output.ts';
 
 /** The logger of the main thread. A part that needs only some levels names them: `Log<'warn'>`. */
 export type Log<Level extends LogLevel = LogLevel> = Readonly<
@@ -28,44 +31,62 @@ const hideSecrets = redactingReplacer(redact);
 /** Runs on the finished line, where errors and their causes are plain JSON already. */
 const HOOKS = { streamWrite: (line: string) => `${JSON.stringify(JSON.parse(line), hideSecrets)}\n` };
 
+/** By file descriptor. */
+const outputs = new Map<1 | 2, LogOutput>();
+
+/** The number of lines that this process could not write. */
+export function droppedLogLines(): number {
+  return [...outputs.values()].reduce((sum, { dropped }) => sum + dropped, 0);
+}
+
 /**
  * Writes synchronously, so that no line is lost when the process exits. This is cheap because successful ops
  * are not logged.
+ *
+ * @param output by default, the standard stream of the format
  */
-export function openLog(format: LogFormat, level: LogLevel = 'info'): Log {
-  if (format !== 'pretty') {
-    return pino(
-      { ...(format === 'ecs' ? ecsOptions() : OPTIONS), level, hooks: HOOKS },
-      pino.destination({ fd: 1, sync: true }),
-    );
-  }
-  const lines = PinoPretty({
-    destination: lastingStream(pino.destination({ fd: 2, sync: true })),
+export function openLog(
+  format: LogFormat,
+  level: LogLevel = 'info',
+  output = outputTo(format === 'pretty' ? 2 : 1),
+): Log {
+  const log = newLogger(format, level, output);
+  // Not within the call of the logger that wrote the last line.
+  output.onRecovered = (lines, cause) =>
+    queueMicrotask(() => log.warn({ lines }, `${lines} lines of this log were dropped: ${cause}`));
+  return log;
+}
+
+function newLogger(format: LogFormat, level: LogLevel, output: LogOutput): Log {
+  if (format !== 'pretty')
+    return pino({ ...(format === 'ecs' ? ecsOptions() : OPTIONS), level, hooks: HOOKS }, output);
+  const pretty = prettyFactory({
     colorize: process.stderr.isTTY,
     translateTime: 'SYS:HH:MM:ss.l',
     ignore: 'pid,hostname',
     singleLine: true,
   });
+  const lines = { write: (line: string) => output.write(pretty(line)) };
   return pino({ ...OPTIONS, formatters: {}, level, hooks: HOOKS }, lines);
 }
 
-/**
- * Wraps `out` so that output is dropped once its reader has gone. PinoPretty would fail if it wrote to `out`
- * directly.
- */
-function lastingStream(out: { write(text: string): void }): Writable {
-  return new Writable({
-    decodeStrings: false,
-    write: (line: string, _encoding, written) => {
-      out.write(line);
-      written();
-    },
+function outputTo(number: 1 | 2): LogOutput {
+  const known = outputs.get(number);
+  if (known !== undefined) return known;
+  // Opening the stream makes a pipe non-blocking, so that a stalled reader can't block this thread.
+  const { fd } = number === 1 ? process.stdout : process.stderr;
+  const output = new LogOutput((bytes) => writeSync(fd, bytes), systemClock);
+  outputs.set(number, output);
+  process.on('exit', () => {
+    const pause = new Int32Array(new SharedArrayBuffer(4));
+    for (let ms = 0; ms < LIMITS.logExitMs && !output.flush(); ms += LIMITS.logRetryMs)
+      Atomics.wait(pause, 0, 0, LIMITS.logRetryMs);
   });
+  return output;
 }
 
 /** Reports that the service is ready. Scripts wait for exactly this text, so no log level hides it. */
 export function announceListening(format: LogFormat, url: string): void {
-  if (format !== 'pretty') return openLog(format).info({ url }, 'listening');
-  // Avoids process.stdout, which ends the process if its reader has gone.
-  pino.destination({ fd: 1, sync: true }).write(`holdfast listening on ${url}\n`);
+  if (format === 'pretty') outputTo(1).write(`holdfast listening on ${url}\n`);
+  else newLogger(format, 'info', outputTo(1)).info({ url }, 'listening');
 }

@@ -14,6 +14,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { LogLevel } from '../../platform/config/log-level.ts';
 import { type LogFormat, openLog } from '../../platform/log.ts';
 import { CommandError, Exit } from '../exit.ts';
+import { ignoreOutputErrors, onHangup } from '../outputs.ts';
 
 export interface SinkFlags {
   readonly kafka: readonly string[];
@@ -30,6 +31,7 @@ export interface SinkFlags {
 
 /** @throws ConfigError, CommandError */
 export async function sink(flags: SinkFlags): Promise<void> {
+  ignoreOutputErrors();
   const log = openLog(flags.log, flags.logLevel);
   const report: Report = (level, message, fields) => log[level](fields, message);
   const stop = new AbortController();
@@ -39,6 +41,11 @@ export async function sink(flags: SinkFlags): Promise<void> {
       stop.abort();
     });
   }
+  // The sink polls its secrets, so a change is loaded within seconds without the signal.
+  onHangup(
+    () => log.info({}, 'SIGHUP: changed secrets are loaded within seconds'),
+    () => stop.abort(),
+  );
   const kafka = readRenewableKafka(flags.kafka, flags.kafkaCa, flags.kafkaLogin, {
     certPath: flags.kafkaCert,
     keyPath: flags.kafkaKey,

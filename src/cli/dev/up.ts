@@ -7,6 +7,7 @@ import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readSettings, type Flags } from '../../platform/config/settings.ts';
 import { CommandError, Exit } from '../exit.ts';
+import { ignoreOutputErrors } from '../outputs.ts';
 import type { Binary } from './programs/provisioner.ts';
 import { provideProgram } from './programs/table.ts';
 import { startLocalArchive } from './local-archive.ts';
@@ -40,12 +41,9 @@ const say: Say = (line) => void process.stderr.write(`${line}\n`);
 
 /** @throws ConfigError, CommandError */
 export async function runUp(options: UpOptions): Promise<void> {
-  // SIGHUP means that the terminal was closed: stop like after Ctrl-C, and ignore errors of writing to the
-  // closed terminal.
-  process.on('SIGHUP', () => {
-    for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {});
-    process.kill(process.pid, 'SIGTERM');
-  });
+  ignoreOutputErrors();
+  // SIGHUP means that the terminal was closed: stop like after Ctrl-C.
+  process.on('SIGHUP', () => process.kill(process.pid, 'SIGTERM'));
   const own: Flags = {
     ...(options.port !== undefined && { port: options.port }),
     ...(options.log !== undefined && { log: options.log }),

@@ -18,6 +18,7 @@ import {
 } from './counters.ts';
 import { addSecretMetrics } from './secrets.ts';
 import { Reason } from './general-path.ts';
+import { droppedLogLines } from '../log.ts';
 
 /**
  * Interval for measuring the event loop delay. The library default of 10 ms
@@ -122,6 +123,11 @@ export class Metrics {
         'Trace spans that were lost because the collector failed or was too slow.',
         sources.spansDropped,
       );
+    this.addTotal(
+      'holdfast_log_lines_dropped_total',
+      'Log lines that were lost because their output failed or its reader was too slow.',
+      droppedLogLines,
+    );
     collectDefaultMetrics({ register: this.registry, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS });
   }
 
