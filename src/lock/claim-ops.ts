@@ -2,12 +2,12 @@
  * Ops on existing claims, in all their forms: renew, downgrade, release, get, verify,
  * cancel and force. A token is valid only together with its principal.
  */
-import { Mode, type Op } from '../platform/op.ts';
+import { Mode, type Op, OpFlag } from '../platform/op.ts';
 import { reportLock } from './acquire.ts';
 import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
 import { countHolders, holdersOf } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
-import { grantWaiting, leaveQueue } from './queue.ts';
+import { detachWaiter, grantWaiting, leaveQueue } from './queue.ts';
 import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { mustRememberToken } from './table/rows.ts';
 import { endExpired } from './end-expired.ts';
@@ -116,7 +116,11 @@ export function cancel(decision: Decision, found: number, op: Op, out: Outcome):
   if (waiter !== undefined && (waiter.connection !== op.connection || waiter.attempt !== op.attempt))
     return out.reject('not_held');
   const contendedLock = slot.extras.contendedLocks.get(row)!;
-  leaveQueue(decision, row, WithdrawReason.cancelled, 'cancelled');
+  if ((op.flags & OpFlag.detach) === 0) leaveQueue(decision, row, WithdrawReason.cancelled, 'cancelled');
+  else if (waiter !== undefined) {
+    decision.observer.rejected(slot, waiter, 'cancelled', row);
+    detachWaiter(slot, row, decision.now, decision.observer);
+  }
   grantWaiting(decision, contendedLock, 0);
   out.status = 200;
 }

@@ -19,14 +19,13 @@
  * This is the general path, which decides every op. The worker decides the most common
  * cases itself, with the same results (worker/fast-path/fast-path.ts).
  */
-import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op } from '../platform/op.ts';
 import { acquire } from './acquire.ts';
 import { EFFECT_BYTES_MAX, type EffectWriter } from './journal/effects.ts';
 import { closeWithClaims, endOneClaim } from './endings.ts';
 import { cancel, downgrade, force, get, heldFor, release, renew, verify } from './claim-ops.ts';
 import { Outcome } from './outcome.ts';
-import { finishDelay, expireWaiter, grantWaiting } from './queue.ts';
+import { detachWaiter, finishDelay, expireWaiter, grantWaiting } from './queue.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
 import { decideSession } from './sessions.ts';
 import type { Slot } from './slot.ts';
@@ -149,12 +148,6 @@ export function grantBacklog(
  */
 export function detach(slot: Slot, connection: number, now: number, observer: MachineObserver): void {
   if (!slot.hasExtras) return;
-  const until = now + LIMITS.reattachMs;
-  for (const [row, waiter] of slot.extras.attached) {
-    if (waiter.connection !== connection) continue;
-    slot.extras.attached.delete(row);
-    const sooner = Math.min(until, slot.claims.freeAt(row));
-    slot.claims.setFreeAt(row, sooner);
-    observer.scheduleExpiry(slot, row, sooner);
-  }
+  for (const [row, waiter] of slot.extras.attached)
+    if (waiter.connection === connection) detachWaiter(slot, row, now, observer);
 }

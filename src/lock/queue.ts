@@ -4,7 +4,7 @@
  *    queued ──► attached ──────────── grantable ──► holds the lock
  *                 │  ▲                              (the effect's number is the fencing token)
  *      takeover, │  │ client comes back
- *      link cut   ▼  │
+ *  link cut, stop ▼  │
  *               detached ── grace period over ──► removed from the queue
  *
  * Two waiters conflict unless both are shared, or both want the same semaphore and
@@ -19,6 +19,7 @@ import type { ContendedLock } from './table/contended-lock.ts';
 import { SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
 import { closeWithClaims } from './endings.ts';
 import { EndReason, WithdrawReason } from './table/row-kinds.ts';
+import type { MachineObserver } from './machine-observer.ts';
 import type { Slot } from './slot.ts';
 import { endDelay, permitsOf, promote, withdraw } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
@@ -136,6 +137,14 @@ function grant(decision: Decision, row: number): void {
   listen(slot, row, waiter);
   decision.notifyWatchers(row);
   if (row !== decision.ownWaiter) observer.granted(slot, row, waiter);
+}
+
+/** Starts the grace period in which the waiter keeps its position without a client. */
+export function detachWaiter(slot: Slot, row: number, now: number, observer: MachineObserver): void {
+  slot.extras.attached.delete(row);
+  const until = Math.min(now + LIMITS.reattachMs, slot.claims.freeAt(row));
+  slot.claims.setFreeAt(row, until);
+  observer.scheduleExpiry(slot, row, until);
 }
 
 /** Removes a waiter whose wait timed out, or whose client did not reattach within the grace period. */

@@ -108,6 +108,11 @@ export const OpFlag = {
   waiters: 8,
   /** A wait or watch that a previous owner of the slot had accepted. A wait keeps its queue position. */
   resumed: 16,
+  /**
+   * Only on a cancel, which reuses the bit of `resumed`: the client will return through another process, so
+   * its waiter is only detached. Versions that don't know the flag cancel the wait.
+   */
+  detach: 16,
   /** The socket `origin` gets an event when the claim is lost or contended. */
   events: 32,
   /**

@@ -246,6 +246,20 @@ describe('a detached waiter', () => {
     expect(wait(1).queued).toBe(1);
   });
 
+  it('is what a stopping process leaves behind, for the grace period', () => {
+    const leave = (n: number, attempt = n) =>
+      rig.run({ kind: 'cancel', name: 'n', token: token(n), connection: n, attempt, flags: ['detach'] });
+    for (const n of [1, 2, 1]) expect(leave(n)).toMatchObject({ status: 200, changed: false });
+    expect(notifications()).toEqual(['rejected 1 cancelled', 'rejected 2 cancelled']);
+    expect(wait(2, { connection: 3, attempt: 9 }).queued).toBe(2);
+    expect(leave(2).code).toBe('not_held');
+    release('h');
+    expect(notifications()).toEqual([]);
+    rig.now += LIMITS.reattachMs;
+    rig.expireAll();
+    expect(notifications()).toEqual(['granted 9 6']);
+  });
+
   it('may be cancelled by any client with its token', () => {
     rig.detach(1);
     release('h');

@@ -86,6 +86,11 @@ export class WaitOrWatch implements OpenRequest {
     return this.madeToken && this.responder === undefined;
   }
 
+  /** Whether the client can continue this wait through another process, at its position in the queue. */
+  get mayReturn(): boolean {
+    return this.ending === 'draining' && this.kind === Kind.acquire && !this.madeToken;
+  }
+
   cancel(): void {
     this.owner.end(this, 'cancelled');
   }

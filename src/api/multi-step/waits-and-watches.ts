@@ -18,7 +18,8 @@
  * When a request must end early (its client cancels it or disconnects, or this process drains), a
  * cancellation is sent to the worker. The worker's response decides what the client receives, because a wait
  * may have been granted just before. The cancellation is retried until it gets a response or the request
- * times out.
+ * times out. A draining process only detaches the waiters whose clients know their lock tokens, so that they
+ * keep their positions.
  */
 import { type Deliver, ResponseGroups } from '../../cluster/peers/response-groups.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
@@ -308,7 +309,7 @@ export class WaitsAndWatches implements Connection, Waits {
     const { op } = this;
     request.read(op);
     op.kind = kind;
-    op.flags = 0;
+    op.flags = kind === Kind.cancel && request.mayReturn ? OpFlag.detach : 0;
     op.id = id;
     op.connection = this.number;
     op.attempt = kind === Kind.cancel ? request.lastAttempt : 0;

@@ -279,6 +279,16 @@ describe('the process shuts down', () => {
     expectOver();
   });
 
+  test('only the waits whose clients can send the same token again keep their positions', () => {
+    for (const flags of [0, OpFlag.madeToken | OpFlag.keyed, OpFlag.madeToken]) {
+      rig.wait(60_000, { flags });
+      rig.queued(rig.last);
+    }
+    rig.waits.drain();
+    const cancels = rig.sent.filter(({ kind }) => kind === Kind.cancel);
+    expect(cancels.map(({ flags }) => flags)).toEqual([OpFlag.detach, OpFlag.detach, 0]);
+  });
+
   test('all remaining requests get a final response', () => {
     const [unknown] = waiting();
     const never = rig.wait(60_000);

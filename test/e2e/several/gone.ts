@@ -78,6 +78,8 @@ export const goneProcesses = (several: Several): void => {
     let renewals: readonly object[];
     /** The statuses of the renewals that the stopping process served before it closed the socket. */
     const rounds: number[][] = [];
+    /** The positions of its waiters after they have returned to another process, the last one first. */
+    const positions: number[] = [];
 
     beforeAll(async () => {
       const [, second, third, stopping] = several.places;
@@ -89,6 +91,28 @@ export const goneProcesses = (several: Several): void => {
       const requests = names('kept', 60).map((name) => ({ op: 'acquire', name, ttlMs: 5_000 }));
       const held = await socket.askAll(requests);
       renewals = held.map(({ name, lockToken }) => ({ op: 'renew', name, lockToken }));
+      await http.acquire('returning', { ttlMs: TTL_MS });
+      const waits = [0, 1, 2].map((i) => {
+        return {
+          op: 'acquire',
+          name: 'returning',
+          waitMs: TTL_MS,
+          lockToken: `the-token-of-the-waiter-${i}`,
+        };
+      });
+      const wait = (at: JsonSocket, request: (typeof waits)[number]) => {
+        const { id, response } = at.begin(request, TTL_MS);
+        const code = response.then((final) => final.code).catch(() => undefined);
+        return { queued: at.event({ event: 'queued', id }), code };
+      };
+      const first = waits.map((request) => wait(socket, request));
+      await Promise.all(first.map(({ queued }) => queued));
+      const elsewhere = await connect(third);
+      const returned = Promise.all(first.map(({ code }) => code)).then(async (codes) => {
+        expect(codes).toEqual(['draining', 'draining', 'draining']);
+        for (const request of waits.toReversed())
+          positions.push((await wait(elsewhere, request).queued).position);
+      });
       let isClosed = false;
       const closed = socket.closed.then(({ code }) => {
         isClosed = true;
@@ -104,7 +128,11 @@ export const goneProcesses = (several: Several): void => {
       const { results } = (await http.batch(renewals)).body;
       expect(new Set(results.map(({ status }: { status: number }) => status))).toEqual(new Set([200]));
       expect(await stopped).toMatchObject({ code: 0 });
+      await returned;
     });
+
+    test('waiters that were connected to it keep their positions', () =>
+      expect(positions).toEqual([3, 2, 1]));
 
     test('it renews locks until it closes the socket, and another process continues to renew them', () => {
       // Only the last requests may have arrived when the slots were handed over.
