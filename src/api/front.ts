@@ -112,7 +112,8 @@ export class Front {
       shardOperations: dependencies.shardOperations,
       newRequestId: () => `${this.requestIdPrefix}-${(this.requestIds++).toString(36)}`,
       isDraining: () => core.restriction !== undefined,
-      restriction: (now, requests) => core.restriction ?? core.access.cutOff ?? overload?.restriction(now, requests),
+      restriction: (now, requests) =>
+        core.restriction ?? core.access.cutOff ?? overload?.restriction(now, requests),
       originAllowed: (origin) =>
         settings.allowOrigins.includes(origin) || settings.allowOrigins.includes('*'),
       logError: (error, requestId) =>

@@ -6,6 +6,8 @@ export interface Outage {
   readonly reason: string;
   /** The reason for each address, for the log. */
   readonly detail: string;
+  /** Set if nothing is wrong: the shard only waits after a recovery, until this time (monotonic ms). */
+  readonly endsAt?: number | undefined;
 }
 
 /** docs/operating/running.md explains how to fix each of them. */

@@ -45,6 +45,15 @@ export class ShardReport {
     this.sendState();
   }
 
+  /** Called while an accepted shard waits for its lost locks to expire, until `endsAt` (monotonic ms). */
+  waiting(endsAt: number): void {
+    if (endsAt === this.readOutage?.endsAt) return;
+    const until = new Date(this.dependencies.clock.wallMs() + endsAt - this.dependencies.clock.now());
+    const reason = `waiting until ${until.toISOString()}, when all locks from before its recovery have expired`;
+    this.readOutage = { reason, detail: reason, endsAt };
+    this.sendState();
+  }
+
   commitFailed(error: unknown): void {
     this.commitOutage = outageOf(error);
     this.sendState();
@@ -128,7 +137,7 @@ export class ShardReport {
     this.lastDetail = detail;
     const up = outage === undefined;
     this.dependencies.counters.setUp(this.index, up);
-    this.dependencies.emit({ kind: 'shard', shard: this.shard, up, reason: outage?.reason ?? '', detail });
+    this.dependencies.emit({ kind: 'shard', shard: this.shard, up, reason: '', detail, ...outage });
   }
 }
 

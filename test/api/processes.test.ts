@@ -201,7 +201,12 @@ describe('peers', () => {
   test('a new process with another key takes no slots and sends clients away; the owner stays ready', async () => {
     mayLog(/not connected to a peer|rejected a link|reach/);
     const owner = await startRig({ key: Buffer.from('a'.repeat(32)) });
-    const added = await startRig({ process: 2, key: Buffer.from('b'.repeat(32)), owned: false, ready: false });
+    const added = await startRig({
+      process: 2,
+      key: Buffer.from('b'.repeat(32)),
+      owned: false,
+      ready: false,
+    });
     rigs.push(owner, added);
     introduce(owner, added);
     for (const i of [0, 1]) give(rigs, i, owner);

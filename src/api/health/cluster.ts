@@ -74,7 +74,8 @@ export class ClusterView {
     const states = this.states.get(state.shard) ?? new Array<WorkerShardState | undefined>(this.workers);
     this.states.set(state.shard, states);
     states[worker] = state;
-    if (!state.up) this.routing.unowned.shardFailed(state, this.clock.now());
+    if (state.up) this.routing.unowned.shardReturned(state.shard);
+    else this.routing.unowned.shardFailed(state, this.clock.now());
     this.routing.shardDown(state.shard, this.stateOf(state.shard) === 'down');
     const outage = states.find((one) => one?.up === false);
     if (outage === undefined) this.outages.back(state.shard);

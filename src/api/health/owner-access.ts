@@ -81,7 +81,8 @@ export class OwnerAccess {
 
     const mayYield = this.isJoining && now - this.createdAt < LIMITS.joinYieldMs;
     this.mustYield = mayYield && down.some((link) => isMismatched(link) && isServing(link));
-    const hasFailed = (link: PeerReport): boolean => isLasting(link) || (this.isJoining && link.detail !== '');
+    const hasFailed = (link: PeerReport): boolean =>
+      isLasting(link) || (this.isJoining && link.detail !== '');
     const servesNothing = reached === 0 && down.length > 0 && down.every(hasFailed);
     if (this.mustYield || servesNothing || alive.length > reached) this.setCutOff(down, reached > 0);
     else this.clearCutOff(hasStarted);

@@ -46,7 +46,12 @@ export function readinessBody(
     reason: up ? undefined : outages.of(name)?.reason,
   }));
   const groups = unowned.map(({ shard, slots, forMs, reason }) => ({ shard, slots, forMs, reason }));
-  return JSON.stringify({ ready, reason: cutOffReason, shards: states, ...(groups.length > 0 && { unowned: groups }) });
+  return JSON.stringify({
+    ready,
+    reason: cutOffReason,
+    shards: states,
+    ...(groups.length > 0 && { unowned: groups }),
+  });
 }
 
 /** The error detail for requests that arrive during startup. */

@@ -46,14 +46,15 @@ export class Outages {
     for (const [shard, outage] of this.current) this.report(shard, outage);
   }
 
-  private report(shard: string, { detail }: Outage): void {
+  private report(shard: string, { detail, endsAt }: Outage): void {
     const now = this.clock.now();
     for (const [message, at] of this.loggedAt)
       if (now - at >= LIMITS.outageLogIntervalMs) this.loggedAt.delete(message);
-    const message = `shard ${shard} can't be used: ${detail}`;
+    const isFault = endsAt === undefined;
+    const message = isFault ? `shard ${shard} can't be used: ${detail}` : `shard ${shard} is ${detail}`;
     if (this.loggedAt.has(message)) return;
     this.loggedAt.set(message, now);
     this.logged.add(shard);
-    this.log.warn({ shard }, message);
+    this.log[isFault ? 'warn' : 'info']({ shard }, message);
   }
 }

@@ -25,10 +25,12 @@ export interface UnownedGroup {
   readonly reason: string;
   /** The cause for operators. */
   readonly detail: string;
+  /** Set if their shard only waits after a recovery. */
+  readonly isExpected?: true;
 }
 
-type Cause = Pick<UnownedGroup, 'shard' | 'reason' | 'detail'>;
-type Failure = Pick<WorkerShardState, 'reason' | 'detail'> & { readonly at: number };
+type Cause = Omit<UnownedGroup, 'slots' | 'forMs'>;
+type Failure = Pick<WorkerShardState, 'reason' | 'detail' | 'endsAt'> & { readonly at: number };
 
 const RUNBOOK = 'docs/operating/cluster.md, "Slots without an owner"';
 
@@ -69,8 +71,18 @@ export class UnownedSlots {
   }
 
   /** Records why a worker failed to use a shard, as a possible cause. */
-  shardFailed({ shard, reason, detail }: WorkerShardState, now: number): void {
-    this.failures.set(shard, { reason, detail, at: now });
+  shardFailed({ shard, reason, detail, endsAt }: WorkerShardState, now: number): void {
+    this.failures.set(shard, { reason, detail, endsAt, at: now });
+  }
+
+  /** After the wait that follows a recovery, the workers get the time of a failover to claim the slots. */
+  shardReturned(shard: string): void {
+    if (this.failures.get(shard)?.endsAt === undefined) return;
+    this.failures.delete(shard);
+    const index = this.shards.indexOf(shard);
+    for (let slot = 0; slot < this.unownedMs.length; slot++)
+      if ((this.ownership.map.at(slot)?.shard ?? index) === index) this.unownedMs[slot] = 0;
+    this.groups = this.groups.filter((group) => (group.shard ?? shard) !== shard);
   }
 
   /** Call a few times per second. */
@@ -137,10 +149,23 @@ export class UnownedSlots {
   private outage(shards: readonly string[]): Cause {
     const describe = (part: 'reason' | 'detail'): string =>
       shards
-        .map((name) => `shard ${name} can't be used: ${this.failures.get(name)?.[part] ?? 'it is down'}`)
+        .map((name) => {
+          const state = this.isWaiting(name) ? 'is' : "can't be used:";
+          return `shard ${name} ${state} ${this.failures.get(name)?.[part] ?? 'it is down'}`;
+        })
         .join('; ');
     const shard = shards.length === 1 ? shards[0] : undefined;
-    return { shard, reason: describe('reason'), detail: describe('detail') };
+    const isExpected = shards.every((name) => this.isWaiting(name));
+    return {
+      shard,
+      reason: describe('reason'),
+      detail: describe('detail'),
+      ...(isExpected && { isExpected }),
+    };
+  }
+
+  private isWaiting(shard: string): boolean {
+    return this.failures.get(shard)?.endsAt !== undefined;
   }
 
   private report(now: number): void {
@@ -151,8 +176,8 @@ export class UnownedSlots {
     }
     for (const [reason, at] of this.loggedAt)
       if (now - at >= LIMITS.outageLogIntervalMs) this.loggedAt.delete(reason);
-    for (const { shard, slots, forMs, reason, detail } of this.groups) {
-      if (this.loggedAt.has(reason)) continue;
+    for (const { shard, slots, forMs, reason, detail, isExpected } of this.groups) {
+      if (isExpected || this.loggedAt.has(reason)) continue;
       this.loggedAt.set(reason, now);
       this.log?.error(
         { shard, slots, forMs },

@@ -270,6 +270,8 @@ export interface WorkerShardState {
   /** Why the shard is down, in a few words without addresses; '' while it is up. */
   readonly reason: string;
   readonly detail: string;
+  /** Set if the shard only waits after a recovery: when it will be served (monotonic ms). */
+  readonly endsAt?: number | undefined;
 }
 
 export interface WorkerLog {

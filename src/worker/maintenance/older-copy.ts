@@ -44,13 +44,13 @@ type SeenSlots = Pick<SlotView, 'records' | 'moved' | 'newest' | 'forget'>;
 
 /** No term may begin, because the shard is halted. */
 export class ShardHalted extends ShardError {
-  /** The time until the shard is served again. Undefined if an operator has to accept its data first. */
-  readonly leftMs: number | undefined;
+  /** When the shard is served again (monotonic ms). Undefined if an operator has to accept its data first. */
+  readonly servedAt: number | undefined;
 
-  constructor(reason: string, leftMs?: number) {
+  constructor(reason: string, servedAt?: number) {
     super('rejected', `halted: ${reason}`, { reason: 'halted' });
     this.name = 'ShardHalted';
-    this.leftMs = leftMs;
+    this.servedAt = servedAt;
   }
 }
 
@@ -167,8 +167,7 @@ export class OlderCopyDetector {
     this.emptySince = emptyWaitMs === undefined ? undefined : (this.emptySince ?? now);
     if (waitMs === undefined && emptyWaitMs === undefined) this.halt(reason);
     const servedAt = waitMs === undefined ? this.emptySince! + emptyWaitMs! : this.haltedSince + waitMs;
-    const leftMs = servedAt - now;
-    if (leftMs > 0) this.halt(reason, leftMs);
+    if (servedAt > now) this.halt(reason, servedAt);
     const compares = [{ key: HALTED_KEY, modRevision }];
     await this.store.txn({ compares, changes: [{ delete: HALTED_KEY }] });
     this.forget();
@@ -271,9 +270,9 @@ export class OlderCopyDetector {
     });
   }
 
-  private halt(reason: string, leftMs?: number): never {
+  private halt(reason: string, servedAt?: number): never {
     this.forget();
-    throw new ShardHalted(reason, leftMs);
+    throw new ShardHalted(reason, servedAt);
   }
 
   /** Drops what was known about the store, because the operator decides which data is valid. */

@@ -216,7 +216,9 @@ export class TermLoop {
         this.claimer.request();
         this.readAt = this.clock.now();
         this.view.distrust();
-        this.shard.report.readFailed(error);
+        if (error instanceof ShardHalted && error.servedAt !== undefined)
+          this.shard.report.waiting(error.servedAt);
+        else this.shard.report.readFailed(error);
         if (error instanceof ShardHalted) this.reportHalt(error);
         else this.shard.report.log('debug', 'the shard could not be read', error);
       }
@@ -254,14 +256,14 @@ export class TermLoop {
    * Logs that the shard is halted, and again when an operator has accepted its data. One worker per
    * process does this.
    */
-  private reportHalt({ message, leftMs }: ShardHalted): void {
+  private reportHalt({ message, servedAt }: ShardHalted): void {
     const { report, publisher, store } = this.shard;
-    const state = leftMs === undefined ? 'halted' : 'accepted';
+    const state = servedAt === undefined ? 'halted' : 'accepted';
     if (this.haltReported === state) return;
     this.haltReported = state;
     if (publisher === undefined) return;
-    if (leftMs !== undefined) {
-      const seconds = Math.ceil(leftMs / 1_000);
+    if (servedAt !== undefined) {
+      const seconds = Math.ceil((servedAt - this.clock.now()) / 1_000);
       return report.log('info', `the shard was accepted as it is, and will be served in ${seconds} s`);
     }
     if (message.includes(EMPTY)) {

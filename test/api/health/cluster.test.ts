@@ -11,11 +11,20 @@ test('a process waits only briefly for a shard whose state is unknown', () => {
   const clock = { now: () => now, wallMs: () => 0, after: () => ({ cancel() {} }) };
   const log = { info: () => {}, warn: () => {} };
   const shards = ['near', 'far'].map((name) => ({ name }) as ShardSettings);
-  const unowned = { groups: [], shardFailed: () => {} };
+  const unowned = { groups: [], shardReturned: () => {} };
   const routing = { lacksOwner: () => true, shardDown: () => {}, unowned } as unknown as Routing;
   const identity = { id: 'p', address: 'a:1', version: '1', startedAt: 0 };
   const access = { cutOff: undefined, isConnecting: false, update() {} };
-  const view = new ClusterView(identity, shards, 1, routing, new Outages(log, clock), clock, () => [], access);
+  const view = new ClusterView(
+    identity,
+    shards,
+    1,
+    routing,
+    new Outages(log, clock),
+    clock,
+    () => [],
+    access,
+  );
   expect(view.readiness().ready).toBe(false);
   view.shardState(0, { kind: 'shard', shard: 'near', up: true, reason: '', detail: 'answers' });
   expect(view.readiness().ready).toBe(false);

@@ -90,6 +90,10 @@ it('grants nothing before the longest TTL has passed, and then only higher fenci
   expect(await accept(rig)).toBe(SLOTS);
   await rig.run(haltedAt + WAIT_MS - SOON_MS - rig.now);
   expect([isHalted(rig), rig.terms().size]).toEqual([true, 0]);
+  const waits = rig.heard.filter((one) => one.kind === 'shard' && one.endsAt !== undefined);
+  expect(waits).toMatchObject(
+    workers.map(() => ({ up: false, reason: expect.stringMatching(/^waiting until \d{4}-/) })),
+  );
   await rig.run(HALTED_MS + SERVED_MS + SOON_MS);
   for (const [i, slot] of slots.entries()) {
     const other = acquire(slot, 'somebody-else-0123456789', { name: `kept ${slot}` });

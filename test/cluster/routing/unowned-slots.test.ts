@@ -36,8 +36,8 @@ function start() {
   const identity = { id: 'me', address: 'me:1', version: 'test' };
   const access = { cutOff: undefined, isConnecting: false, update() {} };
   const view = new ClusterView(identity, shards, 1, routing, outages, clock, () => [], access);
-  const report = (shard: string, reason = '', detail = ''): void =>
-    view.shardState(0, { kind: 'shard', shard, up: reason === '', reason, detail });
+  const report = (shard: string, reason = '', detail = '', endsAt?: number): void =>
+    view.shardState(0, { kind: 'shard', shard, up: reason === '', reason, detail, endsAt });
   for (const name of NAMES) report(name);
   view.readiness();
   const slotsIn = (shard: string) => Uint16Array.from([0, 1, 2, 3], (i) => 4 * NAMES.indexOf(shard) + i);
@@ -132,6 +132,19 @@ it('blames a shard that is down, and otherwise the shards file, for slots that i
   process.report('s1');
   process.pass(LIMITS.unownedCheckMs);
   expect(process.log[1]).toContain('missing from the shards file');
+});
+
+it('logs no error for the wait after a recovery, unless the slots stay unclaimed after it', () => {
+  const process = start();
+  process.serve('s0');
+  process.report('s1', 'waiting until noon', 'waiting until noon', OVERDUE_MS);
+  process.pass(OVERDUE_MS);
+  expect(process.readiness().unowned).toMatchObject([{ reason: 'shard s1 is waiting until noon' }]);
+  process.report('s1');
+  process.pass(OVERDUE_MS / 2);
+  expect([process.log, process.unowned.count]).toEqual([[], 0]);
+  process.pass(OVERDUE_MS / 2);
+  expect(process.log).toHaveLength(1);
 });
 
 it('is not ready while no slot at all has an owner', () => {
