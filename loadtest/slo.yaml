@@ -243,3 +243,18 @@ profiles:
       p50Ms: 0.5
       p95Ms: 2
       p99Ms: 10
+
+  rollout:
+    about: three processes, two of which are restarted one after the other; an eviction fails the run
+    stretch: true
+    workload: client-example
+    rate: 30000
+    sockets: 9
+    opsPerFrame: 64
+    servers: 3
+    rollout: true
+    warmupSeconds: 25
+    seconds: 45
+    targets:
+      p95Ms: 25
+      p99Ms: 100

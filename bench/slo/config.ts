@@ -65,6 +65,8 @@ const profileSchema = strict({
   workers: count.max(LIMITS.workersMax, `at most ${LIMITS.workersMax}`).optional(),
   /** Number of Holdfast processes on the same etcd. The load's sockets are spread over them. */
   servers: count.max(9, 'at most 9').default(1),
+  /** Whether all processes but the first, which gets the load, are restarted during the measured time. */
+  rollout: z.boolean('true or false').optional(),
   /** Whether Holdfast has a Redis for cached reads. */
   redis: z.boolean('true or false').default(false),
   /** Whether Holdfast has TLS, an API key, and a rate limit and quotas that the load does not reach. */
@@ -83,6 +85,8 @@ const profileSchema = strict({
 }).superRefine((profile, context) => {
   if (profile.secured === true && profile.servers > 1)
     context.addIssue({ code: 'custom', path: ['servers'], message: '1, where secured is true' });
+  if (profile.rollout === true && profile.servers < 2)
+    context.addIssue({ code: 'custom', path: ['servers'], message: 'at least 2, where rollout is true' });
   const { overCeilingP50Ms } = { ...profile.targets, ...profile.stretchTargets };
   if (overCeilingP50Ms === undefined || profile.ceiling) return;
   context.addIssue({

@@ -99,10 +99,12 @@ export class Runner {
 
   private async load(profile: Profile, run: number): Promise<Measurement> {
     const startedAt = new Date().toISOString();
-    const targets = await this.servers.startHoldfasts(profile);
+    const rollout = profile.rollout === true ? await this.servers.startRollout(profile) : undefined;
+    const targets = rollout ? [rollout.target] : await this.servers.startHoldfasts(profile);
     const holdfasts = targets.map(({ server }) => server);
     try {
-      const measured = await this.measure(profile, targets);
+      const load = this.measure(profile, targets);
+      const measured = await (rollout?.during(load, profile.warmupSeconds, !this.plan.isQuick) ?? load);
       this.servers.checkAlive(holdfasts);
       return { run, startedAt, ...measured };
     } catch (error) {
@@ -110,7 +112,7 @@ export class Runner {
       this.servers.checkAlive(holdfasts);
       throw error;
     } finally {
-      await Promise.all(holdfasts.map((holdfast) => holdfast.stop()));
+      await (rollout?.stop() ?? Promise.all(holdfasts.map((holdfast) => holdfast.stop())));
     }
   }
 

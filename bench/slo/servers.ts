@@ -9,6 +9,7 @@ import { memberPids, type Members } from '../etcd-members.ts';
 import { folderBytes } from '../children.ts';
 import { peakResidentBytes, residentBytes } from '../../loadtest/cpu.ts';
 import { scrapeSum, sumOf, CACHED_READS } from '../scrape.ts';
+import { Rollout } from '../rollout/rollout.ts';
 import type { Target } from '../security.ts';
 import type { EtcdCluster } from '../../src/cli/dev/servers/etcd.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
@@ -72,6 +73,11 @@ export class Servers {
     if (ended === undefined) return;
     const words = ended.output.trim().split('\n').slice(-3).join(' · ');
     throw new Error(`Holdfast ended during the run${words === '' ? '' : `: ${words}`}`);
+  }
+
+  startRollout({ workers, servers }: Profile): Promise<Rollout> {
+    const args = workers === undefined ? [] : ['--workers', String(workers)];
+    return Rollout.start(this.cluster, servers, { args, nodeArgs: this.nodeArgs });
   }
 
   /** Restarts members that died, so that one bad run does not fail all later runs. */

@@ -596,6 +596,13 @@ export const LIMITS = {
    * time.
    */
   handoversStoppingMax: 128,
+  /** A worker that decides this many ops/s paces its handovers, in steps of this many slots. */
+  pacedHandoverOpsMin: 2_000,
+  pacedHandoverSlots: 16,
+  /** The duration of a paced rebalance. With its delay, it fits into `minReadySeconds` of the manifests. */
+  pacedRebalanceMs: 6_000,
+  /** The duration of a paced stop, unless half of the request timeout is shorter. */
+  pacedStopMsMax: 3_000,
   /** Slots that a worker freezes at once to move them to another shard. Each pauses for one commit. */
   movesAtOnceMax: 8,
   /**

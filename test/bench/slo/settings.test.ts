@@ -61,6 +61,7 @@ test('--only accepts stretch profiles, and --stretch runs all profiles', () => {
   expect(planOf('--config', FILE, '--stretch').profiles.map(({ name }) => name)).toEqual([
     ...['steady', 'busy', 'peak', 'mixed', 'cached-cluster', 'production', 'cluster'],
     ...['kafka', 'summit', 'renew', 'reads', 'contended', 'hot', 'small', 'sockets', 'cached'],
+    'rollout',
   ]);
 });
 
