@@ -15,8 +15,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
 import { Listeners } from './listeners.ts';
-import { RowHeads } from './row-heads.ts';
-import { RowBits, RowField } from './row-layout.ts';
+import { RowBits, RowField, RowHeads } from './row-layout.ts';
 
 const { TIMER, LENGTHS, CLASS, HEAD_BYTES } = RowField;
 const { TABLE_SHIFT, TABLE_MASK } = RowBits;

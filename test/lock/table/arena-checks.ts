@@ -7,8 +7,7 @@
  */
 import { Arena } from '../../../src/lock/table/arena.ts';
 import { RowFields } from '../../../src/lock/table/row-fields.ts';
-import { RowHeads } from '../../../src/lock/table/row-heads.ts';
-import { RowField } from '../../../src/lock/table/row-layout.ts';
+import { RowField, RowHeads } from '../../../src/lock/table/row-layout.ts';
 
 const { HEAD_BYTES, METADATA_CLASS } = RowField;
 const HEAD_UNITS = HEAD_BYTES / 8;
