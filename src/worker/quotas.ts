@@ -9,7 +9,7 @@ import { RowKind } from '../lock/table/row-kinds.ts';
 import { emptyReport, type Scope, SCOPES, Usage, type UsageReport } from '../lock/table/usage.ts';
 import type { Counts } from '../lock/table/usage-table.ts';
 import { viewOf } from '../platform/byte-ranges.ts';
-import { Kind, type Op, OpFlag } from '../platform/op.ts';
+import { Kind, type Op } from '../platform/op.ts';
 import type { WorkerQuotas } from './channel/messages.ts';
 
 type Rows = WorkerQuotas['quotas'];
@@ -44,7 +44,7 @@ export class Quotas {
   /** Returns a message that names the quota which the op would exceed, or '' if there is none. */
   rejectionOf(slot: Slot, op: Op): string {
     const isAcquire = op.kind === Kind.acquire;
-    if ((!isAcquire && op.kind !== Kind.sessionOpen) || op.flags & OpFlag.resumed) return '';
+    if (!isAcquire && op.kind !== Kind.sessionOpen) return '';
     this.usage.select(viewOf(op.bytes), op.keyAt, op.keyLength, op.principalAt, op.principalLength);
     for (const scope of SCOPES) {
       const { name } = this.usage[scope];
@@ -86,8 +86,11 @@ function keyOf({ scope, name }: Quota): string {
   return scope === 'namespaces' && name === 'default' ? '' : Buffer.from(name).toString('latin1');
 }
 
-/** Whether the op is a retry of one that took effect. Its response must report that effect. */
-function isRetry(slot: Slot, op: Op): boolean {
+/**
+ * Whether the op is a retry of one that took effect. Its response must report that effect. The flag `resumed`
+ * doesn't prove this, because the front also resends waits that no worker has queued.
+ */
+export function isRetry(slot: Slot, op: Op): boolean {
   const row = rowOf(slot, op);
   return (
     row !== 0 &&

@@ -10,6 +10,7 @@ import { Rejected } from './channel/rejected.ts';
 import type { WorkerDependencies } from './dependencies.ts';
 import type { Expiry } from './expiry.ts';
 import type { ServedSlots } from './fast-path/served-slots.ts';
+import { UsageReads } from './maintenance/usage-reads.ts';
 import { WorkerTtls } from './maintenance/worker-ttls.ts';
 import type { Quotas } from './quotas.ts';
 import { Delivery } from './responses/delivery.ts';
@@ -39,6 +40,7 @@ export class WorkerHost {
   readonly rejected: Rejected | undefined;
   /** undefined: no quotas are configured, and usage is not counted. */
   quotas: Quotas | undefined;
+  readonly usageReads = new UsageReads();
   /** Slots that requests wait for. */
   wanted: ReadonlySet<number> = new Set();
   /** Ids of processes that have terms, but no link to or from this one. */

@@ -312,6 +312,8 @@ it('while the store is low on space, new acquires are rejected but resumed waits
   await rig.run(1_000);
   expect(b.served.has(slot)).toBe(true);
   expect(await b.ask(claim('new', { slot, name: 'another' }))).toMatchObject({ code: 'overloaded' });
+  const neverQueued = wait('late', { slot, name: 'another', flags: ['resumed'] });
+  expect(await b.ask(neverQueued)).toMatchObject({ code: 'overloaded' });
   expect(held.codes).toEqual(['moving']);
   expect(held.positions).toEqual([1, 1]);
   expect(await b.ask(release('first', { slot }))).toMatchObject({ status: 204 });

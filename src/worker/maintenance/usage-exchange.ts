@@ -1,17 +1,18 @@
 /**
  * Publishes the quota usage of principals and namespaces in this worker's slots, and reads the usage that
- * all other workers have published. Each worker has one key, bound to the lease of its term.
+ * all other workers have published. Each worker has one key in every shard that it serves, bound to the lease
+ * of its term. No single shard would do: processes list the shards in different orders, serve different
+ * places, and lose different connections.
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
-import { emptyReport, type Scope, SCOPES, type UsageReport } from '../../lock/table/usage.ts';
+import type { Scope } from '../../lock/table/usage.ts';
 import { type Counts, SOCKETS } from '../../lock/table/usage-table.ts';
 import { eachEntry } from '../../storage/store.ts';
 import { USAGE_PREFIX, usageKey } from '../../storage/slots/records.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
-
-type UsageRecord = Readonly<Record<Scope, readonly (readonly [string, Counts])[]>>;
+import type { UsageRecord } from './usage-reads.ts';
 
 export class UsageExchange {
   private readonly shard: ServingShard;
@@ -23,38 +24,38 @@ export class UsageExchange {
     this.host = host;
   }
 
-  /** Workers exchange their usage through the first shard on which they have a term. */
   get isActive(): boolean {
-    const { quotas, shards } = this.host;
-    return quotas !== undefined && shards.find(({ currentTerm }) => currentTerm !== undefined) === this.shard;
+    return this.host.quotas !== undefined && this.shard.currentTerm !== undefined;
   }
 
   /** If this fails, the last known usage of the other workers stays in effect. */
   async exchange(): Promise<void> {
     const { shard } = this;
-    const { quotas } = this.host;
+    const { quotas, clock, usageReads } = this.host;
     const term = shard.currentTerm;
     if (quotas === undefined || term === undefined) return;
     const key = usageKey(this.host.process.id, this.host.worker);
-    const value = JSON.stringify({
+    const usage: UsageRecord = {
       principals: largest(quotas.usage.principals.report()),
       namespaces: largest(quotas.usage.namespaces.report()),
-    } satisfies UsageRecord);
-    const written = term.id + value;
+    };
+    const written = term.id + JSON.stringify(usage);
     if (written !== this.lastWritten) {
       // A write that fails may still have replaced the record.
       this.lastWritten = '';
-      const change = { put: key, value: Buffer.from(value) };
+      const change = { put: key, value: Buffer.from(JSON.stringify({ ...usage, at: clock.now() })) };
       await shard.store.txn({
         compares: [],
         changes: [term.lease === '' ? change : { ...change, lease: term.lease }],
       });
       this.lastWritten = written;
     }
-    const elsewhere = emptyReport();
+    const records = new Map<string, UsageRecord>();
     await eachEntry(shard.store, USAGE_PREFIX, {}, (entry) => {
-      if (entry.key !== key) add(elsewhere, JSON.parse(Buffer.from(entry.value).toString()) as UsageRecord);
+      if (entry.key !== key)
+        records.set(entry.key, JSON.parse(Buffer.from(entry.value).toString()) as UsageRecord);
     });
+    const elsewhere = usageReads.update(shard.index, records, clock.now());
     quotas.setElsewhere(elsewhere);
     if (this.host.worker !== 0) return;
     const sockets = (scope: Scope): Map<string, number> =>
@@ -64,18 +65,6 @@ export class UsageExchange {
       principals: sockets('principals'),
       namespaces: sockets('namespaces'),
     });
-  }
-}
-
-function add(sum: UsageReport, record: UsageRecord): void {
-  for (const scope of SCOPES) {
-    for (const [name, counts] of record[scope]) {
-      const before = sum[scope].get(name);
-      sum[scope].set(
-        name,
-        before === undefined ? counts : (counts.map((count, i) => count + before[i]) as Counts),
-      );
-    }
   }
 }
 

@@ -24,6 +24,7 @@ import { addSessionSlot } from '../../protocol/binary/session-slots.ts';
 import type { Activity } from '../activity/activity.ts';
 import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
 import type { NotificationWriter } from './notification-writer.ts';
+import { isRetry } from '../quotas.ts';
 import { ResponseFlag, type Round } from './round.ts';
 import { recipientOf } from './watches.ts';
 
@@ -102,7 +103,7 @@ function count(op: Op, activity: Activity): void {
  */
 export function isShed(slot: Slot, op: Op): boolean {
   if (op.kind !== Kind.acquire) return false;
-  return (op.flags & OpFlag.resumed) === 0 || slot.claims.waiting === 0;
+  return (op.flags & OpFlag.resumed) === 0 || !isRetry(slot, op);
 }
 
 /** Responds to `op` with the error `code`; the op has no effect. `why` is an optional detail message. */
