@@ -1,7 +1,7 @@
 /** The Maven build of the Java client, its guide, and the applications that need a JVM of their own. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -28,6 +28,7 @@ const PATIENTLY = { timeout: 120_000, interval: 50 };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
 let report: string;
+let guide: string;
 let java: string[];
 
 /** Joins the guide's classes and statements. The SQL write runs again after a later holder's. */
@@ -54,14 +55,39 @@ function programOf(guide: string): string {
     ${classes.replaceAll(/^import .*/gm, '')}`.replaceAll('http://127.0.0.1:7420', server.url);
 }
 
-function startApplication(url: string, { onTestFinished }: TestContext) {
-  const args = [...java.slice(1), 'dev.holdfast.shedlock.ScheduledApplication'];
+/** The guide's beans, with a job that starts at once, runs until an interrupt and takes 300 ms to stop. */
+function stoppingProgramOf(guide: string): string {
+  const jobs = /^```java\n(import [^\n]*HoldfastLockProvider.*?)^```/ms.exec(guide)![1];
+  const work = `System.out.println("running");
+    try { Thread.sleep(600_000); } catch (InterruptedException e) { Thread.sleep(300); }`;
+  return `package shop; ${GUIDE_IMPORTS.map((name) => `import ${name}.*;`).join('')}
+    ${jobs
+      .replace('"http://127.0.0.1:7420"', 'System.getenv("HOLDFAST_TEST_URL")')
+      .replace('0 */15 * * * *', '* * * * * *')
+      .replace('"invoices"', () => '"${job}"')
+      .replace(/\{\s*System\.out.*/, `throws Exception { ${work}`)}
+    class Spring {
+      public static void main(String[] args) {
+        new AnnotationConfigApplicationContext(Jobs.class).registerShutdownHook();
+      }
+    }
+    @org.springframework.boot.autoconfigure.SpringBootApplication
+    class Boot {
+      public static void main(String[] args) {
+        org.springframework.boot.SpringApplication.run(Boot.class, "--spring.lifecycle.timeout-per-shutdown-phase=1s");
+      }
+    }`;
+}
+
+function startApplication(url: string, { onTestFinished }: TestContext, ...command: string[]) {
+  const args = [...java.slice(1), ...command];
   const env = { ...process.env, HOLDFAST_TEST_URL: url };
-  const child = spawn(java[0], args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(java[0], args, { env, stdio: ['ignore', 'pipe', 'pipe'] });
   killAtExit(child);
   onTestFinished(() => void child.kill('SIGKILL'));
   const lines: string[] = [];
-  createInterface(child.stdout).on('line', (line) => lines.push(line));
+  for (const output of [child.stdout, child.stderr])
+    createInterface(output).on('line', (line) => lines.push(line));
   return { child, lines };
 }
 
@@ -75,6 +101,17 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     const modules = ['holdfast-shedlock', 'holdfast-client'];
     const paths = modules.map((module) => classPathOf(join(folder.path, 'clients/java', module, 'target')));
     java = [...QUICK_JAVA, '-cp', [folder.path, ...(await Promise.all(paths))].join(delimiter)];
+    guide = await readFile(join(ROOT, 'docs/guides/java.md'), 'utf8');
+    await mkdir(join(folder.path, 'shop'));
+    await writeFile(join(folder.path, 'shop/Jobs.java'), stoppingProgramOf(guide));
+    await writeFile(join(folder.path, 'Guide.java'), programOf(guide));
+    await run(folder.path, [
+      ...java,
+      'com.sun.tools.javac.Main',
+      '-proc:none',
+      'Guide.java',
+      'shop/Jobs.java',
+    ]);
   });
 
   afterAll(async () => {
@@ -87,10 +124,7 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
   });
 
   test("the guide's examples run, and it names the version that is built", async () => {
-    const guide = await readFile(join(ROOT, 'docs/guides/java.md'), 'utf8');
     expect(report).toContain(`holdfast-client-${/<version>(.*)</.exec(guide)![1]}.jar`);
-    await writeFile(join(folder.path, 'Guide.java'), programOf(guide));
-    await run(folder.path, [...java, 'com.sun.tools.javac.Main', '-proc:none', 'Guide.java']);
     expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
       expect.stringMatching(/^saving with fencing token \d{16}$/),
       'continuing export',
@@ -122,6 +156,28 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     },
   );
 
+  test('the client outlives a full heap, and forgets loss futures that nobody keeps', async () => {
+    const command = [...java, '-Xmx24m', 'dev.holdfast.StarvedApplication', server.url];
+    expect(await run(folder.path, command)).toBe('held true\nlost true\n');
+  });
+
+  test.for(['Boot', 'Spring'])(
+    "with the guide's beans, an interrupted job unlocks: %s",
+    async (name, context) => {
+      const { child, lines } = startApplication(server.url, context, `-Djob=${name}`, `shop.${name}`);
+      await until(() => lines.includes('running'), PATIENTLY);
+      child.kill('SIGTERM');
+      await once(child, 'close');
+      const response = await fetch(`${server.url}/v1/locks/${name}`);
+      const { holders } = (await response.json()) as { holders: { expiresInMs: number }[] };
+      expect(holders[0].expiresInMs).toBeLessThan(14 * 60_000);
+      if (name === 'Spring') {
+        // The client warns of the running job, after java.util.logging has shut down.
+        expect(lines).toContainEqual(expect.stringMatching(/WARN dev.holdfast - .*"Spring" is in use/));
+      }
+    },
+  );
+
   test('two Spring applications share their jobs through a restart and a shutdown', async (context) => {
     const data = await temporaryFolder();
     let own = await startHoldfast({ folder: data.path });
@@ -132,7 +188,9 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
       await data.remove();
     });
     const gate = await witness.acquireAll(['kept', 'until-shutdown']);
-    const applications = [1, 2].map(() => startApplication(own.url, context));
+    const applications = [1, 2].map(() =>
+      startApplication(own.url, context, 'dev.holdfast.shedlock.ScheduledApplication'),
+    );
     const count = (line: string) =>
       applications.flatMap(({ lines }) => lines).filter((one) => one === line).length;
     await until(() => count('started') === 2, PATIENTLY);

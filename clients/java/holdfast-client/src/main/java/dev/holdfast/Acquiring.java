@@ -5,6 +5,7 @@ import static dev.holdfast.internal.EventLoop.now;
 import dev.holdfast.internal.Limits;
 import java.util.Map;
 import java.util.UUID;
+import java.util.function.Consumer;
 
 /**
  * One acquire, or the opening of a session. It runs on the event loop, so the claim is known before
@@ -27,19 +28,27 @@ final class Acquiring<T> {
   private final Call call;
   private final Claim session;
   private final Factory<T> factory;
-  private final Outcome<T> outcome = new Outcome<>();
+  private final Consumer<T> discard;
+  private final Outcome<T> outcome;
+  private T created;
+  private boolean isDelivered;
 
-  /** An empty name opens a session. {@code session} is null unless the lock is bound to one. */
+  /**
+   * An empty name opens a session. {@code session} is null unless the lock is bound to one. {@code
+   * discard} releases a result whose caller has left.
+   */
   Acquiring(
       Connection connection,
       String name,
       Map<String, Object> fields,
       long waitMs,
       Claim session,
-      Factory<T> factory) {
+      Factory<T> factory,
+      Consumer<T> discard) {
     this.connection = connection;
     this.session = session;
     this.factory = factory;
+    this.discard = discard;
     call =
         new Call(
             name.isEmpty() ? "session.open" : "acquire",
@@ -49,6 +58,7 @@ final class Acquiring<T> {
     call.fields = fields;
     call.waitUntil = waitMs > 0 ? now() + waitMs : 0;
     call.handler = this::done;
+    outcome = new Outcome<>(call.giveUpAt);
   }
 
   T await() {
@@ -71,7 +81,11 @@ final class Acquiring<T> {
   }
 
   private void done(Message response, HoldfastException error) {
-    if (error == null) {
+    if (created != null) {
+      // The task that was handing over the grant has failed.
+      outcome.settle(null, error);
+      discardUnlessDelivered();
+    } else if (error == null) {
       granted(response);
     } else if (response.code().equals("not_held") && now() < call.giveUpAt) {
       // An earlier copy was granted, and that claim ended before the client heard of it.
@@ -86,9 +100,10 @@ final class Acquiring<T> {
         && call.sentAt.deadline(response, Limits.FOREVER_MS).msLeft() >= Limits.USABLE_MIN_MS) {
       boolean wasSentOnce =
           call.sends == 1 && response.status() == 201 && session == null && !call.name.isEmpty();
-      outcome.settle(
-          factory.create(new Grant(connection, call, session, wasSentOnce), call.sentAt, response),
-          null);
+      created =
+          factory.create(new Grant(connection, call, session, wasSentOnce), call.sentAt, response);
+      isDelivered = outcome.settle(created, null);
+      discardUnlessDelivered();
       return;
     }
     // This process or the response was delayed, and another client may hold the lock by now.
@@ -100,6 +115,12 @@ final class Acquiring<T> {
           null,
           new UnavailableException(
               "The lock was granted, but its TTL had passed when the response came", null));
+    }
+  }
+
+  private void discardUnlessDelivered() {
+    if (!isDelivered) {
+      discard.accept(created);
     }
   }
 

@@ -12,13 +12,14 @@ final class Adopting {
   private final Handle handle;
   private final Call call;
   private final Thread caller = Thread.currentThread();
-  private final Outcome<Claim> outcome = new Outcome<>();
+  private final Outcome<Claim> outcome;
 
   Adopting(Keeper keeper, Handle handle) {
     this.keeper = keeper;
     this.handle = handle;
     call = new Call("renew", handle.name, handle.lockToken, keeper.connection.settings.timeoutMs());
     call.handler = this::done;
+    outcome = new Outcome<>(call.giveUpAt);
   }
 
   Claim await() {
@@ -51,7 +52,10 @@ final class Adopting {
     } else {
       var claim =
           new Claim(keeper, new Grant(keeper.connection, call, null, false), pendingTtlMs, caller);
-      outcome.settle(claim.begin(call.sentAt, response), null);
+      if (!outcome.settle(claim.begin(call.sentAt, response), null)) {
+        // The caller has left, and its handle stays valid.
+        claim.stopRenewing();
+      }
     }
   }
 }

@@ -1,6 +1,7 @@
 package dev.holdfast;
 
 import dev.holdfast.internal.EventLoop;
+import dev.holdfast.internal.Limits;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
@@ -28,6 +29,12 @@ final class Call {
 
   /** 0 if the call does not wait. */
   long waitUntil;
+
+  /** Unless it is 0, each copy asks for a TTL that lasts until this time. */
+  long ttlUntil;
+
+  /** Whether the call needs short pauses between retries, although it does not wait. */
+  boolean isUrgent;
 
   /** Whether a closed client still sends the call. */
   boolean outlivesClose;
@@ -61,6 +68,10 @@ final class Call {
     return sends > 1 || (sends == 1 && (response.status() == 0 || response.status() >= 500));
   }
 
+  boolean needsShortPauses() {
+    return isUrgent || waitUntil > 0;
+  }
+
   Map<String, Object> toRequest(long waitMs, boolean knowsSentOnce) {
     Map<String, Object> request = new LinkedHashMap<>();
     request.put("id", id);
@@ -72,6 +83,9 @@ final class Call {
       request.put(name.isEmpty() ? "sessionId" : "lockToken", token);
     }
     request.putAll(fields);
+    if (ttlUntil > 0) {
+      request.put("ttlMs", Math.max(ttlUntil - EventLoop.now(), Limits.TTL_MIN_MS));
+    }
     if (waitMs > 0) {
       request.put("waitMs", waitMs);
     }

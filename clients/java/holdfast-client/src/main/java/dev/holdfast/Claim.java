@@ -2,7 +2,6 @@ package dev.holdfast;
 
 import static dev.holdfast.internal.EventLoop.now;
 
-import dev.holdfast.internal.Daemons;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
@@ -20,8 +19,8 @@ import java.util.concurrent.atomic.AtomicReference;
  *   └─ the client closes ─► lost, but still renewed while its holder stops
  * </pre>
  *
- * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss} and {@link #signal}. The other
- * methods run on the event loop.
+ * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss} and {@link #addObservers}. The
+ * other methods run on the event loop.
  */
 final class Claim {
   private record End(String reason, HoldfastException cause) {}
@@ -42,6 +41,9 @@ final class Claim {
   /** Whether the holder has ever asked if it still holds the claim. */
   volatile boolean isObserved;
 
+  /** Whether the holder is gone. Setting this needs no memory, unlike a release. */
+  volatile boolean isDropped;
+
   private final Keeper keeper;
   private final Connection connection;
   private final Thread acquirer;
@@ -50,7 +52,7 @@ final class Claim {
   private final SessionLocks locks;
 
   private final AtomicReference<End> end = new AtomicReference<>();
-  private final Queue<LossFuture> futures = new ConcurrentLinkedQueue<>();
+  private final Queue<LossObservers> observers = new ConcurrentLinkedQueue<>();
   private volatile Moment deadline;
   private volatile Call renewal;
   private volatile HoldfastException renewalFailure;
@@ -105,10 +107,8 @@ final class Claim {
         : error();
   }
 
-  /** Completes the future at a later loss. The caller checks for an earlier one afterwards. */
-  void signal(LossFuture future) {
-    futures.removeIf(LossFuture::isCompleted);
-    futures.add(future);
+  void addObservers(LossObservers more) {
+    observers.add(more);
   }
 
   /** A try block can't be detected, so another thread is taken to be in one while it lives. */
@@ -118,9 +118,7 @@ final class Claim {
 
   void signalLoss(String reason) {
     end.compareAndSet(null, endFor(reason));
-    for (LossFuture future; (future = futures.poll()) != null; ) {
-      Daemons.POOL.execute(future::completeIfLost);
-    }
+    observers.forEach(LossObservers::signal);
   }
 
   void lose(String reason) {
@@ -142,8 +140,6 @@ final class Claim {
       outcome.settle(null, loss());
       return;
     }
-    needsRelease = false;
-    stopRenewing();
     grant.release(
         (wasGone, error) -> {
           // Past the deadline, the TTL may have ended the claim after the work was done.
@@ -155,19 +151,23 @@ final class Claim {
           LockLostException loss = loss();
           outcome.settle(null, loss == null ? error : loss);
         });
+    needsRelease = false;
+    stopRenewing();
   }
 
   /** Releases in the background. The service may keep a claim for longer than it was trusted. */
   void discard() {
-    stopRenewing();
     if (needsRelease) {
-      needsRelease = false;
       grant.abandon(Limits.RELEASE_RETRY_MS);
+      needsRelease = false;
     }
+    stopRenewing();
   }
 
   void detach(Outcome<Handle> outcome) {
-    if (msLeft() == 0 || !end.compareAndSet(null, DETACHED)) {
+    if (outcome.isSettled()) {
+      return;
+    } else if (msLeft() == 0 || !end.compareAndSet(null, DETACHED)) {
       outcome.settle(null, error());
       return;
     }
@@ -187,16 +187,36 @@ final class Claim {
     }
   }
 
+  /** Takes up whatever a task that failed halfway has left undone. */
+  void recovered() {
+    renewAt = 0;
+    if (renewal != null && !connection.isOpen(renewal)) {
+      renewal = null;
+    }
+    isDropped |= RELEASED.equals(end.get()) || DETACHED.equals(end.get());
+  }
+
+  void expire() {
+    if (deadline.msLeft() <= 0) {
+      lose("expired");
+    }
+  }
+
   /** Returns the time until the deadline. */
   long tick() {
     long leftMs = deadline.msLeft();
-    if (leftMs <= 0) {
+    if (isDropped) {
+      end.compareAndSet(null, RELEASED);
+      discard();
+    } else if (leftMs <= 0) {
       lose("expired");
     } else if (session == null && renewal == null && now() >= renewAt) {
-      renewal = grant.renewal(leftMs);
-      renewal.handler = this::renewed;
-      connection.submit(renewal);
+      Call call = grant.renewal(leftMs);
+      call.handler = (response, error) -> renewed(call.sentAt, response, error);
+      renewal = call;
+      connection.submit(call);
     }
+    observers.forEach(LossObservers::tick);
     return leftMs;
   }
 
@@ -227,8 +247,7 @@ final class Claim {
     }
   }
 
-  private void renewed(Message response, HoldfastException error) {
-    Moment sentAt = renewal.sentAt;
+  private void renewed(Moment sentAt, Message response, HoldfastException error) {
     renewalFailure = error;
     renewal = null;
     if (error == null) {

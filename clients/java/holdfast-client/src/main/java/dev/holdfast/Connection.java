@@ -35,12 +35,19 @@ final class Connection implements Dialer.Listener {
 
     /** Returns the time until the first held lock ends, or {@link Limits#FOREVER_MS}. */
     long tick();
+
+    /** Signals the loss of the locks whose deadline has passed. */
+    void expire();
+
+    /** A task has failed halfway, and the link was dropped. */
+    void recovered();
   }
 
   private static final Message NO_RESPONSE = new Message(Map.of());
 
-  final EventLoop loop = new EventLoop();
+  final EventLoop loop = new EventLoop(this::recover);
   final Settings settings;
+  private final FailureLog failures = new FailureLog(loop);
   private final Listener listener;
   private final Dialer dialer;
   private final Map<Long, Call> open = new LinkedHashMap<>();
@@ -70,16 +77,23 @@ final class Connection implements Dialer.Listener {
     this.dialer = new Dialer(loop, settings, this);
   }
 
-  /**
-   * Runs on the caller's thread. An interrupt fails the call, whose handler settles the outcome.
-   */
+  /** Runs on the caller's thread. If the caller leaves, the call's handler gets the reason. */
   <T> T await(Call call, Outcome<T> outcome, Runnable start) {
-    return outcome.run(loop, start, () -> fail(call, HoldfastException.interrupted()));
+    if (Thread.currentThread().isInterrupted()) {
+      throw HoldfastException.interrupted();
+    }
+    post(call, start);
+    return outcome.awaitInterruptibly(reason -> loop.post(() -> fail(call, reason)));
+  }
+
+  /** Posts the task that submits the call. Any thread may call it. */
+  void post(Call call, Runnable start) {
+    loop.post(start, () -> abort(call));
   }
 
   /** Runs on the caller's thread, but calls {@code read} on the loop if the call succeeds. */
   <T> T query(Call call, Function<Message, T> read) {
-    var outcome = new Outcome<T>();
+    var outcome = new Outcome<T>(call.giveUpAt);
     call.handler =
         (response, error) -> outcome.settle(error == null ? read.apply(response) : null, error);
     return await(call, outcome, () -> submit(call));
@@ -105,9 +119,12 @@ final class Connection implements Dialer.Listener {
     }
   }
 
-  /** Returns whether the call was open. */
-  boolean forget(Call call) {
-    return open.remove(call.id) != null;
+  void forget(Call call) {
+    open.remove(call.id);
+  }
+
+  boolean isOpen(Call call) {
+    return open.containsKey(call.id);
   }
 
   /** Sends a request that concerns only the current socket, and ignores the response. */
@@ -157,9 +174,46 @@ final class Connection implements Dialer.Listener {
     link.send(call.toRequest(waitMs, link.knowsSentOnce));
   }
 
-  private void fail(Call call, HoldfastException error) {
-    if (forget(call)) {
-      call.handler.done(NO_RESPONSE, error);
+  void fail(Call call, HoldfastException error) {
+    if (isOpen(call)) {
+      finish(call, NO_RESPONSE, error);
+    }
+  }
+
+  private void finish(Call call, Message response, HoldfastException error) {
+    loop.guard(
+        () -> {
+          forget(call);
+          call.handler.done(response, error);
+        },
+        () -> abort(call));
+  }
+
+  private void resend(Call call) {
+    loop.guard(() -> send(call), () -> abort(call));
+  }
+
+  /** Ends a call whose task has failed halfway. Its handler may have begun to run before. */
+  private void abort(Call call) {
+    forget(call);
+    call.handler.done(NO_RESPONSE, UnavailableException.failedTask());
+  }
+
+  /** Messages may have been lost in either direction, which a new link makes up for. */
+  private void recover(Throwable error) {
+    // This comes first, so that holders learn of a loss even if the rest keeps failing.
+    listener.expire();
+    failures.report(error);
+    scheduleTick(Limits.TICK_MS);
+    dialer.stop();
+    if (link != null) {
+      link.close();
+      link = null;
+    }
+    loop.repair();
+    listener.recovered();
+    if (hasCalls()) {
+      dialer.start(null);
     }
   }
 
@@ -186,8 +240,7 @@ final class Connection implements Dialer.Listener {
       call.retries = 0;
       call.rejection = null;
     } else if (isSuccess || !retry(call, message)) {
-      forget(call);
-      call.handler.done(message, isSuccess ? null : message.toException());
+      finish(call, message, isSuccess ? null : message.toException());
     }
   }
 
@@ -200,7 +253,7 @@ final class Connection implements Dialer.Listener {
     }
     long leftMs = call.giveUpAt - now();
     long pauseMs = Math.min(leftMs / 3, Dialer.backoffMs(call.retries++));
-    if (call.waitUntil > 0) {
+    if (call.needsShortPauses()) {
       pauseMs = Math.min(pauseMs, Limits.BACKOFF_WAITING_MAX_MS);
     }
     pauseMs += response.number("retryAfterMs") / 2;
@@ -229,8 +282,8 @@ final class Connection implements Dialer.Listener {
   @Override
   public long pauseMaxMs() {
     long longestMs = Math.max(Limits.RETRY_MIN_MS, lockMsLeft / 3);
-    boolean hasWaits = open.values().stream().anyMatch(call -> call.waitUntil > 0);
-    return hasWaits ? Math.min(longestMs, Limits.BACKOFF_WAITING_MAX_MS) : longestMs;
+    boolean isUrgent = open.values().stream().anyMatch(Call::needsShortPauses);
+    return isUrgent ? Math.min(longestMs, Limits.BACKOFF_WAITING_MAX_MS) : longestMs;
   }
 
   @Override
@@ -240,7 +293,7 @@ final class Connection implements Dialer.Listener {
     quietMs = 0;
     trouble = null;
     found.start(messages -> received(found, messages), error -> disconnected(found, error));
-    calls().forEach(this::send);
+    calls().forEach(this::resend);
     listener.linked();
   }
 
@@ -321,7 +374,6 @@ final class Connection implements Dialer.Listener {
   }
 
   private void tick(long elapsedMs) {
-    // This comes first, so that the ticks survive an error such as OutOfMemoryError.
     scheduleTick(Limits.TICK_MS);
     long now = now();
     lockMsLeft = listener.tick();
@@ -331,8 +383,8 @@ final class Connection implements Dialer.Listener {
     for (Call call : calls()) {
       if (now >= call.giveUpAt) {
         fail(call, timeoutOf(call));
-      } else if (now >= call.resendAt && open.containsKey(call.id)) {
-        send(call);
+      } else if (now >= call.resendAt && isOpen(call)) {
+        resend(call);
       }
     }
     if (trouble != null && now >= warnAt && hasCalls()) {
@@ -386,8 +438,9 @@ final class Connection implements Dialer.Listener {
 
   /** Lets all threads end. A later release connects again, for as long as it takes. */
   void close() {
-    calls().forEach(call -> fail(call, HoldfastException.closed()));
     rest();
+    failures.flush();
     loop.cancelAll();
+    calls().forEach(call -> fail(call, HoldfastException.closed()));
   }
 }

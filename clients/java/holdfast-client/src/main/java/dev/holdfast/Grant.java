@@ -78,7 +78,7 @@ final class Grant {
     return session != null && session.msLeft() > 0;
   }
 
-  private Call releaseCall(long timeoutMs) {
+  Call releaseCall(long timeoutMs) {
     Call call = callOf(name.isEmpty() ? "session.end" : "release", timeoutMs);
     call.wasAcquireSentOnce = wasSentOnce;
     return call;

@@ -1,5 +1,6 @@
 package dev.holdfast;
 
+import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
@@ -14,29 +15,39 @@ import java.util.concurrent.CompletableFuture;
  */
 public abstract class Held implements AutoCloseable {
   private final List<Claim> claims;
-  private volatile LossFuture latest;
+  private final LossObservers observers;
 
   Held(List<Claim> claims) {
     this.claims = claims;
+    observers = new LossObservers(claims);
+    claims.forEach(claim -> claim.addObservers(observers));
   }
 
   /**
    * Returns a future that completes with the reason of a loss, before the service lets the lock
    * expire. It does not complete after a release. Callbacks may block.
+   *
+   * <p>Each call returns a new future. Cancel it to remove its callbacks; other callers are not
+   * affected. Keep a reference to a future that you combine with others, as with {@code anyOf}.
    */
   public CompletableFuture<LockLostException> lost() {
-    LossFuture future = latest;
-    // The dependents of one future run in sequence, where a slow one would delay the others.
-    if (future == null || future.isDone() || future.getNumberOfDependents() > 0) {
-      future = new LossFuture(claims);
-      for (Claim claim : claims) {
-        claim.isObserved = true;
-        claim.signal(future);
-      }
-      future.completeIfLost();
-      latest = future;
-    }
-    return future;
+    claims.forEach(claim -> claim.isObserved = true);
+    return observers.add();
+  }
+
+  /**
+   * Interrupts the current thread at a loss, or at once if it is lost already, but only until the
+   * returned scope is closed.
+   *
+   * <pre>{@code
+   * try (var lock = client.lock("export").acquire();
+   *     var scope = lock.interruptOnLoss()) {
+   *   export();
+   * }
+   * }</pre>
+   */
+  public InterruptScope interruptOnLoss() {
+    return new InterruptScope(lost());
   }
 
   /** Returns for how long it can be trusted without another renewal, or zero. */
@@ -68,7 +79,15 @@ public abstract class Held implements AutoCloseable {
    * @throws UnavailableException if no response came; the release goes on in the background
    */
   public void release() {
-    awaitAll(beginRelease(claims));
+    try {
+      awaitAll(beginRelease(claims));
+    } catch (OutOfMemoryError e) {
+      // An iterator would need memory.
+      for (int i = 0; i < claims.size(); i++) {
+        claims.get(i).isDropped = true;
+      }
+      throw e;
+    }
   }
 
   /**
@@ -84,7 +103,9 @@ public abstract class Held implements AutoCloseable {
       throw e;
     } catch (HoldfastException e) {
       String warning = "The release of " + this + " is not confirmed: " + e.getMessage();
-      claims.get(0).grant.connection.loop.post(() -> Log.write(Level.WARNING, warning));
+      EventLoop loop = claims.get(0).grant.connection.loop;
+      loop.post(() -> Log.write(Level.WARNING, warning));
+      Log.flush(loop);
     }
   }
 
@@ -99,8 +120,14 @@ public abstract class Held implements AutoCloseable {
   static List<Outcome<Void>> beginRelease(List<Claim> claims) {
     List<Outcome<Void>> outcomes = new ArrayList<>(claims.size());
     for (Claim claim : claims) {
-      var outcome = new Outcome<Void>();
-      claim.grant.connection.loop.post(() -> claim.release(outcome));
+      Connection connection = claim.grant.connection;
+      var outcome = new Outcome<Void>(connection.settings.giveUpAt());
+      connection.loop.post(
+          () -> claim.release(outcome),
+          () -> {
+            claim.isDropped = true;
+            outcome.settle(null, UnavailableException.failedTask());
+          });
       outcomes.add(outcome);
     }
     return outcomes;

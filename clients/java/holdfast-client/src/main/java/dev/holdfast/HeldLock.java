@@ -34,7 +34,7 @@ public final class HeldLock extends Held {
     throwIfEnded(List.of(claim));
     Connection connection = claim.grant.connection;
     var call = new Call("downgrade", name(), lockToken(), connection.settings.timeoutMs());
-    var outcome = new Outcome<Void>();
+    var outcome = new Outcome<Void>(call.giveUpAt);
     call.handler =
         (response, error) -> {
           if (response.isGone()) {
@@ -54,7 +54,7 @@ public final class HeldLock extends Held {
       throw new HoldfastException(
           "session_bound", "A lock in a session can't be detached", false, null);
     }
-    var outcome = new Outcome<Handle>();
+    var outcome = new Outcome<Handle>(claim.grant.connection.settings.giveUpAt());
     claim.grant.connection.loop.post(() -> claim.detach(outcome));
     return outcome.await();
   }

@@ -29,9 +29,9 @@ import javax.net.ssl.SSLContext;
  * resource, which must reject lower tokens than it has seen.
  */
 public final class Holdfast implements AutoCloseable {
+  final Connection connection;
   private final Settings settings;
   private final Keeper keeper;
-  private final Connection connection;
 
   private Holdfast(Settings settings) {
     this.settings = settings;
@@ -61,13 +61,13 @@ public final class Holdfast implements AutoCloseable {
 
   /** Acquires a lock for a fixed time of at most 24 hours, or returns nothing if it is held. */
   public Optional<Lease> tryLease(String name, Duration duration) {
-    return Lease.tryAcquire(connection, name, duration);
+    return Lease.tryAcquire(keeper, name, duration);
   }
 
   /** Opens a session with the client's owner. */
   public Session session(Duration ttl) {
-    return new Session(
-        keeper, keeper.acquire("", settings.fieldsWithTtl(Checks.ttl(ttl)), 0, null));
+    return keeper.acquire(
+        "", settings.fieldsWithTtl(Checks.ttl(ttl)), 0, null, claim -> new Session(keeper, claim));
   }
 
   /**
@@ -92,7 +92,7 @@ public final class Holdfast implements AutoCloseable {
   /** Follows the state of a lock until the watch is closed. */
   public Watch watch(String name) {
     var watch = new Watch(keeper, Checks.name(name));
-    connection.loop.post(() -> keeper.watches.add(watch));
+    connection.post(watch.call, () -> keeper.watches.add(watch));
     return watch;
   }
 
@@ -134,25 +134,30 @@ public final class Holdfast implements AutoCloseable {
   /**
    * Like {@link #close(Duration)} with two seconds, but waits only for locks that seem to be in
    * use: the holder has checked for a loss, or the lock was acquired by another thread that is
-   * alive.
+   * alive. The leases of {@link Lease#expectRelease} get five seconds.
    */
   @Override
   public void close() {
     Thread closer = Thread.currentThread();
-    keeper.close(true, Limits.GRACE_DEFAULT_MS, claim -> claim.isInUse(closer));
+    keeper.close(
+        true,
+        Limits.GRACE_DEFAULT_MS,
+        Limits.LEASE_GRACE_DEFAULT_MS,
+        claim -> claim.isInUse(closer));
   }
 
   /**
    * Fails open calls, signals the loss of all locks and sessions, and gives their holders up to
-   * {@code grace} to release them. Then it releases the rest and disconnects.
+   * {@code grace} to release them. Then it releases the rest and disconnects. It waits up to the
+   * client's timeout for releases of leases that the service has not confirmed yet.
    */
   public void close(Duration grace) {
-    keeper.close(true, graceMsOf(grace), claim -> true);
+    keeper.close(true, graceMsOf(grace), graceMsOf(grace), claim -> true);
   }
 
   /** Like {@link #close(Duration)}, but leaves the rest to expire. Holders can still release. */
   public void closeLeavingLocks(Duration grace) {
-    keeper.close(false, graceMsOf(grace), claim -> true);
+    keeper.close(false, graceMsOf(grace), graceMsOf(grace), claim -> true);
   }
 
   @Override

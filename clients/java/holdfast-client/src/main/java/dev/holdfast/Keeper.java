@@ -3,18 +3,21 @@ package dev.holdfast;
 import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
+import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.BooleanSupplier;
+import java.util.function.Function;
 import java.util.function.Predicate;
 
 /** The claims and watches of a client, and the steps of closing it. It runs on the event loop. */
 final class Keeper implements Connection.Listener {
   final Connection connection;
   final Watches watches;
+  final OpenLeases leases;
 
   /** The claims that are renewed, by token. */
   private final Map<String, Claim> claims = new LinkedHashMap<>();
@@ -22,20 +25,41 @@ final class Keeper implements Connection.Listener {
   /** By token: the shortest TTL that a late copy from an earlier adoption may still set. */
   private final Map<String, Long> pendingTtls = new LinkedHashMap<>();
 
-  private final Outcome<Void> closed = new Outcome<>();
+  private final List<Outcome<Void>> closers = new ArrayList<>();
+  private boolean hasClosed;
+
+  /** Null unless the client is closing. */
+  private Runnable closingStep;
+
+  private EventLoop.Timer closingTimer;
 
   Keeper(Settings settings) {
     connection = new Connection(settings, this);
     watches = new Watches(connection);
+    leases = new OpenLeases(connection.loop);
+    // A class that is first used while the heap is full may stay unusable for good.
+    Log.initialize();
   }
 
-  /** Runs on the caller's thread. The arguments are those of {@link Acquiring}. */
-  Claim acquire(String name, Map<String, Object> fields, long waitMs, Claim session) {
+  /** Runs on the caller's thread, like {@code wrap}. See {@link Acquiring} for the arguments. */
+  <T> T acquire(
+      String name,
+      Map<String, Object> fields,
+      long waitMs,
+      Claim session,
+      Function<Claim, T> wrap) {
     Thread caller = Thread.currentThread();
     Acquiring.Factory<Claim> keep =
         (grant, sentAt, response) ->
             new Claim(this, grant, Limits.FOREVER_MS, caller).begin(sentAt, response);
-    return new Acquiring<>(connection, name, fields, waitMs, session, keep).await();
+    Claim claim =
+        new Acquiring<>(connection, name, fields, waitMs, session, keep, Claim::discard).await();
+    try {
+      return wrap.apply(claim);
+    } catch (OutOfMemoryError e) {
+      claim.isDropped = true;
+      throw e;
+    }
   }
 
   void add(Claim claim) {
@@ -96,17 +120,48 @@ final class Keeper implements Connection.Listener {
     return leastMs;
   }
 
+  @Override
+  public void expire() {
+    List.copyOf(claims.values()).forEach(Claim::expire);
+  }
+
+  @Override
+  public void recovered() {
+    claims.values().forEach(Claim::recovered);
+    if (closingStep != null) {
+      connection.loop.cancel(closingTimer);
+      closingTimer = connection.loop.after(0, closingStep);
+    }
+  }
+
   /** Runs on the caller's thread. A second close waits for the first. */
-  void close(boolean release, long graceMs, Predicate<Claim> isAwaited) {
-    connection.loop.post(() -> beginClosing(release, graceMs, isAwaited));
-    closed.await();
+  void close(boolean release, long graceMs, long leaseGraceMs, Predicate<Claim> isAwaited) {
+    Thread closer = Thread.currentThread();
+    long leasesUntil = EventLoop.now() + leaseGraceMs;
+    long longestMs = Math.max(graceMs, leaseGraceMs) + Limits.FINISH_MS;
+    var closed = new Outcome<Void>(connection.settings.giveUpAt() + longestMs);
+    Runnable begin =
+        () -> {
+          if (hasClosed) {
+            closed.settle(null, null);
+            return;
+          }
+          closers.add(closed);
+          if (closingStep == null) {
+            endClaims(release, graceMs, isAwaited, () -> awaitLeases(closer, leasesUntil));
+          }
+        };
+    connection.loop.post(begin, begin);
+    try {
+      closed.await();
+    } catch (UnavailableException stalled) {
+      // The loop closes the client when it runs again.
+      Log.write(Level.WARNING, "The client is not closed yet: " + stalled.getMessage());
+    }
     Log.flush(connection.loop);
   }
 
-  private void beginClosing(boolean release, long graceMs, Predicate<Claim> isAwaited) {
-    if (connection.isClosed()) {
-      return;
-    }
+  private void endClaims(boolean release, long graceMs, Predicate<Claim> isAwaited, Runnable next) {
     // The newest come first, so a session ends after its locks.
     List<Claim> all = new ArrayList<>(claims.values());
     Collections.reverse(all);
@@ -118,20 +173,43 @@ final class Keeper implements Connection.Listener {
         EventLoop.now() + graceMs,
         () -> {
           all.forEach(release ? Claim::discard : Claim::stopRenewing);
-          poll(connection::hasCalls, EventLoop.now() + Limits.FINISH_MS, this::finishClosing);
+          next.run();
         });
   }
 
+  private void awaitLeases(Thread closer, long giveUpAt) {
+    poll(
+        () -> leases.areInUse(closer),
+        giveUpAt,
+        this::awaitResponses);
+  }
+
+  private void awaitResponses() {
+    long finishAt = EventLoop.now() + Limits.FINISH_MS;
+    poll(
+        () -> leases.hasUnlocks() || (connection.hasCalls() && EventLoop.now() < finishAt),
+        Math.max(finishAt, connection.settings.giveUpAt()),
+        this::finishClosing);
+  }
+
   private void finishClosing() {
+    leases.warn("the client closes");
     connection.close();
-    closed.settle(null, null);
+    hasClosed = true;
+    closingStep = null;
+    closers.forEach(closed -> closed.settle(null, null));
+    closers.clear();
   }
 
   private void poll(BooleanSupplier isBusy, long giveUpAt, Runnable next) {
-    if (isBusy.getAsBoolean() && EventLoop.now() < giveUpAt) {
-      connection.loop.after(Limits.CLOSE_POLL_MS, () -> poll(isBusy, giveUpAt, next));
-    } else {
-      next.run();
-    }
+    closingStep =
+        () -> {
+          if (isBusy.getAsBoolean() && EventLoop.now() < giveUpAt) {
+            closingTimer = connection.loop.after(Limits.CLOSE_POLL_MS, closingStep);
+          } else {
+            next.run();
+          }
+        };
+    closingStep.run();
   }
 }

@@ -9,6 +9,7 @@ import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
@@ -23,6 +24,7 @@ public final class Lease {
   /** The longest time for which a lease can be acquired or extended. */
   public static final Duration DURATION_MAX = Duration.ofMillis(Limits.TTL_MAX_MS);
 
+  private final Keeper keeper;
   private final Grant grant;
   private final Connection connection;
   private final long fencingToken;
@@ -31,25 +33,37 @@ public final class Lease {
   private long endsAt;
   private EventLoop.Timer timer;
   private boolean isReleased;
+  private long longestTtlMs;
+  private Thread holder;
+
+  /** Null until the holder is done. */
+  private Unlocking unlocking;
 
   /** The TTLs of renewals that may still take effect, after any later one. */
   private final Map<Call, Long> pendingTtls = new HashMap<>();
 
-  private Lease(Grant grant, Message response, long durationMs) {
+  /** The shortest such TTL of the renewals that have ended. */
+  private long strayTtlMs = Limits.FOREVER_MS;
+
+  private Lease(Keeper keeper, Grant grant, Message response, long durationMs) {
+    this.keeper = keeper;
+    longestTtlMs = durationMs;
     this.grant = grant;
     this.connection = grant.connection;
     this.fencingToken = response.number("fencingToken");
     endAt(now() + durationMs);
   }
 
-  static Optional<Lease> tryAcquire(Connection connection, String name, Duration duration) {
+  static Optional<Lease> tryAcquire(Keeper keeper, String name, Duration duration) {
+    Connection connection = keeper.connection;
     long durationMs = millisOf(duration);
     var fields = connection.settings.fieldsWithTtl(Math.max(durationMs, Limits.TTL_MIN_MS));
     Acquiring.Factory<Lease> factory =
-        (grant, sentAt, response) -> new Lease(grant, response, durationMs);
+        (grant, sentAt, response) -> new Lease(keeper, grant, response, durationMs);
     try {
       return Optional.of(
-          new Acquiring<>(connection, Checks.name(name), fields, 0, null, factory).await());
+          new Acquiring<>(connection, Checks.name(name), fields, 0, null, factory, Lease::expire)
+              .await());
     } catch (LockHeldException e) {
       return Optional.empty();
     }
@@ -68,8 +82,10 @@ public final class Lease {
    */
   public boolean endIn(Duration duration) {
     long durationMs = millisOf(duration);
-    var outcome = new Outcome<Boolean>();
-    connection.loop.post(() -> renew(durationMs, outcome));
+    var outcome = new Outcome<Boolean>(connection.settings.giveUpAt());
+    connection.loop.post(
+        () -> renew(durationMs, outcome),
+        () -> outcome.settle(null, UnavailableException.failedTask()));
     return outcome.await();
   }
 
@@ -80,9 +96,55 @@ public final class Lease {
    * @throws UnavailableException if no response came; the release goes on in the background
    */
   public boolean release() {
-    var outcome = new Outcome<Boolean>();
-    connection.loop.post(() -> end(outcome));
+    return releaseIn(Duration.ZERO);
+  }
+
+  /**
+   * Says that the holder is done, and ends the lease after this time from now at the latest. It
+   * can't be extended afterwards.
+   *
+   * @return false if it had ended before
+   * @throws HoldfastException if the service has not confirmed it within the timeout; the request
+   *     is retried in the background for 24 hours, or for the lease's duration after a close
+   */
+  public boolean releaseIn(Duration duration) {
+    long time = now() + millisOf(duration);
+    var outcome = new Outcome<Boolean>(connection.settings.giveUpAt());
+    Runnable task = () -> unlock(time, outcome);
+    connection.loop.post(task, task);
     return outcome.await();
+  }
+
+  /**
+   * Says that the current thread will release the lease, so closing the client on another thread
+   * waits for that during its grace period, and so does the JVM's exit for up to ten seconds.
+   */
+  public void expectRelease() {
+    Thread current = Thread.currentThread();
+    connection.loop.post(
+        () -> {
+          holder = current;
+          if (unlocking == null && !isOver() && !connection.isClosed()) {
+            keeper.leases.add(this);
+          }
+        });
+  }
+
+  boolean isInUse(Thread closer) {
+    return !isOver() && !holder.equals(closer) && holder.isAlive();
+  }
+
+  void warn(String event) {
+    if (!isOver()) {
+      Log.write(
+          Level.WARNING,
+          "The lock "
+              + Json.write(grant.name)
+              + " is in use while "
+              + event
+              + ". Unless it is released, it stays held for "
+              + Duration.ofSeconds((endsAt - now()) / 1_000));
+    }
   }
 
   private static long millisOf(Duration duration) {
@@ -94,10 +156,11 @@ public final class Lease {
   }
 
   private void renew(long durationMs, Outcome<Boolean> outcome) {
-    if (isOver()) {
-      end(outcome);
+    if (isOver() || unlocking != null) {
+      outcome.settle(false, null);
       return;
-    } else if (pendingTtls.values().stream().anyMatch(ttlMs -> ttlMs < durationMs)) {
+    } else if (strayTtlMs < durationMs
+        || pendingTtls.values().stream().anyMatch(ttlMs -> ttlMs < durationMs)) {
       Log.write(
           Level.WARNING,
           "The lease "
@@ -109,16 +172,20 @@ public final class Lease {
     long wantedEnd = now() + durationMs;
     long ttlMs = Math.max(durationMs, Limits.TTL_MIN_MS);
     endAt(Math.min(endsAt, wantedEnd));
+    longestTtlMs = Math.max(longestTtlMs, ttlMs);
     Call call = grant.renewal(connection.settings.timeoutMs());
+    call.isUrgent = true;
     call.fields = Map.of("ttlMs", ttlMs);
     pendingTtls.put(call, ttlMs);
     call.handler =
         (response, error) -> {
-          if (!call.isUnaccountedFor(response)) {
-            pendingTtls.remove(call);
+          if (call.isUnaccountedFor(response)) {
+            strayTtlMs = Math.min(strayTtlMs, ttlMs);
           }
+          pendingTtls.remove(call);
           // If the timer has released the lease meanwhile, that was on time only for a sooner end.
-          boolean isApplied = error == null && (!isReleased || endsAt == wantedEnd);
+          boolean isApplied =
+              error == null && unlocking == null && (!isReleased || endsAt == wantedEnd);
           if (isApplied) {
             endAt(wantedEnd);
           }
@@ -127,11 +194,32 @@ public final class Lease {
     connection.submit(call);
   }
 
-  private void end(Outcome<Boolean> outcome) {
+  private void unlock(long time, Outcome<Boolean> outcome) {
     boolean wasHeld = !isOver();
+    if (unlocking == null) {
+      unlocking = new Unlocking(keeper, grant, longestTtlMs);
+    }
+    // A retry of an extension would undo the unlock.
+    for (Call extension : List.copyOf(pendingTtls.keySet())) {
+      connection.fail(extension, new UnavailableException("The lease was released first", null));
+    }
+    isReleased = !wasHeld || time <= now();
+    endAt(Math.min(endsAt, time));
+    unlocking.start(
+        isReleased ? 0 : endsAt,
+        (wasGone, error) -> outcome.settle(wasHeld && !wasGone, wasHeld ? error : null));
+    keeper.leases.remove(this);
+  }
+
+  private void expire() {
     isReleased = true;
     connection.loop.cancel(timer);
-    grant.release((wasGone, error) -> outcome.settle(wasHeld && !wasGone, wasHeld ? error : null));
+    keeper.leases.remove(this);
+    if (unlocking != null && unlocking.isOpen()) {
+      unlocking.endAt(0);
+    } else {
+      grant.abandon(Limits.RELEASE_RETRY_MS);
+    }
   }
 
   private void endAt(long time) {
@@ -141,11 +229,7 @@ public final class Lease {
       // The clock rounds down, and the release must not be early.
       timer =
           connection.loop.after(
-              time + 1 - now(),
-              () -> {
-                isReleased = true;
-                grant.abandon(Limits.RELEASE_RETRY_MS);
-              });
+              time + 1 - now(), () -> connection.loop.guard(this::expire, this::expire));
     }
   }
 }

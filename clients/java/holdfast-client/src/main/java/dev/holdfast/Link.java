@@ -115,10 +115,14 @@ final class Link {
     Runnable task =
         () -> {
           try {
-            while (step.call()) {}
-          } catch (Exception e) {
-            var error = UnavailableException.broken(endpoint, e);
-            loop.post(() -> broken.accept(error));
+            try {
+              while (step.call()) {}
+            } catch (Exception e) {
+              var error = UnavailableException.broken(endpoint, e);
+              loop.post(() -> broken.accept(error));
+            }
+          } catch (Error e) {
+            loop.fail(e);
           }
         };
     Daemons.newThread(role, task).start();

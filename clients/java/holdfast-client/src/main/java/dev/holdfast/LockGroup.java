@@ -23,7 +23,7 @@ public final class LockGroup extends Held {
       // All clients sort by UTF-16 code units, so no two callers wait for each other.
       for (String name : new TreeSet<>(names)) {
         long leftMs = waitMs == 0 ? 0 : Math.max(1, waitUntil - EventLoop.now());
-        held.put(name, keeper.acquire(name, fields, leftMs, session));
+        keeper.acquire(name, fields, leftMs, session, claim -> held.put(name, claim));
       }
       List<Claim> claims = names.stream().map(held::get).toList();
       // One lock may have been lost during the wait for another.

@@ -37,7 +37,7 @@ public final class LockRequest<T extends Held> {
     return of(
         keeper,
         session,
-        (fields, waitMs) -> new HeldLock(keeper.acquire(name, fields, waitMs, session)));
+        (fields, waitMs) -> keeper.acquire(name, fields, waitMs, session, HeldLock::new));
   }
 
   static LockRequest<LockGroup> ofAll(Keeper keeper, Claim session, Collection<String> given) {

@@ -1,23 +1,23 @@
 package dev.holdfast;
 
-import java.util.List;
+import java.util.concurrent.CompletableFuture;
 
-/** The result of {@link Held#lost}. */
+/** The result of one call of {@link Held#lost}. */
 final class LossFuture extends DaemonFuture<LockLostException> {
-  private final List<Claim> claims;
+  final LossObservers.Entry entry;
+  private final LossObservers observers;
+  private volatile CompletableFuture<?> newestStage;
 
-  LossFuture(List<Claim> claims) {
-    this.claims = claims;
+  LossFuture(LossObservers observers, long sequence) {
+    this.observers = observers;
+    entry = new LossObservers.Entry(this, sequence);
   }
 
   /** Runs the application's callbacks, so the event loop must not call it. */
   void completeIfLost() {
-    for (Claim claim : claims) {
-      LockLostException loss = claim.loss();
-      if (loss != null) {
-        complete(loss);
-        return;
-      }
+    LockLostException loss = observers.loss();
+    if (loss != null) {
+      complete(loss);
     }
   }
 
@@ -25,10 +25,24 @@ final class LossFuture extends DaemonFuture<LockLostException> {
     return super.isDone();
   }
 
+  /** A stage is created before it counts as a dependent. */
+  boolean hasDependents() {
+    CompletableFuture<?> stage = newestStage;
+    return (stage != null && !stage.isDone()) || getNumberOfDependents() > 0;
+  }
+
+  @Override
+  public <U> CompletableFuture<U> newIncompleteFuture() {
+    CompletableFuture<U> stage = super.newIncompleteFuture();
+    newestStage = stage;
+    entry.pinned = this;
+    return stage;
+  }
+
   /** Reads the clock, so it is right after a pause of the process. */
   @Override
   public boolean isDone() {
-    return isCompleted() || claims.stream().anyMatch(claim -> claim.loss() != null);
+    return isCompleted() || observers.loss() != null;
   }
 
   @Override

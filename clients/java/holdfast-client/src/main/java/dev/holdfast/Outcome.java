@@ -1,45 +1,84 @@
 package dev.holdfast;
 
-import dev.holdfast.internal.EventLoop;
+import static dev.holdfast.internal.EventLoop.now;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import dev.holdfast.internal.Limits;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
 
 /**
- * Passes a result from the client's threads to a caller. A CompletableFuture would not do: waiting
- * for one in the common pool runs the application's other tasks.
+ * Passes a result from the event loop to a caller, who can also leave without it. A
+ * CompletableFuture would not do: waiting for one in the common pool runs the application's other
+ * tasks.
  */
 final class Outcome<T> {
+  private final long giveUpAt;
+  private final AtomicBoolean isSettled = new AtomicBoolean();
   private final CountDownLatch done = new CountDownLatch(1);
   private T value;
   private HoldfastException error;
 
-  /** Only the event loop calls this. The first result counts, and an error overrides the value. */
-  void settle(T result, HoldfastException failure) {
-    if (done.getCount() > 0) {
-      value = result;
-      error = failure;
-      done.countDown();
+  /** The loop must settle it by {@code giveUpAt}. */
+  Outcome(long giveUpAt) {
+    this.giveUpAt = giveUpAt;
+  }
+
+  /**
+   * The first result counts, and an error overrides the value. Returns false if the caller will not
+   * get this result.
+   */
+  boolean settle(T result, HoldfastException failure) {
+    if (isSettled.getAndSet(true)) {
+      return false;
     }
+    value = result;
+    error = failure;
+    done.countDown();
+    return true;
+  }
+
+  boolean isSettled() {
+    return isSettled.get();
   }
 
   /** Waits through any number of interrupts, and keeps the interrupt status. */
   T await() {
-    return await(() -> {});
+    return await(false, reason -> {});
   }
 
-  private T await(Runnable onInterrupt) {
+  /** Also leaves at an interrupt. {@code left} gets the reason if the caller leaves first. */
+  T awaitInterruptibly(Consumer<HoldfastException> left) {
+    return await(true, left);
+  }
+
+  private T await(boolean isInterruptible, Consumer<HoldfastException> left) {
     boolean wasInterrupted = false;
-    while (done.getCount() > 0) {
-      try {
-        done.await();
-      } catch (InterruptedException e) {
-        if (!wasInterrupted) {
-          onInterrupt.run();
+    long leaveAt = Call.NEVER;
+    try {
+      while (done.getCount() > 0) {
+        if (wasInterrupted && isInterruptible) {
+          leave(HoldfastException.interrupted(), left);
+        } else if (now() >= leaveAt) {
+          leave(new UnavailableException("The client's thread did not respond", null), left);
+        } else if (now() >= giveUpAt) {
+          // The loop's error names the cause. After a pause of the process it needs time to run.
+          leaveAt = Math.min(leaveAt, now() + Limits.STALL_MS);
         }
-        wasInterrupted = true;
+        try {
+          long untilMs = (leaveAt == Call.NEVER ? giveUpAt : leaveAt) - now();
+          var unused = done.await(untilMs, MILLISECONDS);
+        } catch (InterruptedException e) {
+          wasInterrupted = true;
+        }
       }
-    }
-    if (wasInterrupted) {
-      Thread.currentThread().interrupt();
+    } finally {
+      // A caller that runs out of memory here has left too.
+      isSettled.set(true);
+      if (wasInterrupted) {
+        Thread.currentThread().interrupt();
+      }
     }
     if (error != null) {
       throw error.forCaller();
@@ -47,16 +86,9 @@ final class Outcome<T> {
     return value;
   }
 
-  /**
-   * Runs {@code start} on the loop, and after an interrupt {@code cancel}, which must settle this
-   * outcome. The loop alone decides whether the result or the interrupt came first, so no lock is
-   * granted to a caller that has left.
-   */
-  T run(EventLoop loop, Runnable start, Runnable cancel) {
-    if (Thread.currentThread().isInterrupted()) {
-      throw HoldfastException.interrupted();
+  private void leave(HoldfastException reason, Consumer<HoldfastException> left) {
+    if (settle(null, reason)) {
+      left.accept(reason);
     }
-    loop.post(start);
-    return await(() -> loop.post(cancel));
   }
 }

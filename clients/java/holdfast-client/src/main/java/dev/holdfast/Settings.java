@@ -1,6 +1,7 @@
 package dev.holdfast;
 
 import dev.holdfast.internal.Endpoint;
+import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -16,6 +17,11 @@ record Settings(
     long ttlMs,
     String owner,
     long continueAfterMs) {
+  /** Returns when a call that begins now times out. */
+  long giveUpAt() {
+    return EventLoop.now() + timeoutMs;
+  }
+
   long patienceMs() {
     return Math.max(timeoutMs, Limits.PATIENCE_MIN_MS);
   }

@@ -16,6 +16,10 @@ public final class UnavailableException extends HoldfastException {
     return new UnavailableException("No connection to " + endpoint + ": " + detail, cause);
   }
 
+  static UnavailableException failedTask() {
+    return new UnavailableException("An error in the client's thread ended the call", null);
+  }
+
   static UnavailableException silent(Object servers) {
     return new UnavailableException("No response from " + servers, null);
   }

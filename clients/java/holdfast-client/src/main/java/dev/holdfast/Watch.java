@@ -64,8 +64,8 @@ public final class Watch implements AutoCloseable {
 
   void end(HoldfastException error) {
     if (!hasEnded) {
-      hasEnded = true;
       replace(error);
+      hasEnded = true;
       keeper.watches.remove(this);
     }
   }

@@ -26,7 +26,7 @@ final class Watches {
   void remove(Watch watch) {
     String name = watch.call.name;
     connection.forget(watch.call);
-    List<Watch> others = byName.get(name);
+    List<Watch> others = byName.computeIfAbsent(name, key -> new ArrayList<>());
     others.remove(watch);
     if (!others.isEmpty()) {
       // The request of this watch may have replaced theirs without taking effect.

@@ -21,6 +21,10 @@ import org.java_websocket.server.WebSocketServer;
 final class ScriptedServer extends WebSocketServer implements AutoCloseable {
   /** A request that the server has received. */
   record Request(WebSocket socket, Message message) {
+    String op() {
+      return message.string("op");
+    }
+
     String token() {
       return message.string("lockToken");
     }
@@ -77,10 +81,14 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
     return "http://127.0.0.1:" + getPort();
   }
 
-  /** Returns the next request other than a ping, which must have this op. */
+  /** Returns the next request other than a ping. */
+  Request next() throws InterruptedException {
+    return requests.take();
+  }
+
   Request next(String op) throws InterruptedException {
-    Request request = requests.take();
-    assertEquals(op, request.message().string("op"));
+    Request request = next();
+    assertEquals(op, request.op());
     return request;
   }
 

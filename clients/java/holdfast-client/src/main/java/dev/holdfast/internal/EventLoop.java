@@ -2,14 +2,16 @@ package dev.holdfast.internal;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
-import java.lang.System.Logger.Level;
+import java.util.ArrayDeque;
 import java.util.Comparator;
+import java.util.Deque;
 import java.util.NavigableSet;
 import java.util.Queue;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 
 /**
  * The thread that owns a client's state. It never blocks on I/O or runs the application's code.
@@ -17,7 +19,11 @@ import java.util.concurrent.locks.LockSupport;
  * <p>Callers share no mutex with it. A virtual thread that is next in line for a mutex may get no
  * carrier while the application is busy, and would then hold up every renewal.
  *
- * <p>The thread runs only while there are tasks or timers. Only {@link #post} is thread-safe.
+ * <p>An OutOfMemoryError can end any task halfway. The loop then runs nothing else until its owner
+ * has restored a consistent state, and retries that for as long as it fails.
+ *
+ * <p>The thread runs only while there are tasks or timers. Only {@link #post} and {@link #fail} are
+ * thread-safe.
  */
 public final class EventLoop {
   private static final long ORIGIN_NANOS = System.nanoTime();
@@ -29,8 +35,16 @@ public final class EventLoop {
   private final NavigableSet<Timer> timers =
       new TreeSet<>(Comparator.comparingLong(Timer::at).thenComparingLong(Timer::sequence));
   private final AtomicBoolean isRunning = new AtomicBoolean();
+  private final Deque<Runnable> repairs = new ArrayDeque<>();
+  private final Consumer<Throwable> recovery;
+  private volatile Throwable failure;
   private volatile Thread parked;
   private long sequence;
+
+  /** {@code recovery} runs on the loop after a failure, and must call {@link #repair}. */
+  public EventLoop(Consumer<Throwable> recovery) {
+    this.recovery = recovery;
+  }
 
   /** Returns the milliseconds of a monotonic clock, which are never negative. */
   public static long now() {
@@ -52,6 +66,38 @@ public final class EventLoop {
     }
   }
 
+  /** Posts a task with a {@link #guard}. */
+  public void post(Runnable task, Runnable repair) {
+    post(() -> guard(task, repair));
+  }
+
+  /** Runs the task now. If it throws, {@code repair} runs during the recovery. */
+  public void guard(Runnable task, Runnable repair) {
+    repairs.push(repair);
+    task.run();
+    repairs.pop();
+  }
+
+  /** Runs the repairs of the tasks that have failed. */
+  public void repair() {
+    while (!repairs.isEmpty()) {
+      Runnable next = repairs.pop();
+      try {
+        next.run();
+      } catch (OutOfMemoryError e) {
+        // Any other error would only happen again.
+        repairs.push(next);
+        throw e;
+      }
+    }
+  }
+
+  /** Asks for a recovery. It allocates nothing, so it works while the heap is full. */
+  public void fail(Throwable error) {
+    failure = error;
+    LockSupport.unpark(parked);
+  }
+
   public Timer after(long delayMs, Runnable task) {
     var timer = new Timer(now() + delayMs, sequence++, task);
     timers.add(timer);
@@ -70,17 +116,34 @@ public final class EventLoop {
   }
 
   private void run() {
-    do {
-      while (!tasks.isEmpty() || !timers.isEmpty()) {
-        try {
-          turn();
-        } catch (RuntimeException | Error e) {
-          // The other locks still need their renewals and deadlines.
-          Log.write(Level.ERROR, "A task of the Holdfast client failed", e);
+    boolean mustPause = false;
+    boolean isOwner = true;
+    while (true) {
+      // Even a first call of a method can need memory, so everything is inside the try block.
+      try {
+        if (mustPause) {
+          mustPause = false;
+          LockSupport.parkNanos(Limits.RECOVERY_PAUSE_MS * 1_000_000);
         }
+        if (!isOwner && (tasks.isEmpty() || isRunning.getAndSet(true))) {
+          return;
+        }
+        isOwner = true;
+        Throwable error = failure;
+        if (error != null) {
+          failure = null;
+          recovery.accept(error);
+        } else if (!tasks.isEmpty() || !timers.isEmpty()) {
+          turn();
+        } else {
+          isRunning.set(false);
+          isOwner = false;
+        }
+      } catch (Throwable e) {
+        failure = e;
+        mustPause = true;
       }
-      isRunning.set(false);
-    } while (!tasks.isEmpty() && !isRunning.getAndSet(true));
+    }
   }
 
   /** Due timers come first, so that an acquire never overtakes the release of an ended lease. */
@@ -94,7 +157,7 @@ public final class EventLoop {
       tasks.remove().run();
     } else if (!timers.isEmpty()) {
       parked = Thread.currentThread();
-      if (tasks.isEmpty() && !Thread.interrupted()) {
+      if (tasks.isEmpty() && failure == null && !Thread.interrupted()) {
         LockSupport.parkNanos(MILLISECONDS.toNanos(timers.first().at() - now()));
       }
       parked = null;

@@ -87,6 +87,12 @@ public final class Limits {
   /** How long holders have by default to release their locks when the client closes. */
   public static final long GRACE_DEFAULT_MS = 2_000;
 
+  /** How long a closing client waits by default for the holders of leases, such as jobs. */
+  public static final long LEASE_GRACE_DEFAULT_MS = 5_000;
+
+  /** How long open leases delay the JVM's exit. A job's interrupt may come after the close. */
+  public static final long EXIT_DELAY_MS = 2 * LEASE_GRACE_DEFAULT_MS;
+
   /** How long a closing client waits for the responses to releases. */
   public static final long FINISH_MS = 500;
 
@@ -116,7 +122,7 @@ public final class Limits {
   public static final long THREAD_IDLE_MS = 200;
 
   /** How long a closing client waits for its last log messages, since the JVM may exit next. */
-  public static final long LOG_FLUSH_MS = 200;
+  public static final long LOG_FLUSH_MS = 1_000;
 
   /** How often a closing client checks whether it can go on. */
   public static final long CLOSE_POLL_MS = 2;
@@ -129,6 +135,18 @@ public final class Limits {
 
   /** How many failed adoptions the client remembers. */
   public static final int FAILED_ADOPTIONS_MAX = 10_000;
+
+  /** How long a caller waits for the event loop after its timeout. */
+  public static final long STALL_MS = 500;
+
+  /** The pause after an error in one of the client's threads. It is shorter than the margin. */
+  public static final long RECOVERY_PAUSE_MS = 20;
+
+  /** Errors in the client's threads are logged at most once in this time. */
+  public static final long FAILURE_LOG_MS = 1_000;
+
+  /** So many of a lock's newest loss futures are kept even without dependents. */
+  public static final int RECENT_OBSERVERS = 1_024;
 
   private Limits() {}
 }

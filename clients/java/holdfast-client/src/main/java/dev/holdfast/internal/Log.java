@@ -14,6 +14,7 @@ import java.util.concurrent.atomic.AtomicLong;
  * queue has a mutex, so callers' threads log through the {@link EventLoop}.
  */
 public final class Log {
+  private static final String NAME = "dev.holdfast";
   private static final AtomicLong DROPPED = new AtomicLong();
   private static final Executor WRITER =
       new ThreadPoolExecutor(
@@ -27,18 +28,23 @@ public final class Log {
 
   private Log() {}
 
+  /** Loads the classes that report an error. */
+  public static void initialize() {
+    var unused = Daemons.POOL;
+  }
+
   public static void write(Level level, String message) {
     write(level, message, null);
   }
 
-  static void write(Level level, String message, Throwable thrown) {
+  public static void write(Level level, String message, Throwable thrown) {
     WRITER.execute(
         () -> {
-          var logger = System.getLogger("dev.holdfast");
-          logger.log(level, message, thrown);
+          Loggers.log(NAME, level, message, thrown);
           long dropped = DROPPED.getAndSet(0);
           if (dropped > 0) {
-            logger.log(Level.WARNING, dropped + " messages were dropped: the log is too slow");
+            Loggers.log(
+                NAME, Level.WARNING, dropped + " messages were dropped: the log is too slow", null);
           }
         });
   }
@@ -47,9 +53,13 @@ public final class Log {
   public static void flush(EventLoop loop) {
     var written = new CountDownLatch(1);
     loop.post(() -> WRITER.execute(written::countDown));
+    boolean wasInterrupted = Thread.interrupted();
     try {
       written.await(Limits.LOG_FLUSH_MS, MILLISECONDS);
     } catch (InterruptedException e) {
+      wasInterrupted = true;
+    }
+    if (wasInterrupted) {
       Thread.currentThread().interrupt();
     }
   }

@@ -10,7 +10,7 @@ import org.junit.jupiter.api.Test;
 class EventLoopTest {
   @Test
   void aTaskDoesNotOvertakeTimersThatWereDueWhenItWasPosted() {
-    var loop = new EventLoop();
+    var loop = new EventLoop(error -> {});
     var timers = new ArrayList<String>();
     var seenByTask = new CompletableFuture<List<String>>();
     loop.post(

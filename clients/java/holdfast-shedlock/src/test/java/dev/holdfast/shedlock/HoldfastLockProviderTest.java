@@ -81,12 +81,11 @@ class HoldfastLockProviderTest {
   }
 
   @Test
-  void atLeastCountsFromTheAcquireAndOutlastsTheClient() throws InterruptedException {
-    var lock = lock(HOUR, MINUTE).orElseThrow();
-    Thread.sleep(1_000);
-    lock.unlock();
+  void atLeastCountsFromTheAttemptAndOutlastsTheClient() {
+    var attempt = new LockConfiguration(Instant.now().minusSeconds(10), name, HOUR, MINUTE);
+    provider.lock(attempt).orElseThrow().unlock();
     client.close();
-    assertTrue(expiresInMs() <= 59_000 && expiresInMs() > 30_000);
+    assertTrue(expiresInMs() <= 50_000 && expiresInMs() > 20_000);
   }
 
   @Test
@@ -105,6 +104,8 @@ class HoldfastLockProviderTest {
     var lock = lock(HOUR, ZERO).orElseThrow();
     witness.forceRelease(name, "test");
     assertTrue(lock.extend(HOUR, ZERO).isEmpty());
+    // ShedLock's executor unlocks after a failed extension too.
+    lock.unlock();
   }
 
   @Test

@@ -29,13 +29,11 @@ public class ScheduledApplication {
     System.out.println("started");
   }
 
-  /** Spring destroys the client first, and then this bean, which waits for the running jobs. */
+  /** One job blocks its thread. */
   @Bean
   ThreadPoolTaskScheduler taskScheduler() {
     var scheduler = new ThreadPoolTaskScheduler();
     scheduler.setPoolSize(3);
-    scheduler.setWaitForTasksToCompleteOnShutdown(true);
-    scheduler.setAwaitTerminationSeconds(60);
     return scheduler;
   }
 
