@@ -12,7 +12,7 @@ final class Adopting {
   private final Handle handle;
   private final Call call;
   private final Thread caller = Thread.currentThread();
-  private final Outcome<Claim> outcome;
+  private final Outcome<HeldLock> outcome;
 
   Adopting(Keeper keeper, Handle handle) {
     this.keeper = keeper;
@@ -22,7 +22,7 @@ final class Adopting {
     outcome = new Outcome<>(call.giveUpAt);
   }
 
-  Claim await() {
+  HeldLock await() {
     return keeper.connection.await(call, outcome, () -> send(Map.of()));
   }
 
@@ -52,7 +52,9 @@ final class Adopting {
     } else {
       var claim =
           new Claim(keeper, new Grant(keeper.connection, call, null, false), pendingTtlMs, caller);
-      if (!outcome.settle(claim.begin(call.sentAt, response), null)) {
+      var lock = new HeldLock(claim);
+      claim.begin(call.sentAt, response);
+      if (!outcome.settle(lock, null)) {
         // The caller has left, and its handle stays valid.
         claim.stopRenewing();
       }

@@ -7,6 +7,8 @@ import dev.holdfast.internal.Limits;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.SocketException;
+import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.Iterator;
 import java.util.List;
@@ -21,7 +23,7 @@ import java.util.function.Consumer;
 final class Attempt {
   final Endpoint endpoint;
 
-  /** Once the attempt has ended by itself, exactly one of {@code link} and {@code error} is set. */
+  /** Once the attempt has ended by itself, {@code link} or {@code error} is set. */
   Link link;
 
   HoldfastException error;
@@ -32,20 +34,20 @@ final class Attempt {
   private final Set<Link> opening = new HashSet<>();
   private final EventLoop.Timer timeout;
   private EventLoop.Timer nextStep;
-  private Future<?> lookup;
+  private final Future<?> lookup;
   private Iterator<InetAddress> addresses;
   private HoldfastException bestError;
   private boolean isOver;
 
-  Attempt(
-      EventLoop loop, Settings settings, Endpoint endpoint, long delayMs, Consumer<Attempt> ended) {
+  /** The address with the index {@code turn} is tried first. */
+  Attempt(EventLoop loop, Settings settings, Endpoint endpoint, int turn, Consumer<Attempt> ended) {
     this.loop = loop;
     this.settings = settings;
     this.endpoint = endpoint;
     this.ended = ended;
     timeout =
         loop.after(settings.patienceMs(), () -> end(null, UnavailableException.silent(endpoint)));
-    nextStep = loop.after(delayMs, () -> lookup = Daemons.POOL.submit(this::lookUp));
+    lookup = Daemons.POOL.submit(() -> lookUp(turn));
   }
 
   void cancel() {
@@ -53,16 +55,17 @@ final class Attempt {
     loop.cancel(timeout);
     loop.cancel(nextStep);
     opening.forEach(Link::close);
-    if (lookup != null && addresses == null) {
+    if (addresses == null) {
       // An interrupt can run code of the token function's channels.
       Daemons.POOL.execute(() -> lookup.cancel(true));
     }
   }
 
-  private void lookUp() {
+  private void lookUp(int turn) {
     try {
       String key = settings.credentials().keyForHandshake(settings.patienceMs());
-      List<InetAddress> found = List.of(InetAddress.getAllByName(endpoint.host()));
+      List<InetAddress> found = Arrays.asList(InetAddress.getAllByName(endpoint.host()));
+      Collections.rotate(found, -turn);
       loop.post(
           () -> {
             addresses = found.iterator();

@@ -46,6 +46,7 @@ final class Call {
 
   long id;
   Moment sentAt;
+  long firstSentAt;
 
   /** If it is above 1, an earlier copy may have taken effect, or may do so at any later time. */
   int sends;
@@ -66,6 +67,10 @@ final class Call {
   /** Returns whether a copy may still take effect after this final response. */
   boolean isUnaccountedFor(Message response) {
     return sends > 1 || (sends == 1 && (response.status() == 0 || response.status() >= 500));
+  }
+
+  boolean isRenewal() {
+    return op.equals("renew") || op.equals("session.keepalive");
   }
 
   boolean needsShortPauses() {

@@ -63,6 +63,13 @@ final class Checks {
     return name;
   }
 
+  static String clusterId(String id) {
+    if (!requireNonNull(id, "clusterId").matches("[0-9a-f]{16}")) {
+      throw badRequest("clusterId must be 16 lower-case hexadecimal digits, not " + Json.write(id));
+    }
+    return id;
+  }
+
   static String owner(String owner) {
     return string("owner", owner, Limits.LABEL_BYTES_MAX);
   }

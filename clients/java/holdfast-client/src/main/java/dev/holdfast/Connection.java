@@ -19,7 +19,7 @@ import java.util.function.Function;
  *
  * <pre>
  * idle ─► dialing ─► linked ─► dialing              the link broke
- *            │          └────► linked and dialing   the server is silent, drains or is cut off
+ *            │          └────► linked and dialing   the server is silent, drains or can't serve
  *            └─► idle, and every open call fails    every server rejects the client
  * </pre>
  *
@@ -41,6 +41,9 @@ final class Connection implements Dialer.Listener {
 
     /** A task has failed halfway, and the link was dropped. */
     void recovered();
+
+    /** The client has given up its cluster, and with it all locks. */
+    void startedOver();
   }
 
   private static final Message NO_RESPONSE = new Message(Map.of());
@@ -50,14 +53,13 @@ final class Connection implements Dialer.Listener {
   private final FailureLog failures = new FailureLog(loop);
   private final Listener listener;
   private final Dialer dialer;
+  private final Leaving leaving;
   private final Map<Long, Call> open = new LinkedHashMap<>();
   private final Set<Link> replaced = new HashSet<>();
   private long lastId = Link.UNUSED_ID;
 
   private Link link;
   private long linkedAt;
-  private long avoidAgainAt;
-  private boolean isLeaving;
 
   /** Time without a message. A pause of this process does not count. */
   private long quietMs;
@@ -75,6 +77,7 @@ final class Connection implements Dialer.Listener {
     this.settings = settings;
     this.listener = listener;
     this.dialer = new Dialer(loop, settings, this);
+    this.leaving = new Leaving(dialer, settings);
   }
 
   /** Runs on the caller's thread. If the caller leaves, the call's handler gets the reason. */
@@ -140,6 +143,11 @@ final class Connection implements Dialer.Listener {
     return link;
   }
 
+  /** Any thread may call it. */
+  Cluster cluster() {
+    return dialer.cluster;
+  }
+
   /** Explains why the call has no result. Any thread may call it. */
   HoldfastException timeoutOf(Call call) {
     HoldfastException cause = trouble;
@@ -162,11 +170,13 @@ final class Connection implements Dialer.Listener {
   private void send(Call call) {
     register(call);
     if (link == null) {
-      dialer.start(null);
+      dialer.start();
       return;
     }
     call.sentAt = Moment.now();
-    call.sends++;
+    if (call.sends++ == 0) {
+      call.firstSentAt = call.sentAt.monotonicMs();
+    }
     long waitMs = Math.min(call.waitUntil - call.sentAt.monotonicMs(), Limits.WAIT_MAX_MS);
     if (waitMs > settings.continueAfterMs()) {
       call.resendAt = now() + settings.continueAfterMs();
@@ -205,15 +215,12 @@ final class Connection implements Dialer.Listener {
     listener.expire();
     failures.report(error);
     scheduleTick(Limits.TICK_MS);
-    dialer.stop();
-    if (link != null) {
-      link.close();
-      link = null;
-    }
+    leaving.stop();
+    dropLink();
     loop.repair();
     listener.recovered();
     if (hasCalls()) {
-      dialer.start(null);
+      dialer.start();
     }
   }
 
@@ -230,6 +237,7 @@ final class Connection implements Dialer.Listener {
       }
       return;
     }
+    leaving.responded(link, call, message.code());
     boolean isSuccess = message.code().isEmpty();
     if (isSuccess && !dialer.isDialing()) {
       dialer.rounds = 0;
@@ -263,19 +271,13 @@ final class Connection implements Dialer.Listener {
     call.rejection = response.toException();
     call.resendAt = now() + pauseMs;
     Log.write(Level.DEBUG, "Retrying " + call.op + " after " + call.rejection.getMessage());
-    leaveAfter(code);
     return true;
   }
 
-  /** Looks for another server if the code says that the current one can't serve. */
+  /** Looks for another server if the code of an HTTP response says that this one can't serve. */
   void leaveAfter(String code) {
-    boolean hasOthers = settings.endpoints().size() > 1;
-    boolean isCutOff =
-        hasOthers && (code.equals("shard_unavailable") || code.equals("outcome_unknown"));
-    if (link != null && (code.equals("draining") || (isCutOff && now() >= avoidAgainAt))) {
-      avoidAgainAt = now() + Limits.AVOID_INTERVAL_MS;
-      isLeaving = true;
-      dialer.start(hasOthers ? link.endpoint : null);
+    if (link != null) {
+      leaving.responded(link, null, code);
     }
   }
 
@@ -287,7 +289,12 @@ final class Connection implements Dialer.Listener {
   }
 
   @Override
-  public void linked(Link found) {
+  public void linked(Link found, boolean isPreferred) {
+    if (isPreferred && link != null && quietMs < Limits.SILENCE_MS) {
+      leaving.stop();
+      found.close();
+      return;
+    }
     replaceLink(found);
     linkedAt = now();
     quietMs = 0;
@@ -312,10 +319,23 @@ final class Connection implements Dialer.Listener {
     calls().forEach(call -> fail(call, error));
   }
 
+  @Override
+  public void startOver() {
+    dropLink();
+    listener.startedOver();
+  }
+
+  private void dropLink() {
+    if (link != null) {
+      link.close();
+      link = null;
+    }
+  }
+
   private void replaceLink(Link next) {
+    leaving.stop();
     Link old = link;
     link = next;
-    isLeaving = false;
     if (old != null) {
       replaced.add(old);
       loop.after(
@@ -329,11 +349,12 @@ final class Connection implements Dialer.Listener {
 
   private void received(Link from, List<Message> messages) {
     if (from == link) {
-      if (quietMs >= Limits.SILENCE_MS && !isLeaving) {
-        dialer.stop();
+      if (quietMs >= Limits.SILENCE_MS && !leaving.isSearching()) {
+        leaving.stop();
       }
       quietMs = 0;
       trouble = null;
+      dialer.cluster.found();
       messages.forEach(this::dispatch);
     }
   }
@@ -350,7 +371,7 @@ final class Connection implements Dialer.Listener {
     }
     if (nextTick != null) {
       attemptFailed(error);
-      dialer.start(null);
+      dialer.start();
     }
   }
 
@@ -360,11 +381,13 @@ final class Connection implements Dialer.Listener {
       link.send(Link.PING);
     }
     quietMs += elapsedMs;
-    if (quietMs > Limits.SILENCE_MS + settings.patienceMs()) {
+    if (quietMs < Limits.SILENCE_MS) {
+      leaving.tick(link);
+    } else if (quietMs > Limits.SILENCE_MS + settings.patienceMs()) {
       disconnected(link, UnavailableException.silent(link.endpoint));
-    } else if (quietMs >= Limits.SILENCE_MS && !dialer.isDialing()) {
+    } else if (!dialer.isDialing()) {
       attemptFailed(UnavailableException.silent(link.endpoint));
-      dialer.start(null);
+      dialer.start();
     }
   }
 
@@ -385,6 +408,9 @@ final class Connection implements Dialer.Listener {
         fail(call, timeoutOf(call));
       } else if (now >= call.resendAt && isOpen(call)) {
         resend(call);
+      }
+      if (link != null && call.isRenewal() && call.sends > 0 && isOpen(call)) {
+        leaving.checkRenewal(link, call);
       }
     }
     if (trouble != null && now >= warnAt && hasCalls()) {
@@ -407,17 +433,13 @@ final class Connection implements Dialer.Listener {
   }
 
   private void rest() {
-    dialer.stop();
+    leaving.stop();
     dialer.rounds = 0;
-    isLeaving = false;
     loop.cancel(nextTick);
     nextTick = null;
     if (isClosed) {
       replaced.forEach(Link::close);
-      if (link != null) {
-        link.close();
-        link = null;
-      }
+      dropLink();
     }
   }
 

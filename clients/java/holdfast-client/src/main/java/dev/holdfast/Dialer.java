@@ -4,12 +4,16 @@ import dev.holdfast.internal.Endpoint;
 import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * Searches for a server. Each round tries all URLs at once, and the first server that responds is
- * used. While none does, the pause between rounds grows. Attempts of earlier rounds stay open,
+ * Searches for a server. Each round tries all URLs at once, and one of the first servers to respond
+ * is used. While none does, the pause between rounds grows. Attempts of earlier rounds stay open,
  * because a slow network may still complete them.
  */
 final class Dialer {
@@ -18,17 +22,26 @@ final class Dialer {
     /** Returns the longest pause that held locks and waits can afford. */
     long pauseMaxMs();
 
-    void linked(Link link);
+    /** {@code isPreferred} says that the link leads to {@link #preferred}. */
+    void linked(Link link, boolean isPreferred);
 
     /** The search goes on. */
     void attemptFailed(HoldfastException error);
 
     /** Every server has rejected the client for good, and the search is over. */
     void rejected(HoldfastException error);
+
+    /** The client gives up its cluster, and the search goes on. */
+    void startOver();
   }
 
   /** Rounds since a server last worked. */
   int rounds;
+
+  /** The current search chooses this server if it is among the nearest. It may be null. */
+  Endpoint preferred;
+
+  final Cluster cluster;
 
   private final EventLoop loop;
   private final Settings settings;
@@ -37,9 +50,19 @@ final class Dialer {
   /** The open attempts, the oldest first. */
   private final List<Attempt> attempts = new ArrayList<>();
 
+  /** The links that wait for the choice. */
+  private final Map<Endpoint, Link> opened = new HashMap<>();
+
+  /** When the client left each server that recently could not serve. */
+  private final Map<Endpoint, Long> leftAt = new HashMap<>();
+
+  /** How often each URL was skipped or left. Another address of its host comes first each time. */
+  private final Map<Endpoint, Integer> turns = new HashMap<>();
+
   private List<Attempt> round = List.of();
   private EventLoop.Timer timer;
-  private Endpoint avoided;
+  private boolean hasFoundOtherCluster;
+  private boolean hasFoundBusyServer;
   private long keyRejectedAt;
   private boolean wasAccepted;
 
@@ -47,6 +70,7 @@ final class Dialer {
     this.loop = loop;
     this.settings = settings;
     this.listener = listener;
+    cluster = new Cluster(settings.clusterId());
   }
 
   /** Returns a random pause, so that clients that lost their server together return apart. */
@@ -59,10 +83,20 @@ final class Dialer {
     return timer != null;
   }
 
-  /** Other servers get a head start over {@code toAvoid}, which may be null. */
-  void start(Endpoint toAvoid) {
+  /** Makes the server the last choice for a while. */
+  void avoid(Endpoint endpoint) {
+    leftAt.put(endpoint, EventLoop.now());
+    turns.merge(endpoint, 1, Integer::sum);
+  }
+
+  /** Returns whether a server has become an ordinary choice again. */
+  boolean endAvoidance() {
+    return leftAt.values().removeIf(time -> EventLoop.now() - time >= Limits.AVOID_MS);
+  }
+
+  void start() {
     if (!isDialing()) {
-      avoided = toAvoid;
+      endAvoidance();
       keyRejectedAt = Call.NEVER;
       scheduleRound();
     }
@@ -73,6 +107,9 @@ final class Dialer {
     timer = null;
     attempts.forEach(Attempt::cancel);
     attempts.clear();
+    opened.values().forEach(Link::close);
+    opened.clear();
+    preferred = null;
   }
 
   private void scheduleRound() {
@@ -84,7 +121,12 @@ final class Dialer {
 
   private void beginRound() {
     timer = loop.after(Math.min(listener.pauseMaxMs(), Limits.SILENCE_MS), this::endRound);
-    round = settings.endpoints().stream().map(this::begin).toList();
+    hasFoundOtherCluster = false;
+    hasFoundBusyServer = false;
+    // The attempts that begin first tend to open first, so each client has another order.
+    List<Endpoint> shuffled = new ArrayList<>(settings.endpoints());
+    Collections.shuffle(shuffled);
+    round = shuffled.stream().map(this::begin).toList();
   }
 
   private Attempt begin(Endpoint endpoint) {
@@ -94,8 +136,8 @@ final class Dialer {
       earlier.get(1).cancel();
       attempts.remove(earlier.get(1));
     }
-    long delayMs = endpoint.equals(avoided) ? Limits.HEAD_START_MS : 0;
-    var attempt = new Attempt(loop, settings, endpoint, delayMs, this::ended);
+    var attempt =
+        new Attempt(loop, settings, endpoint, turns.getOrDefault(endpoint, 0), this::ended);
     attempts.add(attempt);
     return attempt;
   }
@@ -103,9 +145,14 @@ final class Dialer {
   private void ended(Attempt attempt) {
     attempts.remove(attempt);
     if (attempt.link != null) {
-      stop();
-      wasAccepted = true;
-      listener.linked(attempt.link);
+      attempt.error = admit(attempt.link);
+    } else if (attempt.error.isRetryable() && !(attempt.error instanceof UnavailableException)) {
+      // A process that is starting, stopping or overloaded may belong to the client's cluster.
+      hasFoundBusyServer = true;
+      cluster.found();
+    }
+    if (!opened.isEmpty()) {
+      scheduleChoice();
       return;
     }
     listener.attemptFailed(attempt.error);
@@ -115,11 +162,61 @@ final class Dialer {
     }
   }
 
+  /** Keeps the link for the choice, or returns why not. */
+  private HoldfastException admit(Link link) {
+    HoldfastException mismatch = cluster.mismatch(link.endpoint, link.cluster);
+    if (mismatch != null) {
+      hasFoundOtherCluster = true;
+      turns.merge(link.endpoint, 1, Integer::sum);
+      opened.remove(link.endpoint, link);
+    }
+    if (mismatch != null || !link.equals(opened.computeIfAbsent(link.endpoint, key -> link))) {
+      link.close();
+    }
+    return mismatch;
+  }
+
+  private Choice choice() {
+    return new Choice(
+        settings.endpoints().stream().map(opened::get).filter(Objects::nonNull).toList(), leftAt);
+  }
+
+  private void scheduleChoice() {
+    boolean isPending = attempts.stream().anyMatch(one -> !opened.containsKey(one.endpoint));
+    int voters = cluster.id.isEmpty() ? settings.endpoints().size() : 0;
+    loop.cancel(timer);
+    timer = loop.after(isPending ? choice().dueAt(voters) - EventLoop.now() : 0, this::choose);
+  }
+
+  private void choose() {
+    if (cluster.id.isEmpty()) {
+      cluster.id = choice().commonestCluster();
+      choice().links().forEach(this::admit);
+    }
+    cluster.found();
+    Link chosen = choice().pick(preferred);
+    boolean isPreferred = chosen.endpoint.equals(preferred);
+    opened.remove(chosen.endpoint);
+    stop();
+    wasAccepted = true;
+    listener.linked(chosen, isPreferred);
+  }
+
   private void endRound() {
+    if (hasFoundOtherCluster && !hasFoundBusyServer && cluster.missed()) {
+      // In this order, no lock outlives its cluster even if the task fails halfway.
+      listener.startOver();
+      cluster.forget();
+      rounds = 0;
+      scheduleRound();
+      return;
+    }
     if (round.stream().allMatch(one -> one.error == null)) {
       listener.attemptFailed(UnavailableException.silent(settings.endpoints()));
     }
-    HoldfastException first = round.get(0).error;
+    Endpoint firstUrl = settings.endpoints().get(0);
+    HoldfastException first =
+        round.stream().filter(one -> one.endpoint.equals(firstUrl)).findAny().orElseThrow().error;
     if (round.stream().anyMatch(one -> one.error == null || one.error.isRetryable())
         || mayGetNewKey(first)) {
       scheduleRound();

@@ -82,10 +82,7 @@ public abstract class Held implements AutoCloseable {
     try {
       awaitAll(beginRelease(claims));
     } catch (OutOfMemoryError e) {
-      // An iterator would need memory.
-      for (int i = 0; i < claims.size(); i++) {
-        claims.get(i).isDropped = true;
-      }
+      drop(claims);
       throw e;
     }
   }
@@ -106,6 +103,13 @@ public abstract class Held implements AutoCloseable {
       EventLoop loop = claims.get(0).grant.connection.loop;
       loop.post(() -> Log.write(Level.WARNING, warning));
       Log.flush(loop);
+    }
+  }
+
+  /** Has the next tick release the claims. It needs no memory, which an iterator would. */
+  static void drop(List<Claim> claims) {
+    for (int i = 0; i < claims.size(); i++) {
+      claims.get(i).isDropped = true;
     }
   }
 

@@ -39,7 +39,7 @@ public final class Holdfast implements AutoCloseable {
     connection = keeper.connection;
   }
 
-  /** Returns a client that connects at its first call, to the server that responds first. */
+  /** Returns a client that connects at its first call, to one of the nearest servers. */
   public static Holdfast connect(String... urls) {
     return builder(urls).connect();
   }
@@ -76,7 +76,7 @@ public final class Holdfast implements AutoCloseable {
    * @throws LockLostException if the lock has ended; after other exceptions the handle stays valid
    */
   public HeldLock adopt(Handle handle) {
-    return new HeldLock(new Adopting(keeper, handle).await());
+    return new Adopting(keeper, handle).await();
   }
 
   /** Reads the current state of a lock. */
@@ -191,6 +191,7 @@ public final class Holdfast implements AutoCloseable {
     private long timeoutMs = Limits.TIMEOUT_DEFAULT_MS;
     private long ttlMs = Limits.TTL_DEFAULT_MS;
     private String owner = "";
+    private String clusterId = "";
 
     /** Tests can't wait for minutes. */
     long continueAfterMs = Limits.CONTINUE_AFTER_MS;
@@ -249,10 +250,20 @@ public final class Holdfast implements AutoCloseable {
       return this;
     }
 
+    /**
+     * Pins the id of the cluster, so the client never uses another. Without it, the client keeps to
+     * the first cluster that it finds, until its URLs have led only to others for 30 seconds.
+     */
+    public Builder clusterId(String id) {
+      clusterId = Checks.clusterId(id);
+      return this;
+    }
+
     /** See {@link Holdfast#connect}. */
     public Holdfast connect() {
       return new Holdfast(
-          new Settings(endpoints, credentials, tls, timeoutMs, ttlMs, owner, continueAfterMs));
+          new Settings(
+              endpoints, credentials, tls, timeoutMs, ttlMs, owner, clusterId, continueAfterMs));
     }
   }
 }

@@ -108,7 +108,13 @@ final class HttpCall {
     String key = connection.settings.credentials().key();
     Socket socket = link.endpoint.connect(tcp, link.address, connection.settings.tls());
     isUnaccountedFor = true;
-    HttpResponse response = link.endpoint.request(socket, method, path, key, "Connection: close");
+    // A balancer may take this request to another cluster than the WebSocket, which rejects it.
+    String cluster = connection.cluster().id;
+    String[] headers =
+        cluster.isEmpty()
+            ? new String[] {"Connection: close"}
+            : new String[] {"Connection: close", "Holdfast-Cluster: " + cluster};
+    HttpResponse response = link.endpoint.request(socket, method, path, key, headers);
     if (response.status() == 200) {
       Message body = Message.of(Json.read(response.readBody()));
       if (!body.has(method.equals("GET") ? "locks" : "released")) {
@@ -118,6 +124,11 @@ final class HttpCall {
     }
     HoldfastException rejection = Message.rejectionOf(link.endpoint, response);
     isUnaccountedFor = rejection instanceof UnavailableException || response.status() == 504;
+    if (rejection.code().equals("wrong_cluster")) {
+      String reported = response.header("holdfast-cluster");
+      connection.loop.post(() -> connection.cluster().mismatch(link.endpoint, reported));
+      throw new UnavailableException(link.endpoint + ": " + rejection.getMessage(), rejection);
+    }
     throw rejection;
   }
 }

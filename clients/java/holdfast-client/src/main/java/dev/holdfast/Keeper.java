@@ -126,6 +126,12 @@ final class Keeper implements Connection.Listener {
   }
 
   @Override
+  public void startedOver() {
+    List.copyOf(claims.values()).forEach(claim -> claim.lose("not_held"));
+    watches.startedOver();
+  }
+
+  @Override
   public void recovered() {
     claims.values().forEach(Claim::recovered);
     if (closingStep != null) {
@@ -178,10 +184,7 @@ final class Keeper implements Connection.Listener {
   }
 
   private void awaitLeases(Thread closer, long giveUpAt) {
-    poll(
-        () -> leases.areInUse(closer),
-        giveUpAt,
-        this::awaitResponses);
+    poll(() -> leases.areInUse(closer), giveUpAt, this::awaitResponses);
   }
 
   private void awaitResponses() {

@@ -27,7 +27,8 @@ final class Link {
   static final long UNUSED_ID = 1;
 
   static final Map<String, Object> PING = Map.of("id", UNUSED_ID, "op", "ping");
-  private static final String WITH_SENT_ONCE = "holdfast.v1.1.json";
+  private static final List<String> WITH_SENT_ONCE =
+      List.of("holdfast.v1.2.json", "holdfast.v1.1.json");
 
   final Endpoint endpoint;
   final InetAddress address;
@@ -40,6 +41,10 @@ final class Link {
   private List<Object> unsent = new ArrayList<>();
   private WebSocket socket;
   boolean knowsSentOnce;
+  long openedAt;
+
+  /** The id of the server's cluster, or empty if the server is too old to report it. */
+  String cluster = "";
 
   Link(EventLoop loop, Endpoint endpoint, InetAddress address) {
     this.loop = loop;
@@ -51,16 +56,21 @@ final class Link {
   void open(SSLContext tls, String key) throws IOException {
     Socket stream = endpoint.connect(tcp, address, tls);
     HttpResponse response =
-        WebSocket.upgrade(endpoint, stream, key, WITH_SENT_ONCE + ", holdfast.v1.json");
+        WebSocket.upgrade(
+            endpoint, stream, key, String.join(", ", WITH_SENT_ONCE) + ", holdfast.v1.json");
     if (response.status() != 101) {
       throw Message.rejectionOf(endpoint, response);
     }
-    knowsSentOnce = response.header("sec-websocket-protocol").equals(WITH_SENT_ONCE);
+    knowsSentOnce = WITH_SENT_ONCE.contains(response.header("sec-websocket-protocol"));
     socket = new WebSocket(response.in(), stream.getOutputStream());
     socket.write(Json.write(List.of(PING)));
-    if (read().stream().allMatch(message -> message.status() == 0)) {
-      throw new ProtocolException("it does not speak Holdfast's protocol");
-    }
+    cluster =
+        read().stream()
+            .filter(message -> message.status() != 0)
+            .findFirst()
+            .orElseThrow(() -> new ProtocolException("it does not speak Holdfast's protocol"))
+            .string("cluster");
+    openedAt = EventLoop.now();
   }
 
   /** Both functions are called on the event loop. */

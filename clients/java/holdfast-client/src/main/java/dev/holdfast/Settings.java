@@ -8,7 +8,10 @@ import java.util.List;
 import java.util.Map;
 import javax.net.ssl.SSLContext;
 
-/** What {@link Holdfast.Builder} has collected. A null {@code tls} is the JVM's default. */
+/**
+ * What {@link Holdfast.Builder} has collected. A null {@code tls} is the JVM's default, and an
+ * empty {@code clusterId} is not pinned.
+ */
 record Settings(
     List<Endpoint> endpoints,
     Credentials credentials,
@@ -16,6 +19,7 @@ record Settings(
     long timeoutMs,
     long ttlMs,
     String owner,
+    String clusterId,
     long continueAfterMs) {
   /** Returns when a call that begins now times out. */
   long giveUpAt() {

@@ -62,6 +62,11 @@ public final class Watch implements AutoCloseable {
     }
   }
 
+  /** The revisions of two clusters can't be compared. */
+  void forgetRevision() {
+    revision = 0;
+  }
+
   void end(HoldfastException error) {
     if (!hasEnded) {
       replace(error);

@@ -37,6 +37,10 @@ final class Watches {
     connection.sendOnCurrentLink(new Call("unwatch", name, "", 0));
   }
 
+  void startedOver() {
+    byName.values().forEach(watches -> watches.forEach(Watch::forgetRevision));
+  }
+
   void event(Message event) {
     List<Watch> named = List.copyOf(byName.getOrDefault(event.string("name"), List.of()));
     if (event.string("event").equals("changed")) {

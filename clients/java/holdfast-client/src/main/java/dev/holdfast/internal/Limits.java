@@ -72,8 +72,27 @@ public final class Limits {
   /** Pauses shrink as a lock nears its deadline, but not below this. */
   public static final long RETRY_MIN_MS = 250;
 
-  /** The head start of other servers over one that drains or can't reach the locks. */
+  /** Servers that respond within this time of the first are equally near, as zones of a region. */
+  public static final long NEARNESS_MS = 15;
+
+  /** How long a new client waits for most of its URLs to report the same cluster. */
+  public static final long VOTE_MS = 100;
+
+  /** A client gives up its cluster after finding only others for this long. A restart is faster. */
+  public static final long START_OVER_MS = 30_000;
+
+  // A renewal is overdue after this share of the time that its lock had left, and this minimum.
+  public static final long OVERDUE_DIVISOR = 5;
+  public static final long OVERDUE_MIN_MS = 500;
+
+  /** The head start of other servers over one that could not serve. */
   public static final long HEAD_START_MS = 1_000;
+
+  /** For how long the other servers have that head start. */
+  public static final long AVOID_MS = 60_000;
+
+  /** How long the client looks for a replacement of a server that still responds. */
+  public static final long SEARCH_MS = SILENCE_MS + HEAD_START_MS;
 
   /** If no server can reach the locks, the client changes servers only once in this time. */
   public static final long AVOID_INTERVAL_MS = 10_000;

@@ -122,6 +122,9 @@ public final class Driver {
         Holdfast.builder(strings("urls").toArray(String[]::new))
             .apiKey(string("apiKey"))
             .timeout(duration("timeoutMs"));
+    if (has("clusterId")) {
+      builder.clusterId(string("clusterId"));
+    }
     if (has("tokenFile")) {
       builder.token(() -> Files.readString(Path.of(string("tokenFile"))));
     }
