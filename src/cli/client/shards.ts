@@ -333,13 +333,14 @@ function showBytes(bytes: number): string {
 }
 
 async function request<T>(flags: ServiceFlags, method: string, path: string, body?: object): Promise<T> {
-  const { url, apiKey } = serviceOf(flags);
+  const { url, apiKey, clusterId } = serviceOf(flags);
   let response: Response;
   try {
     response = await fetch(`${url}/v1/shards${path}`, {
       method,
       headers: {
         ...(apiKey !== undefined && { authorization: `Bearer ${apiKey}` }),
+        ...(clusterId !== undefined && { 'holdfast-cluster': clusterId }),
         ...(body !== undefined && { 'content-type': 'application/json' }),
       },
       ...(body !== undefined && { body: JSON.stringify(body) }),
