@@ -49,11 +49,15 @@ import {
 export interface HoldfastOptions {
   /**
    * The address of the service: `http:`, `https:`, `ws:` or `wss:`. The schemes are interchangeable.
-   * Given several URLs, the client uses the nearest server. It fails over when that server rejects it,
-   * can't reach the locks or is silent for 2 seconds, and returns within a minute after the server
-   * recovers.
+   * Given several URLs, the client uses one of the nearest servers. It fails over when that server rejects
+   * it, can't serve it or is silent for 2 seconds, and returns to a near one within a minute.
    */
   readonly url: string | URL | readonly (string | URL)[];
+  /**
+   * The only cluster that the client may use: `cluster` in `holdfast shards status --json`. By default it
+   * keeps to the first one that it finds, and starts over if its URLs lead only to another for 30 seconds.
+   */
+  readonly clusterId?: string | undefined;
   /** Needed if the service has API keys. Pass a function, sync or async, for access tokens that expire. */
   readonly apiKey?: ApiKey | undefined;
   /**
@@ -128,7 +132,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
     const open: OpenLink = withKeyFallback(host, transport, apiKey, () => keeper.isNeeded());
     const patienceMs = Math.max(timeoutMs, PATIENCE_MS);
     const warnAfterMs = Math.min(timeoutMs, WARN_AFTER_MS);
-    const settings = { urls, open, patienceMs, warnAfterMs, hasKeyFunction: typeof apiKey === 'function' };
+    const hasKeyFunction = typeof apiKey === 'function';
+    const settings = { urls, clusterId: options.clusterId, open, patienceMs, warnAfterMs, hasKeyFunction };
     const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
     const defaults: LockDefaults = {
@@ -279,14 +284,14 @@ export class Holdfast extends Locks implements AsyncDisposable {
   }
 }
 
-const openWebSocket: OpenTransport = (host, url, apiKey, events) =>
-  new WebSocketLink(host, url, apiKey, events);
+const openWebSocket: OpenTransport = (...parameters) => new WebSocketLink(...parameters);
 
 function checkClientOptions(options: HoldfastOptions): void {
   // A string is probably the URL, which may contain a password, so the message does not show it.
   if (typeof options === 'string') throw badRequest('the options of Holdfast must be an object: { url }');
   checkOptions('Holdfast', options, [
     'url',
+    'clusterId',
     'apiKey',
     'transport',
     'place',
@@ -295,13 +300,21 @@ function checkClientOptions(options: HoldfastOptions): void {
     'timeoutMs',
     'tracer',
   ]);
-  const { transport, tracer } = options;
+  const { clusterId, transport, tracer } = options;
+  if (clusterId !== undefined && !isClusterId(clusterId)) {
+    // The value may be a misplaced API key, so the message does not show it.
+    throw badRequest('clusterId must be a string of 16 lower-case hex digits');
+  }
   if (typeof (transport ?? openWebSocket) !== 'function') {
     throw wrong('transport', 'the export http of holdfast/client/http', transport);
   }
   if (tracer && typeof tracer.startActiveSpan !== 'function') {
     throw wrong('tracer', 'an OpenTelemetry tracer', tracer);
   }
+}
+
+export function isClusterId(id: unknown): boolean {
+  return typeof id === 'string' && /^[0-9a-f]{16}$/.test(id);
 }
 
 function fencingTokenOf(token: number | undefined): number {

@@ -11,7 +11,7 @@ import { MODES } from './protocol/response.ts';
 import { type ApiKey, currentKey } from './transport/api-key.ts';
 import type { Call } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
-import type { HoldfastError } from './errors.ts';
+import { type HoldfastError, UnavailableError } from './errors.ts';
 import { callHttp, responseOf, type JsonResponse } from './transport/http.ts';
 import { BATCH_OPS_MAX, REQUEST_MS, REQUEST_MS_MAX, TICK_MS, WATCH_MS } from './limits.ts';
 import type { Link, LinkEvents, OpenTransport } from './transport/link.ts';
@@ -59,6 +59,7 @@ const BATCHED: Readonly<Record<number, string>> = {
 class HttpLink implements Link {
   readonly url: string;
   readonly lacksEvents = true;
+  cluster: string | undefined;
   readonly #apiKey: ApiKey | undefined;
   /** Pings reuse this key, so that they don't call an `apiKey` function every second. */
   #lastKey: string | undefined;
@@ -76,6 +77,7 @@ class HttpLink implements Link {
   readonly #alone = new Map<Call, Flight>();
   /** The timers of watches that are between two polls. */
   readonly #pauses = new Map<Call, Timer>();
+  #isOpen = false;
   #isClosed = false;
 
   constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) {
@@ -163,6 +165,7 @@ class HttpLink implements Link {
   #sendAlone(call: Call): void {
     // A long wait gets a new id when it is continued. The response to its earlier request is then ignored.
     const { id, op, name } = call;
+    if (op === Op.ping) return void this.#request(PING, REQUEST_MS, () => this.#respond(id, 200, {}));
     if (op < Op.sessionOpen && /^\.{0,2}$/.test(name)) {
       // In a path these would name another resource.
       return this.#host.atTurnEnd(() => this.#respond(id, 400, BAD_NAME));
@@ -217,13 +220,18 @@ class HttpLink implements Link {
     const { method, path, body, field } = request;
     if (request !== PING || !this.#lastKey) this.#lastKey = await currentKey(this.#apiKey);
     const content = body === undefined ? {} : { headers: JSON_HEADERS, body: JSON.stringify(body) };
-    const server = { url, apiKey: this.#lastKey };
-    const { status, text } = await callHttp(
+    // Each request may reach another process. A browser could not send the header to an older server.
+    const server = { url, apiKey: this.#lastKey, clusterId: this.cluster };
+    const { status, text, cluster } = await callHttp(
       server,
       path,
       { method, signal, ...content },
       this.#host.sendHttp,
     );
+    if (!this.#isOpen) this.cluster = cluster;
+    else if (cluster && cluster !== this.cluster)
+      throw new UnavailableError(`${url} leads to cluster ${cluster} now`);
+    this.#isOpen = true;
     const json = jsonOf(text);
     const isSuccess = status < 300 && (field ? json?.[field] !== undefined : status === 204);
     if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, status, text);

@@ -85,12 +85,25 @@ export const BACKOFF_MS_MAX = 5_000;
 /** How often a client with several URLs looks for a nearer server. */
 export const MEASURE_MS = 60_000;
 /**
- * How much faster than the current server another must respond. Without a margin, equal servers would
- * alternate.
+ * Servers that respond within this time of the first are equally near. Connecting takes several round
+ * trips, so this covers the zones of a region, but no other region.
  */
-export const NEARER_MS = 10;
+export const NEAR_MS = 15;
+/** How long a new client waits for most of its URLs to name the same cluster. */
+export const VOTE_MS = 100;
+/** When a client gives up its cluster, if its addresses lead only to others. It outlasts a restart. */
+export const START_OVER_MS = 30_000;
 /** The head start that other servers get over a server that could not reach the locks. */
 export const AVOID_MS = 1_000;
+/** Errors make the client leave its server at most this often, because all servers may have the same. */
+export const LEAVE_INTERVAL_MS = 10_000;
+/** How long the client looks for a replacement of a server that still responds. */
+export const LEAVE_MS = SILENCE_MS + AVOID_MS;
+/** A renewal is overdue after this fraction of the time that its lock had left, and OVERDUE_MS_MIN. */
+export const OVERDUE = 0.2;
+export const OVERDUE_MS_MIN = 500;
+/** Closing a link withdraws its waits. So a replaced link stays open until the next one has them. */
+export const OVERLAP_MS = 2_000;
 /** When a long wait is resent, well before the service would end it. */
 export const CONTINUE_AFTER_MS = 240_000;
 /** How long a closing client tries to send its last releases. */

@@ -17,6 +17,7 @@ export async function* watch(
   const { connection } = keeper;
   let newest: LockState | undefined;
   let revision = -1;
+  let cluster: string | undefined;
   let error: unknown;
   let wake = (): void => {};
   const failed = (why: unknown): void => {
@@ -26,6 +27,8 @@ export async function* watch(
   const call = Object.assign(new Call(Op.watch, name, '', Infinity), {
     responded(response: OpResponse) {
       if (response.status >= 200) return failed(errorOf(response, name));
+      // Another cluster has revisions of its own.
+      if (cluster !== connection.cluster.id) [cluster, revision] = [connection.cluster.id, -1];
       // After a reconnect the state arrives again, perhaps from a server that is slightly behind.
       if (!response.state || response.state.revision < revision) return;
       newest = { ...response.state, name };

@@ -112,7 +112,7 @@ test('of several servers the fastest is used, and kept until it fails', async ()
 });
 
 test('the client returns to the nearest server when it recovers', async () => {
-  const delays: Record<string, number> = { 'http://near': 1, 'http://far': 75, 'http://next': 77 };
+  const delays: Record<string, number> = { 'http://near': 1, 'http://far': 75, 'http://next': 100 };
   const used: string[] = [];
   const cutOff = ['http://near'];
   const { open, breakLink } = distantServers(delays, used, cutOff);
@@ -132,8 +132,21 @@ test('the client returns to the nearest server when it recovers', async () => {
   delays['http://near'] = 1_999;
   expect(await usedFor(1_000)).toEqual(['http://far']);
   // An equally near server is no reason to switch.
-  delays['http://far'] = 79;
+  delays['http://next'] = 70;
   expect(await usedFor(70_000)).toEqual(['http://far']);
+});
+
+test('clients spread among equally near servers', async () => {
+  const delays = { 'http://a': 1, 'http://far': 30, 'http://b': 4, 'http://c': 9 };
+  const world = new World(1);
+  const used: string[] = [];
+  for (let i = 0; i < 90; i++) {
+    const options = { url: Object.keys(delays), transport: distantServers(delays, used).open };
+    await settled(world, new Holdfast(options, new Machine(world, new Map()).host()).get('lock'));
+  }
+  const [a, far, b, c] = Object.keys(delays).map((url) => used.filter((one) => one === url).length);
+  expect(far).toBe(0);
+  expect(Math.min(a, b, c)).toBeGreaterThan(15);
 });
 
 test('the place is prefixed to names that have none', async () => {

@@ -3,7 +3,7 @@
  * killed.
  */
 import type { HttpResponse } from '../../src/client/transport/web-socket.ts';
-import type { MemoryRequest, MemoryResponse } from '../../src/client/testing/messages.ts';
+import type { MemoryRequest, MemoryResponse, Respond } from '../../src/client/testing/messages.ts';
 import { PLAIN_TERMS } from '../../src/client/transport/call.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -37,6 +37,12 @@ export class ModelServer {
   isUp = true;
   /** While it is set, a proxy in front of the server responds with this to everything. */
   proxyResponse: HttpResponse | undefined;
+  /** Undefined for a version that does not name its cluster. */
+  cluster: string | undefined;
+  /** While it is set, this process responds to pings, but holds all other requests or rejects them. */
+  fault: ErrorCode | 'holds' | undefined;
+  /** The requests that have reached this process, except pings. */
+  requests = 0;
   accepts: (apiKey: string | undefined) => boolean = () => true;
   private readonly service: ModelService;
   /** Each key is a function that breaks a connection; its value is true for a WebSocket. */
@@ -73,9 +79,9 @@ export class ModelServer {
     const withdrawals = new Map<number, () => void>();
     const receive = (op: Op): void => {
       const { id, kind } = op;
-      if (kind === PING) return send(frameOf(id, { status: 200 }));
+      if (kind === PING) return send(frameOf(id, { status: 200 }, this.cluster));
       if (kind === Kind.cancel) return withdrawals.get(id)?.();
-      const withdraw = this.service.handle(requestOf(op), (response) => {
+      const withdraw = this.handle(requestOf(op), (response) => {
         if (this.connections.has(close)) send(frameOf(id, response));
       });
       if (withdraw) withdrawals.set(id, withdraw);
@@ -99,11 +105,21 @@ export class ModelServer {
     close: () => void,
   ): () => void {
     this.connections.set(close, false);
-    const withdraw = this.route(path, init, (response) => this.connections.delete(close) && send(response));
+    const { cluster } = this;
+    const respond = (response: HttpResponse): unknown =>
+      this.connections.delete(close) && send({ ...response, cluster });
+    const withdraw = this.route(path, init, respond);
     return () => {
       this.connections.delete(close);
       withdraw?.();
     };
+  }
+
+  private handle(request: MemoryRequest, respond: Respond): (() => void) | void {
+    const { fault } = this;
+    this.requests++;
+    if (fault === undefined) return this.service.handle(request, respond);
+    if (fault !== 'holds') respond({ status: CODES[fault].status, code: fault });
   }
 
   private route(
@@ -111,26 +127,33 @@ export class ModelServer {
     init: RequestInit,
     send: (response: HttpResponse) => void,
   ): (() => void) | void {
+    const { authorization, 'holdfast-cluster': expected } = init.headers as Record<
+      string,
+      string | undefined
+    >;
+    if (expected && this.cluster && expected !== this.cluster)
+      return send(httpResponseOf({ status: 421, code: 'wrong_cluster' }));
     if (path === '/readyz') return send(this.proxyResponse ?? { status: 200, text: '{"ready":true}' });
-    const { authorization } = init.headers as Record<string, string | undefined>;
     const rejection = this.rejectionOf(authorization?.slice('Bearer '.length));
     if (rejection) return send(rejection);
     const fields = JSON.parse((init.body as string | undefined) ?? '{}') as JsonFields;
     const respond = (response: MemoryResponse): void => send(httpResponseOf(response));
     const [, , collection, item] = path.split('/').map(decodeURIComponent);
+    if (path === '/v1/locks')
+      return send({ status: 200, text: JSON.stringify({ locks: [{ name: this.cluster }] }) });
     if (collection === 'batch') {
       const results: object[] = [];
       for (const op of fields.ops!) {
         const request = requestOfJson(Kind[op.op!], op);
-        this.service.handle(request, (response) => results.push(jsonOf(response)));
+        this.handle(request, (response) => results.push(jsonOf(response)));
       }
-      return send({ status: 200, text: JSON.stringify({ results }) });
+      return results.length > 0 ? send({ status: 200, text: JSON.stringify({ results }) }) : undefined;
     }
     const request =
       collection === 'sessions'
         ? requestOfJson(SESSION_KINDS[init.method!], { ...fields, lockToken: item ?? fields.sessionId })
         : requestOfJson(init.method === 'GET' ? Kind.get : Kind.acquire, { ...fields, name: item });
-    return this.service.handle(request, respond);
+    return this.handle(request, respond);
   }
 }
 
@@ -167,7 +190,7 @@ function retryAfterMsOf(code: ErrorCode): number {
   return CODES[code].retryable ? LIMITS.retryAfterMs : 0;
 }
 
-function frameOf(id: number, response: MemoryResponse): Uint8Array {
+function frameOf(id: number, response: MemoryResponse, cluster?: string): Uint8Array {
   const reply = Object.assign(new OpResponse(), { id });
   const code = response.code as ErrorCode | undefined;
   if (code) {
@@ -186,6 +209,12 @@ function frameOf(id: number, response: MemoryResponse): Uint8Array {
     const state = revision !== undefined && { sections: Section.state, queueLength, revision };
     const verdict = current !== undefined && { sections: Section.verdict, current };
     Object.assign(reply, { status }, claim, state, verdict);
+    if (cluster)
+      Object.assign(reply, {
+        sections: Section.token,
+        tokenBytes: Buffer.from(cluster),
+        tokenLength: cluster.length,
+      });
   }
   const out = new ResponseBytes(new ArrayBuffer(256));
   writeResponse(out, reply);

@@ -10,8 +10,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);
-const MINIFIED_BYTES_MAX = 43_500;
-const GZIPPED_BYTES_MAX = 16_500;
+const MINIFIED_BYTES_MAX = 48_300;
+const GZIPPED_BYTES_MAX = 18_200;
 let folder: string;
 
 /** The package as it is installed: package.json and dist/, without the sources. */

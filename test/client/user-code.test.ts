@@ -1,6 +1,6 @@
 /** The holder's code runs on the client's thread. It may block, but it must never see a lost lock as held. */
 import { describe, expect, test } from 'vitest';
-import type { Lock } from '../../src/client/index.ts';
+import { Holdfast, type Lock } from '../../src/client/index.ts';
 import { settled } from './model-world.ts';
 import { TRANSPORTS } from './simulation/program.ts';
 import { Stage } from './stage.ts';
@@ -68,6 +68,40 @@ test('renewals that are due are sent before a listener can block', async () => {
   await stage.pass(1.25 * TTL_MS);
   expect(stage.service.holderOf(long.name)).toBe(long.lockToken);
 });
+
+test.each(['now', 'random'] as const)(
+  'locks are kept after an uncaught exception of %s in a timer',
+  async (part) => {
+    const { world, machine } = new Stage({});
+    const host = machine.host();
+    let [isInTimer, failures, uncaught] = [false, 0, 0];
+    const failing = (): number => {
+      if (isInTimer && failures-- > 0) throw new RangeError('out of memory');
+      return host[part]();
+    };
+    const after: typeof host.after = (delayMs, run) =>
+      host.after(delayMs, () => {
+        isInTimer = true;
+        try {
+          run();
+        } catch {
+          uncaught++;
+        }
+        isInTimer = false;
+      });
+    const holdfast = new Holdfast({ url: 'http://a' }, { ...host, [part]: failing, after });
+    const lock = await settled(world, holdfast.acquire('a'));
+    let isLost = false;
+    lock.signal.addEventListener('abort', () => (isLost = true));
+    failures = 3;
+    machine.reset();
+    await world.until(3 * TTL_MS);
+    expect([uncaught, isLost]).toEqual([3, false]);
+    machine.cut(2 * TTL_MS);
+    await world.until(4 * TTL_MS);
+    expect(isLost).toBe(true);
+  },
+);
 
 describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
   test.each<[string, (stage: Stage) => Promise<string>]>([

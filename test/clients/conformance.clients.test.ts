@@ -2,6 +2,7 @@
  * One suite for the clients of all languages, against real servers. Most scenarios wait for TTLs, so all run
  * concurrently, the longest first.
  */
+await import('./scenarios/addresses.ts');
 await import('./scenarios/servers.ts');
 await import('./scenarios/faults.ts');
 await import('./scenarios/copies.ts');

@@ -34,6 +34,7 @@ export type Language = (typeof LANGUAGES)[number]['language'];
 
 export interface ClientOptions {
   readonly urls: readonly string[];
+  readonly clusterId?: string;
   readonly apiKey?: string;
   /** The client gets a function that reads its token from this file. */
   readonly tokenFile?: string;

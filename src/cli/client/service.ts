@@ -1,7 +1,7 @@
 /** Finds the service's address and API key, and maps its errors to exit codes. */
 import { userInfo, hostname } from 'node:os';
 import { Holdfast, HoldfastError, LockHeldError, type LockMode } from '../../client/index.ts';
-import { urlsOf } from '../../client/holdfast.ts';
+import { isClusterId, urlsOf } from '../../client/holdfast.ts';
 import { systemHost } from '../../client/host.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 import { CommandError, Exit } from '../exit.ts';
@@ -9,6 +9,7 @@ import { printable, quoted, showDuration } from './text.ts';
 
 export interface ServiceFlags {
   readonly url?: string;
+  readonly clusterId?: string;
   readonly apiKey?: string;
   readonly json?: boolean;
 }
@@ -16,6 +17,7 @@ export interface ServiceFlags {
 export interface Service {
   readonly url: string;
   readonly apiKey: string | undefined;
+  readonly clusterId: string | undefined;
 }
 
 const URL_DEFAULT = 'http://127.0.0.1:7420';
@@ -32,7 +34,7 @@ export function openClient(
 ): Holdfast {
   const servers = serversOf(flags);
   const host = { ...systemHost(), warn: (message: string) => say(printable(message)) };
-  return new Holdfast({ url: servers.map(({ url }) => url), apiKey: servers[0].apiKey }, host);
+  return new Holdfast({ ...servers[0], url: servers.map(({ url }) => url) }, host);
 }
 
 /** A message for standard error that does not end the command. */
@@ -46,7 +48,17 @@ export function noticeLine(notice: string, asJson = false): string {
  */
 export function serversOf(flags: ServiceFlags): Service[] {
   const apiKey = apiKeyOf(flags);
-  return addressesOf(flags).map((url) => ({ url, apiKey }));
+  const clusterId = clusterIdOf(flags);
+  return addressesOf(flags).map((url) => ({ url, apiKey, clusterId }));
+}
+
+function clusterIdOf(flags: ServiceFlags): string | undefined {
+  const setting = flags.clusterId === undefined ? 'HOLDFAST_CLUSTER_ID' : '--cluster-id';
+  const id = flags.clusterId ?? (process.env['HOLDFAST_CLUSTER_ID'] || undefined);
+  if (id === undefined || isClusterId(id)) return id;
+  throw new ConfigError(
+    `${setting} must be the 16 hex digits that holdfast shards status --json shows as cluster`,
+  );
 }
 
 function addressesOf(flags: ServiceFlags): string[] {

@@ -92,6 +92,11 @@ export class Keeper implements ConnectionEvents {
     for (const lock of this.#locks) lock.renewSoon();
   }
 
+  startedOver(): void {
+    // Sessions come last, so that their locks have the same reason.
+    for (const lock of this.find(() => true).reverse()) lock.lose('not_held');
+  }
+
   /** An event that the service sent without a request. */
   event({ status, detail, token }: OpResponse): void {
     if (status === CONTENDED) {
@@ -127,16 +132,25 @@ export class Keeper implements ConnectionEvents {
   }
 
   #arm(): void {
-    this.#timer?.cancel();
-    this.#timerAt = Infinity;
-    if (!this.isNeeded()) return;
+    if (!this.isNeeded()) return this.#setTimer(undefined, Infinity);
     const now = this.host.now();
-    this.#timerAt = now + CLOCK_CHECK_MS;
-    for (const { dueAt } of this.#locks) this.#timerAt = Math.min(this.#timerAt, dueAt);
-    this.#timer = this.host.after(this.#timerAt - now, () => this.#act());
+    let at = now + CLOCK_CHECK_MS;
+    for (const { dueAt } of this.#locks) at = Math.min(at, dueAt);
+    this.#setTimer(
+      this.host.after(at - now, () => this.#act()),
+      at,
+    );
+  }
+
+  #setTimer(timer: Timer | undefined, at: number): void {
+    this.#timer?.cancel();
+    this.#timer = timer;
+    this.#timerAt = at;
   }
 
   #act(): void {
+    // A program may survive an uncaught exception of this call, and its locks still need their timer.
+    this.#timer = this.host.after(CLOCK_CHECK_MS, () => this.#act());
     const now = this.host.now();
     for (const lock of this.find(({ dueAt }) => dueAt <= now)) if (this.#locks.has(lock)) lock.act(now);
     this.#arm();

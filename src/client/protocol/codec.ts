@@ -37,7 +37,7 @@ function has(fields: number, field: number): boolean {
   return (fields & field & 0xff) !== 0;
 }
 
-/** Appends the request for this call. `knowsSentOnce`: the server has selected v1.1. */
+/** Appends the request for this call. `knowsSentOnce`: the server has selected v1.1 or later. */
 export function writeCall(out: Writer, call: Call, knowsSentOnce = false): void {
   const { terms, op } = call;
   const start = out.length;

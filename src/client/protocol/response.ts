@@ -70,7 +70,7 @@ export class OpResponse {
    * to no request, it is the name of the lock.
    */
   detail = '';
-  /** In events: the lock token of the claim. */
+  /** In events: the lock token of the claim. For a ping: the id of the cluster. */
   token = '';
   /**
    * The id under which the service logged its failure. Empty if the service did not fail or the id is

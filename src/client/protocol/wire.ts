@@ -4,7 +4,7 @@
  */
 
 /** The subprotocols that the client offers, the preferred one first. */
-export const PROTOCOLS = ['holdfast.v1.1.bin', 'holdfast.v1.bin'];
+export const PROTOCOLS = ['holdfast.v1.2.bin', 'holdfast.v1.1.bin', 'holdfast.v1.bin'];
 
 /** The id of responses and events that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;

@@ -53,9 +53,9 @@ export class FakeNetwork {
   }
 
   /** Passes a response or event to the client at once, even during an outage. */
-  deliver(id: number, response: MemoryResponse): void {
+  deliver(id: number, response: MemoryResponse, events = this.#events): void {
     const receivedAt = this.scheduler.now();
-    this.#events?.responded(id, Object.assign(responseOf(response.status, response), { receivedAt }));
+    events?.responded(id, Object.assign(responseOf(response.status, response), { receivedAt }));
   }
 }
 
@@ -67,6 +67,7 @@ function asReceived(text: string): string {
 class FakeLink implements Link {
   readonly url: string;
   readonly #network: FakeNetwork;
+  readonly #events: LinkEvents;
   /** What is in transit in either direction, oldest first. Requests have their call. */
   #packets: { readonly call?: Call | undefined; readonly arrive: () => void }[] = [];
   /** The functions that withdraw open waits and watches, by request id. */
@@ -76,6 +77,7 @@ class FakeLink implements Link {
   constructor(network: FakeNetwork, url: string, events: LinkEvents) {
     this.url = url;
     this.#network = network;
+    this.#events = events;
     network.links.add(this);
     this.#post(() => events.opened(this));
   }
@@ -135,7 +137,7 @@ class FakeLink implements Link {
     const request = { op, name, token, ttlMs, waitMs, terms, listener: this.#listener };
     const respond: Respond = (response) => {
       if (response.status >= 200) this.#withdrawals.delete(id);
-      this.#post(() => this.#network.deliver(id, response));
+      this.#post(() => this.#network.deliver(id, response, this.#events));
     };
     const detail = problemOf(request);
     if (detail) return respond(rejection('bad_request', { detail }));

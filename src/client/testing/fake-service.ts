@@ -41,7 +41,7 @@ export class FakeService implements AsyncDisposable {
   });
   #isDown = false;
 
-  /** Creates a real client of this service. `url`, `apiKey` and `transport` are ignored. */
+  /** Creates a real client of this service. `url`, `clusterId`, `apiKey` and `transport` are ignored. */
   client(options: Partial<HoldfastOptions> = {}): Holdfast {
     if (typeof options !== 'object') checkOptions('client', options, []);
     const scheduler = this.#scheduler;
@@ -64,7 +64,10 @@ export class FakeService implements AsyncDisposable {
       },
     };
     const transport: OpenTransport = (_host, url, _apiKey, events) => network.open(url, events);
-    const client = new Holdfast({ ...options, url: URL_SHOWN, apiKey: undefined, transport }, host);
+    const client = new Holdfast(
+      { ...options, url: URL_SHOWN, clusterId: undefined, apiKey: undefined, transport },
+      host,
+    );
     this.#networks.set(client, network);
     return client;
   }

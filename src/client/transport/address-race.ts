@@ -22,11 +22,18 @@ export class AddressRace implements AnySocket {
   #stream: Socket | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(connect: Connect) {
+  /** @param turn the index of the address to begin with */
+  constructor(turn: number, connect: Connect) {
     this.#connect = connect;
     this.#start((host, options, found) =>
       dns.lookup(host, { ...options, all: true }, (error, addresses) =>
-        error ? found(error, []) : this.#lookupOf(addresses)(host, options, found),
+        error
+          ? found(error, [])
+          : this.#lookupOf(addresses.map((_, i) => addresses[(turn + i) % addresses.length]))(
+              host,
+              options,
+              found,
+            ),
       ),
     );
   }

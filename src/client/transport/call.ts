@@ -53,6 +53,7 @@ export class Call {
   id = 0;
   /** Time on the client's clock just before the request was last sent. */
   sentAt = 0;
+  firstSentAt = 0;
   /** How often the request was sent. If more than once, an earlier copy may have taken effect. */
   sends = 0;
   /** The `waitMs` that was last sent. */

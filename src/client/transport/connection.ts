@@ -4,14 +4,15 @@
  * takes effect twice.
  *
  *   idle ─call► dialing ─found─► linked ─closed, draining─► dialing
- *                  │               └─silent─► linked and dialing, until either works
+ *                  │               └─silent, can't serve─► linked and dialing, until either works
  *                  └─rejected─► idle: every open call fails
  *   only background calls are open ─► resting: the process may exit ─► dialing
  *   any ─close─► closing: only releases go on ─► closed
  */
 import type { OpResponse } from '../protocol/response.ts';
 import { BackgroundCall, type Call, FinalCall } from './call.ts';
-import { backoffMs, Dialer, type Servers } from './dialer.ts';
+import type { Cluster } from './dialing/cluster.ts';
+import { backoffMs, Dialer, type Servers } from './dialing/dialer.ts';
 import { errorOf, HoldfastError, UnavailableError } from '../errors.ts';
 import type { Host } from '../host.ts';
 import {
@@ -20,13 +21,17 @@ import {
   FINISH_MS,
   FRAME_CALLS,
   KEY_MEMORY_MS,
+  LEAVE_INTERVAL_MS,
+  LEAVE_MS,
   LINGER_AGAIN_MS,
   LINGER_MS,
   NEW_KEY_MS,
+  OVERLAP_MS,
   REST_MS,
   TICK_MS,
   WAIT_MS_MAX,
 } from '../limits.ts';
+import { cannotServe, isOverdue, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Timer } from '../timers.ts';
@@ -42,6 +47,8 @@ export interface ConnectionSettings extends Servers {
 export interface ConnectionEvents {
   /** There is a new link. The client must resubscribe to events, which the service sends to one socket. */
   linked(link: Link): void;
+  /** The client has given up its cluster, and with it all locks. */
+  startedOver(): void;
   /** An event that belongs to no call. */
   event(response: OpResponse): void;
   /** Whether the process must stay alive even if no call is open. */
@@ -49,11 +56,18 @@ export interface ConnectionEvents {
 }
 
 export class Connection {
+  readonly cluster: Cluster;
   readonly #host: Host;
   readonly #settings: ConnectionSettings;
   readonly #dialer: Dialer;
   readonly #events: ConnectionEvents;
   #link: Link | undefined;
+  #linkedAt = 0;
+  /** The previous link, while it keeps the positions of its waits. Its responses are ignored. */
+  #replaced: { readonly link: Link; readonly timer: Timer } | undefined;
+  /** While the client looks for another server: the call that the current one could not serve. */
+  #leavingFor: Call | undefined;
+  #leftAt = -Infinity;
   /** When the link was found to be silent; Infinity if it is not. */
   #silentSince = Infinity;
   /** By id, in the order in which the calls were made. */
@@ -83,9 +97,14 @@ export class Connection {
     this.#dialer = new Dialer(host, settings, {
       found: (link) => this.#linked(link),
       rejected: (error) => this.#disconnected(error),
-      responded: (id, response) => this.#responded(id, response),
+      responded: (link, id, response) => link === this.#replaced?.link || this.#responded(id, response),
       closed: (link, error) => link === this.#link && this.#disconnected(error),
+      startedOver: () => {
+        this.#dropLink();
+        events.startedOver();
+      },
     });
+    this.cluster = this.#dialer.cluster;
   }
 
   /** Sends a call, which gets exactly one result. Calls of one event-loop turn are sent together. */
@@ -208,7 +227,7 @@ export class Connection {
     const now = this.#host.now();
     for (const call of calls) {
       call.sentAt = now;
-      call.sends++;
+      if (call.sends++ === 0) call.firstSentAt = now;
       if (call.waitUntil > 0) {
         call.waitMs = Math.min(WAIT_MS_MAX, Math.max(0, Math.ceil(call.waitUntil - now)));
       }
@@ -227,7 +246,12 @@ export class Connection {
       call.rejection = undefined;
       return call.responded(response);
     }
-    if (response.code !== '' && this.#retry(call, response)) return;
+    if (response.code === '') {
+      if (call === this.#leavingFor) this.#stay();
+    } else {
+      if (cannotServe(call, response.code) && this.#mayLeave()) this.#leave(call);
+      if (this.#retry(call, response)) return;
+    }
     this.#open.delete(id);
     call.responded(response);
     this.#callEnded?.();
@@ -243,9 +267,8 @@ export class Connection {
     const pauseMs = retryAfterMs / 2 + Math.min(leftMs / 3, backoffMs(call.sends, this.#host.random));
     if (pauseMs + BACKOFF_MS >= leftMs) return false;
     const error = (call.rejection = errorOf(response, call.name));
-    const isCutOff = code === 'shard_unavailable' || code === 'outcome_unknown';
     // Another server, or the successor of this one, gets all open calls.
-    if (code === 'draining' || (isCutOff && this.#dialer.avoid())) this.#disconnected(error);
+    if (code === 'draining') this.#disconnected(error);
     else this.#pause(call, pauseMs);
     return true;
   }
@@ -253,8 +276,14 @@ export class Connection {
   // ---- the link
 
   #linked(link: Link): void {
+    this.#closeReplaced();
+    if (this.#link && this.#silentSince === Infinity) {
+      this.#replaced = { link: this.#link, timer: this.#host.after(OVERLAP_MS, () => this.#closeReplaced()) };
+      this.#link = undefined;
+    }
     this.#dropLink();
     this.#link = link;
+    this.#linkedAt = this.#host.now();
     this.#unsent = [];
     link.keepProcess(this.#ticker !== undefined);
     this.#send(this.#calls(), link);
@@ -287,20 +316,48 @@ export class Connection {
   #dropLink(): void {
     this.#link?.close();
     this.#link = undefined;
+    this.#leavingFor = undefined;
     this.#silentSince = Infinity;
     for (const timer of this.#paused.values()) timer.cancel();
     this.#paused.clear();
   }
 
+  #closeReplaced(): void {
+    this.#replaced?.timer.cancel();
+    this.#replaced?.link.close();
+    this.#replaced = undefined;
+  }
+
   #hangUp(): void {
+    this.#closeReplaced();
     this.#dropLink();
     this.#dialer.stop();
+  }
+
+  #mayLeave(): boolean {
+    return this.#settings.urls.length > 1 && this.#host.now() - this.#leftAt > LEAVE_INTERVAL_MS;
+  }
+
+  /** The link is kept until a new one is ready, because it may yet serve the call. */
+  #leave(call: Call): void {
+    if (!this.#link || this.#leavingFor || this.#silentSince < Infinity) return;
+    this.#leavingFor = call;
+    this.#leftAt = this.#host.now();
+    this.#dialer.leave(this.#link);
+  }
+
+  /** Ends the search for another server. */
+  #stay(): void {
+    this.#leavingFor = undefined;
+    this.#dialer.use(this.#link!);
   }
 
   /** A silent server may merely be slow, so its link is kept until a new one is ready. */
   #checkLink(link: Link, isExpecting: boolean, now: number): void {
     if (!link.check(isExpecting)) {
-      if (this.#silentSince < Infinity) this.#dialer.use(link);
+      const isIdle = !isExpecting && !this.#events.isNeeded();
+      if (this.#leavingFor ? isIdle || now - this.#leftAt > LEAVE_MS : this.#silentSince < Infinity)
+        this.#stay();
       this.#silentSince = Infinity;
       this.#dialer.error = undefined;
       return this.#dialer.measure();
@@ -328,6 +385,8 @@ export class Connection {
   }
 
   #tick(): void {
+    // First, so that the ticks go on in a program that survives an exception of this one.
+    this.#tickLater();
     const now = this.#host.now();
     const calls = this.#calls();
     for (const call of calls) this.#checkCall(call, now);
@@ -339,7 +398,8 @@ export class Connection {
       this.#events.isNeeded() ||
       [...calls, ...this.#calls()].some((call) => !(call instanceof BackgroundCall));
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
-    if (isNeeded || (isExpecting && now < this.#restAt)) return this.#tickLater();
+    if (isNeeded || (isExpecting && now < this.#restAt)) return;
+    this.#ticker?.cancel();
     this.#ticker = undefined;
     if (isExpecting) this.#rest();
     else if (this.#link) this.#link.keepProcess(false);
@@ -364,8 +424,10 @@ export class Connection {
   #checkCall(call: Call, now: number): void {
     if (now >= call.giveUpAt) return this.#fail(call, this.timeoutOf(call));
     // A late renewal loses the lock, so the reconnect delay shrinks with the lock's remaining time.
-    if (call.op === Op.renew || call.op === Op.sessionKeepAlive) {
+    if (isRenewal(call)) {
       this.#dialer.hurry(Math.max(TICK_MS, (call.giveUpAt - now) / 2));
+      // Even a single URL may lead to another process next time.
+      if (isOverdue(call, Math.max(this.#linkedAt, this.#leftAt), now)) this.#leave(call);
     }
     const isOld = call.waitMs > CONTINUE_AFTER_MS && now - call.sentAt > CONTINUE_AFTER_MS;
     if (isOld && this.#link && now < call.waitUntil && this.#open.get(call.id) === call) this.#continue(call);

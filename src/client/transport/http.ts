@@ -9,19 +9,22 @@ export interface HttpServer<Key extends ApiKey = string> {
   /** Has no trailing slash. */
   readonly url: string;
   readonly apiKey: Key | undefined;
+  /** If it is set, a server of another cluster rejects the request. */
+  readonly clusterId?: string | undefined;
 }
 
 /** Rejects with an `UnavailableError` if there is no response. `path` begins with `/`. */
 export async function callHttp(
-  { url, apiKey }: HttpServer<ApiKey>,
+  { url, apiKey, clusterId }: HttpServer<ApiKey>,
   path: string,
   { headers, ...request }: RequestInit,
   send: SendHttp = sendHttp,
 ): Promise<HttpResponse> {
   const key = await currentKey(apiKey);
   const authorization = key === undefined ? {} : { authorization: `Bearer ${key}` };
+  const cluster = clusterId === undefined ? {} : { 'holdfast-cluster': clusterId };
   try {
-    return await send(url + path, { ...request, headers: { ...headers, ...authorization } });
+    return await send(url + path, { ...request, headers: { ...headers, ...authorization, ...cluster } });
   } catch (error) {
     throw new UnavailableError(`No response from ${url}`, (error as Error).cause ?? error);
   }

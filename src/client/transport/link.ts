@@ -8,7 +8,7 @@ import { readResponses, writeCall } from '../protocol/codec.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
 import type { Host } from '../host.ts';
 import { Silence } from './silence.ts';
-import type { Socket } from './socket.ts';
+import type { Socket, SocketEvents } from './socket.ts';
 import { FRAME_BYTES } from '../limits.ts';
 import { NO_REQUEST, PROTOCOLS } from '../protocol/wire.ts';
 
@@ -23,6 +23,8 @@ export interface LinkEvents {
 
 export interface Link {
   readonly url: string;
+  /** The id of the server's cluster, once the link is ready. Undefined if the server is too old to tell. */
+  readonly cluster?: string | undefined;
   /** True if the server can't send events about claims over it. */
   readonly lacksEvents?: boolean;
   send(calls: readonly Call[]): void;
@@ -40,13 +42,21 @@ export interface Link {
   close(): void;
 }
 
-export type OpenLink = (url: string, events: LinkEvents) => Link;
+/** @param turn which of a host name's addresses to try first, counted from 0 and round the list */
+export type OpenLink = (url: string, events: LinkEvents, turn: number) => Link;
 
 /** Opens a link that uses something other than a WebSocket. */
-export type OpenTransport = (host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) => Link;
+export type OpenTransport = (
+  host: Host,
+  url: string,
+  apiKey: ApiKey | undefined,
+  events: LinkEvents,
+  turn?: number,
+) => Link;
 
 export class WebSocketLink implements Link {
   readonly url: string;
+  cluster: string | undefined;
   readonly #host: Host;
   readonly #events: LinkEvents;
   /** Undefined until the API key is known. */
@@ -59,14 +69,14 @@ export class WebSocketLink implements Link {
   #knowsSentOnce = false;
   #requestId: string | undefined;
 
-  constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) {
+  constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents, turn = 0) {
     this.url = url;
     this.#host = host;
     this.#events = events;
-    if (typeof apiKey !== 'function') this.#connect(apiKey);
+    if (typeof apiKey !== 'function') this.#connect(apiKey, turn);
     else {
       currentKey(apiKey).then(
-        (key) => this.#connect(key),
+        (key) => this.#connect(key, turn),
         (error: HoldfastError) => this.#fail(error),
       );
     }
@@ -99,17 +109,18 @@ export class WebSocketLink implements Link {
     this.#socket?.close();
   }
 
-  #connect(apiKey: string | undefined): void {
+  #connect(apiKey: string | undefined, turn: number): void {
     if (this.#isClosed) return;
-    this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, {
-      opened: (requestId, protocol) => {
-        this.#knowsSentOnce = protocol === PROTOCOLS[0];
+    const events: SocketEvents = {
+      opened: (requestId, protocol = '') => {
+        this.#knowsSentOnce = PROTOCOLS.slice(0, -1).includes(protocol);
         this.#requestId = requestId;
         this.#ping();
       },
       received: (frame) => this.#received(frame),
       closed: (error) => this.#fail(error),
-    });
+    };
+    this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, events, turn);
   }
 
   /** A ping uses the highest id that a request may have. The ids of calls count up from 0. */
@@ -131,14 +142,11 @@ export class WebSocketLink implements Link {
   #received(frame: Uint8Array): void {
     this.#silence.reset();
     this.#response.receivedAt = this.#host.now();
-    if (!this.#isOpen) {
-      this.#isOpen = true;
-      this.#events.opened(this);
-    }
     try {
       readResponses(frame, this.#response, (id) => {
         // An earlier response of this frame may have closed the link.
         if (this.#isClosed) return;
+        if (!this.#isOpen) return this.#greeted();
         const isLogged = this.#requestId && this.#response.status >= 500;
         this.#response.requestId = isLogged ? `${this.#requestId}.${id}` : '';
         this.#events.responded(id, this.#response);
@@ -147,6 +155,13 @@ export class WebSocketLink implements Link {
       if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;
       this.#fail(new UnavailableError(`${this.url} does not speak this protocol`, error));
     }
+  }
+
+  /** The first response is that of the ping. */
+  #greeted(): void {
+    this.#isOpen = true;
+    this.cluster = this.#response.token || undefined;
+    this.#events.opened(this);
   }
 
   #fail(error: HoldfastError): void {

@@ -83,7 +83,8 @@ async function sendThrough(
       .on('error', reject)
       .end(body);
   });
-  return { status: response.statusCode!, text: await text(response) };
+  const cluster = response.headers['holdfast-cluster'] as string | undefined;
+  return { status: response.statusCode!, text: await text(response), cluster };
 }
 
 function moduleOf({ protocol }: URL): typeof http | typeof https {

@@ -10,6 +10,7 @@ export function openInNode(
   protocols: string[],
   apiKey: string | undefined,
   rejected: (status: number, text: string) => void,
+  turn = 0,
 ): AnySocket | Promise<AnySocket> {
   // Jest's jsdom environment resolves `ws` to its stub for browsers, and has a WebSocket of its own.
   if (!WebSocket) return openInBrowser(url, protocols, apiKey, rejected);
@@ -17,7 +18,7 @@ export function openInNode(
   const options = { headers, perMessageDeflate: false, autoSelectFamily: true };
   // Bun replaces `ws` with its own module, which lacks the handshake's events and warns about their listeners.
   if (process.versions['bun']) return closedWhenIdle(new WebSocket(url, protocols, options));
-  return new AddressRace((lookup) =>
+  return new AddressRace(turn, (lookup) =>
     new WebSocket(url, protocols, { ...options, lookup }).on(
       'unexpected-response',
       async (_request, response) => {

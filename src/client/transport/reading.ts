@@ -6,12 +6,16 @@ import { callHttp, type HttpServer } from './http.ts';
 import type { SendHttp } from './web-socket.ts';
 import { jsonOf, rejectionOf } from './socket.ts';
 
-/** @param path with its query; begins with `/v1` */
+/**
+ * @param path with its query; begins with `/v1`
+ * @param mismatch returns an error if the cluster that a server names is the wrong one
+ */
 export async function readJson<T>(
   servers: readonly HttpServer<ApiKey>[],
   path: string,
   timeoutMs: number,
   send?: SendHttp,
+  mismatch?: (url: string, cluster: string | undefined) => HoldfastError | undefined,
 ): Promise<T> {
   const aborter = new AbortController();
   const { signal } = aborter;
@@ -25,7 +29,9 @@ export async function readJson<T>(
       open.add(server);
       timers.push(setTimeout(tryNext, Math.min(SILENCE_MS, timeoutMs / servers.length)));
       try {
-        const { status, text } = await callHttp(server, path, { signal }, send);
+        const { status, text, cluster } = await callHttp(server, path, { signal }, send);
+        const error = cluster && mismatch?.(server.url, cluster);
+        if (error) throw error;
         const json = status === 200 && text !== '' && jsonOf(text);
         if (!json) throw rejectionOf(server.url, status, text);
         resolve(json as T);

@@ -5,6 +5,8 @@ import type { JsonResponse } from './http.ts';
 import { badRequest, HoldfastError, isRetryable, UnavailableError } from '../errors.ts';
 import { PROTOCOLS } from '../protocol/wire.ts';
 
+const NOT_READY = 'the service is not ready';
+
 export interface SocketEvents {
   /** `requestId` is the id of the handshake request, if known. Browsers don't expose it. */
   opened(requestId?: string, protocol?: string): void;
@@ -23,9 +25,14 @@ export interface Socket {
   keepProcess(isWanted: boolean): void;
 }
 
-export type OpenSocket = (url: string, apiKey: string | undefined, events: SocketEvents) => Socket;
+export type OpenSocket = (
+  url: string,
+  apiKey: string | undefined,
+  events: SocketEvents,
+  turn: number,
+) => Socket;
 
-export const openSocket: OpenSocket = (url, apiKey, events) => new HostSocket(url, apiKey, events);
+export const openSocket: OpenSocket = (...parameters) => new HostSocket(...parameters);
 
 class HostSocket implements Socket {
   readonly #url: string;
@@ -33,10 +40,10 @@ class HostSocket implements Socket {
   #socket: AnySocket | undefined;
   #cause: unknown;
 
-  constructor(url: string, apiKey: string | undefined, events: SocketEvents) {
+  constructor(url: string, apiKey: string | undefined, events: SocketEvents, turn: number) {
     this.#url = url;
     this.#events = events;
-    this.#open(apiKey).catch((error: Error) => {
+    this.#open(apiKey, turn).catch((error: Error) => {
       // A browser rejects a key that can't be a protocol name, with a message that shows the key.
       const isBadKey = apiKey !== undefined && error.name === 'SyntaxError';
       this.#end(
@@ -61,11 +68,12 @@ class HostSocket implements Socket {
     this.#socket?.keepProcess?.(isWanted);
   }
 
-  async #open(apiKey: string | undefined): Promise<void> {
-    const socket = await openAnySocket(this.#url, PROTOCOLS, apiKey, (status, text) => {
+  async #open(apiKey: string | undefined, turn: number): Promise<void> {
+    const rejected = (status: number, text: string): void => {
       this.#end(rejectionOf(this.#url, status, text));
       this.close();
-    });
+    };
+    const socket = await openAnySocket(this.#url, PROTOCOLS, apiKey, rejected, turn);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     socket.addEventListener('open', () => this.#events?.opened(socket.requestId, socket.protocol));
@@ -102,12 +110,17 @@ export function rejectionOf(url: string, status: number, text: string): Holdfast
   const json = jsonOf(text);
   const message = `${url} responded with status ${status}`;
   if (!isProblem(json)) {
-    const what = json?.ready === false ? 'the service is not ready' : "that is not Holdfast's response";
+    const what = json?.ready === false ? NOT_READY : "that is not Holdfast's response";
     return new HoldfastError(`status_${status}`, `${message}: ${what}`, { retryable: true });
   }
   const { code, detail = '' } = json;
   const retryable = isRetryable(code, status);
   return new HoldfastError(code, `${message} ${code} ${detail}`.trim(), { retryable });
+}
+
+/** Whether Holdfast itself has rejected a connection for the moment, and not a proxy or the network. */
+export function isBusyServer({ code, message, retryable }: HoldfastError): boolean {
+  return retryable && (!/^(unavailable|status_)/.test(code) || message.endsWith(NOT_READY));
 }
 
 /** Whether this is a problem document of Holdfast. The JSON errors of gateways may have a `code` too. */

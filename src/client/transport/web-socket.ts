@@ -16,12 +16,13 @@ export interface AnySocket {
   requestId?: string | undefined;
 }
 
-/** `rejected` is called only in Node, with the HTTP response to the handshake. */
+/** Only Node calls `rejected`, with the HTTP response to the handshake, and follows `turn` (see `OpenLink`). */
 export type OpenAnySocket = (
   url: string,
   protocols: string[],
   apiKey: string | undefined,
   rejected: (status: number, text: string) => void,
+  turn?: number,
 ) => Promise<AnySocket>;
 
 export const openAnySocket: OpenAnySocket = async (url, protocols, apiKey) => {
@@ -35,11 +36,14 @@ export const openAnySocket: OpenAnySocket = async (url, protocols, apiKey) => {
 export interface HttpResponse {
   readonly status: number;
   readonly text: string;
+  /** The header `Holdfast-Cluster`. */
+  readonly cluster?: string | undefined;
 }
 
 export type SendHttp = (url: string, request: RequestInit) => Promise<HttpResponse>;
 
 export const sendHttp: SendHttp = async (url, request) => {
   const response = await fetch(url, request);
-  return { status: response.status, text: await response.text() };
+  const cluster = response.headers.get('holdfast-cluster') ?? undefined;
+  return { status: response.status, text: await response.text(), cluster };
 };

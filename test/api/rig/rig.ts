@@ -124,12 +124,11 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const { routing } = core;
   routing.unowned.log = undefined;
   const front = new Front({
-    clusterId: CLUSTER_ID,
     settings: { allowOrigins: [], ...settings },
     auth: auth ?? new Authenticator(undefined),
     keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
     ...{ core, listener, metrics, shardOperations, traces, activity: options.activity ?? idOnly(id) },
-    acceptsPeers: () => true,
+    ...{ clusterId: CLUSTER_ID, acceptsPeers: () => true },
   });
   worker.onMessage = (message) => core.workerMessage(0, message);
   const announce = announcer(front, worker, workers, id);

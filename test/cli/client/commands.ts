@@ -14,6 +14,14 @@ const call = (args: string[], settings: Record<string, string> = {}): Promise<Ra
 const json = async (...args: string[]): Promise<unknown> =>
   JSON.parse((await call([...args, '--json'])).stdout);
 
+it('a command with a pinned cluster acquires no lock in another one', async () => {
+  const HOLDFAST_CLUSTER_ID = '0'.repeat(16);
+  const { code, stderr } = await call(['acquire', 'pinned'], { HOLDFAST_CLUSTER_ID });
+  expect([code, stderr]).toEqual([69, expect.stringContaining(`not to cluster ${HOLDFAST_CLUSTER_ID}`)]);
+  const { cluster } = (await json('shards', 'status')) as { cluster: string };
+  expect(await call(['acquire', 'pinned', '--cluster-id', cluster])).toMatchObject({ code: 0, stderr: '' });
+});
+
 describe('a script that holds a lock', () => {
   it('acquires, renews, verifies and releases it by its token', async () => {
     const { code, stdout, stderr } = await call(['acquire', 'job', '--ttl', '1m', '--owner', 'ci']);
@@ -124,6 +132,9 @@ describe('faults', () => {
     [78, ['get', 'a'], { HOLDFAST_URL: 'hf_sesame' }, /HOLDFAST_URL is an API key/],
     [78, ['top'], { HOLDFAST_API_KEY: 'sesame\nmore' }, /HOLDFAST_API_KEY is not an API key: character 7/],
     [78, ['run', 'a', '--api-key', 'sesame…', '--', 'true'], {}, /--api-key is not an API key/],
+    [78, ['get', 'a'], { HOLDFAST_CLUSTER_ID: 'sesame' }, /HOLDFAST_CLUSTER_ID must be the 16 hex digits/],
+    [69, ['top', '--cluster-id', '0'.repeat(16)], {}, /wrong_cluster/],
+    [69, ['shards', 'status'], { HOLDFAST_CLUSTER_ID: '0'.repeat(16) }, /names another cluster/],
     [64, ['get', 'a', '--apikey=sesame'], {}, /unknown option '--apikey'/],
     [
       64,

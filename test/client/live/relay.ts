@@ -4,19 +4,24 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 export class Relay {
   private readonly server: Server;
   private readonly sockets = new Set<Socket>();
+  /** Where new connections lead. */
+  toPort: number;
+  /** The delay of each chunk, in each direction. */
+  delayMs = 0;
   isCut = false;
   /** While it is set, new connections get this HTTP response, as from a proxy without a route. */
   ownResponse: string | undefined;
   ownResponses = 0;
 
   private constructor(toPort: number) {
+    this.toPort = toPort;
     this.server = createServer((near) => {
       const { ownResponse } = this;
       if (ownResponse !== undefined) {
         this.ownResponses++;
         return void near.on('error', () => undefined).once('data', () => near.end(ownResponse));
       }
-      const far = connect(toPort, '127.0.0.1');
+      const far = connect(this.toPort, '127.0.0.1');
       this.hand(near, far);
       this.hand(far, near);
     });
@@ -48,7 +53,9 @@ export class Relay {
     let isDead = false;
     from.on('data', (chunk) => {
       isDead ||= this.isCut;
-      if (!isDead) to.write(chunk);
+      if (isDead) return;
+      if (this.delayMs > 0) setTimeout(() => to.write(chunk), this.delayMs);
+      else to.write(chunk);
     });
     from.on('error', () => undefined);
     from.on('close', () => {

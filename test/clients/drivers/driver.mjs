@@ -19,9 +19,9 @@ function keep({ id }, held) {
 }
 
 const OPS = {
-  open(_, { id, urls, apiKey, tokenFile, timeoutMs }) {
+  open(_, { id, urls, clusterId, apiKey, tokenFile, timeoutMs }) {
     const token = tokenFile && (() => readFile(tokenFile, 'utf8'));
-    objects.set(id, new Holdfast({ url: urls, apiKey: token ?? apiKey, timeoutMs }));
+    objects.set(id, new Holdfast({ url: urls, clusterId, apiKey: token ?? apiKey, timeoutMs }));
   },
   acquire: async (client, c) => keep(c, await client.acquire(c.name, optionsOf(c))),
   try: async (client, c) => keep(c, await client.tryAcquire(c.name, optionsOf(c))),

@@ -1,0 +1,172 @@
+/** Addresses that lead to another cluster or to a process that can't serve, and the choice among good ones. */
+import { afterAll, beforeAll, expect } from 'vitest';
+import { Holdfast } from '../../../src/client/index.ts';
+import { START_OVER_MS } from '../../../src/client/limits.ts';
+import { Relay } from '../../client/live/relay.ts';
+import { until } from '../../patience.ts';
+import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import type { Client, ClientOptions } from '../driver.ts';
+import { EVENTUALLY, scenario as inLanguages, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
+import { Tap } from '../tap.ts';
+
+const WITHOUT_RULES = ['Python', 'Python with asyncio', 'Go', 'Java'] as const;
+const scenario = (title: string, play: (scene: Scene) => Promise<void>): void =>
+  inLanguages(title, play, WITHOUT_RULES);
+
+const BAD_GATEWAY = 'HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\nConnection: close\r\n\r\n';
+
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+/** A cluster of its own, as on a machine that was rebuilt. */
+let other: HoldfastServer;
+let otherWitness: Holdfast;
+
+beforeAll(async () => {
+  folder = await temporaryFolder();
+  other = await startHoldfast({ folder: folder.path });
+  otherWitness = new Holdfast({ url: other.url, timeoutMs: 120_000 });
+});
+
+afterAll(async () => {
+  await otherWitness?.close();
+  await other?.kill();
+  await folder?.remove();
+});
+
+async function clusterOf({ url }: HoldfastServer): Promise<string> {
+  return (await fetch(`${url}/healthz`)).headers.get('holdfast-cluster')!;
+}
+
+async function open({ driver, onTestFinished }: Scene, options: ClientOptions): Promise<Client> {
+  const client = await driver.client(options);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+/** Starts proxies in front of the shared server. */
+async function start<Proxy extends { stop(): void }>(
+  { onTestFinished }: Scene,
+  kind: { start(toPort: number): Promise<Proxy> },
+  count: number,
+): Promise<Proxy[]> {
+  const proxies = await Promise.all(Array.from({ length: count }, () => kind.start(stage.server.port)));
+  onTestFinished(() => proxies.forEach((proxy) => proxy.stop()));
+  return proxies;
+}
+
+async function untilWarned({ driver }: Scene, url: string, words: string): Promise<void> {
+  const warning = new RegExp(`:${new URL(url).port}\\S* ${words}`);
+  await until(() => warning.test(driver.stderr), EVENTUALLY);
+}
+
+scenario(
+  'a client starts over when its address has long led to another cluster, unless it is pinned',
+  async (scene) => {
+    const { client, relay, witness, name } = scene;
+    const pinned = await open(scene, { urls: [relay.url], clusterId: await clusterOf(stage.server) });
+    const [lock, kept] = [await client.acquire(`${name}-lost`), await pinned.acquire(`${name}-kept`)];
+    await witness.acquire(name);
+    const readUntil = await client.watch(name);
+    const waiting = client.acquire(name, WAIT);
+    void pinned.acquire(name, WAIT);
+    await readUntil(({ queueLength }) => queueLength === 2);
+
+    const changedAt = performance.now();
+    relay.toPort = other.port;
+    relay.reset();
+    expect(await lock.lost()).toBe('not_held');
+    expect(performance.now() - changedAt).toBeGreaterThan(START_OVER_MS);
+    const { fencingToken } = await waiting;
+    await readUntil(({ holders }) => holders[0]?.fencingToken === fencingToken);
+    expect(await otherWitness.get(name)).toMatchObject({ holders: [{ fencingToken }], queueLength: 0 });
+
+    relay.toPort = stage.server.port;
+    await kept.release();
+  },
+);
+
+scenario('an address that leads to another cluster is skipped, with a warning', async (scene) => {
+  const { witness, name } = scene;
+  const relays = await start(scene, Relay, 2);
+  const [rebuilt, restarting] = relays;
+  const client = await open(scene, { urls: relays.map(({ url }) => url) });
+  const [lock, leader] = [await client.acquire(`${name}-held`), await witness.acquire(name)];
+  const waiting = client.acquire(name, WAIT);
+  await untilQueued(name, 1);
+
+  rebuilt.toPort = other.port;
+  restarting.ownResponse = BAD_GATEWAY;
+  for (const relay of relays) relay.reset();
+  const listing = client.list({ prefix: `${name}-` });
+  await untilWarned(scene, rebuilt.url, `leads to cluster ${await clusterOf(other)}`);
+  restarting.ownResponse = undefined;
+
+  expect(await listing).toMatchObject([{ name: `${name}-held` }]);
+  await lock.release();
+  await leader.release();
+  expect((await waiting).fencingToken).toBeGreaterThan(leader.fencingToken);
+  expect((await otherWitness.get(name)).held).toBe(false);
+});
+
+scenario(
+  'a pinned client rejects another cluster from the start, but accepts an older server',
+  async (scene) => {
+    const { name, driver } = scene;
+    const clusterId = await clusterOf(stage.server);
+    await expect(driver.client({ urls: [other.url], clusterId: 'staging' })).rejects.toMatchObject({
+      code: 'bad_request',
+    });
+    const astray = await open(scene, { urls: [other.url], clusterId, timeoutMs: 300 });
+    await until(async () => {
+      const error = await astray.acquire(name).catch((reason) => reason);
+      expect(error.code).toBe('unavailable');
+      return error.message.includes(`not to cluster ${clusterId}`);
+    }, EVENTUALLY);
+    await expect(astray.list({})).rejects.toMatchObject({ code: 'unavailable' });
+
+    const [tap] = await start(scene, Tap, 1);
+    tap.isOldServer = true;
+    await (await open(scene, { urls: [tap.url], clusterId })).acquire(name);
+    await untilWarned(scene, tap.url, 'does not report its cluster');
+  },
+);
+
+for (const fault of ['holds', 'moving'] as const) {
+  scenario(`a process whose renewals fail (${fault}) costs no lock and no position`, async (scene) => {
+    const { witness, name } = scene;
+    const taps = await start(scene, Tap, 2);
+    const client = await open(scene, { urls: taps.map(({ url }) => url) });
+    const holder = await witness.acquire(name);
+    const first = client.acquire(name, WAIT).then(() => 'client');
+    await untilQueued(name, 1);
+    const second = witness.acquire(name, WAIT).then(() => 'witness');
+    second.catch(() => undefined);
+    await untilQueued(name, 2);
+    const lock = await client.acquire(`${name}-held`, { ttlMs: 15_000 });
+    const has = (op: string) => (tap: Tap) => tap.requests.some((request) => request.op === op);
+    const used = taps.find(has('acquire'))!;
+    used.renewalFault = fault;
+    const healthy = taps.find((tap) => tap !== used)!;
+
+    await until(async () => has('renew')(healthy) || (await lock.remainingMs()) === 0, EVENTUALLY);
+    await lock.release();
+    await holder.release();
+    expect(await Promise.race([first, second])).toBe('client');
+  });
+}
+
+scenario('clients spread among equally near addresses, and pass over a distant one', async (scene) => {
+  const taps = await start(scene, Tap, 4);
+  const [distant, ...near] = taps;
+  const detour = await Relay.start(Number(new URL(distant.url).port));
+  scene.onTestFinished(() => detour.stop());
+  detour.delayMs = 1_000;
+  for (let i = 0; i < 36; i++) {
+    const client = await scene.driver.client({ urls: [detour, ...near].map(({ url }) => url) });
+    await client.acquire(`${scene.name}-${i}`);
+    await client.close();
+  }
+  const [far, ...shares] = taps.map(({ requests }) => requests.filter(({ op }) => op === 'acquire').length);
+  expect(far).toBe(0);
+  // A fair draw fails this once in 40,000 runs.
+  expect(Math.min(...shares)).toBeGreaterThan(1);
+});
