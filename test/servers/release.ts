@@ -6,25 +6,42 @@
  * source tree, in `$XDG_CACHE_HOME/holdfast/release-<commit>`, with its own
  * dependencies.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { cacheFolder, mustRun, type Say } from '../../src/cli/dev/programs/provide.ts';
 import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
+import { serverRuntime } from './runtime.ts';
 
 /** The released commits, oldest first. */
 export const RELEASES = ['97bb1a7', '97d1ec6', 'b1265511', '71d64cba'];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
+/** The releases that tests run beside this version: all, or as `HOLDFAST_TEST_RELEASES` says. */
+export const RELEASES_TO_RUN = selectedReleases(process.env['HOLDFAST_TEST_RELEASES'] || 'all');
 /** The release that benchmarks compare with. */
 export const [RELEASE] = RELEASES;
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 
+function selectedReleases(selection: string): string[] {
+  if (selection === 'all') return RELEASES;
+  if (selection === 'latest') return [LATEST_RELEASE];
+  if (selection === 'older') return RELEASES.slice(0, -1);
+  throw new Error(`HOLDFAST_TEST_RELEASES must be all, latest or older, not "${selection}"`);
+}
+
 /** Finds the release, or builds it. `path` is the folder with its dist/. */
 export function provideRelease(release = RELEASE): Promise<Binary> {
   const source = cached(`release-${release}`, 'building it', (work, say) => build(release, work, say));
   return provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
+}
+
+/** Runs the command line of the release in `program`, and rejects if it fails. */
+export async function holdfastOf(program: string, args: readonly string[], cwd: string): Promise<void> {
+  const { node } = await serverRuntime();
+  await promisify(execFile)(node, [join(program, 'dist/cli/main.js'), ...args], { cwd });
 }
 
 async function build(release: string, folder: string, say: Say): Promise<string> {

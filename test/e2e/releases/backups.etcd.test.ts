@@ -1,4 +1,4 @@
-/** Tests that this version restores the backups of released versions, and that those serve the result. */
+/** Tests that this version restores the backups of released versions, and that each serves the other's restore. */
 import { execFile } from 'node:child_process';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,10 +13,12 @@ import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../serve
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { provideTool } from '../../servers/programs/table.ts';
-import { provideRelease, RELEASES } from '../../servers/release.ts';
+import { holdfastOf, provideRelease, RELEASES } from '../../servers/release.ts';
 
 /** The first two releases have no `shards backup`. */
 const WITH_BACKUPS = RELEASES.slice(2);
+/** `shards restore` came one release later. */
+const WITH_RESTORE = RELEASES.slice(3);
 
 it.skipIf(etcdMissing || releaseMissing).each(WITH_BACKUPS)(
   'restores a backup of %s with an etcd shard and an embedded one',
@@ -41,10 +43,20 @@ it.skipIf(etcdMissing || releaseMissing).each(WITH_BACKUPS)(
     const options = { folder, args: ['--workers', '1', ...settings] };
     server = await startHoldfast({ ...options, program });
     await acquireAll(server, 'kept');
-    await run(process.execPath, join(program, 'dist/cli/main.js'), 'shards', 'backup', 'saved', ...settings);
+    await holdfastOf(program, ['shards', 'backup', 'saved', ...settings], folder);
     let lost = await acquireAll(server, 'lost');
 
-    for (const version of [{ program }, {}]) {
+    const restore = ['shards', 'restore', 'saved', ...settings, '--longest-ttl', '1s'];
+    const byThisVersion = async () =>
+      expect(await holdfast(restore, folder)).toMatchObject({ code: 0, stderr: '' });
+    const rounds = [
+      { restores: byThisVersion, serves: { program } },
+      { restores: byThisVersion, serves: {} },
+      ...(WITH_RESTORE.includes(release)
+        ? [{ restores: () => holdfastOf(program, restore, folder), serves: {} }]
+        : []),
+    ];
+    for (const { restores, serves } of rounds) {
       await server.kill();
       await etcd.members[0].kill();
       for (const name of ['data', 'etcd/m0/data']) await rm(join(folder, name), { recursive: true });
@@ -52,9 +64,8 @@ it.skipIf(etcdMissing || releaseMissing).each(WITH_BACKUPS)(
       const member = ['--name=m0', `--initial-cluster=m0=${peer}`, `--initial-advertise-peer-urls=${peer}`];
       await run(etcdutl, 'snapshot', 'restore', 'saved/s0.db', '--data-dir=etcd/m0/data', ...member);
       await etcd.members[0].start();
-      const ran = await holdfast(['shards', 'restore', 'saved', ...settings, '--longest-ttl', '1s'], folder);
-      expect(ran).toMatchObject({ code: 0, stderr: '' });
-      server = await startHoldfast({ ...options, ...version });
+      await restores();
+      server = await startHoldfast({ ...options, ...serves });
       lost = await expectRestored(server, lost);
     }
   },

@@ -1,4 +1,4 @@
-/** Released versions write journal entries of up to 256 KiB, but must read larger ones, and ignore group checkpoints. */
+/** Releases must read journal entries larger than the 256 KiB that the first ones write, beside group checkpoints. */
 import { describe, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
@@ -8,12 +8,12 @@ import { PROVISION_MS, startTestEtcd } from '../../servers/etcd.ts';
 import { pause, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES } from '../../servers/release.ts';
+import { provideRelease, RELEASES_TO_RUN } from '../../servers/release.ts';
 import { HttpClient } from '../http.ts';
 
 const LARGE = { op: 'acquire', ttlMs: 600_000, metadata: { note: 'x'.repeat(900) } };
 
-describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES)('release %s', (release) => {
+describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES_TO_RUN)('release %s', (release) => {
   it(
     'takes over from a journal with entries of the largest size',
     { timeout: PROVISION_MS },

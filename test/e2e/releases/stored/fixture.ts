@@ -9,14 +9,15 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { expect } from 'vitest';
+import { openEmbeddedStore } from '../../../../src/storage/embedded/store.ts';
 import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
 import { eachEntry, type ShardStore } from '../../../../src/storage/store.ts';
-import { TERM_PREFIX } from '../../../../src/storage/slots/records.ts';
+import { GROUP_CHECKPOINT_PREFIX, TERM_PREFIX } from '../../../../src/storage/slots/records.ts';
 import { shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
 import { pause, startHoldfast, type HoldfastServer } from '../../../servers/holdfast.ts';
-import { provideRelease } from '../../../servers/release.ts';
+import { holdfastOf, provideRelease, RELEASES } from '../../../servers/release.ts';
 import { HttpClient } from '../../http.ts';
-import { listed, writeFirst, writeLater } from './locks.ts';
+import { fillJournal, listed, writeFirst, writeLater, writeWeighted } from './locks.ts';
 
 /** The time that a process needs to write checkpoints of the slots that it took over. */
 const CHECKPOINTS_MS = 5_000;
@@ -29,6 +30,14 @@ export interface Place {
   readonly folder: string;
   readonly etcd?: EtcdCluster;
 }
+
+/** The fixtures from this release on also have permits, a downgrade and group checkpoints. */
+export const hasGroupCheckpoints = (release: string): boolean =>
+  RELEASES.indexOf(release) >= RELEASES.indexOf('71d64cba');
+
+/** Whether the data began with a restore. backups.etcd.test.ts has restores of etcd. */
+export const hasTokenFloor = (release: string, { etcd }: Place): boolean =>
+  hasGroupCheckpoints(release) && etcd === undefined;
 
 /** Restores the fixture. Returns the result of `listed` at the time the fixture was made. */
 export async function restore(release: string, place: Place): Promise<unknown[]> {
@@ -46,14 +55,21 @@ async function make(release: string, place: Place): Promise<unknown[]> {
   const { path: program } = await provideRelease(release);
   const { folder, etcd } = place;
   const start = (): Promise<HoldfastServer> =>
-    startHoldfast({ folder, program, ...(etcd && { etcd: [etcd.endpoints] }) });
+    startHoldfast({ folder, program, args: ['--workers', '1'], ...(etcd && { etcd: [etcd.endpoints] }) });
+  if (hasTokenFloor(release, place)) {
+    await (await start()).kill();
+    for (const step of ['backup saved', 'restore saved --longest-ttl 1s'])
+      await holdfastOf(program, ['shards', ...step.split(' '), '--data', 'data'], folder);
+  }
   const first = await start();
   await writeFirst(new HttpClient(first.url));
+  if (hasGroupCheckpoints(release)) await writeWeighted(new HttpClient(first.url));
   await first.kill();
   const second = await start();
   const http = new HttpClient(second.url);
   await pause(CHECKPOINTS_MS);
   await writeLater(http);
+  if (hasGroupCheckpoints(release)) await fillJournal(http);
   const locks = await listed(http);
   await second.kill();
   await (etcd === undefined ? saveFiles(release, folder) : saveKeys(release, etcd));
@@ -61,6 +77,18 @@ async function make(release: string, place: Place): Promise<unknown[]> {
 }
 
 const SHARDS = ['s0', 's1'];
+
+/** Returns how many group checkpoints each shard has. No server may run. */
+export async function countGroupCheckpoints({ folder, etcd }: Place): Promise<number[]> {
+  const embedded = (name: string) => openEmbeddedStore({ name, folder: join(folder, 'data', name) });
+  const stores = etcd === undefined ? SHARDS.map(embedded) : [openEtcdStore(shardOn(etcd))];
+  const counting = stores.map(async (store) => {
+    let count = 0;
+    await eachEntry(store, GROUP_CHECKPOINT_PREFIX, {}, () => void count++).finally(() => store.close());
+    return count;
+  });
+  return Promise.all(counting);
+}
 
 async function saveFiles(release: string, folder: string): Promise<void> {
   for (const shard of SHARDS) {

@@ -2,6 +2,7 @@
  * Every kind of state that a shard can hold, written through the public API by one version and checked by
  * another. Names and tokens are fixed, so the two versions need not run together.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { HttpResponse, HttpClient } from '../../http.ts';
 import { until } from '../../../patience.ts';
@@ -46,6 +47,27 @@ export async function writeFirst(http: HttpClient): Promise<void> {
     http.call('DELETE', `/v1/locks/${encodeURIComponent(`${PREFIX}delayed`)}?force=true&reason=fixture`),
     200,
   );
+}
+
+/** Writes a claim with several permits, and a downgraded one. */
+export async function writeWeighted(http: HttpClient): Promise<void> {
+  const weighted = { mode: 'semaphore', limit: 5, permits: 3, lockToken: token('weighted'), ttlMs: DAY_MS };
+  await expectStatus(http.acquire(`${PREFIX}weighted`, weighted), 201);
+  const name = `${PREFIX}downgraded`;
+  await expectStatus(http.acquire(name, { lockToken: token('downgraded'), ttlMs: DAY_MS }), 201);
+  await expectStatus(http.downgrade(name, token('downgraded')), 200);
+}
+
+/** Renews other locks until each shard has written every group checkpoint. A successor then starts from those. */
+export async function fillJournal(http: HttpClient): Promise<void> {
+  const locks = Array.from({ length: 32 }, (_, i) => ({ name: `filler/${i}`, lockToken: token('filler') }));
+  await expectStatus(http.batch(locks.map((lock) => ({ op: 'acquire', ...lock, ttlMs: DAY_MS }))), 200);
+  // The first group is due after 512 KiB, and each of the 64 after at least 8 KiB and 32 ms more.
+  for (let round = 0; round < 130; round++) {
+    const metadata = { round, filler: 'x'.repeat(900) };
+    await expectStatus(http.batch(locks.map((lock) => ({ op: 'renew', ...lock, metadata }))), 200);
+    await sleep(35);
+  }
 }
 
 /**

@@ -3,10 +3,11 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { dumpJournal } from '../../../../src/cli/journal.ts';
+import { GROUPS } from '../../../../src/lock/journal/group-checkpoint.ts';
 import { PROVISION_MS, shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
 import { spawnHoldfast, type HoldfastServer } from '../../../servers/holdfast.ts';
 import { HttpClient } from '../../http.ts';
-import { restore } from './fixture.ts';
+import { countGroupCheckpoints, hasGroupCheckpoints, hasTokenFloor, restore } from './fixture.ts';
 import { comeBack, expectClaims, expectGoesOn, expectQueue, listed } from './locks.ts';
 import { useFolder } from '../../../folder.ts';
 
@@ -36,6 +37,12 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
     expect(new Set(kinds)).toEqual(new Set(['checkpoint', 'entry']));
   });
 
+  if (hasGroupCheckpoints(release))
+    it('has a checkpoint of every group in every shard', async () => {
+      const counts = await countGroupCheckpoints({ folder, ...(etcd && { etcd }) });
+      expect(counts).toEqual(counts.map(() => GROUPS));
+    });
+
   it('is served: claims, queues, sessions, delays and tokens that have ended', async () => {
     server = await spawnHoldfast({ folder, ...(etcd && { etcd: [etcd.endpoints] }) });
     await server.listening();
@@ -45,5 +52,9 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
     await expectQueue(http, waiters);
     await expectClaims(http);
     await expectGoesOn(http);
+    expect(server.output).not.toMatch(/damaged/);
+    // After a restore, the tokens of every slot start from the clock, also of a slot that had no lock.
+    const { fencingToken } = (await http.acquire('never-used')).body;
+    expect(fencingToken > 10 ** 15).toBe(hasTokenFloor(release, { folder, ...(etcd && { etcd }) }));
   });
 }
