@@ -13,6 +13,7 @@ import { Option } from 'commander';
 import { machine } from '../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
+import { serverRuntime } from '../../test/servers/runtime.ts';
 import { membersOption, membersText, type Members } from '../etcd-members.ts';
 import { FRONT_P95_MS, FRONT_TIMES, FRONTS, frontVerdicts } from './fronts.ts';
 import { NOT_COMPARED, ALTERNATIVES, REFERENCE } from './list.ts';
@@ -181,7 +182,7 @@ async function run(options: Options, cluster: Cluster): Promise<object> {
   const { folder } = cluster;
   // PostgreSQL runs as another user and keeps its data under this folder.
   chmodSync(folder, 0o755);
-  const host = machine(folder);
+  const host = machine(folder, (await serverRuntime()).node);
   const session = new Session(options, say);
   cluster.stopLater({ stop: () => session.end() });
   const all = await measure(options, alternatives, session, folder);

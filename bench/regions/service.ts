@@ -13,6 +13,7 @@ import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
 import { pause, ROOT } from '../../test/servers/holdfast.ts';
+import { serverRuntime } from '../../test/servers/runtime.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
 import { until } from '../../test/patience.ts';
 
@@ -26,6 +27,7 @@ const HTTP_PORT = 7420;
 const PLAIN_HTTP_PORT = 7421;
 const READY_MS = 90_000;
 const STOP_MS = 5_000;
+const { node, front } = await serverRuntime();
 const MAIN = join(ROOT, 'dist/cli/main.js');
 const RIGHTS = ['lock', 'read', 'admin'].flatMap((right) => ['--right', right]);
 
@@ -267,7 +269,7 @@ export class RegionalService {
   private startProcess(region: Region, name: string, more: readonly string[], port: number): void {
     const own = ['--host', '0.0.0.0', '--port', String(port), '--data', this.path(`${region}-${name}`)];
     const args = [MAIN, 'serve', ...own, '--keys', this.path('keys.yaml'), '--workers', '1', ...more];
-    this.launch(region, name, [process.execPath, ...args]);
+    this.launch(region, name, [node, ...args, '--front', front]);
   }
 
   private launch(region: Region, name: string, program: readonly string[]): void {

@@ -1,12 +1,19 @@
 /** Describes the machine on which a measurement ran. */
+import { execFileSync } from 'node:child_process';
 import { readFileSync, statfsSync } from 'node:fs';
 import { arch, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { resolve, sep } from 'node:path';
 
-/** @param folder the data folder, whose filesystem is reported */
-export function machine(folder: string): [name: string, value: string][] {
+/**
+ * @param folder the data folder, whose filesystem is reported
+ * @param node the path of the Node that runs the servers
+ */
+export function machine(folder: string, node = process.execPath): [name: string, value: string][] {
   const models = new Set(cpus().map((cpu) => cpu.model.trim()));
   const { bsize, blocks, bavail } = statfsSync(folder);
+  const versions = JSON.parse(
+    execFileSync(node, ['--print', 'JSON.stringify(process.versions)'], { encoding: 'utf8' }),
+  ) as NodeJS.ProcessVersions;
   return [
     ['processor', [...models].join(', ') || arch()],
     ['cores', String(cpus().length)],
@@ -15,7 +22,7 @@ export function machine(folder: string): [name: string, value: string][] {
     ['virtual machine', /^flags\s*:.*\bhypervisor\b/m.test(textOf('/proc/cpuinfo')) ? 'yes' : 'not known'],
     ['filesystem of the data', filesystemOf(folder)],
     ['disk', `${gibibytes(bsize * bavail)} free of ${gibibytes(bsize * blocks)}`],
-    ['Node', `${process.version} (V8 ${process.versions.v8}, libuv ${process.versions.uv})`],
+    ['Node', `v${versions.node} (V8 ${versions.v8}, libuv ${versions.uv})`],
     ['load average at start (1 min)', loadavg()[0].toFixed(2)],
   ];
 }

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { ROOT } from '../servers/holdfast.ts';
+import { serverRuntime } from '../servers/runtime.ts';
 
 export interface Ran {
   readonly code: number;
@@ -13,17 +14,18 @@ export interface Ran {
  * Runs `holdfast …` until it ends. HOLDFAST_… variables of this environment are
  * removed; those in `settings` are added.
  */
-export function holdfast(
+export async function holdfast(
   args: readonly string[],
   folder: string,
   settings: Readonly<Record<string, string>> = {},
 ): Promise<Ran> {
   const own = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'));
   const env = { ...Object.fromEntries(own), ...settings };
+  const { node } = await serverRuntime();
   return new Promise((resolve) => {
     const main = join(ROOT, 'dist', 'cli', 'main.js');
     const options = { cwd: folder, env, maxBuffer: 64 * 1024 * 1024, timeout: 60_000 };
-    execFile(process.execPath, [main, ...args], options, (error, stdout, stderr) => {
+    execFile(node, [main, ...args], options, (error, stdout, stderr) => {
       const code = error === null ? 0 : typeof error.code === 'number' ? error.code : -1;
       resolve({ code, stdout, stderr });
     });

@@ -26,8 +26,13 @@ import { prefixEnd, type ShardStore } from '../../../src/storage/store.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { until } from '../../patience.ts';
 import { HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { serverRuntime } from '../../servers/runtime.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { doctor, matching } from './report.ts';
+
+const { node, front } = await serverRuntime();
+/** Node itself just starts with it. After version 20, the 512 MiB that V8 reserves for code count as data. */
+const LOW_DATA_KIB = String(spawnSync(node, ['--version']).stdout).startsWith('v20.') ? 250_000 : 800_000;
 
 /** Changes a copy of a stopped server's data folder, and may return flags. */
 type Fault = (data: string) => string[] | void | Promise<string[] | void>;
@@ -177,7 +182,7 @@ const REASONS: readonly (readonly [string, Fault | string, string, RegExp, RegEx
 
   ['little address space', 'ulimit -v 2097152', 'machine.limits', /address space/],
   ['slightly too little address space', 'ulimit -v 3500000', 'machine.limits', /address space/],
-  ['a low data size limit', 'ulimit -d 250000', 'machine.limits', /data size/],
+  ['a low data size limit', `ulimit -d ${LOW_DATA_KIB}`, 'machine.limits', /data size/],
   ['a low file size limit', 'ulimit -f 64', 'machine.limits', /file size/],
   ['few open files', 'ulimit -n 48', 'machine.limits', /open files/],
   ['few threads', cgroupWith('pids', 'max', 12), 'machine.limits', /limit on threads is 12/],
@@ -350,7 +355,7 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
       at('waiting'),
       ...shards!,
     ];
-    const server = new HoldfastServer(spawn(process.execPath, args, { env: {} }), 0);
+    const server = new HoldfastServer(spawn(node, args, { env: { HOLDFAST_FRONT: front } }), 0);
     onTestFinished(() => server.kill());
     const warningsOf = ({ endpoints }: EtcdCluster): number =>
       server.output.split(`${endpoints[0]} rejects requests`).length - 1;
@@ -375,10 +380,11 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
       const env = {
         PATH: process.env['PATH'],
         DATA: data,
+        HOLDFAST_FRONT: front,
         WITHOUT_UWS: JSON.stringify(join(ROOT, 'test/cli/without-uws.cjs')),
       };
       const run = (command: string): HoldfastServer => {
-        const words = [...shell, process.execPath, join(ROOT, 'dist/cli/main.js'), command, ...args];
+        const words = [...shell, node, join(ROOT, 'dist/cli/main.js'), command, ...args];
         const child = new HoldfastServer(spawn(program, words, { cwd: folder.path, env }), 0);
         onTestFinished(() => child.kill());
         return child;

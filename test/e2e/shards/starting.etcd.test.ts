@@ -8,6 +8,7 @@ import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../../servers/etcd.ts';
 import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { serverRuntime } from '../../servers/runtime.ts';
 import { HttpClient } from '../http.ts';
 import { Stage } from '../stores.ts';
 import { until } from '../../patience.ts';
@@ -70,7 +71,8 @@ test.each(['pretty', 'json'])('the service goes on when nobody reads its output 
   const folder = await temporaryFolder();
   const [port] = await freePorts(1);
   const flags = ['--port', String(port), '--data', join(folder.path, 'data'), '--log', log];
-  const child = spawn(process.execPath, [join(ROOT, 'dist/cli/main.js'), 'serve', ...flags]);
+  const { node, front } = await serverRuntime();
+  const child = spawn(node, [join(ROOT, 'dist/cli/main.js'), 'serve', '--front', front, ...flags]);
   const ended = new Promise((resolve) => child.once('exit', resolve));
   child.stdout.destroy();
   child.stderr.destroy();
