@@ -1,6 +1,5 @@
 /** An HTTP client for tests. It returns responses as data, whatever their status. */
 import { deepStrictEqual } from 'node:assert';
-import { until } from '../patience.ts';
 
 export interface HttpResponse {
   readonly status: number;
@@ -81,13 +80,11 @@ export class HttpClient {
     return this.call('POST', '/v1/batch', { body: { ops, ...rest } });
   }
 
-  /** A worker or process that pauses for a second is left out of a report, so this waits for a complete one. */
-  completeReport(path: string): Promise<any> {
-    return until(async () => {
-      const { body } = await this.call('GET', path);
-      deepStrictEqual(body.missing, []);
-      return body;
-    });
+  /** Returns a report in which no worker and no process is missing. */
+  async completeReport(path: string): Promise<any> {
+    const { body } = await this.call('GET', path);
+    deepStrictEqual(body.missing, []);
+    return body;
   }
 }
 

@@ -19,7 +19,6 @@ import {
 } from '../../../../src/protocol/binary/response.ts';
 import { pause } from '../../../servers/holdfast.ts';
 import { until } from '../../../patience.ts';
-import { turnClock } from '../../rig/turn-clock.ts';
 
 const NAMES = 24;
 const PROMISED_MS = 1_000;
@@ -43,11 +42,6 @@ export class World {
    * For each name, when each of its holders acquired it. The number of holders is the last holder's token.
    */
   private readonly changes: number[][] = Array.from({ length: NAMES }, () => [systemClock.now()]);
-  /**
-   * By the id of each open read, how far `turnClock` was behind when the read began. A pause of this process
-   * can delay a response that is already complete, so pauses during a read don't count toward its age.
-   */
-  private readonly lagsMs = new Map<number, number>();
   private revision = 1;
   private maxMs = 0;
   private tooOld = 0;
@@ -116,11 +110,10 @@ export class World {
 
   private judge(source: ResponseBytes, at: number, end: number): void {
     const response = new OpResponse();
+    const now = systemClock.now();
     for (let next = at; next < end;) {
       next = readResponse(source, next, response);
       const name = response.id % NAMES;
-      const now = turnClock.now() + this.lagsMs.get(response.id)!;
-      this.lagsMs.delete(response.id);
       this.responded++;
       if (readAge(response) === undefined) continue;
       // The next holder came at this time, and ended the state in the response.
@@ -143,7 +136,6 @@ export class World {
         op.hash = name;
         op.connection = 2;
         op.id = ++this.lastId * NAMES + name;
-        this.lagsMs.set(op.id, systemClock.now() - turnClock.now());
         this.asked++;
         if (!this.reader.take(op)) this.ask(op, this.reader);
       }

@@ -116,14 +116,10 @@ export class Watched {
   }
 }
 
-/**
- * Runs all timings 15 times faster, which keeps their order, and shortens the lookback windows even more.
- * Allows 15 times the latency, because a busy machine would otherwise cause a page within seconds.
- */
+/** Runs all timings 15 times faster, which keeps their order, and shortens the lookback windows even more. */
 function shorter(text: string): string {
   return text
     .replaceAll(/\[\dm\]/g, '[3s]')
-    .replaceAll('p95_5m > 0.05', 'p95_5m > 0.75')
     .replaceAll('keep_firing_for: 6m', 'keep_firing_for: 4s')
     .replaceAll(
       /(?<!firing_)(for|group_wait|group_interval): (\d+)([sm])$/gm,
