@@ -1,16 +1,20 @@
 /**
- * The groups of tests. `npm test` runs those that need only Node: `unit`, `isolated` and `embedded`.
- * Every other file has its group in its name, such as `takeover.etcd.test.ts`.
+ * The groups of tests. `npm test` runs those that need only Node: `unit`, `isolated`, `package` and
+ * `embedded`. Every other file has its group in its name, such as `takeover.etcd.test.ts`. The group `lint` checks the
+ * source tree instead of behaviour, so `npm run lint` runs it.
  */
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
 /** The other groups run their servers on the image's Node, with uWebSockets.js. */
-const ON_OWN_NODE = ['unit', 'isolated', 'embedded', 'node-front', 'long', 'nodes'];
+const ON_OWN_NODE = ['unit', 'isolated', 'package', 'embedded', 'node-front', 'long', 'nodes'];
+/** They keep the cores busy and depend on no lease, so they end before any other group starts. */
+const FIRST = ['lint', 'unit', 'isolated', 'package'];
+const LINT = 'test/**/*.lint.test.ts';
 const CLIENTS = 'test/**/*.clients.test.ts';
 const NODE_VERSIONS = 'test/node-versions/*.test.ts';
-const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, CLIENTS, NODE_VERSIONS];
+const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, LINT, CLIENTS, NODE_VERSIONS];
 /**
  * They replace modules or change global state, so each gets its own process. Other unit tests share processes
  * and modules, because loading those takes longer than most of the tests.
@@ -25,8 +29,9 @@ const PROGRAM = [
   'test/cli/*.test.ts',
   'test/cli/!(capacity)/**/*.test.ts',
   'test/**/live/**/*.test.ts',
-  'test/client/package.test.ts',
 ];
+/** It needs dist/, and runs the compiler. */
+const PACKAGE = 'test/client/package.test.ts';
 /** They use the listener, so they run once more with `--front node`. */
 const API = [
   'test/api/**/{http,http-*,*-http,*-socket,exceptions,host-check,keys,lifecycle,listing,orphans,processes}.test.ts',
@@ -52,37 +57,39 @@ class LongFirst extends BaseSequencer {
 }
 
 /** These limits end a test that hangs. A slow and busy machine must not reach them. */
-const UNIT_TEST_MS = 300_000;
-const PROGRAM_TEST_MS = 1_800_000;
+const TEST_MS = 300_000;
+/** Single tests of these groups take up to half of this on two slow cores. */
+const SLOW_TEST_MS = 600_000;
+const SLOW_GROUPS = ['long', 'tools', 'bench'];
 
 function group(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
+  const limitMs = SLOW_GROUPS.includes(name) ? SLOW_TEST_MS : TEST_MS;
   return {
     test: {
       name,
-      testTimeout: UNIT_TEST_MS,
-      hookTimeout: UNIT_TEST_MS,
+      testTimeout: limitMs,
+      hookTimeout: limitMs,
+      sequence: { groupOrder: FIRST.includes(name) ? 0 : 1 },
       ...test,
       env: { ...(ON_OWN_NODE.includes(name) && { HOLDFAST_TEST_NODE: process.execPath }), ...test?.env },
     },
   };
 }
 
-const SETUP = {
-  globalSetup: 'test/servers/setup.ts',
-  testTimeout: PROGRAM_TEST_MS,
-  hookTimeout: PROGRAM_TEST_MS,
-};
+const SETUP = { globalSetup: 'test/servers/setup.ts' };
 
 export default defineConfig({
   test: {
     projects: [
+      group('lint', { include: [LINT] }),
       group('unit', {
         include: ['test/**/*.test.ts'],
-        exclude: [...ISOLATED, ...PROGRAM, ...NOT_IN_NPM_TEST],
+        exclude: [...ISOLATED, PACKAGE, ...PROGRAM, ...NOT_IN_NPM_TEST],
         isolate: false,
         setupFiles: 'test/shared-process.ts',
       }),
       group('isolated', { include: ISOLATED }),
+      group('package', { ...SETUP, include: [PACKAGE] }),
       group('embedded', { ...SETUP, include: PROGRAM, exclude: NOT_IN_NPM_TEST }),
       group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
       ...NAMED_GROUPS.map((name) => group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`] })),

@@ -1,4 +1,4 @@
-/** The rules that test/layout.test.ts checks. */
+/** The rules that layout.lint.test.ts checks. */
 
 /** The parts of src/, from top to bottom. No file imports from a part above its own, not even a type. */
 export const LAYERS: readonly string[] = [

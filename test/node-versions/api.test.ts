@@ -3,11 +3,14 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'vitest';
 import { ROOT } from '../servers/holdfast.ts';
-import { provideNode } from '../servers/programs/node.ts';
+import { OTHER_NODES, provideNode } from '../servers/programs/node.ts';
 
 const VITEST = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--maxWorkers=1'];
 
-test.for([22, 24, 26])('the API suites pass on Node %i', async (major, { expect, skip }) => {
+/** Each of the tests within has the usual limit. */
+const ALL_SUITES = { timeout: 30 * 60_000 };
+
+test.for(OTHER_NODES)('the API suites pass on Node %i', ALL_SUITES, async (major, { expect, skip }) => {
   const node = await provideNode(major).catch((error: Error) => {
     if (process.env['CI'] === 'true') throw error;
     return skip(error.message);

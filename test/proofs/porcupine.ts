@@ -2,9 +2,11 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { goBuild } from '../../src/cli/dev/programs/sources.ts';
+import { ROOT } from '../servers/holdfast.ts';
 import type { Attempt } from './history.ts';
 
 /** True if test/servers/setup.ts could not build the checker. In CI that fails the whole run. */
@@ -12,7 +14,7 @@ export const porcupineMissing = (process.env['HOLDFAST_PORCUPINE_MISSING'] ?? ''
 
 /** @throws Error: Go is missing, or the build failed */
 export async function providePorcupine(): Promise<Binary> {
-  const main = await readFile(new URL('./porcupine/main.go', import.meta.url), 'utf8');
+  const main = await readFile(join(ROOT, 'test/proofs/porcupine/main.go'), 'utf8');
   // A changed model must not find the old program in the cache.
   const name = `porcupine-${createHash('sha256').update(main).digest('hex').slice(0, 8)}`;
   const source = goBuild(name, '1.3.1', 'github.com/anishathalye/porcupine', main);

@@ -15,8 +15,8 @@ import { until } from '../patience.ts';
 
 export type { EtcdCluster, EtcdMember } from '../../src/cli/dev/servers/etcd.ts';
 
-/** Enough time to build etcd once on a new machine. */
-export const PROVISION_MS = 15 * 60_000;
+/** Enough time to start the servers of a suite. test/servers/setup.ts has installed their programs. */
+export const PROVISION_MS = 5 * 60_000;
 
 // The test runner stops its workers with SIGTERM, which alone would leave the servers running.
 process.once('SIGTERM', () => process.exit(143));

@@ -1,63 +1,23 @@
 /**
- * Runs once before each group of tests in vitest.config.ts. It builds dist/, and provides the
- * programs that the group needs. If one of them is missing, the tests that need it are skipped
- * and counted (test/servers/missing/etcd.ts, test/servers/missing/haproxy.ts, …). In CI that is a failure.
+ * Runs once before each group of tests in vitest.config.ts. It builds dist/, and provides the programs that the
+ * selected files need. If one of them is missing, the tests that need it are skipped and counted
+ * (test/servers/missing/etcd.ts, test/servers/missing/haproxy.ts, …). In CI that is a failure.
  */
 import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
-import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
-import { provideProgram } from '../../src/cli/dev/programs/table.ts';
-import { providePorcupine } from '../proofs/porcupine.ts';
-import { provideJdk } from './programs/java.ts';
-import {
-  provideGo,
-  provideStaticcheck,
-  provideVirtualEnvironment,
-  PYTHON_HOSTS,
-} from './programs/languages.ts';
-import { provideTool } from './programs/table.ts';
 import { ROOT } from './holdfast.ts';
-import { provideRelease, RELEASES } from './release.ts';
-import { serverRuntime } from './runtime.ts';
+import { ANNOUNCED, type Announced, needsOf } from './programs/needs.ts';
 
-const PROGRAMS = {
-  ETCD: () => provideProgram('etcd'),
-  HAPROXY: () => provideProgram('haproxy'),
-  KAFKA_SERVER: () => provideProgram('kafka'),
-  POSTGRES_SERVER: () => provideProgram('postgres'),
-  REDIS_SERVER: () => provideProgram('redis'),
-  PROMETHEUS: () => provideProgram('prometheus'),
-  ALERTMANAGER: () => provideTool('alertmanager'),
-  PYTHON_TOOLS: () => provideVirtualEnvironment(),
-  PYTHON_HOSTS: () => provideVirtualEnvironment(PYTHON_HOSTS),
-  GO: provideGo,
-  JDK: provideJdk,
-  STATICCHECK: provideStaticcheck,
-  PORCUPINE: providePorcupine,
-  RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
-} satisfies Record<string, () => Promise<Binary>>;
-
-type Program = keyof typeof PROGRAMS;
-
-const NEEDS: Readonly<Record<string, readonly Program[]>> = {
-  etcd: ['ETCD', 'HAPROXY', 'REDIS_SERVER', 'RELEASE', 'PORCUPINE'],
-  redis: ['ETCD', 'REDIS_SERVER'],
-  audit: ['ETCD', 'KAFKA_SERVER', 'POSTGRES_SERVER'],
-  tools: ['ETCD', 'HAPROXY', 'KAFKA_SERVER', 'POSTGRES_SERVER', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER'],
-  bench: ['ETCD', 'REDIS_SERVER'],
-  clients: ['ETCD', 'PYTHON_TOOLS', 'PYTHON_HOSTS', 'GO', 'STATICCHECK', 'JDK'],
-};
-
-export default async function setup({ name: group }: TestProject): Promise<void> {
+export default async function setup({ vitest }: TestProject): Promise<void> {
   if (isFirstTime('DIST')) build('dist/', 'tools/build.js', '--if-changed');
-  const needs = NEEDS[group] ?? [];
-  if (needs.length > 0) await serverRuntime();
-  if (needs.length > 0 && isFirstTime('BENCH'))
+  const needs = needsOf(vitest.state.getPaths());
+  if (needs.includes('ETCD') && isFirstTime('BENCH'))
     build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json');
-  for (const name of needs) if (isFirstTime(name)) await provide(name);
-  // Building the S3 server takes longer than a test may wait. If the build fails, the tests that need it
-  // report why.
-  if (needs.includes('POSTGRES_SERVER')) await provideProgram('s3').catch(() => undefined);
+  for (const need of needs) {
+    // If this fails, the tests that need the program report why.
+    if (typeof need !== 'string') await need().catch(() => undefined);
+    else if (isFirstTime(need)) await provide(need);
+  }
 }
 
 /** Each group loads this file again, so completed steps are recorded in the environment. */
@@ -74,9 +34,9 @@ function build(what: string, ...command: string[]): void {
 }
 
 /** Stores the path in the environment, or the reason why the program is missing. */
-async function provide(name: Program): Promise<void> {
+async function provide(name: Announced): Promise<void> {
   try {
-    const { path, version } = await PROGRAMS[name]();
+    const { path, version } = await ANNOUNCED[name]();
     process.env[`HOLDFAST_${name}`] = path;
     process.stderr.write(`tests use ${name} ${version} (${path})\n`);
   } catch (error) {

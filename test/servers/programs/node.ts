@@ -6,8 +6,10 @@ import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { cached, cachedInPlace, condaInstall } from '../../../src/cli/dev/programs/sources.ts';
 
+/** The major versions that Holdfast supports besides 20. */
+export const OTHER_NODES = [22, 24, 26];
 /** Of the major version in the Dockerfile. It is exact, because patchelf does not work on every build. */
-export const IMAGE_NODE_VERSION = '24.24.0';
+const IMAGE_NODE_VERSION = '24.24.0';
 /** What the builds of uWebSockets.js for Node 22 and later need. Debian 12 has 2.36. */
 const UWS_GLIBC_MIN = '2.38';
 const SYSTEM = `${process.platform}-${process.arch}`;

@@ -38,6 +38,11 @@ func main() {
 `;
 
 const TOOLS = {
+  actionlint: {
+    title: 'actionlint',
+    probe: runs,
+    sources: [installed('actionlint'), condaForge('actionlint', '1.7.12')],
+  },
   alertmanager: {
     ...PROGRAMS.alertmanager,
     sources: [
@@ -83,6 +88,13 @@ const TOOLS = {
     ],
   },
   jq: { title: 'jq', probe: runs, sources: [installed('jq'), debian('jq', 'usr/bin/jq')] },
+  k6: {
+    title: 'k6',
+    variable: 'HOLDFAST_K6',
+    probe: printsVersion(/k6 v(\d+\.\d+\.\d+)/, ['version']),
+    minVersion: '1.2',
+    sources: [installed('k6'), condaForge('k6', '1.2.3')],
+  },
   'kube-apiserver': {
     title: 'kube-apiserver',
     variable: 'HOLDFAST_KUBE_APISERVER',
@@ -98,7 +110,10 @@ const TOOLS = {
   },
   kustomize: {
     title: 'kustomize',
-    sources: [goBuild('kustomize', '5.8.2', 'sigs.k8s.io/kustomize/kustomize/v5')],
+    sources: [
+      condaForge('kustomize', '5.8.1'),
+      goBuild('kustomize', '5.8.2', 'sigs.k8s.io/kustomize/kustomize/v5'),
+    ],
   },
   nats: {
     title: 'nats-server',
@@ -126,8 +141,10 @@ const TOOLS = {
   },
 } satisfies Record<string, Program>;
 
+export type ToolName = keyof typeof TOOLS;
+
 /** Finds the program, or installs it. @throws Error: the message lists what was tried */
-export function provideTool(name: keyof typeof TOOLS): Promise<Binary> {
+export function provideTool(name: ToolName): Promise<Binary> {
   return provide(TOOLS[name]);
 }
 

@@ -1,4 +1,4 @@
-/** Tests the structure of the source tree. The rules are in layout/rules.ts. */
+/** Checks the structure of the source tree. The rules are in rules.ts. */
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
@@ -13,8 +13,8 @@ import {
   PROGRAMS_MAY_IMPORT,
   PUBLIC_ENTRIES,
   PURE_MODULES,
-} from './layout/rules.ts';
-import { filesOf, parseSource, textOf, type Source } from './layout/tree.ts';
+} from './rules.ts';
+import { filesOf, parseSource, textOf, type Source } from './tree.ts';
 
 const FILES = filesOf();
 const SOURCES = new Map(

@@ -1,10 +1,11 @@
+/** The text that each mutation replaces is still in the source, exactly once. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { MUTATIONS } from './mutations.ts';
+import { MUTATIONS } from '../sim/mutations/mutations.ts';
 
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
 test.each(MUTATIONS)('the mutation "$name" still fits the code', ({ file, find, replace, also }) => {
   const text = readFileSync(join(ROOT, file), 'utf8');

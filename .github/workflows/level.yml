@@ -1,0 +1,51 @@
+# Prepares a machine, and runs one level of CI. Everything else is in the npm script.
+name: Level
+
+on:
+  workflow_call:
+    inputs:
+      script:
+        type: string
+        required: true
+      minutes:
+        type: number
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.minutes }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The tests of upgrades build the releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - uses: actions/setup-go@v6
+        with:
+          go-version: '1.26'
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/holdfast
+            !~/.cache/holdfast/images
+            ~/.cache/go-build
+            ~/go/pkg/mod
+          key: ${{ inputs.script }}-${{ hashFiles('src/cli/dev/programs/**', 'test/servers/programs/**', 'test/servers/release.ts') }}
+          restore-keys: ${{ inputs.script }}-
+      # Root installs the missing system packages, and builds the image.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT"
+        env:
+          SCRIPT: ${{ inputs.script }}
+      # The cache is saved without root.
+      - run: sudo chown -R "$USER" ~/.cache ~/go

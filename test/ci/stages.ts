@@ -1,0 +1,243 @@
+/**
+ * The stages of CI, in the order in which they run. `.ci/run` runs the first level, and `npm run ci:full` both.
+ *
+ * A pause of a second or two ends a lease or gets a process evicted. So tests that depend on leases never share a
+ * stage's workers with compilers, JVMs or the simulation, and a file that has both runs alone.
+ */
+import { randomInt } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ROOT } from '../servers/holdfast.ts';
+
+export type Level = 'ci' | 'full';
+
+export interface TestFile {
+  /** From the root of the repository. */
+  readonly path: string;
+  /** Its project in vitest.config.ts. */
+  readonly group: string;
+}
+
+export interface Stage {
+  readonly name: string;
+  readonly level: Level;
+  readonly purpose: string;
+  /** A script in package.json. Without one, the stage runs vitest on its files. */
+  readonly script?: string;
+  /** The script is a check, so nothing in it counts as a test. */
+  readonly isCheck?: true;
+  /** It runs the files of these groups that no stage names. */
+  readonly groups?: readonly string[];
+  /** It runs the files of named groups whose paths contain one of these strings. */
+  readonly paths?: readonly string[];
+  /** It also runs these files of other stages, in a different way. */
+  readonly repeats?: (file: TestFile, all: readonly TestFile[]) => boolean;
+  /** How many files run at the same time. */
+  readonly workers?: number;
+  /** The test runner itself runs on the image's Node, for tests that have the listener in their own process. */
+  readonly isOnImageNode?: true;
+  /** It is printed when the stage starts. */
+  readonly env?: () => Record<string, string>;
+}
+
+/** Tests with servers spend most of their time waiting for TTLs and leases. */
+const WAITING_WORKERS = 3;
+const NEW_SEEDS = 100;
+
+const LATEST_RELEASE_ONLY = () => ({ HOLDFAST_TEST_RELEASES: 'latest' });
+
+export const STAGES: readonly Stage[] = [
+  { name: 'types', level: 'ci', purpose: 'the type check', script: 'typecheck', isCheck: true },
+  {
+    name: 'lint',
+    level: 'ci',
+    purpose: 'oxlint, prettier, the layout rules and the mutation strings',
+    script: 'lint',
+    isCheck: true,
+    groups: ['lint'],
+  },
+  {
+    name: 'test',
+    level: 'ci',
+    purpose: "the README's test command, on this Node",
+    script: 'test',
+    groups: ['unit', 'isolated', 'package', 'embedded'],
+  },
+  {
+    name: 'uws',
+    level: 'ci',
+    purpose: "the listener's unit tests, on the image's Node with uWebSockets.js",
+    repeats: ({ path, group }, all) =>
+      group === 'unit' && all.some((one) => one.path === path && one.group === 'node-front'),
+    workers: WAITING_WORKERS,
+    isOnImageNode: true,
+    env: () => ({ HOLDFAST_TEST_FRONT: 'uws' }),
+  },
+  {
+    name: 'compute',
+    level: 'ci',
+    purpose: 'tests that depend on no lease: the archive, the alert rules, deployment files',
+    paths: [
+      'audit/live/archive.audit',
+      'audit/live/publisher-release.audit',
+      'audit/live/releases.audit',
+      'audit/live/sinks.audit',
+      'audit/live/stores.audit',
+      'doctor/archive.audit',
+      'clients/exports.clients',
+      'dev/provide-',
+      'observe/rules.tools',
+      'deploy/machine.tools',
+      'durability.tools',
+    ],
+    workers: WAITING_WORKERS,
+  },
+  {
+    name: 'leases',
+    level: 'ci',
+    purpose: 'etcd, Redis, several processes, and the upgrade from the latest release',
+    groups: ['etcd', 'redis'],
+    paths: [
+      'fence/live/',
+      'audit/follower.long',
+      'audit/live/log.long',
+      'admin/damaged-group.long',
+      'maintenance/backup.long',
+      'maintenance/restore.long',
+      'embedded-restore.long',
+    ],
+    workers: WAITING_WORKERS,
+    env: LATEST_RELEASE_ONLY,
+  },
+  {
+    name: 'serial',
+    level: 'ci',
+    purpose: 'tests with both leases and a JVM or compiler: Kafka, the soak test, the four clients',
+    groups: ['audit', 'clients', 'long', 'tools'],
+    // With the default failure timeout, it allows no eviction besides those that it causes.
+    paths: ['chaos/eviction.etcd'],
+    workers: 1,
+    env: LATEST_RELEASE_ONLY,
+  },
+  {
+    name: 'slow',
+    level: 'full',
+    purpose: 'the slowest tests that depend on leases',
+    paths: [
+      'chaos/etcd-faults.etcd',
+      'chaos/lost-promises.etcd',
+      'chaos/lost-shard.etcd',
+      'chaos/older-copy.etcd',
+      'chaos/processes.etcd',
+      'doctor/agreement.etcd',
+      'maintenance/maintenance.etcd',
+      'restore-places.etcd',
+      'etcd-restrictions.etcd',
+      'live/balancer.etcd',
+      'dev/up.etcd',
+      'e2e/regions.etcd',
+      'moving-shards.etcd',
+      'shards/changing-shards.',
+      'dev/up-processes.etcd',
+      'client/live/faults.long',
+      'client/live/random-faults.long',
+      'recovery-sequences.long',
+      'client/examples.long',
+      'cli/keys.long',
+      'any-request.long',
+    ],
+    workers: WAITING_WORKERS,
+  },
+  {
+    name: 'older-releases',
+    level: 'full',
+    purpose: 'upgrades from the releases before the latest',
+    paths: ['claim-format.etcd', 'activity-history.etcd'],
+    repeats: ({ path }) => /\bRELEASES_TO_RUN\b/.test(readFileSync(join(ROOT, path), 'utf8')),
+    workers: 1,
+    env: () => ({ HOLDFAST_TEST_RELEASES: 'older' }),
+  },
+  {
+    name: 'client-builds',
+    level: 'full',
+    purpose: 'the linters, unit tests and guides of the Python, Go and Java clients',
+    paths: ['java.clients', 'packages.clients'],
+    workers: 1,
+  },
+  {
+    name: 'tools',
+    level: 'full',
+    purpose: 'browsers, terminals, alerts, Kubernetes, the installed packages',
+    paths: [
+      'terminal.tools',
+      'observe/observe.tools',
+      'cli/dns.tools',
+      'cli/documents.tools',
+      'cli/package.tools',
+      'live/browser.tools',
+      'packed/client.tools',
+      'deploy/helm.tools',
+      'deploy/image.tools',
+      'deploy/kubernetes.tools',
+      'e2e/console.tools',
+      'e2e/logs.tools',
+    ],
+    workers: 1,
+  },
+  {
+    name: 'python-hosts',
+    level: 'full',
+    purpose: 'the Python client in gunicorn, uWSGI, Celery and others',
+    paths: ['python-hosts.clients'],
+    workers: 1,
+  },
+  { name: 'bench', level: 'full', purpose: 'short runs of the benchmarks', groups: ['bench'], workers: 1 },
+  { name: 'k6', level: 'full', purpose: 'the k6 scripts', paths: ['k6.bench'], workers: 1 },
+  {
+    name: 'nodes',
+    level: 'full',
+    purpose: 'the API with --front node, on this Node and on 22, 24 and 26',
+    groups: ['node-front', 'nodes'],
+    workers: 2,
+  },
+  {
+    name: 'simulation',
+    level: 'full',
+    purpose: 'more fixed seeds of the simulations and the models, and the specification',
+    paths: ['sim/sim.long', 'simulation/simulation.long', 'coordinators.long', 'model.long', 'quint.long'],
+    workers: 2,
+  },
+  {
+    name: 'seeds',
+    level: 'full',
+    purpose: 'simulation seeds that are new on each run',
+    repeats: ({ path }) => path === 'test/sim/sim.test.ts',
+    env: () => ({
+      HOLDFAST_SIM_FROM: process.env['HOLDFAST_SIM_FROM'] ?? String(randomInt(1_000, 1_000_000_000)),
+      HOLDFAST_SIM_SEEDS: process.env['HOLDFAST_SIM_SEEDS'] ?? String(NEW_SEEDS),
+    }),
+  },
+  { name: 'mutations', level: 'full', purpose: 'deliberate bugs must be caught', script: 'test:mutations' },
+  { name: 'image', level: 'full', purpose: 'the image; needs Linux and root', script: 'test:image' },
+  {
+    name: 'workflows',
+    level: 'full',
+    purpose: 'actionlint',
+    script: 'lint:workflows',
+    isCheck: true,
+  },
+];
+
+/** A file without a group in its name is part of `npm test`, so no other stage can take it. */
+const NAMED_GROUP = /\.\w+\.test\.ts$/;
+
+/** Returns the stage that names the file, or else the one for its group. */
+export function stageOf(file: TestFile, stages = STAGES): Stage | undefined {
+  const isNamedBy = ({ paths }: Stage) => paths?.some((part) => file.path.includes(part));
+  const naming = NAMED_GROUP.test(file.path) ? stages.find(isNamedBy) : undefined;
+  return naming ?? stages.find(({ groups }) => groups?.includes(file.group));
+}
+
+export function filesOfStage(stage: Stage, all: readonly TestFile[]): TestFile[] {
+  return all.filter((file) => stageOf(file) === stage || stage.repeats?.(file, all));
+}

@@ -1,0 +1,40 @@
+/** The text at the end of a run of CI. */
+import type { Counts } from './reporter.ts';
+import type { Outcome } from './run-stage.ts';
+
+export interface StageResult extends Outcome {
+  readonly name: string;
+  readonly ms: number;
+}
+
+const SLOWEST_FILES = 10;
+
+/** The last line has the totals, which count only tests. */
+export function summaryOf(results: readonly StageResult[]): string {
+  const files = results.flatMap(({ name, files }) => files.map((file) => ({ ...file, stage: name })));
+  const slowest = files.toSorted((a, b) => b.ms - a.ms).slice(0, SLOWEST_FILES);
+  const failed = files.filter((file) => file.failed > 0);
+  const stageLine = (result: StageResult): string => {
+    const counts = result.files.length > 0 ? totalsOf(result.files) : '';
+    const failure = result.failure === undefined ? '' : `FAILED: ${result.failure}`;
+    return timed(result.ms, [result.name.padEnd(14), counts, failure].filter(Boolean).join('  ').trimEnd());
+  };
+  const section = (title: string, lines: string[]) => (lines.length > 0 ? [`== ${title}`, ...lines] : []);
+  const fileLine = ({ ms, path, stage }: (typeof files)[number]): string => timed(ms, `${path} (${stage})`);
+  const totalMs = results.reduce((sum, { ms }) => sum + ms, 0);
+  return [
+    ...section('slowest files', slowest.map(fileLine)),
+    ...section('failed files', failed.map(fileLine)),
+    ...section('stages', [...results.map(stageLine), timed(totalMs, 'total')]),
+    totalsOf(files),
+  ].join('\n');
+}
+
+function totalsOf(files: readonly Counts[]): string {
+  const sum = (key: keyof Counts): string => `${files.reduce((total, file) => total + file[key], 0)} ${key}`;
+  return [sum('passed'), sum('failed'), sum('skipped')].join(', ');
+}
+
+function timed(ms: number, text: string): string {
+  return `${String(Math.round(ms / 1_000)).padStart(6)} s  ${text}`;
+}

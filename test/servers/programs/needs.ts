@@ -1,0 +1,76 @@
+/** The programs that test files need. They are installed before any test runs, so that no build disturbs one. */
+import type { Binary } from '../../../src/cli/dev/programs/provisioner.ts';
+import { type ProgramName, provideProgram } from '../../../src/cli/dev/programs/table.ts';
+import { providePorcupine } from '../../proofs/porcupine.ts';
+import { provideRelease, RELEASES } from '../release.ts';
+import { serverRuntime } from '../runtime.ts';
+import { buildJavaProgram, JAVA_DRIVER, provideJdk } from './java.ts';
+import { provideGo, provideStaticcheck, provideVirtualEnvironment, PYTHON_HOSTS } from './languages.ts';
+import { OTHER_NODES, provideNode } from './node.ts';
+import { provideNpmTools } from './npm.ts';
+import { provideTool, type ToolName } from './table.ts';
+
+/** Tests find each one in `HOLDFAST_<name>`, or the reason why it is missing in `HOLDFAST_<name>_MISSING`. */
+export const ANNOUNCED = {
+  ETCD: () => provideProgram('etcd'),
+  HAPROXY: () => provideProgram('haproxy'),
+  KAFKA_SERVER: () => provideProgram('kafka'),
+  POSTGRES_SERVER: () => provideProgram('postgres'),
+  REDIS_SERVER: () => provideProgram('redis'),
+  PROMETHEUS: () => provideProgram('prometheus'),
+  ALERTMANAGER: () => provideTool('alertmanager'),
+  PYTHON_TOOLS: () => provideVirtualEnvironment(),
+  PYTHON_HOSTS: () => provideVirtualEnvironment(PYTHON_HOSTS),
+  GO: provideGo,
+  JDK: provideJdk,
+  STATICCHECK: provideStaticcheck,
+  PORCUPINE: providePorcupine,
+  RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
+} satisfies Record<string, () => Promise<Binary>>;
+
+export type Announced = keyof typeof ANNOUNCED;
+
+/** A function installs a program that the test provides itself, and then finds in the cache. */
+type Need = Announced | (() => Promise<unknown>);
+
+const programs = (...names: ProgramName[]): Need[] => names.map((name) => () => provideProgram(name));
+const tools = (...names: ToolName[]): Need[] => names.map((name) => () => provideTool(name));
+const ARCHIVE: Need[] = ['KAFKA_SERVER', 'POSTGRES_SERVER', ...programs('s3')];
+
+export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[] = [
+  [/\.(etcd|redis|audit|tools|bench|clients)\.test\.ts$/, [serverRuntime, 'ETCD']],
+  [/\.etcd\.test\.ts$/, ['HAPROXY', 'REDIS_SERVER', 'RELEASE', 'PORCUPINE']],
+  [/\.(redis|bench)\.test\.ts$/, ['REDIS_SERVER']],
+  [/\.audit\.test\.ts$/, [...ARCHIVE, 'RELEASE', 'PORCUPINE']],
+  [/\.tools\.test\.ts$/, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
+  [/\.clients\.test\.ts$/, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK', 'RELEASE']],
+  [/conformance\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
+  [/python-hosts\.clients/, ['PYTHON_HOSTS']],
+  [/(maintenance|restore-places|backups)\.etcd|helm\.tools/, tools('etcdutl')],
+  [/soak\.audit/, ['REDIS_SERVER']],
+  [/stores\.audit/, tools('pgbouncer')],
+  [/rules\.tools/, programs('promtool', 'amtool')],
+  [/observe\.tools/, [...programs('node_exporter', 'redis_exporter'), ...tools('jq')]],
+  [/(console|browser)\.tools|programs\.bench/, tools('chromium')],
+  [/helm\.tools/, tools('helm', 'kubectl', 'kube-apiserver')],
+  [/packed\/client\.tools/, [...tools('bun', 'deno'), provideNpmTools]],
+  [/dns\.tools/, tools('gdnsd', 'dig')],
+  [/logs\.tools/, tools('rsyslog')],
+  [/k6\.bench/, tools('k6')],
+  [/node-versions\//, OTHER_NODES.map((major) => () => provideNode(major))],
+];
+
+export function needsOf(paths: readonly string[]): Need[] {
+  const rows = NEEDS.filter(([pattern]) => paths.some((path) => pattern.test(path)));
+  return [...new Set(rows.flatMap(([, needs]) => needs))];
+}
+
+/** @throws Error: the message says why each missing program could not be installed */
+export async function provideFor(paths: readonly string[]): Promise<void> {
+  const failures: string[] = [];
+  for (const need of needsOf(paths)) {
+    const provide = typeof need === 'string' ? ANNOUNCED[need] : need;
+    await provide().catch((error: Error) => failures.push(error.message));
+  }
+  if (failures.length > 0) throw new Error(failures.join('; '));
+}
