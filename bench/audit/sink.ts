@@ -15,6 +15,7 @@ import { ROOT } from '../../test/servers/holdfast.ts';
 import { chained } from '../../test/servers/audit-events.ts';
 import { TestKafka } from '../../test/servers/kafka.ts';
 import { startPostgres } from '../../test/servers/postgres.ts';
+import { serverRuntime } from '../../test/servers/runtime.ts';
 import { CoresSampler } from '../alternatives/cores.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { createAuditTopic } from '../slo/audit-lag.ts';
@@ -94,7 +95,8 @@ await runScenario(command, async (cluster) => {
 
   const metrics = `127.0.0.1:${(await freePorts(1))[0]}`;
   const args = ['audit', 'sink', '--kafka', kafka.address, '--postgres', postgres.url, '--metrics', metrics];
-  const sink = spawn(process.execPath, [...process.execArgv, join(ROOT, 'dist', 'cli', 'main.js'), ...args], {
+  const { node } = await serverRuntime();
+  const sink = spawn(node, [...process.execArgv, join(ROOT, 'dist', 'cli', 'main.js'), ...args], {
     stdio: 'inherit',
   });
   killAtExit(sink);

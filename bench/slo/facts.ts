@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { serverRuntime } from '../../test/servers/runtime.ts';
 
 export interface Versions {
   readonly holdfast: string;
@@ -15,7 +16,8 @@ export interface Versions {
 /** @param root the folder that contains package.json */
 export async function versionsOf(root: string, etcd: string): Promise<Versions> {
   const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
-  return { holdfast: version, commit: await commitOf(root), node: process.version, etcd };
+  const { stdout: node } = await promisify(execFile)((await serverRuntime()).node, ['--version']);
+  return { holdfast: version, commit: await commitOf(root), node: node.trim(), etcd };
 }
 
 async function commitOf(root: string): Promise<string> {

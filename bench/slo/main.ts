@@ -9,6 +9,7 @@ import { ConfigError, EXIT_CONFIG } from '../../src/platform/config/error.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { Cluster, exitCodeOf, interruption } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
+import { serverRuntime } from '../../test/servers/runtime.ts';
 import { machine } from '../../loadtest/report/machine.ts';
 import { versionsOf } from './facts.ts';
 import { readArguments, type Plan } from './options.ts';
@@ -47,7 +48,7 @@ async function measure(plan: Plan, stopped: AbortSignal): Promise<Outcome> {
     const servers = await Servers.start(cluster, plan.members, plan.nodeArgs, say);
     const runner = new Runner(plan, servers, stopped, say);
     const facts = {
-      machine: machine(cluster.folder),
+      machine: machine(cluster.folder, (await serverRuntime()).node),
       versions: await versionsOf(ROOT, servers.etcdVersion),
     };
     await runner.run();

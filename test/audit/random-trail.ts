@@ -75,7 +75,8 @@ function write(out: ByteWriter, number: number, fields: Fields): void {
     ([, value]) => value > 0,
   );
   out.u8(present.reduce((flags, [name]) => flags | TrailMore[name as keyof typeof TrailMore], mode));
-  out.varint(Math.min(number - 1, 3));
+  // At any other distance, a session's random labels could be dropped as those that earlier versions damaged.
+  out.varint(kind === TrailKind.sessionEnded ? 0 : Math.min(number - 1, 3));
   out.varint(fields.value);
   // All of these are below 128, where a varint and a byte are the same.
   for (const value of [key, owner, principal, mode === Mode.semaphore ? 5 : 0]) if (value > 0) out.u8(value);

@@ -13,7 +13,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { releaseMissing } from '../servers/missing/release.ts';
 import { Owners } from '../servers/owners.ts';
 import { type ManagedProcess, Processes } from '../servers/processes.ts';
-import { provideRelease, RELEASES } from '../servers/release.ts';
+import { provideRelease, RELEASES_TO_RUN } from '../servers/release.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { HeldLocks } from './held-locks.ts';
@@ -29,12 +29,6 @@ function evictions(evictor: ManagedProcess, victim: ManagedProcess): string[] {
   return lines
     .filter((line) => line.includes(`"${victim.address}"`))
     .map((line) => /"cause":"(\w+)"/.exec(line)![1]);
-}
-
-/** Returns a function that lists the evictions from now on. On a busy machine, a starting process can be evicted. */
-function laterEvictions(evictor: ManagedProcess, victim: ManagedProcess): () => string[] {
-  const { length } = evictions(evictor, victim);
-  return () => evictions(evictor, victim).slice(length);
 }
 
 /** Waits until `evictor` has a link to the peer, so that it would notice its failure. */
@@ -58,10 +52,10 @@ async function detachFromLeases(etcd: EtcdCluster): Promise<void> {
 
 const peers = [
   { version: 'the current version', release: undefined },
-  ...(releaseMissing ? [] : RELEASES.map((release) => ({ version: `release ${release}`, release }))),
+  ...(releaseMissing ? [] : RELEASES_TO_RUN.map((release) => ({ version: `release ${release}`, release }))),
 ];
 
-describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $version', ({ release }) => {
+describe.skipIf(etcdMissing).each(peers)('a process beside one of $version', ({ release }) => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
   let processes: Processes;
@@ -99,46 +93,40 @@ describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $ve
     await folder?.remove();
   });
 
-  test.sequential(
-    'evicts it when it is frozen; it survives, breaks no promise, and gets slots again',
-    async () => {
-      const contenders = new Contenders({
-        wsUrl: (socket) => processes.places[socket % 2].wsUrl,
-        names: Array.from({ length: 20 }, (_, i) => `contended/${i}`),
-        sockets: 4,
-        clientsPerSocket: 2,
-        ttlMs: 10_000,
-      });
-      contenders.start();
-      await until(() => contenders.held.length > 20, SOON);
-      const [forth, back] = [laterEvictions(evictor, victim), laterEvictions(victim, evictor)];
-      victim.freeze();
-      await held.renew(evictor.wsUrl, names);
-      victim.wake();
-      await held.renew(victim.wsUrl, names);
-      await contenders.stop();
-      await processes.settled();
-      await held.renew(victim.wsUrl, names);
-      expect([...contenders.wrong, ...checkClaims(contenders.held)]).toEqual([]);
-      const outputs = `${evictor.server.output}\n${victim.server.output}`;
-      expect([forth(), back()], outputs).toEqual([['silent'], []]);
-      expect(victim.server.output).not.toMatch(/ERROR|"level":"?(50|error)/);
-      if (release === undefined) expect(victim.server.output).toMatch(/this process was evicted.*"silent"/);
-      const metrics = await (await fetch(`${evictor.url}/metrics`)).text();
-      const { length } = evictions(evictor, victim);
-      expect(metrics).toContain(`holdfast_evictions_total{shard="s0",cause="silent"} ${length}\n`);
-    },
-  );
-
-  test.sequential('evicts it when it is killed', async () => {
-    await linked(evictor);
-    const evicted = laterEvictions(evictor, victim);
-    await victim.kill();
+  test('evicts it when it is frozen; it survives, breaks no promise, and gets slots again', async () => {
+    const contenders = new Contenders({
+      wsUrl: (socket) => processes.places[socket % 2].wsUrl,
+      names: Array.from({ length: 20 }, (_, i) => `contended/${i}`),
+      sockets: 4,
+      clientsPerSocket: 2,
+      ttlMs: 10_000,
+    });
+    contenders.start();
+    await until(() => contenders.held.length > 20, SOON);
+    victim.freeze();
     await held.renew(evictor.wsUrl, names);
-    await until(() => expect(evicted()).toEqual(['connection_refused']), SOON);
+    victim.wake();
+    await held.renew(victim.wsUrl, names);
+    await contenders.stop();
+    await processes.settled();
+    await held.renew(victim.wsUrl, names);
+    expect([...contenders.wrong, ...checkClaims(contenders.held)]).toEqual([]);
+    const outputs = `${evictor.server.output}\n${victim.server.output}`;
+    expect([evictions(evictor, victim), evictions(victim, evictor)], outputs).toEqual([['silent'], []]);
+    expect(victim.server.output).not.toMatch(/ERROR|"level":"?(50|error)/);
+    if (release === undefined) expect(victim.server.output).toMatch(/this process was evicted.*"silent"/);
+    const metrics = await (await fetch(`${evictor.url}/metrics`)).text();
+    expect(metrics).toContain('holdfast_evictions_total{shard="s0",cause="silent"} 1\n');
   });
 
-  test.sequential('evicts it as its predecessor after a restart on the same port', async () => {
+  test('evicts it when it is killed', async () => {
+    await linked(evictor);
+    await victim.kill();
+    await held.renew(evictor.wsUrl, names);
+    await until(() => expect(evictions(evictor, victim)).toEqual(['silent', 'connection_refused']), SOON);
+  });
+
+  test('evicts it as its predecessor after a restart on the same port', async () => {
     await evictor.stop();
     await victim.start();
     await held.renew(victim.wsUrl, names);

@@ -35,6 +35,13 @@ const RELEASES = [
     inPostgres: 'archive/postgres',
     inS3: 'archive/s3',
   },
+  {
+    release: '71d64cba',
+    hasPermits: true,
+    log: 'log/log',
+    inPostgres: 'archive/postgres',
+    inS3: 'archive/s3',
+  },
 ];
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -100,8 +107,13 @@ describe.each(RELEASES)(
       const writeAsRelease = async (entries: typeof trail): Promise<void> => {
         const log = old.AuditLog.open(path, IDENTITY.cluster, RETENTION);
         const chain = new old.Chain(IDENTITY, log.heads());
-        log.take(eventsOf(entries, chain), chain.takeChanged(), {});
-        await log.write(0);
+        if (log.take === undefined) {
+          for (const [shard, entry] of entries) chain.stream(shard, entry, log);
+          await log.write({ heads: chain.takeChanged(), positions: {} }, 0);
+        } else {
+          log.take(eventsOf(entries, chain), chain.takeChanged(), {});
+          await log.write(0);
+        }
         await log.close();
       };
       await writeAsRelease(trail.slice(0, 100));

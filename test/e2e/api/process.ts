@@ -78,23 +78,10 @@ export const process: Suite = (stage) => {
     server.signal('SIGCONT');
     expect(await pending).toMatchObject({ status: 503, code: 'overloaded', retryable: true });
     expect(await packed).toMatchObject([{ status: 503 }]);
-    // A slightly longer freeze ends the leases. Requests may then fail for that reason, but not as stale.
-    let tries = 0;
-    await until(
-      async () => {
-        const { status, code } = await json.ask({ op: 'acquire', name: `thawed/json/${tries++}` });
-        expect(code).not.toBe('overloaded');
-        return status === 201;
-      },
-      { failFast: true },
-    );
-    await until(async () => expect((await http.acquire(`thawed/http/${tries++}`)).status).toBe(201));
+    expect((await json.ask({ op: 'acquire', name: 'thawed/json' })).status).toBe(201);
+    await until(async () => expect((await http.acquire('thawed/http')).status).toBe(201));
     for (const way of ['json', 'binary', 'http']) {
-      const { body } = await until(async () => {
-        const response = await http.get(`frozen/${way}`);
-        return response.status === 200 && response;
-      });
-      expect(body).toMatchObject({ held: false });
+      expect((await http.get(`frozen/${way}`)).body).toMatchObject({ held: false });
     }
     json.close();
     binary.close();
