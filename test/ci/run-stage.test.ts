@@ -1,4 +1,5 @@
 /** Runs the real vitest on small test files, and checks what CI makes of their results. */
+import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
@@ -44,7 +45,9 @@ test('an endless loop fails its file, and its process is ended', async () => {
   });`;
   const outcome = await runFiles('loop', { loop }, ['--hookTimeout=5000']);
   expect(outcome).toMatchObject({ failure: 'it ended with 1', files: [{ passed: 0, failed: 1 }] });
-  await until(() => expect(() => process.kill(Number(readFileSync(pidFile, 'utf8')), 0)).toThrow('ESRCH'));
+  const ps = ['-o', 'stat=', '-p', readFileSync(pidFile, 'utf8')];
+  // In a container, nobody may reap it.
+  await until(() => expect(String(spawnSync('ps', ps).stdout).trim()).toMatch(/^$|^Z/));
 });
 
 test('a file without a result fails the stage, even if the command succeeds', async () => {
@@ -53,9 +56,10 @@ test('a file without a result fails the stage, even if the command succeeds', as
   expect(totalsOf(outcome)).toBe('0 passed, 1 failed, 0 skipped');
 });
 
-test('a stage ends at its time limit', async () => {
+test('a stage ends at its time limit, which counts as a failure', async () => {
   const outcome = await runTests(['sh', '-c', 'sleep 600'], [], {}, 50);
   expect(outcome.failure).toBe('it did not end within 0.05 s');
+  expect(totalsOf(outcome)).toBe('0 passed, 1 failed, 0 skipped');
 });
 
 test('the summary has the ten slowest files and the time of each stage, and counts no check as a test', () => {

@@ -53,12 +53,20 @@ export async function runTests(
     const lines = (await readFile(report, 'utf8')).split('\n').filter(Boolean);
     const files = lines.map((line) => JSON.parse(line) as FileResult);
     const missing = expected.filter((path) => !files.some((file) => file.path === path));
-    files.push(...missing.map((path) => ({ path, ms: 0, passed: 0, failed: 1, skipped: 0 })));
-    if (missing.length === 0) return { failure, files };
-    return { failure: `${failure ?? 'it ended'}; ${missing.length} of its files have no result`, files };
+    files.push(...missing.map(failedFile));
+    if (missing.length > 0)
+      return { failure: `${failure ?? 'it ended'}; ${missing.length} of its files have no result`, files };
+    // Vitest also fails for an unhandled error, which belongs to no test.
+    if (failure !== undefined && files.every(({ failed }) => failed === 0))
+      files.push(failedFile('(no file)'));
+    return { failure, files };
   } finally {
     await folder.remove();
   }
+}
+
+function failedFile(path: string): FileResult {
+  return { path, ms: 0, passed: 0, failed: 1, skipped: 0 };
 }
 
 /**
