@@ -143,6 +143,7 @@ export class ShardWorker implements ServingShard {
     this.roundTrips.failExpired(before, now);
     this.attached.cachedNames.sweep(now);
     this.moves.refill(now);
+    this.handovers.pace.advance(this.host.counters.decided, now);
     this.proceed(now);
   }
 

@@ -11,8 +11,10 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { SlotRecord } from '../../storage/slots/records.ts';
+import { HandoverPace } from './pace.ts';
 
 export class Handovers {
+  readonly pace = new HandoverPace();
   /** The term that should own each slot. */
   private planned = new Map<number, string>();
   /**
@@ -33,7 +35,7 @@ export class Handovers {
 
   /** True when a slot can be frozen now. */
   get isDue(): boolean {
-    return this.planned.size > 0 && this.open.size < this.openMax;
+    return this.planned.size > this.pace.heldBack && this.open.size < this.openMax;
   }
 
   /** Number of slots that are frozen or handed over, and not known to be claimed. */

@@ -27,11 +27,19 @@ export class SlotPlanner {
   private readonly shard: ServingShard;
   private readonly process: string;
   private readonly view: SlotView;
+  /** How long the handovers of a busy worker take in each state. */
+  private readonly paceMs: Readonly<Record<TermState, number>>;
   /** The inputs of the last plan, serialised for comparison. Empty if there is no plan. */
   private plannedFor = '';
 
-  /** @param process id of this worker's process */
-  constructor(shard: ServingShard, process: string, view: SlotView) {
+  /**
+   * @param process id of this worker's process
+   * @param stopMs the time limit for the handovers of a stopping process
+   */
+  constructor(shard: ServingShard, process: string, view: SlotView, stopMs: number) {
+    const leaving = Math.min(LIMITS.pacedStopMsMax, stopMs / 2);
+    // Nobody can reach the slots of an isolated worker, so they go at once.
+    this.paceMs = { serving: LIMITS.pacedRebalanceMs, leaving, isolated: 0 };
     this.shard = shard;
     this.process = process;
     this.view = view;
@@ -64,6 +72,7 @@ export class SlotPlanner {
       if (to !== undefined && to !== term) moves.set(slot, to);
     }
     handovers.plan(moves, isLeaving ? LIMITS.handoversStoppingMax : LIMITS.handoversOpenMax);
+    handovers.pace.begin(moves.size, this.paceMs[state], now);
     return true;
   }
 

@@ -99,7 +99,7 @@ export class TermLoop {
     });
     this.olderCopy = new OlderCopyDetector(shard.store, this.view, host.clock, host.dependencies.positions);
     this.ttls = new ShardTtls(shard, host);
-    this.planner = new SlotPlanner(shard, host.process.id, this.view);
+    this.planner = new SlotPlanner(shard, host.process.id, this.view, host.requestTimeoutMs);
     this.claimer = new SlotClaimer(shard, host, this.view);
     this.queries = new Queries(shard, host);
     this.evictor = new Evictor(shard, host);

@@ -23,6 +23,7 @@ it('returns slots to their home region once its terms have been stable for a min
     {
       records: new Map(),
     } as unknown as SlotView,
+    LIMITS.requestTimeoutMsDefault,
   );
   const plan = (now: number, ...homes: string[]): boolean => {
     const living = new Map([[AWAY, term('away', 'eu')], ...homes.map((id) => [id, term(id, 'us')] as const)]);
