@@ -41,6 +41,9 @@ final class Dialer {
   /** The current search chooses this server if it is among the nearest. It may be null. */
   Endpoint preferred;
 
+  /** The current search chooses this server last. It may be null. */
+  Endpoint draining;
+
   final Cluster cluster;
 
   private final EventLoop loop;
@@ -110,6 +113,7 @@ final class Dialer {
     opened.values().forEach(Link::close);
     opened.clear();
     preferred = null;
+    draining = null;
   }
 
   private void scheduleRound() {
@@ -177,8 +181,12 @@ final class Dialer {
   }
 
   private Choice choice() {
+    Map<Endpoint, Long> left = new HashMap<>(leftAt);
+    if (draining != null) {
+      left.put(draining, EventLoop.now());
+    }
     return new Choice(
-        settings.endpoints().stream().map(opened::get).filter(Objects::nonNull).toList(), leftAt);
+        settings.endpoints().stream().map(opened::get).filter(Objects::nonNull).toList(), left);
   }
 
   private void scheduleChoice() {

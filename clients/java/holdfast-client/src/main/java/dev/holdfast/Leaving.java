@@ -48,6 +48,7 @@ final class Leaving {
       // It is not avoided later, or a rolling restart would crowd all clients onto one process.
       search(Limits.FOREVER_MS);
       dialer.preferred = null;
+      dialer.draining = link.endpoint;
     } else if (isCutOff && hasOthers && now() - lastLeftAt >= Limits.AVOID_INTERVAL_MS) {
       leave(link, call, "it responded with " + code);
     }
