@@ -18,7 +18,12 @@ import { openStore } from '../../storage/open.ts';
 import { causeOf, formatMib } from '../../storage/outage.ts';
 import { flush } from '../../storage/owned-files.ts';
 import { haltRestored } from '../../storage/slots/halt.ts';
-import { memberNames, type Membership, readMembership } from '../../storage/slots/membership.ts';
+import {
+  memberNames,
+  type Membership,
+  predecessorProblems,
+  readMembership,
+} from '../../storage/slots/membership.ts';
 import { decodeHalted, HALTED_KEY } from '../../storage/slots/records.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { writeJson } from '../client/output.ts';
@@ -100,6 +105,7 @@ function checkComplete(copies: readonly Copy[], { data, clusterId }: Targets, ne
     if (cluster!.id !== found[0].cluster!.id)
       reject(`shards ${found[0].shard.name} and ${shard.name} belong to different clusters`);
   }
+  for (const problem of predecessorProblems(found)) reject(problem);
   const missing = memberNames(found).filter((name) => !found.some(({ shard }) => shard.name === name));
   if (needsAll && missing.length > 0) {
     reject(

@@ -43,7 +43,7 @@ import {
   type RestoreMark,
 } from '../../storage/slots/restore-mark.ts';
 import { PackedWriter, ShardChanged } from './packed-writer.ts';
-import { locateSlots, type SlotLocation, locateLostSlots } from './slot-locations.ts';
+import { locateSlots, type SlotLocation, locateLostSlots, locateRestoredSlots } from './slot-locations.ts';
 import { loadSlots } from '../../worker/takeover/stored-slots.ts';
 
 /** Each slot needs two reads in each shard. */
@@ -107,10 +107,11 @@ export async function raiseShard(
   const { isLost = false } = options;
   const slots = slotsOf(decodeClusterRecord((await store.get(CLUSTER_KEY))!.value));
   if (!isLost) await undoForgottenMoves(store, others, new Set(slots));
+  const locate = isLost ? locateLostSlots : locateRestoredSlots;
   const here: SlotLocation[] = [];
   for (let at = 0; at < slots.length; at += SLOTS_PER_READ) {
     const some = slots.slice(at, at + SLOTS_PER_READ);
-    for (const location of await (isLost ? locateLostSlots : locateSlots)(store, others, some)) {
+    for (const location of await locate(store, others, some)) {
       if (location.home === store.name) here.push(location);
       // A lost shard needs a move record for every slot that is elsewhere. Otherwise an older, unfinished
       // move into the shard could still be finished. A restored shard needs one where such a move is known.

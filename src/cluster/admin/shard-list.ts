@@ -3,12 +3,15 @@
  * list follows the plans that operators apply, without a restart:
  *
  *   a newer plan ──► new shards are opened, weights change, slots begin to move
- *     └─► a shard that the plan lacks has no slots left: it is closed, and its number is not reused
+ *     └─► a shard that the plan has removed has no slots left: it is closed, and its number is not reused
+ *
+ * The number identifies a shard in this process. Its name doesn't, because a later shard may get the same.
  */
 import { changedConnection, nearFirst, type ShardSettings } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import type { Log } from '../../platform/log.ts';
 import { isSharedShard } from '../../storage/engines.ts';
-import { type ShardsPlan, targetsOf } from '../../storage/slots/shards-plan.ts';
+import { hasShard, type ShardsPlan, targetsOf, wasRemoved } from '../../storage/slots/shards-plan.ts';
 import type { WorkerShards } from '../../worker/channel/messages.ts';
 
 /** The name of a shard that was removed. */
@@ -17,7 +20,7 @@ const REMOVED = '';
 export interface ShardListHost {
   /** Prepares the process for a new shard. @throws Error if this process can't use the shard */
   prepare(shard: ShardSettings): void;
-  /** Sends the change to the workers and the other threads. */
+  /** Sends the change to the workers and the other threads. Removed shards still have their names. */
   publish(change: Omit<WorkerShards, 'kind'>): void;
   readonly log: Log<'info' | 'warn' | 'error'>;
 }
@@ -76,32 +79,38 @@ export class ShardList {
       if (plan.version > (this.early?.version ?? 0)) this.early = plan;
       return;
     }
+    const last = this.plan;
+    // This process may have missed the plans between the removal of a shard and the reuse of its name.
+    const removed = names.filter(
+      (name) => name !== REMOVED && (!hasShard(plan, name) || wasRemoved(plan, name, last.version)),
+    );
     // Warn only about settings that this plan changes. Other settings may differ on this machine on
     // purpose.
-    const last = this.plan.shards;
-    const changed = plan.shards.filter((shard) => restartWarnings(last, [shard]).length > 0);
+    const changed = plan.shards.filter(
+      (shard) => !removed.includes(shard.name) && restartWarnings(last.shards, [shard]).length > 0,
+    );
     for (const warning of restartWarnings(this.current, changed))
       host.log.warn({ version: plan.version }, warning);
     this.plan = plan;
+    const { version, by, paused } = plan;
+    host.log.info({ version, by, paused, removed }, `the shards were changed: ${describeWeights(plan)}`);
+    // Every thread closes a shard before it learns of another with the same name.
+    const replaced = removed.filter((name) => hasShard(plan, name));
+    if (replaced.length > 0) this.publish(replaced);
     for (const shard of plan.shards) {
       const at = names.indexOf(shard.name);
       if (at >= 0) settings[at] = { ...settings[at], weight: shard.weight };
       else this.add(nearFirst(shard, this.region), host);
     }
-    const wanted = new Set(plan.shards.map(({ name }) => name));
-    const removed = names.filter((name) => name !== REMOVED && !wanted.has(name));
-    const { version, by, paused } = plan;
-    host.log.info({ version, by, paused, removed }, `the shards were changed: ${describeWeights(plan)}`);
-    this.publish(removed);
-    for (const name of removed) {
-      const at = names.indexOf(name);
-      names[at] = REMOVED;
-      settings[at] = { ...settings[at], name: REMOVED, weight: 0 };
-    }
+    this.publish(removed.filter((name) => !replaced.includes(name)));
   }
 
   private add(shard: ShardSettings, host: ShardListHost): void {
     try {
+      if (this.names.length >= LIMITS.shardsMax)
+        throw new Error(
+          `this process has had ${LIMITS.shardsMax} shards, including removed ones: restart it`,
+        );
       host.prepare(shard);
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
@@ -116,7 +125,13 @@ export class ShardList {
   }
 
   private publish(removed: readonly string[]): void {
-    this.host!.publish({ shards: this.settings, removed, targets: targetsOf(this.plan) });
+    const { names, settings } = this;
+    this.host!.publish({ shards: [...settings], removed, targets: targetsOf(this.plan) });
+    for (const name of removed) {
+      const at = names.indexOf(name);
+      names[at] = REMOVED;
+      settings[at] = { ...settings[at], name: REMOVED, weight: 0 };
+    }
   }
 }
 

@@ -5,10 +5,16 @@ import { getMany, type ShardStore } from '../../storage/store.ts';
 import {
   decodeMovedRecord,
   decodeSlotRecord,
+  HALTED_KEY,
   movedKey,
   slotKey,
   type SlotRecord,
 } from '../../storage/slots/records.ts';
+import { wasRemoved } from '../../storage/slots/shards-plan.ts';
+import { readPlan } from './plan-copies.ts';
+
+/** More than the moves that a slot can have made unrecorded. Processes ignore a record with a lower epoch. */
+const MOVES_FORGOTTEN = 1_024;
 
 /** The location of a slot, according to the shard under recovery and the other shards. */
 export interface SlotLocation {
@@ -65,6 +71,33 @@ export async function locateSlots(
     const record = own && decodeSlotRecord(own.value);
     return { slot, ...newest, isArriving, record, modRevision: own?.modRevision ?? 0 };
   });
+}
+
+/**
+ * Locates slots after `store` was restored. A removed shard has taken its move records with it, and a new shard
+ * with its name knows nothing of them. So a slot whose trail ends there, and that no other shard has, arrived in
+ * `store` after the copy was made.
+ */
+export async function locateRestoredSlots(
+  store: ShardStore,
+  others: readonly ShardStore[],
+  slots: readonly number[],
+): Promise<SlotLocation[]> {
+  const first = await locateSlots(store, others, slots);
+  const isAstray = ({ home, isThere }: SlotLocation): boolean =>
+    !isThere && home !== '' && home !== store.name;
+  if (!first.some(isAstray)) return first;
+  const plan = await readPlan(others);
+  const mayHaveThem = new Set<string>();
+  for (const other of others)
+    if (plan === undefined || !wasRemoved(plan, other.name) || (await other.get(HALTED_KEY)) !== undefined)
+      mayHaveThem.add(other.name);
+  // A slot that was just moving between two other shards is found by the second read.
+  return (await locateSlots(store, others, slots)).map((now, i) =>
+    isAstray(now) && now.epoch === first[i].epoch && !mayHaveThem.has(now.home)
+      ? { ...now, home: store.name, epoch: now.epoch + MOVES_FORGOTTEN, record: undefined }
+      : now,
+  );
 }
 
 /**

@@ -20,7 +20,7 @@ export interface KeeperThread {
    * closes, the keeper drops the leases of that worker.
    */
   addWorker(worker: number, port: MessagePort): void;
-  /** Call this before any worker gets a lease from a new shard. */
+  /** @param shards the current shards, without removed ones */
   setShards(shards: readonly ShardSettings[]): void;
   /** Returns how many attempts to renew a lease on the shard have failed. */
   renewalErrors(shard: string): number;
@@ -64,7 +64,10 @@ export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
   const send = (task: KeeperTask, transfer: MessagePort[] = []) => worker.postMessage(task, transfer);
   return {
     addWorker: (worker, port) => send({ kind: 'worker', worker, port }, [port]),
-    setShards: (shards) => send({ kind: 'shards', shards }),
+    setShards(shards) {
+      for (const name of errors.keys()) if (!shards.some((shard) => shard.name === name)) errors.delete(name);
+      send({ kind: 'shards', shards });
+    },
     renewalErrors,
     async stop() {
       if (stopping) return;

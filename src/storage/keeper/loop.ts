@@ -85,11 +85,13 @@ export class KeeperLoop {
     this.timer = setInterval(() => this.tick(performance.now()), TICK_MS);
   }
 
-  /** Connects to new shards, and forgets those that are gone. */
+  /** Connects to new shards, and forgets everything about those that are gone, whose names may be reused. */
   setShards(shards: readonly ShardSettings[]): void {
     for (const [name, renewer] of this.renewers) {
       if (shards.some((shard) => shard.name === name)) continue;
       this.renewers.delete(name);
+      this.warnedShards.delete(name);
+      for (const [id, kept] of this.kept) if (kept.shard === name) this.kept.delete(id);
       renewer.close();
     }
     for (const shard of shards) {
@@ -105,7 +107,8 @@ export class KeeperLoop {
       this.kept.delete(id);
       return;
     }
-    if (this.kept.has(id) || !this.renewers.has(message.shard)) return;
+    // A worker's lease may arrive before the main thread's message about its new shard.
+    if (this.kept.has(id)) return;
     const { worker, shard, lease } = message;
     const now = performance.now();
     if (this.movedAt[worker] === undefined) this.readProgress(worker, now);
@@ -171,6 +174,7 @@ export class KeeperLoop {
         this.log('info', 'a lease has ended', { shard: kept.shard, lane: kept.worker, lease: kept.lease });
       }
     } catch (error) {
+      if (this.renewers.get(kept.shard) !== renewer) return;
       kept.dueAt = performance.now() + RETRY_MS;
       const fields = { shard: kept.shard, lane: kept.worker, error: String(error) };
       if (!kept.failing) this.log('warn', 'cannot renew a lease; trying again', fields);

@@ -2,7 +2,7 @@
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { ShardStore } from '../store.ts';
 import { CLUSTER_KEY, type ClusterRecord, decodeClusterRecord, PLAN_KEY } from './records.ts';
-import { decodePlan, firstShards, type ShardsPlan } from './shards-plan.ts';
+import { decodePlan, firstShards, isPredecessor, type ShardsPlan } from './shards-plan.ts';
 
 /** What a shard says about its cluster. */
 export interface Membership {
@@ -17,8 +17,22 @@ export async function readMembership(store: Pick<ShardStore, 'get'>): Promise<Me
   return { cluster: cluster && decodeClusterRecord(cluster.value), plan: plan && decodePlan(plan.value) };
 }
 
-export function newestPlan(found: readonly Membership[]): ShardsPlan | undefined {
+export function newestPlan(found: readonly Pick<Membership, 'plan'>[]): ShardsPlan | undefined {
   return found.flatMap(({ plan }) => plan ?? []).sort((a, b) => b.version - a.version)[0];
+}
+
+/** Returns a problem for each shard of a file that leads to a removed shard of the same name. */
+export function predecessorProblems(
+  found: readonly (Membership & { readonly shard: ShardSettings })[],
+): string[] {
+  const newest = newestPlan(found);
+  return found.flatMap(({ shard, plan }) =>
+    newest && isPredecessor(shard, plan, newest) ? describePredecessor(shard.name) : [],
+  );
+}
+
+export function describePredecessor(name: string): string {
+  return `the shards file describes an earlier shard ${name}, which was removed and replaced: use the file that was applied last`;
 }
 
 /** Returns the names of the shards that may have slots. */

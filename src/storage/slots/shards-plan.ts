@@ -8,6 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { ShardSettings } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import type { HomeShard, HomeTargets } from './home-plan.ts';
 import type { ClusterRecord } from './records.ts';
 import type { Candidate } from './rendezvous.ts';
@@ -26,9 +27,53 @@ export interface ShardsPlan {
    * the weights at bootstrap, which the shards file of a process may no longer have.
    */
   readonly before: Readonly<Record<string, number>>;
+  /** The last shards that were removed, oldest first. A later shard may have the same name. */
+  readonly removed?: readonly RemovedShard[] | undefined;
   /** When the plan was applied. `by` is the name of the API key that applied it. */
   readonly at: string;
   readonly by: string;
+}
+
+interface RemovedShard extends Pick<ShardSettings, 'name' | 'endpoints'> {
+  /** The first version without the shard. */
+  readonly version: number;
+}
+
+/** Returns `next` with a record of the shards that it removes from `before`. */
+export function withRemovals(before: ShardsPlan, next: ShardsPlan): ShardsPlan {
+  const gone = before.shards
+    .filter(({ name }) => !hasShard(next, name))
+    .map(({ name, endpoints }) => ({ name, endpoints, version: next.version }));
+  if (gone.length === 0) return next;
+  return { ...next, removed: [...(before.removed ?? []), ...gone].slice(-LIMITS.shardsMax) };
+}
+
+export function hasShard({ shards }: ShardsPlan, name: string): boolean {
+  return shards.some((shard) => shard.name === name);
+}
+
+/** Whether a shard with this name was removed after that version of the plan. */
+export function wasRemoved({ removed = [] }: ShardsPlan, name: string, afterVersion = 0): boolean {
+  return removed.some((shard) => shard.name === name && shard.version > afterVersion);
+}
+
+/**
+ * Whether these settings, from an outdated shards file, lead to a removed shard whose name the plan has given
+ * to another.
+ *
+ * @param copy the copy of the plan at that address; undefined if there is none or it can't be read
+ */
+export function isPredecessor(shard: ShardSettings, copy: ShardsPlan | undefined, plan: ShardsPlan): boolean {
+  const current = plan.shards.find(({ name }) => name === shard.name);
+  const overlaps = ({ endpoints }: Pick<ShardSettings, 'endpoints'>): boolean =>
+    endpoints.some((endpoint) => shard.endpoints.includes(endpoint));
+  if (current === undefined || overlaps(current)) return false;
+  // An embedded shard is the folder of its name.
+  if (shard.engine !== current.engine || shard.endpoints.length === 0)
+    return shard.engine !== current.engine && wasRemoved(plan, shard.name);
+  // The last plan that a shard gets is the one that removes it.
+  if (copy !== undefined) return !hasShard(copy, shard.name);
+  return (plan.removed ?? []).some((old) => old.name === shard.name && overlaps(old));
 }
 
 export function encodePlan(plan: ShardsPlan): Uint8Array {

@@ -24,6 +24,7 @@ import {
   type Membership,
   newestPlan,
   placeMembers,
+  predecessorProblems,
   readMembership,
 } from '../../../storage/slots/membership.ts';
 import { checkClock, ClockTooFarAhead } from '../../../storage/slots/restore-mark.ts';
@@ -239,6 +240,7 @@ class Restorer {
     const unknown = this.manifest.shards.filter((one) => !all.some(({ saved }) => saved === one));
     const problems = [
       ...wrong.map(({ shard, problem }) => `shard ${shard.name} ${problem}`),
+      ...predecessorProblems(all),
       ...unknown.map(({ name }) => `shard ${name} is in the backup, but not in the shards file`),
     ];
     if (problems.length === 0) return;
