@@ -47,12 +47,12 @@ type CopyChunk = (chunk: Uint8Array) => Uint8Array;
 
 class ChunkWriter {
   readonly chunks: Uint8Array[] = [];
-  private readonly slot: Slot;
+  private readonly slot: Pick<Slot, 'number' | 'counter'>;
   private readonly writer: ByteWriter;
   private readonly full: number;
   private readonly copy: CopyChunk;
 
-  constructor(slot: Slot, chunkBytes: number, copy: CopyChunk) {
+  constructor(slot: Pick<Slot, 'number' | 'counter'>, chunkBytes: number, copy: CopyChunk) {
     if (chunkBytes < CHUNK_BYTES_MIN) throw new RangeError(`chunks of ${chunkBytes} bytes are too small`);
     this.slot = slot;
     if (scratch.bytes.length < chunkBytes) scratch = new ByteWriter(new Uint8Array(chunkBytes), 0);
@@ -123,6 +123,16 @@ export function encodeCheckpoint(
   writer.varint(claims);
   writer.varint(slot.ended.count(slot.tableIndex));
   return chunks.finish();
+}
+
+/** Encodes the only chunk of a slot that has nothing but its counter. */
+export function encodeEmptyCheckpoint(number: number, counter: number): Uint8Array {
+  const chunks = new ChunkWriter({ number, counter }, CHUNK_BYTES_MIN, (chunk) => chunk.slice());
+  const writer = chunks.record();
+  writer.u8(RecordKind.sum);
+  writer.varint(0);
+  writer.varint(0);
+  return chunks.finish()[0];
 }
 
 function putStub(chunks: ChunkWriter, slot: Slot, row: number, handOverAt?: number): void {

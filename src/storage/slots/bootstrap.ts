@@ -9,7 +9,7 @@
  *     ──► every cluster record gets `born: true`
  *
  * If a process dies halfway, the next one continues. Once any shard is marked `born`, a shard without a
- * cluster record has lost its data if it is one of the initial shards or an operator has added it since.
+ * cluster record has lost its data if it is an initial or added shard that no operator has removed.
  * Continuing would grant locks that are still held, or leave slots without an owner, so the process does
  * not start.
  */
@@ -28,9 +28,10 @@ import {
   slotKey,
   type ClusterRecord,
 } from './records.ts';
+import { placeMembers } from './membership.ts';
 import { slotsOf } from './places.ts';
 import { shardOf } from './rendezvous.ts';
-import { decodePlan } from './shards-plan.ts';
+import { decodePlan, hasShard } from './shards-plan.ts';
 import { recordBootstrap } from './longest-ttl.ts';
 
 /**
@@ -67,7 +68,14 @@ export interface Part {
   readonly shared?: Pick<ClusterRecord, 'format' | 'place' | 'places'> & Partial<ClusterRecord>;
   /** The part is known to have been bootstrapped. If all its shards are empty, they have lost their data. */
   readonly wasBootstrapped?: boolean;
+  /** Runs before slots are created. Without it, or without a result, their counters start at 0. */
+  readonly prepare?: () => Promise<FirstState | undefined>;
 }
+
+/** Returns the changes that create a slot. Every slot has the same number of them. */
+export type FirstState = (slot: number) => Change[];
+
+const EMPTY_STATE: FirstState = (slot) => [{ put: slotKey(slot), value: encodeRecord(NEW_SLOT) }];
 
 interface Found {
   readonly store: ShardStore;
@@ -124,7 +132,7 @@ export async function openPart(
   if (born) return cluster;
   checkFirstShards(stores, cluster);
   if (failures.size > 0) throw new ClusterUnreachable(failures);
-  await createSlotRecords(stores, cluster);
+  await createSlotRecords(stores, cluster, (await part.prepare?.()) ?? EMPTY_STATE);
   for (const store of stores) await asUnreachable(store, recordBootstrap(store));
   for (const store of stores) await asUnreachable(store, markBootstrapped(store));
   return { ...cluster, born: true };
@@ -275,7 +283,10 @@ async function create(store: ShardStore, record: ClusterRecord): Promise<Cluster
   return result.succeeded ? record : decodeClusterRecord(result.found[0].value);
 }
 
-/** Whether the shard is one of the initial shards, or in the newest plan that an operator applied. */
+/**
+ * Whether the shard is in the newest plan that an operator applied or, if no plan covers its place, one of the
+ * initial shards. The name of an initial shard that was removed is free for a new one.
+ */
 async function wasMember(
   { name }: ShardStore,
   cluster: ClusterRecord,
@@ -283,8 +294,9 @@ async function wasMember(
 ): Promise<boolean> {
   const copies = await Promise.all(found.map(({ store }) => asUnreachable(store, store.get(PLAN_KEY))));
   const plans = copies.flatMap((copy) => (copy === undefined ? [] : [decodePlan(copy.value)]));
-  const applied = plans.sort((a, b) => b.version - a.version)[0]?.shards ?? [];
-  return [...cluster.birth, ...applied].some((shard) => shard.name === name);
+  const [plan] = plans.sort((a, b) => b.version - a.version);
+  if (plan !== undefined) return hasShard(plan, name) || placeMembers(cluster, plan).includes(name);
+  return cluster.birth.some((shard) => shard.name === name);
 }
 
 /**
@@ -341,29 +353,40 @@ function otherPlace({ shard, place, places = [] }: ClusterRecord, { shared }: Pa
 }
 
 /** Creates the missing slot records of all shards. @throws ClusterUnreachable */
-async function createSlotRecords(stores: readonly ShardStore[], cluster: ClusterRecord): Promise<void> {
+async function createSlotRecords(
+  stores: readonly ShardStore[],
+  cluster: ClusterRecord,
+  state: FirstState,
+): Promise<void> {
   const slots = slotsOf(cluster);
   const homes = slots.map((slot) => shardOf(slot, cluster.birth));
-  const step = LIMITS.txnOpsMax - 1;
+  const step = Math.floor((LIMITS.txnOpsMax - 1) / state(0).length);
   for (const store of stores) {
     const own = slots.filter((_, i) => homes[i] === store.name);
     const creations: Promise<void>[] = [];
     for (let at = 0; at < own.length; at += step)
-      creations.push(createSomeSlotRecords(store, own.slice(at, at + step)));
+      creations.push(createSomeSlotRecords(store, own.slice(at, at + step), state));
     await asUnreachable(store, Promise.all(creations));
   }
 }
 
 /** Keeps the records that another process has created meanwhile. */
-async function createSomeSlotRecords(store: ShardStore, slots: readonly number[]): Promise<void> {
-  const value = encodeRecord(NEW_SLOT);
-  for (let missing = slots.map(slotKey); missing.length > 0;) {
-    const compares: Compare[] = missing.map((key) => ({ key, modRevision: 0 }));
-    const changes: Change[] = missing.map((key) => ({ put: key, value }));
-    const { succeeded, found } = await store.txn({ compares, changes, orElseGet: missing });
+async function createSomeSlotRecords(
+  store: ShardStore,
+  slots: readonly number[],
+  state: FirstState,
+): Promise<void> {
+  for (let missing = slots; missing.length > 0;) {
+    const keys = missing.map(slotKey);
+    const compares: Compare[] = keys.map((key) => ({ key, modRevision: 0 }));
+    const { succeeded, found } = await store.txn({
+      compares,
+      changes: missing.flatMap(state),
+      orElseGet: keys,
+    });
     if (succeeded) return;
     const there = new Set(found.map(({ key }) => key));
-    missing = missing.filter((key) => !there.has(key));
+    missing = missing.filter((slot) => !there.has(slotKey(slot)));
   }
 }
 

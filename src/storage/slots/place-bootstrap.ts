@@ -4,12 +4,13 @@
  *
  *   first place: as a cluster of its own (bootstrap.ts)
  *     ──► new places are appended to the list in its records
- *     ──► each other place of this region: bootstrapped as part of the same cluster
+ *     ──► each other place of this region: bootstrapped as part of the same cluster (place-floor.ts)
  *     ──► the list marks that place as `born`
  *
  * While the first place is unreachable, the other places of this region are opened without it, provided
  * that they are already bootstrapped.
  */
+import { type Clock, systemClock } from '../../platform/clock.ts';
 import type { ShardsFile } from '../../platform/config/shards.ts';
 import type { PlaceSettings } from '../../platform/config/places.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -22,6 +23,7 @@ import {
   openPart,
   readAll,
 } from './bootstrap.ts';
+import { preparePlace } from './place-floor.ts';
 import type { ClusterRecord, PlaceRecord } from './records.ts';
 
 export type PlacedFile = ShardsFile & { readonly places: readonly PlaceSettings[] };
@@ -54,6 +56,7 @@ export async function openPlaces(
   file: PlacedFile,
   region: string,
   randomHex: (bytes: number) => string,
+  clock: Pick<Clock, 'wallMs'> = systemClock,
 ): Promise<ClusterRecord> {
   const own = file.places.slice(1).filter(({ regions }) => regions.includes(region));
   const firstStores = storesOf(file.places[0].name, file, stores);
@@ -68,7 +71,7 @@ export async function openPlaces(
     return known;
   }
   for (const place of own)
-    await openOther(place.name, storesOf(place.name, file, stores), cluster, firstStores, randomHex);
+    await openOther(place.name, storesOf(place.name, file, stores), cluster, firstStores, randomHex, clock);
   return cluster;
 }
 
@@ -94,7 +97,12 @@ async function openFirst(
     const later = cluster?.born
       ? undefined
       : (await readAll(others)).found.find(({ record }) => record)?.record;
-    const shared = { format: 3, place: first.name, places: cluster?.places ?? planned } as const;
+    const shared = {
+      format: 3,
+      place: first.name,
+      places: cluster?.places ?? planned,
+      alwaysPlaced: true,
+    } as const;
     const known = later && { id: later.id };
     const part = {
       slots,
@@ -124,12 +132,18 @@ async function openOther(
   { places = [], ...cluster }: ClusterRecord,
   firstStores: readonly ShardStore[],
   randomHex: (bytes: number) => string,
+  clock: Pick<Clock, 'wallMs'>,
 ): Promise<void> {
   const { slots, birth, born } = places.find((place) => place.name === name)!;
   const { id, hashKey, secret } = cluster;
   const shared = { format: 3, id, hashKey, secret, place: name, places } as const;
+  const prepare = () => preparePlace(stores, firstStores, cluster, clock.wallMs(), randomHex(8));
   try {
-    const record = await openPart(stores, { slots, birth, shared, wasBootstrapped: born }, randomHex);
+    const record = await openPart(
+      stores,
+      { slots, birth, shared, wasBootstrapped: born, prepare },
+      randomHex,
+    );
     if (record.id !== id)
       throw new ClusterMismatch(
         `shards ${cluster.shard} and ${record.shard} belong to different clusters (${id}, ${record.id})`,

@@ -3,6 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { addPlaces } from '../../../src/cluster/admin/add-places.ts';
+import { type Clock, systemClock } from '../../../src/platform/clock.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { eachEntry, type ShardStore } from '../../../src/storage/store.ts';
 import {
@@ -12,7 +14,15 @@ import {
   openCluster,
 } from '../../../src/storage/slots/bootstrap.ts';
 import { openPlaces, type PlacedFile } from '../../../src/storage/slots/place-bootstrap.ts';
-import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
+import {
+  decodeHalted,
+  encodeRecord,
+  HALTED_KEY,
+  type HaltedRecord,
+  SLOT_PREFIX,
+} from '../../../src/storage/slots/records.ts';
+import { readMark, replaceMark } from '../../../src/storage/slots/restore-mark.ts';
+import { loadSlots, readSlotRecords } from '../../../src/worker/takeover/stored-slots.ts';
 import { setLimits } from '../../worker/rig.ts';
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
@@ -38,6 +48,15 @@ async function slotsIn(store: ShardStore): Promise<number[]> {
     slots.push(Number(key.slice(SLOT_PREFIX.length)));
   });
   return slots;
+}
+
+/** The different counters among the first and last slots of the shard. */
+async function countersIn(store: ShardStore): Promise<number[]> {
+  const records = await readSlotRecords(store);
+  const counters = new Set<number>();
+  for await (const { slot } of loadSlots(store, [records[0], records.at(-1)!], systemClock, () => {}))
+    counters.add(slot.counter);
+  return [...counters];
 }
 
 describe('the bootstrap of places', () => {
@@ -125,6 +144,52 @@ describe('the bootstrap of places', () => {
         /was removed or has moved in the shards file: the cluster has global, eu, us, in this order/,
       );
     }
+  });
+
+  describe('a place that is added later', () => {
+    const WALL_MS = 1_800_000_000_000;
+    const add = (global: ShardStore, eu: ShardStore, wallMs = WALL_MS) =>
+      openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex, { wallMs: () => wallMs });
+
+    async function firstPlace(): Promise<ShardStore> {
+      const global = open('global');
+      await openPlaces([global], fileOf('global'), 'eu', randomHex);
+      return global;
+    }
+
+    it('starts its tokens at 1 if its names cannot have been used', async () => {
+      const eu = open('eu');
+      await add(await firstPlace(), eu);
+      expect(await countersIn(eu)).toEqual([0]);
+    });
+
+    it('starts above all earlier tokens if its names were once in the first place', async () => {
+      const [global, eu] = [open('global'), open('eu')];
+      await openCluster([global], { ...fileOf('global'), slots: 64 }, randomHex);
+      const clock: Clock = { ...systemClock, now: () => 0, after: (_, then) => systemClock.after(0, then) };
+      await addPlaces([global], fileOf('global'), clock, () => {});
+      await add(global, eu);
+      expect(await countersIn(eu)).toEqual([WALL_MS * 1_000]);
+      expect(await eu.get(HALTED_KEY)).toBeUndefined();
+    });
+
+    it.each([WALL_MS, 0])('starts above the floor of a restore, with the clock at %d', async (wallMs) => {
+      const [global, eu] = [await firstPlace(), open('eu')];
+      const floor = WALL_MS * 1_000 - 1;
+      await replaceMark(global, 0, { restores: Math.ceil(floor / 2 ** 32), floor });
+      await add(global, eu, wallMs);
+      const [counter] = await countersIn(eu);
+      expect(counter).toBeGreaterThan(floor);
+      expect((await readMark(eu)).mark.floor).toBe(counter);
+    });
+
+    it.each([600_000, undefined])('is halted like the first place, whose wait is %s', async (waitMs) => {
+      const [global, eu] = [await firstPlace(), open('eu')];
+      const halted: HaltedRecord = { reason: 'restored', ...(waitMs && { waitMs }) };
+      await global.txn({ compares: [], changes: [{ put: HALTED_KEY, value: encodeRecord(halted) }] });
+      await add(global, eu);
+      expect(decodeHalted((await eu.get(HALTED_KEY))!.value).waitMs).toBe(waitMs);
+    });
   });
 
   it('rejects processes without places', async () => {
