@@ -357,10 +357,11 @@ function shardListHost({ core, pool, keeper, audit, list, lock, log }: Parts): S
       lock.acquireFor([shard]);
     },
     publish: (change) => {
-      keeper.setShards(change.shards);
+      const kept = list.current.filter(({ name }) => !change.removed.includes(name));
+      keeper.setShards(kept);
       pool.setShards(change);
       for (const name of change.removed) core.shardRemoved(name);
-      audit?.setShards(list.current.filter(({ name }) => !change.removed.includes(name)));
+      audit?.setShards(kept);
     },
     log,
   };

@@ -13,7 +13,7 @@ import { describeDamaged } from '../../worker/takeover/starting-points.ts';
 import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
-import { readPlan } from './plan-copies.ts';
+import { predecessorsIn, readPlan } from './plan-copies.ts';
 import { engineOf, isSharedShard } from '../../storage/engines.ts';
 import { checkClusterId, checkExpectedCluster, recordCluster } from '../../storage/expected-cluster.ts';
 import type { DataFolderLock } from '../../storage/local-shards.ts';
@@ -55,6 +55,7 @@ export async function openShards(
     for (;;) {
       try {
         const { cluster, plan } = await joinCluster(stores, shardsFile, settings, log);
+        lock.acquireFor(plan.shards);
         for (const shard of plan.shards)
           if (!stores.some(({ name }) => name === shard.name)) await openUnlisted(shard, settings.data, lock);
         await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
@@ -138,7 +139,9 @@ export async function joinCluster(
   await checkNoneMissedRestore(own);
   await checkVersions(own, log);
   const applied = await readPlan(own);
-  const plan = planFor(shardsFile, cluster, applied, settings.region, log);
+  const outdated = applied === undefined ? [] : await predecessorsIn(shardsFile.shards, stores, applied);
+  const shards = shardsFile.shards.filter(({ name }) => !outdated.includes(name));
+  const plan = planFor({ ...shardsFile, shards }, cluster, applied, settings.region, log);
   await checkNoneMissing(stores, cluster, applied, plan.shards, log);
   return { cluster, plan };
 }

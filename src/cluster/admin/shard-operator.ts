@@ -36,7 +36,7 @@ import {
   SLOT_PREFIX,
   TERM_PREFIX,
 } from '../../storage/slots/records.ts';
-import { readMembership } from '../../storage/slots/membership.ts';
+import { describePredecessor, readMembership } from '../../storage/slots/membership.ts';
 import { checkClock, ClockTooFarAhead } from '../../storage/slots/restore-mark.ts';
 import {
   areSameWeights,
@@ -45,12 +45,13 @@ import {
   weightIn,
   weightsInEffect,
   weightsOf,
+  withRemovals,
 } from '../../storage/slots/shards-plan.ts';
 import { balancedWeights } from './balance.ts';
 import { waitForLocks } from './lost-locks.ts';
 import { declareLost, NotLost } from './lost-shard.ts';
 import { passOnRestoreMark } from './missed-restore.ts';
-import { decidePlan, readPlan } from './plan-copies.ts';
+import { decidePlan, predecessorsIn, readPlan } from './plan-copies.ts';
 import { slotsThatNeed } from './removed-shards.ts';
 import { acceptRestored, hasData, type RestoreOptions } from './restored-shard.ts';
 import { ShardChanged } from './packed-writer.ts';
@@ -258,6 +259,8 @@ export class ShardOperator {
     const removed = list.current.filter(({ name }) => !file.shards.some((shard) => shard.name === name));
     await this.withStores([...file.shards, ...removed], async (stores) => {
       const kept = stores.slice(0, file.shards.length);
+      const [outdated] = await predecessorsIn(file.shards, kept, before);
+      if (outdated !== undefined) throw rejected(describePredecessor(outdated));
       for (const store of stores.slice(kept.length)) {
         await this.checkUnneeded(store, kept);
         if (!acceptAuditGap) await this.checkPublished(store, stores);
@@ -565,14 +568,14 @@ export class ShardOperator {
     const weights = weightsInEffect(now);
     const hasNewWeights =
       change.shards !== undefined && !areSameWeights(weights, weightsOf({ shards: change.shards }));
-    const next: ShardsPlan = {
+    const next = withRemovals(now, {
       ...now,
       ...change,
       version: now.version + 1,
       before: hasNewWeights ? weights : now.before,
       at: new Date(clock.wallMs()).toISOString(),
       by,
-    };
+    });
     if (await decidePlan(stores, now, next)) return list.follow(next);
     const other = (await readPlan(stores)) ?? list.plan;
     list.follow(other);
