@@ -24,8 +24,9 @@
  * keep-alive, some stubs are renewed, and the client relies on the last response that it
  * got. After part of an end, the remaining stubs expire by their TTL.
  */
-import { Kind, Op } from '../../platform/op.ts';
+import { Kind, Op, OpFlag } from '../../platform/op.ts';
 import { OpResponse, ResponseBytes, Section, writeResponse } from '../../protocol/binary/response.ts';
+import { copyOf } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -107,6 +108,8 @@ class SessionRequest implements OpenRequest {
   private readonly known: KnownSessions;
   private readonly name: SessionName;
   private readonly receivedAt: number;
+  /** The session's id if the binary parser generated it, since the client learns it from the response. */
+  private readonly madeId: Uint8Array | undefined;
   private responder: Responder | undefined;
   private readonly out = new ResponseBytes(new ArrayBuffer(256));
 
@@ -122,6 +125,8 @@ class SessionRequest implements OpenRequest {
     this.known = known;
     this.name = SessionName.ofKey(request);
     this.receivedAt = request.receivedAt;
+    const { bytes, tokenAt, tokenLength, flags } = request;
+    this.madeId = flags & OpFlag.madeToken ? copyOf(bytes, tokenAt, tokenAt + tokenLength) : undefined;
     this.responder = responder;
   }
 
@@ -134,6 +139,7 @@ class SessionRequest implements OpenRequest {
 
   open(request: Op): void {
     this.calls.call(request, RetryOn.unknown, (reply) => {
+      if (reply.response.code === CODES.outcome_unknown.wire) return this.fault('outcome_unknown');
       if (reply.response.code !== 0) return this.pass(reply);
       const until = promisedUntil(reply.response, this.receivedAt);
       // A session that existed before may have stubs with less time left than the session itself.
@@ -262,9 +268,15 @@ class SessionRequest implements OpenRequest {
     this.takeResponder()?.final(out, 0, out.length);
   }
 
-  /** Writes the claim and the labels. The other sections of a response are internal. */
+  /** Writes the claim, the labels and a generated id. The other sections of a response are internal. */
   private write(result: OpResponse): void {
     result.sections &= Section.claim | Section.labels;
+    if (this.madeId !== undefined) {
+      result.sections |= Section.token;
+      result.tokenBytes = this.madeId;
+      result.tokenAt = 0;
+      result.tokenLength = this.madeId.length;
+    }
     this.out.reset();
     writeResponse(this.out, result);
   }
@@ -301,7 +313,7 @@ class SessionRequest implements OpenRequest {
 
   private fault(code: ErrorCode): void {
     this.out.reset();
-    writeRejection(this.out, 0, code);
+    writeRejection(this.out, 0, code, code === 'outcome_unknown' ? this.madeId : undefined);
     this.takeResponder()?.final(this.out, 0, this.out.length);
   }
 
