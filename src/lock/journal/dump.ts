@@ -13,7 +13,7 @@ import { decodeGroup } from './group-checkpoint.ts';
 import { fingerprintText } from '../table/ended-tokens.ts';
 import { SessionSlot } from '../outcome.ts';
 import type { ClaimRecord } from './records.ts';
-import { isLostPrincipal } from './session-labels.ts';
+import { isLostPrincipal, withRepairedLabels } from './session-labels.ts';
 import { RowKind } from '../table/row-kinds.ts';
 import { stubKindOf } from '../transitions.ts';
 
@@ -183,9 +183,10 @@ function describeClaim(claim: ClaimRecord): ClaimDescription {
   };
 }
 
-function describeStub(stub: ClaimRecord): StubDescription {
+function describeStub(stored: ClaimRecord): StubDescription {
+  const kind = stubKindOf(stored.bytes, stored.keyAt, stored.keyLength);
+  const stub = kind === RowKind.session ? withRepairedLabels(stored) : stored;
   const [namespace, markAt] = namespaceOf(stub);
-  const kind = stubKindOf(stub.bytes, stub.keyAt, stub.keyLength);
   const idAt = markAt + 1;
   return {
     ...namespace,

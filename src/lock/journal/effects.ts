@@ -293,8 +293,6 @@ export function readEffects(
     readEffect();
     effect.end = reader.at;
     visit(effect);
-    // A repaired session was read from a copy.
-    if (effect.bytes !== bytes) effect.bytes = bytes;
   }
 }
 

@@ -15,7 +15,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
 import type { ByteReader, ByteWriter } from './codec.ts';
 import { type RowSource, stubKindOf } from '../transitions.ts';
-import { beginsLikeId, ESCAPE, repairLabels } from './session-labels.ts';
+import { beginsLikeId, ESCAPE } from './session-labels.ts';
 import { MODE_UNIT, RowFlag, RowKind } from '../table/row-kinds.ts';
 import type { Slot } from '../slot.ts';
 
@@ -220,6 +220,7 @@ export function writeStub(writer: ByteWriter, { claims }: Slot, row: number): vo
     writer.bytes[keyAt + keyLength] = ESCAPE;
 }
 
+/** The labels of a session are as stored: pass it through `withRepairedLabels` before using them. */
 export function readStub(reader: ByteReader, flags: number, into: ClaimRecord): void {
   if (flags & ~(StubFlag.owner | StubFlag.principal)) reader.fail('the session has flags of a later version');
   into.bytes = reader.bytes;
@@ -240,9 +241,8 @@ export function readStub(reader: ByteReader, flags: number, into: ClaimRecord): 
   into.keyAt = reader.skip(into.keyLength);
   into.ownerAt = reader.skip(into.ownerLength);
   into.principalAt = reader.skip(into.principalLength);
-  const kind = stubKindOf(into.bytes, into.keyAt, into.keyLength);
-  if (kind === undefined) reader.fail('the session has the key of a lock', into.keyAt);
-  if (kind === RowKind.session) repairLabels(into);
+  if (stubKindOf(into.bytes, into.keyAt, into.keyLength) === undefined)
+    reader.fail('the session has the key of a lock', into.keyAt);
 }
 
 export function readTtl(reader: ByteReader): number {

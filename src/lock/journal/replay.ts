@@ -9,6 +9,7 @@ import { JournalError } from './codec.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
 import { holdersOf } from '../lock-view.ts';
 import type { ClaimRecord } from './records.ts';
+import { withRepairedLabels } from './session-labels.ts';
 import { EndReason, RowKind, WithdrawReason } from '../table/row-kinds.ts';
 import type { Slot } from '../slot.ts';
 import {
@@ -196,7 +197,13 @@ export function loadStub(slot: Slot, record: ClaimRecord): number {
   const kind: StubKind = stubKindOf(bytes, keyAt, keyLength)!;
   if (slot.findStub(bytes, keyAt, keyLength) !== 0) return 0;
   if (kind === RowKind.session && slot.claims.find(bytes, keyAt, keyLength, record.hash | 0) !== 0) return 0;
-  return openStub(slot, record, kind, fencingToken, ttlMs);
+  return openStub(
+    slot,
+    kind === RowKind.session ? withRepairedLabels(record) : record,
+    kind,
+    fencingToken,
+    ttlMs,
+  );
 }
 
 /** Returns the row of the stub with this number. 0 if the number is 0, −1 if there is no such stub. */

@@ -31,22 +31,21 @@ export function beginsLikeId(bytes: Uint8Array, keyAt: number, keyLength: number
   return compared > 0;
 }
 
-/** Removes damaged labels from a session that was just read, or undoes the escape of intact ones. */
-export function repairLabels(session: Omit<ClaimSource, 'bytes'> & { bytes: Uint8Array }): void {
-  const { bytes, keyAt, keyLength, ownerLength, principalLength } = session;
-  const length = ownerLength + principalLength;
+/**
+ * Returns a stored session without damaged labels, or with the escape of intact ones undone. The record itself
+ * and its bytes don't change, because they may be copied or read again.
+ */
+export function withRepairedLabels<Session extends ClaimSource>(session: Session): Session {
+  const { bytes, keyAt, keyLength, principalLength } = session;
+  const length = session.ownerLength + principalLength;
   const isDamaged = beginsLikeId(bytes, keyAt, keyLength, length);
-  if (!isDamaged && (length === 0 || bytes[keyAt + keyLength] !== ESCAPE)) return;
-  // The stored bytes may be read again, so they must not change.
+  if (!isDamaged && (length === 0 || bytes[keyAt + keyLength] !== ESCAPE)) return session;
   const copy = Uint8Array.from(bytes.subarray(keyAt, keyAt + keyLength + length));
-  if (isDamaged) {
-    copy.fill(LOST, keyLength);
-    session.ownerLength = 0;
-  } else copy[keyLength] = copy[sessionIdAt(copy, 0)];
-  session.bytes = copy;
-  session.keyAt = 0;
-  session.ownerAt = keyLength;
-  session.principalAt = keyLength + session.ownerLength;
+  if (isDamaged) copy.fill(LOST, keyLength);
+  else copy[keyLength] = copy[sessionIdAt(copy, 0)];
+  const ownerLength = isDamaged ? 0 : session.ownerLength;
+  const principalAt = keyLength + ownerLength;
+  return { ...session, bytes: copy, keyAt: 0, ownerAt: keyLength, ownerLength, principalAt };
 }
 
 /** Whether the principal in bytes[at, +length) stands for one that was lost. */

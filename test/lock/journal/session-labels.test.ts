@@ -2,6 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { describeCheckpoint, describeEntry } from '../../../src/lock/journal/dump.ts';
+import { EffectList } from '../../../src/lock/journal/effect-list.ts';
+import { readEffects } from '../../../src/lock/journal/effects.ts';
 import { readTrail, TrailKind } from '../../../src/lock/journal/trail.ts';
 import { TrailWriter } from '../../../src/lock/journal/trail-writer.ts';
 import { type OpWords, SlotRig } from '../slot-rig.ts';
@@ -30,7 +32,12 @@ function damage(bytes: Uint8Array, labels: string): void {
 function openDamaged(owner: string, principal: string, trail?: TrailWriter): SlotRig {
   const rig = open(owner, principal, trail);
   rig.seal();
-  damage(rig.entries[0], owner + principal);
+  const [entry] = rig.entries;
+  damage(entry, owner + principal);
+  // A takeover first copies each slot's effects out of the entries.
+  const list = new EffectList();
+  readEffects(entry, 0, entry.length, (effect) => list.add(effect));
+  rig.entries.splice(0, 1, ...list.entries());
   rig.takeOver();
   return rig;
 }
