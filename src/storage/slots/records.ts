@@ -270,7 +270,7 @@ export interface ClusterRecord {
   readonly places?: readonly PlaceRecord[] | undefined;
   /** Set only while places are being added to a cluster that had none: the format to return to on failure. */
   readonly adding?: 1 | 2 | undefined;
-  /** In the first place: the cluster has had places from the start, so no name has ever changed its place. */
+  /** The cluster has had places from the start, so no name has ever changed its place. */
   readonly alwaysPlaced?: true | undefined;
 }
 
