@@ -51,6 +51,7 @@ class Service:
 
     def __init__(self) -> None:
         self.protocol = "holdfast.v1.json"
+        self.cluster: str | None = None
         self.manual: set[str] = set()
         self.on_handshake: Callable[[ServerConnection, Handshake], Response | None] = lambda *_: None
         self.sockets: set[ServerConnection] = set()
@@ -96,7 +97,7 @@ class Service:
                     if request["op"] in GRANTED:
                         request.grant(200 if request["op"] in ("renew", "session.keepalive") else 201)
                     else:
-                        request.respond(200)
+                        request.respond(200, cluster=self.cluster)
         self.sockets.discard(socket)
 
 

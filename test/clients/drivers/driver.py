@@ -41,7 +41,8 @@ def open_client(command: Command) -> object:
     key = Path(command["tokenFile"]).read_text if "tokenFile" in command else command.get("apiKey")
     kind = holdfast.AsyncHoldfast if IS_ASYNC else holdfast.Holdfast
     timeout = command["timeoutMs"] / 1000
-    return kind(command["urls"], api_key=key, ca_file=command.get("caFile"), timeout=timeout)
+    cluster_id, ca_file = command.get("clusterId"), command.get("caFile")
+    return kind(command["urls"], cluster_id=cluster_id, api_key=key, ca_file=ca_file, timeout=timeout)
 
 
 async def hold(client: Any, command: Command) -> list[int] | None:

@@ -24,6 +24,7 @@ from ._options import (
     Terms,
     adoption_of,
     boolean_of,
+    cluster_id_of,
     fencing_token_of,
     integer_of,
     name_of,
@@ -115,6 +116,7 @@ class BaseClient(Acquirer):
         self,
         url: str | Iterable[str],
         *,
+        cluster_id: str | None = None,
         api_key: str | KeyFunction | None = None,
         ca_file: str | os.PathLike[str] | None = None,
         ssl_context: ssl.SSLContext | None = None,
@@ -125,6 +127,7 @@ class BaseClient(Acquirer):
         """Creates a client. It connects at its first call, and reconnects by itself.
 
         url: the address of the service, or several to fail over between.
+        cluster_id: the only cluster that the client may use. By default it keeps to the first that it finds.
         api_key: a key, or a function that returns the current access token for each new connection.
         ca_file: a PEM file with the certificate authorities to trust, instead of the system's.
         ssl_context: full control over TLS, instead of `ca_file`.
@@ -133,7 +136,8 @@ class BaseClient(Acquirer):
         """
         urls = urls_of(url)
         timeout = seconds_of("timeout", timeout, limits.TIMEOUT_MIN, limits.TIMEOUT_MAX)
-        self._settings = Settings(urls, Key(api_key), _tls_of(urls, ca_file, ssl_context), timeout)
+        key, tls = Key(api_key), _tls_of(urls, ca_file, ssl_context)
+        self._settings = Settings(urls, key, tls, timeout, cluster_id_of(cluster_id))
         self._defaults = _defaults_of({}, seconds_of("ttl", ttl, limits.TTL_MIN, limits.TTL_MAX), owner)
         self._ca_file = None if ca_file is None else os.path.abspath(ca_file)
         self._has_own_tls = ssl_context is not None
@@ -152,13 +156,13 @@ class BaseClient(Acquirer):
         settings = self._settings
         return vars(self) | {
             "_cores": None,
-            "_settings": (settings.urls, settings.key.given, settings.timeout),
+            "_settings": (settings.urls, settings.key.given, settings.timeout, settings.cluster_id),
         }
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
-        urls, key, timeout = state["_settings"]
-        self._settings = Settings(urls, Key(key), _tls_of(urls, self._ca_file, None), timeout)
+        urls, key, timeout, cluster_id = state["_settings"]
+        self._settings = Settings(urls, Key(key), _tls_of(urls, self._ca_file, None), timeout, cluster_id)
         self._start()
 
     def __repr__(self) -> str:

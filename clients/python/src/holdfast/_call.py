@@ -19,6 +19,7 @@ class Call:
     # When the request was last sent, and how far the wall clock was ahead of `now()` then.
     sent_at = 0.0
     wall_offset = 0.0
+    first_sent_at = math.inf
     # If it was sent more than once, an earlier copy may have taken effect.
     sends = 0
     retries = 0

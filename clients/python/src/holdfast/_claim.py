@@ -16,6 +16,7 @@ import asyncio
 import math
 import time
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import NamedTuple, NoReturn
 
 from . import _limits as limits
@@ -139,8 +140,10 @@ class Claim:
 
     def _signal(self) -> None:
         if self._endings[0] not in _VOLUNTARY:
-            for listener in self.listeners.copy():
-                listener()
+            # The stack calls all listeners, even if one raises.
+            with ExitStack() as stack:
+                for listener in self.listeners.copy():
+                    stack.callback(listener)
 
     # ---- for the runtime's thread
 
@@ -180,9 +183,9 @@ class Claim:
             # A failed release goes on in the background, which reports its own end.
             self._releasing.add_done_callback(asyncio.Task.exception)
         if left == 0:
+            self.stop()
             # The thread that ended the claim may have been interrupted.
             self._signal()
-            self.stop()
             return math.inf
         if moment >= self.renew_at and self._renewal is None:
             self._renew(moment + left)

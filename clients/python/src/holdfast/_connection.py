@@ -3,7 +3,7 @@
 A new link sends all open calls again, in order and with the same tokens, so nothing takes effect twice.
 
     idle -> dialing -> linked -> dialing                    the link broke
-               |         `-----> linked and dialing         the server is silent, drains or is cut off
+               |         `-----> linked and dialing         the server is silent, drains or can't serve
                `-> idle, and every open call fails          every server rejects the client
     any -> closing: only releases and renewals go on -> closed
 """
@@ -29,11 +29,17 @@ from ._runtime import Runtime
 from ._values import Message
 
 _RELEASES = ("release", "session.end")
-_WHILE_CLOSING = (*_RELEASES, "renew", "session.keepalive")
+_RENEWALS = ("renew", "session.keepalive")
+_WHILE_CLOSING = (*_RELEASES, *_RENEWALS)
+# Errors that another server might not have.
+_CUT_OFF = ("shard_unavailable", "outcome_unknown", "moving", "unavailable")
 
 
 class Listener(Protocol):
     def linked(self) -> None: ...
+
+    def started_over(self) -> None:
+        """The client has given up its cluster, and with it all locks."""
 
     def event(self, message: Message) -> None:
         """Gets the messages that belong to no call."""
@@ -52,7 +58,8 @@ class Connection:
         self.is_closing = False
         self._settings = settings
         self._listener = listener
-        self._dialer = Dialer(runtime, settings, self._pause_max, self._report)
+        self._dialer = Dialer(runtime, settings, self._pause_max, self._report, self._start_over)
+        self.cluster = self._dialer.cluster
         self._dialing: asyncio.Task[None] | None = None
         self._link: Link | None = None
         self._linked_at = 0.0
@@ -65,8 +72,10 @@ class Connection:
         self._quiet = 0.0
         # Seconds for which open calls have made no progress.
         self._outage = 0.0
-        self._avoided_at = -math.inf
-        self._is_leaving = False
+        self._left_at = -math.inf
+        # While it dials although the link responds: for how long, and the call that the server can't serve.
+        self._search_until: float | None = None
+        self._leaving_for: Call | None = None
         self._ticker: asyncio.TimerHandle | None = None
         self._idle_at = 0.0
         self._lock_time_left = math.inf
@@ -129,6 +138,7 @@ class Connection:
         wall = time.time()
         call.sent_at = now()
         call.wall_offset = wall - call.sent_at
+        call.first_sent_at = min(call.first_sent_at, call.sent_at)
         call.sends += 1
         request = {"id": call.id, **call.request}
         if call.was_acquire_sent_once and self._link.has_sent_once:
@@ -167,10 +177,11 @@ class Connection:
     def _received(self, link: Link, message: Message) -> None:
         if link is not self._link:
             return
-        if self._quiet >= limits.SILENCE and not self._is_leaving:
+        if self._quiet >= limits.SILENCE and self._search_until is None:
             self._stop_dialing()
         self._quiet = 0.0
         self._trouble = None
+        self.cluster.found()
         if message.get("id") is None:
             # A grant that came before this event reaches its acquire first.
             self.runtime.loop.call_soon(self._listener.event, message)
@@ -179,16 +190,20 @@ class Connection:
         if call is None:
             return
         code = message.get("code")
+        if code is not None:
+            self.reconsider(link, code, call)
+        elif call is self._leaving_for:
+            self._stop_dialing()
         if code is None and self._dialing is None:
             self._dialer.tries = 0
         # A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
         if "event" in message or (call.op == "watch" and code in (None, "cancelled")):
             call.retries = 0
             call.rejection = None
-        elif code is None or not self._retry(call, message, link):
+        elif code is None or not self._retry(call, message):
             self.finish(call, message)
 
-    def _retry(self, call: Call, response: Message, link: Link) -> bool:
+    def _retry(self, call: Call, response: Message) -> bool:
         """Schedules another copy if the error concerns the server and not the call."""
         code = response["code"]
         # A wait is `cancelled` when a late copy from an earlier link replaces it.
@@ -204,34 +219,56 @@ class Connection:
         call.rejection = error
         call.retries += 1
         call.resend_at = now() + pause
-        self.reconsider(link, code)
         return True
 
     # ---- the link
 
-    def reconsider(self, link: Link, code: str) -> None:
+    def reconsider(self, link: Link, code: str, call: Call | None = None) -> None:
         """Looks for another server if the error says that this one can't serve."""
-        is_cut_off = (
-            code in ("shard_unavailable", "outcome_unknown", "unavailable") and len(self._settings.urls) > 1
-        )
-        if code == "draining" or (is_cut_off and now() - self._avoided_at > limits.AVOID_INTERVAL):
-            self._avoided_at = now()
-            self._is_leaving = True
-            self._dial(link.url if len(self._settings.urls) > 1 else "")
+        is_cut_off = code in _CUT_OFF or (code == "internal" and call is not None and call.op in _RENEWALS)
+        if code == "draining":
+            self._dialer.draining_url = link.url
+            self._search(math.inf)
+        elif is_cut_off and len(self._settings.urls) > 1 and now() - self._left_at > limits.AVOID_INTERVAL:
+            self._leave(link, call, f"it responded with {code}")
 
-    def _dial(self, avoided: str = "") -> None:
+    def _check_renewal(self, link: Link, call: Call, moment: float) -> None:
+        """A server may hold a renewal for longer than its lock lasts, and still respond to pings.
+
+        The second half of the lock's time is left to one server, so that a slow service can finish.
+        """
+        span = call.give_up_at - call.first_sent_at
+        waited = moment - max(call.first_sent_at, self._linked_at, self._left_at)
+        if waited >= max(limits.OVERDUE_MIN, limits.OVERDUE * span) and call.give_up_at - moment >= span / 2:
+            # Even a single URL may lead to another process next time.
+            self._leave(link, call, "a renewal is overdue")
+
+    def _leave(self, link: Link, call: Call | None, why: str) -> None:
+        if link is self._link and self._dialing is None:
+            self.runtime.log.routine(logging.WARNING, f"Trying to replace {link.url}: {why}")
+            self._left_at, self._leaving_for = now(), call
+            self._dialer.avoid(link.url)
+            self._search(limits.SEARCH)
+
+    def _search(self, seconds: float, kept: Link | None = None) -> None:
+        """Dials although the link responds. `kept` stays in use if its server is among the nearest."""
+        self._search_until = now() + seconds
+        self._dial(kept)
+
+    def _dial(self, kept: Link | None = None) -> None:
         if self._dialing is None:
-            self._dialing = self.runtime.loop.create_task(self._connect(avoided))
+            self._dialing = self.runtime.loop.create_task(self._connect(kept))
+            # This reports an unexpected error to the runtime, which then calls `restart_ticks`.
+            self._dialing.add_done_callback(lambda task: task.cancelled() or task.result())
 
     def _stop_dialing(self) -> None:
         if self._dialing is not None:
             self._dialing.cancel()
-        self._dialing = None
-        self._is_leaving = False
+        self._dialing = self._search_until = self._leaving_for = None
 
-    async def _connect(self, avoided: str) -> None:
+    async def _connect(self, kept: Link | None) -> None:
         try:
-            link = await self._dialer.find(avoided)
+            link = await self._dialer.find(kept.url if kept else "")
         except HoldfastError as error:
             self._dialing = None
             self._hang_up()
@@ -239,16 +276,26 @@ class Connection:
                 # Callers raise it on different threads, so each gets its own.
                 self.finish(call, copy.copy(error))
             return
+        # A server that drains must not be kept.
+        is_optional = self._search_until not in (None, math.inf) and self._quiet < limits.SILENCE
+        self._dialing = self._trouble = self._search_until = self._leaving_for = None
+        if kept is not None and kept is self._link and kept.url == link.url and is_optional:
+            link.close()
+            return
         if self._link is not None:
             self._replaced.add(self._link)
             self.runtime.loop.call_later(limits.OVERLAP, self._close_replaced, self._link)
-        self._dialing = self._trouble = None
-        self._is_leaving = False
         self._link, self._linked_at, self._quiet = link, now(), 0.0
         link.start(self._received, self._disconnected)
         for call in list(self._open.values()):
             self.send(call)
         self._listener.linked()
+
+    def _start_over(self) -> None:
+        if self._link is not None:
+            self._link.close()
+        self._link = None
+        self._listener.started_over()
 
     def _close_replaced(self, link: Link) -> None:
         self._replaced.discard(link)
@@ -292,6 +339,11 @@ class Connection:
         if before < limits.PING_AFTER <= self._quiet:
             link.send(PING)
         if self._quiet < limits.SILENCE:
+            if self._search_until is not None and now() > self._search_until:
+                self._stop_dialing()
+            # The client may have left a near server for a distant one.
+            if self._dialing is None and self._dialer.end_avoidance() and len(self._settings.urls) > 1:
+                self._search(limits.SEARCH, link)
             return
         error = UnavailableError(f"No response from {link.url}")
         if self._quiet > limits.SILENCE + self._settings.patience:
@@ -321,6 +373,16 @@ class Connection:
             self._idle_at = now() + limits.LINGER
             self._tick_after(limits.TICK)
 
+    def restart_ticks(self) -> None:
+        """An exception may have ended the ticks, or the dialing, which the next tick begins again."""
+        if self._dialing is not None and self._dialing.done():
+            self._stop_dialing()
+        # A tick that is still to come must not be put off, because exceptions may keep coming.
+        if self._ticker is None or self._ticker.when() <= now():
+            if self._ticker is not None:
+                self._ticker.cancel()
+            self._tick_after(0)
+
     def _tick_after(self, delay: float) -> None:
         self._ticker = self.runtime.loop.call_later(delay, self._tick, delay)
 
@@ -330,13 +392,18 @@ class Connection:
         for call in list(self._open.values()):
             if moment >= call.give_up_at:
                 self.finish(call, self.timeout_of(call))
-            elif moment >= call.resend_at:
+                continue
+            if moment >= call.resend_at:
                 self.send(call)
+            if call.op in _RENEWALS and call.sends > 0 and self._link is not None:
+                self._check_renewal(self._link, call, moment)
         self._check_progress(elapsed)
         if self._open or self._lock_time_left < math.inf:
             self._idle_at = moment + limits.LINGER
             if self._link is not None:
                 self._check_link(self._link, elapsed)
+            elif self._open:
+                self._dial()
         elif moment >= self._idle_at or self._is_retired:
             self._rest()
             return

@@ -7,6 +7,7 @@ import logging
 import math
 import os
 from collections.abc import Iterator, Sequence
+from itertools import chain
 
 from . import _limits as limits
 from ._blocks import Entry
@@ -243,6 +244,13 @@ class Core:
     def linked(self) -> None:
         for claim in self._held.values():
             claim.linked()
+
+    def started_over(self) -> None:
+        # A session comes after its locks, so that all have the same reason.
+        for claim in sorted(self._held.values(), key=lambda claim: isinstance(claim, SessionClaim)):
+            claim.lose("not_held")
+        for watch in chain.from_iterable(self._watches.values()):
+            watch.revision = -1
 
     def release_left(self) -> bool:
         unwanted = [claim for claim in self._held.values() if claim.is_unwanted()]

@@ -1,4 +1,4 @@
-"""Finds a server. Each round tries all URLs at once, and the first server that responds is used.
+"""Finds a server. Each round tries all URLs at once, and one of the first to respond is chosen.
 
 While none responds, the pause between rounds grows. Attempts of earlier rounds stay open, because a
 slow network may still complete them.
@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from collections import Counter
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from functools import partial
 
 from . import _limits as limits
+from ._choice import Candidate, choice_at, choose, commonest_cluster
+from ._cluster import Cluster
 from ._errors import HoldfastError, UnavailableError
 from ._key import Key
 from ._link import Address, Link, addresses_of
@@ -31,6 +34,7 @@ class Settings:
     key: Key
     tls: ssl.SSLContext | None
     timeout: float
+    cluster_id: str | None
 
     @property
     def patience(self) -> float:
@@ -44,79 +48,128 @@ class Dialer:
         settings: Settings,
         pause_max: Callable[[], float],
         report: Callable[[HoldfastError], None],
+        started_over: Callable[[], None],
     ) -> None:
+        self.cluster = Cluster(settings.cluster_id, runtime.log.warning)
         self._runtime = runtime
         self._settings = settings
         self._pause_max = pause_max
         self._report = report
+        self._started_over = started_over
         self._was_accepted = False
+        # By URL: when the client last left the server because it could not serve.
+        self._left_at: dict[str, float] = {}
+        # By URL: how many addresses of its host name an attempt passes over at first.
+        self._turns: Counter[str] = Counter()
+        # The last choice of one search only, so that a rolling restart crowds no server.
+        self.draining_url = ""
+        # What the current round has found.
+        self._found_other_cluster = self._found_busy_server = False
         # Rounds since a server last worked. The first one begins at once.
         self.tries = 0
 
-    async def find(self, avoided: str) -> Link:
+    def avoid(self, url: str) -> None:
+        """Makes a server that can't serve the last choice for a while."""
+        self._left_at[url] = now()
+        self._turns[url] += 1
+        self.tries = 0
+
+    def end_avoidance(self) -> bool:
+        """Returns whether a server has been avoided for long enough, and is an ordinary choice again."""
+        over = [url for url, left_at in self._left_at.items() if now() - left_at >= limits.AVOID_FOR]
+        for url in over:
+            del self._left_at[url]
+        return bool(over)
+
+    async def find(self, preferred_url: str) -> Link:
         """Tries until it has a link. Raises if every server rejects this client for good."""
         # Each open attempt with its URL, the oldest first.
         attempts: dict[asyncio.Task[Link], str] = {}
+        # By URL: the links that wait for the choice.
+        opened: dict[str, Link] = {}
         key_rejected_at = None
+        self.end_avoidance()
         try:
-            while True:
+            while not opened:
                 pause = min(backoff(self.tries - 1), self._pause_max()) if self.tries else 0
                 self.tries += 1
-                link = await self._first(attempts, pause, [])
-                if link is not None:
-                    return link
-                begun = [self._begin(attempts, url, url == avoided) for url in self._settings.urls]
-                link = await self._first(attempts, min(limits.SILENCE, self._pause_max()), begun)
-                if link is not None:
-                    return link
-                rejection = self._rejection_of(begun)
-                if rejection is None:
-                    continue
-                if not self._may_get_new_key(rejection, key_rejected_at):
-                    raise rejection
-                key_rejected_at = key_rejected_at or now()
+                await self._collect(attempts, opened, pause, [])
+                rejection = None if opened else await self._run_round(attempts, opened)
+                if rejection is not None:
+                    if not self._may_get_new_key(rejection, key_rejected_at):
+                        raise rejection
+                    key_rejected_at = key_rejected_at or now()
+            return self._choose(opened, preferred_url)
         finally:
+            self.draining_url = ""
             for attempt in attempts:
                 _discard(attempt)
+            for link in opened.values():
+                link.close()
 
-    def _begin(
-        self, attempts: dict[asyncio.Task[Link], str], url: str, is_avoided: bool
-    ) -> asyncio.Task[Link]:
+    async def _run_round(
+        self, attempts: dict[asyncio.Task[Link], str], opened: dict[str, Link]
+    ) -> HoldfastError | None:
+        """Returns an error if no attempt of the round leaves hope."""
+        self._found_other_cluster = self._found_busy_server = False
+        # The attempts that begin first tend to open first, so the clients must not all begin with the same.
+        urls = jitter.sample(self._settings.urls, len(self._settings.urls))
+        begun = [self._begin(attempts, url) for url in urls]
+        await self._collect(attempts, opened, min(limits.SILENCE, self._pause_max()), begun)
+        if opened:
+            return None
+        if self._found_other_cluster and not self._found_busy_server and self.cluster.missed():
+            self.tries = 0
+            self._started_over()
+        return self._rejection_of(begun)
+
+    def _begin(self, attempts: dict[asyncio.Task[Link], str], url: str) -> asyncio.Task[Link]:
         earlier = [attempt for attempt, its_url in attempts.items() if its_url == url]
         if len(earlier) >= limits.ATTEMPTS_MAX:
             # The oldest attempt gets all the time there is, so the second oldest is given up.
             _discard(earlier[1])
             del attempts[earlier[1]]
-        attempt = asyncio.create_task(self._open(url, limits.AVOID if is_avoided else 0))
+        attempt = asyncio.create_task(self._open(url))
         attempts[attempt] = url
         timer = attempt.get_loop().call_later(self._settings.patience, attempt.cancel)
         attempt.add_done_callback(lambda _attempt: timer.cancel())
         return attempt
 
-    async def _open(self, url: str, delay: float) -> Link:
-        await asyncio.sleep(delay)
+    async def _open(self, url: str) -> Link:
         key = self._settings.key
         token = await key.current(self._runtime)
+        open_link = partial(Link.open, url, token, self._settings.tls, self._runtime.log.for_websockets)
         try:
-            link = await _race(
-                url, partial(Link.open, url, token, self._settings.tls, self._runtime.log.for_websockets)
-            )
+            link = await _race(url, self._turns[url], open_link)
         except HoldfastError as error:
             if error.code == "unauthenticated":
                 key.accepted = None
+            # A process that is starting, stopping or not ready may belong to the client's cluster.
+            if error.retryable and error.code != "unavailable":
+                self._found_busy_server = True
+                self.cluster.found()
             raise
         key.accepted = token
+        if mismatch := self.cluster.mismatch(link):
+            link.close()
+            self._turns[url] += 1
+            self._found_other_cluster = True
+            raise mismatch
         return link
 
-    async def _first(
-        self, attempts: dict[asyncio.Task[Link], str], seconds: float, begun: list[asyncio.Task[Link]]
-    ) -> Link | None:
-        """Waits for a link until the time is over, or until all attempts in `begun` have failed."""
+    async def _collect(
+        self,
+        attempts: dict[asyncio.Task[Link], str],
+        opened: dict[str, Link],
+        seconds: float,
+        begun: list[asyncio.Task[Link]],
+    ) -> None:
+        """Waits until it is time to choose, the time is over, or all attempts in `begun` have failed."""
         until = now() + seconds
-        while now() < until and not (begun and all(attempt not in attempts for attempt in begun)):
+        while now() < until and (opened or not begun or any(attempt in attempts for attempt in begun)):
             if not attempts:
                 await asyncio.sleep(until - now())
-                break
+                return
             done, _ = await asyncio.wait(attempts, timeout=until - now(), return_when=asyncio.FIRST_COMPLETED)
             for attempt in done:
                 del attempts[attempt]
@@ -125,14 +178,30 @@ class Dialer:
                 try:
                     link = attempt.result()
                 except HoldfastError as error:
-                    self._report(error)
+                    # An address that fails is no news while another one works.
+                    if not opened:
+                        self._report(error)
                 else:
-                    self._was_accepted = True
-                    return link
-        return None
+                    if opened.setdefault(link.url, link) is not link:
+                        link.close()
+            if opened:
+                voters = 0 if self.cluster.id else len(self._settings.urls)
+                is_complete = all(url in opened for url in attempts.values())
+                until = 0 if is_complete else choice_at(self._candidates(opened), voters)
+
+    def _candidates(self, opened: dict[str, Link]) -> list[Candidate]:
+        left_at = self._left_at | {self.draining_url: now()}
+        return [Candidate(opened[url], left_at.get(url)) for url in self._settings.urls if url in opened]
+
+    def _choose(self, opened: dict[str, Link], preferred_url: str) -> Link:
+        cluster, candidates = self.cluster, self._candidates(opened)
+        cluster.id = cluster.id or commonest_cluster(candidates)[0]
+        cluster.found()
+        self._was_accepted = True
+        own = [candidate for candidate in candidates if not cluster.mismatch(candidate.link)]
+        return opened.pop(choose(own, preferred_url).url)
 
     def _rejection_of(self, begun: list[asyncio.Task[Link]]) -> HoldfastError | None:
-        """Returns an error if no attempt of the round leaves hope."""
         errors = [attempt.exception() for attempt in begun if attempt.done() and not attempt.cancelled()]
         if not errors:
             self._report(UnavailableError(f"No response from {', '.join(self._settings.urls)}"))
@@ -146,9 +215,11 @@ class Dialer:
         return rejected_at is None or (self._was_accepted and now() - rejected_at < limits.NEW_KEY)
 
 
-async def _race(url: str, open_link: Callable[[Address], Coroutine[None, None, Link]]) -> Link:
+async def _race(url: str, turn: int, open_link: Callable[[Address], Coroutine[None, None, Link]]) -> Link:
     """Races whole handshakes, because the kernel also accepts connections for a frozen server."""
-    untried = await addresses_of(url)
+    addresses = await addresses_of(url)
+    first = turn % len(addresses)
+    untried = addresses[first:] + addresses[:first]
     attempts: set[asyncio.Task[Link]] = set()
     try:
         while True:

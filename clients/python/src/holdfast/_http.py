@@ -84,6 +84,9 @@ class HttpCall:
         """Blocks. `http.client` uses no proxy and follows no redirect."""
         url, tls = urlsplit(link.url), self._settings.tls
         headers = {"Host": url.netloc} | ({"Authorization": f"Bearer {key}"} if key else {})
+        # Behind a load balancer, the request may reach another process than the link has.
+        if cluster_id := self._connection.cluster.id:
+            headers["Holdfast-Cluster"] = cluster_id
         try:
             with closing(http.client.HTTPConnection(url.netloc)) as server:
                 server.sock = socket.create_connection(link.address, limits.SILENCE)

@@ -50,7 +50,8 @@ class Key:
             key = function()
             if inspect.isawaitable(key) and self.loop is not None:
                 key = _result_of(key, self.loop)
-        except Exception as error:
+        except BaseException as error:
+            # `SystemExit`, a cancellation or gevent's `Timeout` would end this thread without a trace.
             raise unavailable_error(f"The api_key function failed: {error!r}", error) from error
         if inspect.iscoroutine(key):
             key.close()

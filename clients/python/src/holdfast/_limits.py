@@ -67,9 +67,22 @@ BACKOFF_MAX: Final = 5.0
 BACKOFF_WAITING_MAX: Final = 1.0
 # Even for a lock that is about to expire, attempts are at least this far apart.
 RETRY_MIN: Final = 0.25
-# The head start of the other servers over one that drains or can't reach the locks.
+# Servers that respond within this time of the first are equally near. Connecting takes several round
+# trips, so this covers the zones of a region, but no other region.
+NEAR: Final = 0.015
+# How long a new client waits for most of its URLs to name the same cluster.
+VOTE: Final = 0.1
+# When a client gives up its cluster, if its addresses lead only to others. It outlasts a restart.
+START_OVER: Final = 30.0
+# A renewal is overdue after this share of the time that its lock had left, and OVERDUE_MIN.
+OVERDUE: Final = 0.2
+OVERDUE_MIN: Final = 0.5
+# The head start of the other servers over one that could not serve, and for how long they have it.
 AVOID: Final = 1.0
-# If no server can reach the locks, the client changes servers only this often.
+AVOID_FOR: Final = 60.0
+# How long the client looks for a replacement of a server that still responds.
+SEARCH: Final = SILENCE + AVOID
+# Errors make the client leave its server at most this often, because all servers may have the same.
 AVOID_INTERVAL: Final = 10.0
 # Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
 OVERLAP: Final = 2.0
@@ -94,6 +107,8 @@ RECEIVED_BYTES_MAX: Final = 32 * 1024 * 1024
 LOG_QUEUE_MAX: Final = 1_000
 # The longest single wait of a caller. gevent takes a wait without any timer for a deadlock.
 BLOCK_MAX: Final = 3_600.0
+# The pause of the event loop after an unexpected exception, which may happen again at once.
+RESTART_PAUSE: Final = 0.02
 # How often a close, an exit or a coming fork checks whether it can go on.
 POLL: Final = 0.002
 # No other thread can wake a greenlet of eventlet, so it polls, with pauses that grow between these two.

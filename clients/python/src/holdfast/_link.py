@@ -7,7 +7,7 @@ import json
 import logging
 import ssl
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from ipaddress import ip_address
 from socket import SOCK_STREAM
 from typing import Any
@@ -19,6 +19,7 @@ from websockets.uri import parse_uri
 
 from . import _limits as limits
 from ._errors import HoldfastError, problem_of, unavailable_error
+from ._loop import now
 from ._values import Message
 
 Address = tuple[str, int]
@@ -27,8 +28,8 @@ Address = tuple[str, int]
 PING: Message = {"id": 0, "op": "ping"}
 
 _encode = json.JSONEncoder(separators=(",", ":")).encode
-# v1.1 adds the option `sentOnce` of a release.
-_PROTOCOLS = [Subprotocol("holdfast.v1.1.json"), Subprotocol("holdfast.v1.json")]
+# v1.1 adds the option `sentOnce` of a release, and in v1.2 the response to a ping names the cluster.
+_PROTOCOLS = [Subprotocol(f"holdfast.{version}.json") for version in ("v1.2", "v1.1", "v1")]
 
 
 class _ConnectWithoutRedirects(connect):
@@ -38,10 +39,14 @@ class _ConnectWithoutRedirects(connect):
 
 
 class Link:
+    # Both are set by the response to the first ping. An older server names no cluster.
+    cluster: str | None = None
+    opened_at = 0.0
+
     def __init__(self, url: str, socket: ClientConnection) -> None:
         self.url = url
         self.address: Address = socket.remote_address[:2]
-        self.has_sent_once = socket.subprotocol == _PROTOCOLS[0]
+        self.has_sent_once = socket.subprotocol in _PROTOCOLS[:-1]
         self._socket = socket
         self._unsent: list[Message] = []
         self._has_unsent = asyncio.Event()
@@ -70,8 +75,10 @@ class Link:
             )
             link = cls(url, socket)
             await socket.send(_encode(PING))
-            if "status" not in json.loads(await socket.recv()):
+            response = json.loads(await socket.recv())
+            if "status" not in response:
                 raise ValueError("it does not speak Holdfast's protocol")
+            link.cluster, link.opened_at = response.get("cluster"), now()
         except InvalidStatus as error:
             raise problem_of(url, error.response.status_code, error.response.body) from None
         except BaseException as error:
@@ -111,8 +118,9 @@ class Link:
             closed(self, _broken(self.url, error))
 
     async def _write(self) -> None:
-        # The reader reports the end of the socket.
-        with suppress(ConnectionClosed):
+        # The reader reports the end of the socket, whatever has ended the writer.
+        with suppress(ConnectionClosed), ExitStack() as at_end:
+            at_end.callback(self._socket.transport.abort)
             while True:
                 await self._has_unsent.wait()
                 self._has_unsent.clear()

@@ -169,6 +169,15 @@ def names_of(names: Iterable[str]) -> list[str]:
     return checked
 
 
+def cluster_id_of(given: object) -> str | None:
+    if given is None:
+        return None
+    # The value may be a misplaced API key, so the message does not show it.
+    if not (match := isinstance(given, str) and re.fullmatch("[0-9a-f]{16}", given)):
+        raise BadRequestError("cluster_id must be a string of 16 lower-case hex digits")
+    return "".join(match[0])
+
+
 def urls_of(given: object) -> list[str]:
     """Returns the URLs of the WebSockets."""
     several = given if isinstance(given, Iterable) and not isinstance(given, str | bytes) else [given]

@@ -16,6 +16,7 @@ import time
 import traceback
 from collections import deque
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from functools import partial
 from typing import Any, Generic, Protocol, TypeVar
 
@@ -24,7 +25,7 @@ from . import _uwsgi
 from ._errors import UnavailableError
 from ._log import Log
 from ._loop import Loop, now, settle
-from ._threads import new_waiter, start_thread, starter_for_user_code
+from ._threads import new_waiter, start_thread, starter_for_user_code, unpatched
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, T]]
@@ -48,7 +49,7 @@ class Mailbox:
         if self._woken_after == drains:
             return
         try:
-            self._wake()
+            self.wake()
         except RuntimeError:
             # Nobody is left to notify on a loop that was closed.
             if not self.loop.is_closed():
@@ -56,7 +57,7 @@ class Mailbox:
         # Set last, so that nobody relies on a wakeup that a signal handler delays or prevents.
         self._woken_after = drains
 
-    def _wake(self) -> None:
+    def wake(self) -> None:
         self.loop.call_soon_threadsafe(self._drain)
 
     def _drain(self) -> None:
@@ -68,9 +69,9 @@ class Mailbox:
 class _CallersMailbox(Mailbox):
     """A signal handler can abort a drain here. A second one follows, and may repeat a function."""
 
-    def _wake(self) -> None:
-        super()._wake()
-        super()._wake()
+    def wake(self) -> None:
+        super().wake()
+        super().wake()
 
     def _drain(self) -> None:
         self._drains += 1
@@ -103,8 +104,17 @@ class _Job(Generic[T]):
         self._notify = notify
 
     def start(self) -> None:
-        self.task = asyncio.create_task(self._work())
-        self.task.add_done_callback(self._finished)
+        try:
+            self.task = asyncio.create_task(self._work())
+            self.task.add_done_callback(self._finished)
+        except BaseException:
+            self._notify()
+            raise
+
+    def result(self) -> T:
+        if not hasattr(self, "task") or not self.task.done():
+            raise UnavailableError("The client's thread could not start the call; its log has the cause")
+        return self.task.result()
 
     def abandon(self) -> None:
         """The caller was interrupted. A job without `undo`, such as a release, runs to its end."""
@@ -127,6 +137,8 @@ class Active(Protocol):
 
     def hang_up_if_idle(self) -> None: ...
 
+    def restart_ticks(self) -> None: ...
+
 
 class Runtime:
     def __init__(self) -> None:
@@ -136,6 +148,8 @@ class Runtime:
         self.active: set[Active] = set()
         self._mailbox = Mailbox(self.loop)
         self._pid = os.getpid()
+        self._is_ended = False
+        self._sleep = unpatched("time", "sleep")
         self.loop.set_exception_handler(self._report)
         _uwsgi.pause_at_forks(self.post)
         start_thread(self._serve, "holdfast")
@@ -164,7 +178,7 @@ class Runtime:
                 pass
             if _uwsgi.is_master():
                 self._come_to_rest()
-            return job.task.result()
+            return job.result()
         except BaseException:
             self.post(job.abandon)
             raise
@@ -179,7 +193,7 @@ class Runtime:
             await done
             if _uwsgi.is_master():
                 self._come_to_rest()
-            return job.task.result()
+            return job.result()
         except BaseException:
             self.post(job.abandon)
             raise
@@ -197,14 +211,39 @@ class Runtime:
         self._pid = 0
         self.loop.selector.disown()
 
+    def end(self) -> None:
+        self._is_ended = True
+        self.post(self.loop.stop)
+
     def _serve(self) -> None:
-        self.loop.run_forever()
+        """Outlives every exception: without this thread no lock is renewed, and no call ends."""
+        has_run = False
+        while not self._is_ended:
+            try:
+                if has_run:
+                    self._sleep(limits.RESTART_PAUSE)
+                    self._recover()
+                has_run = True
+                self.loop.run_forever()
+            except BaseException as error:
+                with suppress(Exception):
+                    self._log_error("The event loop has failed, and is restarted", error)
         self.loop.close()
 
+    def _recover(self) -> None:
+        """Replaces the callbacks that an exception, such as `MemoryError`, may have cut short."""
+        self._mailbox.wake()
+        for connection in self.active:
+            connection.restart_ticks()
+
     def _report(self, _loop: object, context: dict[str, Any]) -> None:
-        error = context.get("exception")
+        # Stopping needs no memory, and `_serve` then tries to recover until that succeeds.
+        self.loop.stop()
+        self._log_error(context["message"], context.get("exception"))
+
+    def _log_error(self, message: str, error: BaseException | None) -> None:
         trace = "".join(traceback.format_exception(error)) if error else ""
-        self.post(partial(self.log.warning, f"Holdfast: {context['message']}\n{trace}"))
+        self.post(partial(self.log.warning, f"Holdfast: {message}\n{trace}"))
 
     def _come_to_rest(self) -> None:
         """Leaves no idle socket for uWSGI's workers to inherit, and no log thread that may have the GIL."""
@@ -236,7 +275,7 @@ def current() -> Runtime:
         _disown_inherited()
         runtime = Runtime()
         if _runtimes.setdefault(pid, runtime) is not runtime:
-            runtime.post(runtime.loop.stop)
+            runtime.end()
     return _runtimes[pid]
 
 

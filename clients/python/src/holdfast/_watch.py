@@ -18,14 +18,14 @@ class Watch:
         self.call = Call({"op": "watch", "name": name}, math.inf)
         self.call.done = self.fail
         self._newest: Message | None = None
-        self._revision = -1
+        self.revision = -1
         self._error: HoldfastError | None = None
         self._has_news = asyncio.Event()
 
     def change(self, event: Message) -> None:
         # After a reconnect the state arrives again, perhaps from a server that is slightly behind.
-        if event["revision"] >= self._revision:
-            self._newest, self._revision = event, event["revision"]
+        if event["revision"] >= self.revision:
+            self._newest, self.revision = event, event["revision"]
             self._has_news.set()
 
     def fail(self, outcome: Outcome) -> None:

@@ -1,0 +1,47 @@
+"""Chooses among the links that a search has opened. All lists are in the order of the client's URLs."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from typing import NamedTuple
+
+from . import _limits as limits
+from ._link import Link
+from ._runtime import jitter
+
+
+class Candidate(NamedTuple):
+    link: Link
+    # When the client left this server because it could not serve. None unless that was recently.
+    left_at: float | None
+
+
+def choice_at(candidates: list[Candidate], voters: int) -> float:
+    """Returns until when to wait for the servers that have not responded yet.
+
+    voters: the number of URLs if the client does not know its cluster yet, otherwise 0.
+    """
+    first = min(link.opened_at for link, _ in candidates)
+    near_at = min(_earliest_welcome(candidates) + limits.NEAR, first + limits.AVOID)
+    is_undecided = 2 * commonest_cluster(candidates)[1] <= voters
+    return max(near_at, first + limits.VOTE) if voters and is_undecided else near_at
+
+
+def commonest_cluster(candidates: list[Candidate]) -> tuple[str | None, int]:
+    """Returns its id and votes. A tie goes to the earliest URL, so that clients with the same list agree."""
+    votes = Counter(link.cluster for link, _ in candidates if link.cluster)
+    return votes.most_common(1)[0] if votes else (None, len(candidates))
+
+
+def choose(candidates: list[Candidate], preferred_url: str) -> Link:
+    """Draws one of the equally near servers, so that clients spread out."""
+    limit = _earliest_welcome(candidates) + limits.NEAR
+    near = [link for link, left_at in candidates if left_at is None and link.opened_at <= limit]
+    if not near:
+        return min(candidates, key=lambda candidate: candidate.left_at or 0).link
+    return jitter.choice([link for link in near if link.url == preferred_url] or near)
+
+
+def _earliest_welcome(candidates: list[Candidate]) -> float:
+    return min((link.opened_at for link, left_at in candidates if left_at is None), default=math.inf)

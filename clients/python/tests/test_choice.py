@@ -1,0 +1,68 @@
+"""Which of several servers a client uses. The suite in test/clients has the scenarios with real ones."""
+
+from types import SimpleNamespace
+from typing import cast
+
+import pytest
+from scripted import Service, until
+
+from holdfast import Holdfast, _dialer, _limits
+from holdfast._choice import Candidate, choice_at, choose, commonest_cluster
+from holdfast._link import Address, Link
+
+
+def candidate(url: str, opened_at: float, cluster: str = "own", left_at: float | None = None) -> Candidate:
+    return Candidate(cast(Link, SimpleNamespace(url=url, opened_at=opened_at, cluster=cluster)), left_at)
+
+
+def test_a_new_client_waits_for_a_majority() -> None:
+    stray, first, second = candidate("a", 0, "other"), candidate("b", 0.05), candidate("c", 0.06)
+    assert choice_at([stray], 3) == choice_at([stray, first], 3) == _limits.VOTE
+    assert choice_at([stray, first, second], 3) == choice_at([stray], 0) == _limits.NEAR
+    assert commonest_cluster([stray, first, second])[0] == "own"
+    assert commonest_cluster([first, stray])[0] == "own"
+
+
+def test_a_server_that_could_not_serve_is_the_last_choice() -> None:
+    recent, earlier, far = candidate("a", 0, left_at=2), candidate("b", 0, left_at=1), candidate("c", 0.5)
+    assert choice_at([recent, earlier], 0) == _limits.AVOID
+    assert choose([recent, earlier, far], "").url == "c"
+    assert choose([recent, earlier], "").url == "b"
+
+
+def test_the_server_in_use_is_kept_only_if_it_is_near() -> None:
+    candidates = [candidate("a", 0), candidate("b", 0.01), candidate("far", 0.05)]
+    assert {choose(candidates, "b").url for _ in range(100)} == {"b"}
+    assert {choose(candidates, "far").url for _ in range(100)} == {"a", "b"}
+
+
+def test_a_host_name_is_followed_past_another_cluster(
+    service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with Service() as other:
+        service.cluster, other.cluster = "a" * 16, "b" * 16
+
+        async def addresses_of(_url: str) -> list[Address]:
+            return [("127.0.0.1", int(one.url.rpartition(":")[2])) for one in (other, service)]
+
+        monkeypatch.setattr(_dialer, "addresses_of", addresses_of)
+        with Holdfast(service.url, cluster_id=service.cluster, timeout=60) as client:
+            client.acquire("a").release()
+        assert not other.tokens_of("acquire")
+
+
+def test_the_client_measures_again_after_it_has_left_a_server(
+    service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_limits, "AVOID_FOR", 0.5)
+    handshakes: list[object] = []
+    service.manual.add("renew")
+    service.on_handshake = lambda socket, _request: handshakes.append(socket)
+    with Holdfast([service.url, f"{service.url}/again"], timeout=60) as client:
+        lock = client.acquire("a")
+        service.next("acquire").socket.close()
+        service.next("renew").reject(503, "moving")
+        service.manual.clear()
+        # Both URLs are tried at the start, after the break, after the rejection, and once more.
+        until(lambda: len(handshakes) > 6)
+        lock.release()
