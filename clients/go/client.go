@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -39,6 +40,7 @@ type Client struct {
 // New returns a client for the service at url. It connects at its first call, and reconnects by itself.
 func New(url string, options ...Option) (*Client, error) {
 	s := &settings{timeout: defaultTimeout, log: logQueue{logger: slog.Default()}, continueAfter: continueAfter}
+	s.turns = map[string]*atomic.Uint32{}
 	s.lookUp = func(ctx context.Context, host string) ([]net.IPAddr, error) {
 		return net.DefaultResolver.LookupIPAddr(ctx, host)
 	}
@@ -51,6 +53,8 @@ func New(url string, options ...Option) (*Client, error) {
 	c.pending.byToken = map[string]time.Duration{}
 	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
+	c.conn.cluster = cluster{id: s.clusterID, isPinned: s.clusterID != "", log: &s.log, warnings: map[string]string{}}
+	c.conn.leftAt = map[string]time.Time{}
 	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())
 	return c, nil
 }
@@ -123,6 +127,23 @@ func (c *Client) linked() {
 	// The service reports a loss to the socket that last renewed the claim.
 	for _, lock := range c.held {
 		lock.renewAt = time.Time{}
+	}
+}
+
+func (c *Client) startedOver() {
+	// A session comes after its locks, so that all have the same reason.
+	for _, lock := range c.held {
+		if lock.name != "" {
+			lock.end("not_held")
+		}
+	}
+	for _, session := range c.held {
+		session.end("not_held")
+	}
+	for _, watches := range c.watches {
+		for _, w := range watches {
+			w.revision = 0
+		}
 	}
 }
 

@@ -20,7 +20,8 @@ type call struct {
 	// It is called with the connection's mutex held.
 	done func(*message, *Error)
 
-	sentAt time.Time
+	sentAt      time.Time
+	firstSentAt time.Time
 	// If it was sent more than once, an earlier copy may have taken effect.
 	sends     int
 	retries   int
@@ -31,6 +32,8 @@ type call struct {
 // listener is the part of the client that keeps locks and watches. It is called with the mutex held.
 type listener interface {
 	linked()
+	// startedOver says that the client has given up its cluster, and with it all locks.
+	startedOver()
 	// event gets the messages that belong to no call.
 	event(*message)
 	// tick returns the time until the first held lock ends, or Forever.
@@ -41,7 +44,7 @@ type listener interface {
 // calls again, in order and with the same tokens, so nothing takes effect twice.
 //
 //	idle ─► dialing ─► linked ─► dialing              the link broke
-//	           │          └────► linked and dialing   the server is silent, drains or is cut off
+//	           │          └────► linked and dialing   the server is silent, drains or can't serve
 //	           └─► idle, and every open call fails    every server rejects the client
 //	any ─► closing: only releases go on ─► closed
 //
@@ -65,8 +68,14 @@ type connection struct {
 	tries      int                // rounds of attempts since a server last worked
 	trouble    *Error             // why no server can be reached; nil while a link works
 	quiet      time.Duration      // without a message; a pause of this process does not count
-	avoidedAt  time.Time
-	isLeaving  bool
+	cluster    cluster
+
+	leftAt      map[string]time.Time // by URL: when the client left a server that could not serve
+	lastLeftAt  time.Time
+	searchUntil time.Time // zero unless it dials although the link responds
+	drainingURL string    // the last choice of this search only, so that a rolling restart crowds no server
+	leavingFor  *call     // the call that the server could not serve
+	kept        *link     // it stays in use if its server is among the nearest
 
 	isTicking    bool
 	idleAt       time.Time
@@ -106,11 +115,13 @@ func (c *connection) submit(k *call, pause time.Duration) {
 func (c *connection) send(k *call) {
 	c.register(k)
 	if c.link == nil {
-		c.dial("")
+		c.dial()
 		return
 	}
 	k.sentAt = time.Now()
-	k.sends++
+	if k.sends++; k.sends == 1 {
+		k.firstSentAt = k.sentAt
+	}
 	k.WaitMs = 0
 	if k.waitUntil.After(k.sentAt) {
 		wait := min(k.waitUntil.Sub(k.sentAt), waitMax)
@@ -196,6 +207,11 @@ func (c *connection) received(m *message) {
 	if k == nil {
 		return
 	}
+	if m.Code != "" {
+		c.reconsider(k, m.Code)
+	} else if k == c.leavingFor {
+		c.stopDialing()
+	}
 	if m.Code == "" && c.cancelDial == nil {
 		c.tries = 0
 	}
@@ -226,43 +242,47 @@ func (c *connection) retry(k *call, m *message) bool {
 	k.rejection, k.resendAt = errorOf(m), now.Add(pause)
 	k.retries++
 	c.log.add(slog.LevelDebug, "retrying", "op", k.Op, "lock", k.Name, "error", k.rejection)
-	hasOthers := len(c.urls) > 1
-	isCutOff := hasOthers && (m.Code == "shard_unavailable" || m.Code == "outcome_unknown")
-	if m.Code == "draining" || (isCutOff && now.Sub(c.avoidedAt) > avoidInterval) {
-		c.avoidedAt, c.isLeaving = now, true
-		if hasOthers {
-			c.dial(c.link.url)
-		} else {
-			c.dial("")
-		}
-	}
 	return true
 }
 
 // ---- the link
 
-func (c *connection) dial(avoided string) {
+func (c *connection) dial() {
 	if c.cancelDial != nil || c.ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
 	c.cancelDial = cancel
+	c.endAvoidance()
 	c.spawn(func() {
-		found, rejection := (&dialer{conn: c, avoided: avoided}).find(ctx)
-		if !c.dialed(ctx, found, rejection) && found != nil {
-			found.socket.CloseNow()
+		d := &dialer{conn: c}
+		used := c.dialed(ctx, d, d.find(ctx))
+		for _, l := range d.opened {
+			if l != used {
+				l.socket.CloseNow()
+			}
 		}
 	})
 }
 
-// dialed reports whether the result was still wanted.
-func (c *connection) dialed(ctx context.Context, found *link, rejection *Error) bool {
+// dialed returns the link that the connection has taken from the dialer, if any.
+func (c *connection) dialed(ctx context.Context, d *dialer, rejection *Error) *link {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ctx.Err() != nil {
-		return false
+		return nil
 	}
+	found := d.choose()
+	isKept := found != nil && c.kept != nil && c.kept == c.link && found.url == c.kept.url && c.quiet < silence
 	c.stopDialing()
+	if isKept {
+		return nil
+	}
+	if found == nil && rejection == nil {
+		// An HTTP call has decided for another cluster meanwhile.
+		c.dial()
+		return nil
+	}
 	if replaced := c.link; replaced != nil {
 		c.spawn(func() {
 			sleep(c.ctx, overlap)
@@ -275,7 +295,7 @@ func (c *connection) dialed(ctx context.Context, found *link, rejection *Error) 
 		for _, k := range c.calls() {
 			c.finish(k, nil, rejection)
 		}
-		return true
+		return nil
 	}
 	c.wasAccepted.Store(true)
 	c.linkedAt, c.quiet, c.trouble = time.Now(), 0, nil
@@ -286,14 +306,29 @@ func (c *connection) dialed(ctx context.Context, found *link, rejection *Error) 
 		c.send(k)
 	}
 	c.listener.linked()
-	return true
+	return found
 }
 
 func (c *connection) stopDialing() {
 	if c.cancelDial != nil {
 		c.cancelDial()
 	}
-	c.cancelDial, c.isLeaving = nil, false
+	c.cancelDial, c.searchUntil, c.leavingFor, c.kept = nil, time.Time{}, nil, nil
+	c.drainingURL = ""
+}
+
+// clusterMissed starts over if the client has found only other clusters for too long.
+func (c *connection) clusterMissed(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx.Err() != nil || !c.cluster.missed() {
+		return
+	}
+	if c.link != nil {
+		c.link.close()
+	}
+	c.link, c.tries = nil, 0
+	c.listener.startedOver()
 }
 
 // nextRound returns the pause before a round of attempts, and how long the round may take.
@@ -339,10 +374,11 @@ func (c *connection) read(ctx context.Context, l *link) {
 		if l == c.link && err != nil {
 			c.disconnected(brokenError(l.url, err))
 		} else if l == c.link {
-			if c.quiet >= silence && !c.isLeaving {
+			if c.quiet >= silence && c.searchUntil.IsZero() {
 				c.stopDialing()
 			}
 			c.quiet, c.trouble = 0, nil
+			c.cluster.found()
 			for _, m := range messages {
 				c.received(m)
 			}
@@ -363,7 +399,7 @@ func (c *connection) disconnected(err *Error) {
 	}
 	if c.isTicking {
 		c.report(err)
-		c.dial("")
+		c.dial()
 	}
 }
 
@@ -374,11 +410,13 @@ func (c *connection) checkLink(elapsed time.Duration) {
 	if before < pingAfter && pingAfter <= c.quiet {
 		c.link.send(ping)
 	}
-	if c.quiet > silence+c.patience() {
+	if c.quiet < silence {
+		c.checkSearch()
+	} else if c.quiet > silence+c.patience() {
 		c.disconnected(unavailable("no response from %s", c.link.url))
-	} else if c.quiet >= silence && c.cancelDial == nil {
+	} else if c.cancelDial == nil {
 		c.report(unavailable("no response from %s", c.link.url))
-		c.dial("")
+		c.dial()
 	}
 }
 
@@ -399,8 +437,13 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 	for _, k := range c.calls() {
 		if !now.Before(k.giveUpAt) {
 			c.finish(k, nil, c.timeoutOf(k))
-		} else if !k.resendAt.IsZero() && !now.Before(k.resendAt) {
+			continue
+		}
+		if !k.resendAt.IsZero() && !now.Before(k.resendAt) {
 			c.send(k)
+		}
+		if k.isRenewal() && k.sends > 0 {
+			c.checkRenewal(k, now)
 		}
 	}
 	if len(c.open) > 0 || c.lockTimeLeft < Forever {

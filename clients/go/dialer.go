@@ -13,17 +13,18 @@ func backoff(tries int) time.Duration {
 	return rand.N(min(backoffMax, backoffMin<<min(tries, 16)))
 }
 
-// dialer is one search for a server. Each round tries all URLs at once, and the first server that
-// responds is used. While none does, the pause between rounds grows. Attempts of earlier rounds stay
+// dialer is one search for a server. Each round tries all URLs at once, and one of the first servers
+// to respond is chosen. While none does, the pause between rounds grows. Attempts of earlier rounds stay
 // open, because a slow network may still complete them.
 type dialer struct {
 	conn *connection
-	// avoided is the URL of a server that drains or can't reach the locks.
-	avoided string
 
-	attempts      []*attempt // the open ones, the oldest first
+	attempts      []*attempt       // the open ones, the oldest first
+	opened        map[string]*link // by URL: the links that wait for the choice
 	finished      chan *attempt
 	keyRejectedAt time.Time
+	// What the current round has found.
+	foundOtherCluster, foundBusyServer bool
 }
 
 type attempt struct {
@@ -33,30 +34,35 @@ type attempt struct {
 	err    *Error
 }
 
-// find tries until it has a link, every server has rejected the client for good, or ctx ends.
-func (d *dialer) find(ctx context.Context) (*link, *Error) {
-	d.finished = make(chan *attempt)
+// find tries until it has opened links, every server has rejected the client for good, or ctx ends.
+func (d *dialer) find(ctx context.Context) (rejection *Error) {
+	d.finished, d.opened = make(chan *attempt), map[string]*link{}
 	for ctx.Err() == nil {
 		pause, roundMax := d.conn.nextRound()
-		if found := d.first(ctx, pause, nil); found != nil {
-			return found, nil
+		if d.collect(ctx, pause, nil); len(d.opened) > 0 {
+			return nil
 		}
+		d.foundOtherCluster, d.foundBusyServer = false, false
 		var round []*attempt
-		for _, url := range d.conn.urls {
-			round = append(round, d.begin(ctx, url))
+		// The attempts that begin first tend to open first, so the clients must not all begin with the same.
+		for _, i := range rand.Perm(len(d.conn.urls)) {
+			round = append(round, d.begin(ctx, d.conn.urls[i]))
 		}
-		if found := d.first(ctx, roundMax, round); found != nil {
-			return found, nil
+		if d.collect(ctx, roundMax, round); len(d.opened) > 0 {
+			return nil
+		}
+		if d.foundOtherCluster && !d.foundBusyServer {
+			d.conn.clusterMissed(ctx)
 		}
 		if !slices.ContainsFunc(round, d.hasFailed) {
 			d.conn.dialFailed(ctx, unavailable("no response from %s", strings.Join(d.conn.urls, ", ")))
 		}
 		hasHope := func(a *attempt) bool { return !d.hasFailed(a) || a.err.Retryable }
 		if !slices.ContainsFunc(round, hasHope) && !d.mayGetNewKey(round[0].err) {
-			return nil, round[0].err
+			return round[0].err
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 func (d *dialer) begin(ctx context.Context, url string) *attempt {
@@ -70,9 +76,6 @@ func (d *dialer) begin(ctx context.Context, url string) *attempt {
 	d.attempts = append(d.attempts, a)
 	d.conn.spawn(func() {
 		defer cancel()
-		if url == d.avoided {
-			sleep(limited, headStart)
-		}
 		a.link, a.err = openLink(limited, d.conn.settings, url)
 		select {
 		case d.finished <- a:
@@ -85,25 +88,92 @@ func (d *dialer) begin(ctx context.Context, url string) *attempt {
 	return a
 }
 
-// first waits for a link until the time is over, or until all attempts of the round have failed.
-func (d *dialer) first(ctx context.Context, limit time.Duration, round []*attempt) *link {
+// collect waits until it is time to choose, the time is over, or all attempts of the round have failed.
+func (d *dialer) collect(ctx context.Context, limit time.Duration, round []*attempt) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
-	for round == nil || slices.ContainsFunc(round, func(a *attempt) bool { return !d.hasFailed(a) }) {
+	for len(d.opened) > 0 || round == nil || slices.ContainsFunc(round, func(a *attempt) bool { return !d.hasFailed(a) }) {
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-timer.C:
-			return nil
+			return
 		case a := <-d.finished:
-			if a.link != nil {
-				return a.link
+			if choiceAt := d.record(ctx, a); len(d.opened) > 0 {
+				timer.Reset(time.Until(choiceAt))
 			}
-			d.attempts = slices.DeleteFunc(d.attempts, func(other *attempt) bool { return other == a })
-			d.conn.dialFailed(ctx, a.err)
 		}
 	}
-	return nil
+}
+
+// record takes the result of an attempt. If a link is open, it returns when to choose.
+func (d *dialer) record(ctx context.Context, a *attempt) (choiceAt time.Time) {
+	c := d.conn
+	d.attempts = slices.DeleteFunc(d.attempts, func(other *attempt) bool { return other == a })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a.link != nil {
+		d.admit(a)
+	} else if a.err.Retryable && a.err.Code != "unavailable" {
+		// A process that is starting, stopping or not ready may belong to the client's cluster.
+		d.foundBusyServer = true
+		c.cluster.found()
+	}
+	if len(d.opened) == 0 {
+		if ctx.Err() == nil {
+			c.report(a.err)
+		}
+	} else if slices.ContainsFunc(d.attempts, func(a *attempt) bool { return d.opened[a.url] == nil }) {
+		voters := 0
+		if c.cluster.id == "" {
+			voters = len(c.urls)
+		}
+		return d.candidates().choiceAt(voters)
+	}
+	return time.Now()
+}
+
+// admit makes the link of an attempt a candidate, or closes it. It needs the mutex.
+func (d *dialer) admit(a *attempt) {
+	if a.err = d.conn.cluster.mismatch(a.url, a.link.cluster); a.err != nil {
+		d.foundOtherCluster = true
+		d.conn.turn(a.url)
+	} else if d.opened[a.url] == nil {
+		d.opened[a.url] = a.link
+		return
+	}
+	d.conn.spawn(func() { a.link.socket.CloseNow() })
+}
+
+// candidates needs the mutex.
+func (d *dialer) candidates() (all candidates) {
+	for _, url := range d.conn.urls {
+		leftAt := d.conn.leftAt[url]
+		if url == d.conn.drainingURL {
+			leftAt = time.Now()
+		}
+		if l := d.opened[url]; l != nil {
+			all = append(all, candidate{l, leftAt})
+		}
+	}
+	return all
+}
+
+// choose returns nil if no link of the client's cluster is open. It needs the mutex.
+func (d *dialer) choose() *link {
+	c, all := d.conn, d.candidates()
+	if c.cluster.id == "" {
+		c.cluster.id, _ = all.commonestCluster()
+	}
+	all = slices.DeleteFunc(all, func(one candidate) bool { return c.cluster.mismatch(one.url, one.cluster) != nil })
+	if len(all) == 0 {
+		return nil
+	}
+	c.cluster.found()
+	if c.kept != nil {
+		return all.choose(c.kept.url)
+	}
+	return all.choose("")
 }
 
 func (d *dialer) hasFailed(a *attempt) bool {

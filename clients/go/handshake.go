@@ -34,7 +34,7 @@ func (s *settings) openSocket(ctx context.Context, server string) (*websocket.Co
 	if err != nil {
 		return nil, brokenError(server, err)
 	}
-	ips, err := s.addressesOf(ctx, parsed.Hostname())
+	ips, err := s.addressesOf(ctx, parsed.Hostname(), server)
 	if err != nil {
 		return nil, brokenError(server, err)
 	}
@@ -60,7 +60,7 @@ func (s *settings) shakeHands(ctx context.Context, server string, ip net.IPAddr,
 	socket, response, err := websocket.Dial(ctx, server, &websocket.DialOptions{
 		HTTPClient:   client,
 		HTTPHeader:   header,
-		Subprotocols: []string{protocolV11, protocolV1},
+		Subprotocols: []string{protocolV12, protocolV11, protocolV1},
 	})
 	if err != nil && response != nil && response.Body != nil {
 		return handshake{rejection: rejectionOf(server, response), status: response.StatusCode}, nil

@@ -12,10 +12,11 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 )
+
+const clusterHeader = "Holdfast-Cluster"
 
 // Filter selects the locks of [Client.List]. The zero value selects all.
 type Filter struct {
@@ -94,6 +95,9 @@ func (c *Client) callHTTP(ctx context.Context, method, path string) (*httpResult
 	defer cancel()
 	defer context.AfterFunc(c.closing, cancel)()
 	urls, first := c.conn.urls, 0
+	if c.conn.knownCluster() == "" && len(urls) > 1 {
+		c.connect(limited, min(c.conn.timeout, silence)/2)
+	}
 	c.conn.mu.Lock()
 	if c.conn.link != nil {
 		first = slices.Index(urls, c.conn.link.url)
@@ -101,10 +105,13 @@ func (c *Client) callHTTP(ctx context.Context, method, path string) (*httpResult
 	c.conn.mu.Unlock()
 	failure := unavailable("no response came in time")
 	for tries := 0; limited.Err() == nil; tries++ {
-		server := "http" + strings.TrimSuffix(urls[(first+tries)%len(urls)][len("ws"):], "/v1/ws")
 		var result *httpResult
-		if result, failure = c.conn.sendHTTP(limited, method, server, path); failure == nil {
+		if result, failure = c.conn.sendHTTP(limited, method, urls[(first+tries)%len(urls)], path); failure == nil {
 			return result, nil
+		}
+		if failure.Code == "wrong_cluster" {
+			failure.Code = "unavailable"
+			c.connect(limited, c.conn.timeout)
 		}
 		if !failure.Retryable || failure.Code == "outcome_unknown" {
 			break
@@ -120,15 +127,51 @@ func (c *Client) callHTTP(ctx context.Context, method, path string) (*httpResult
 	return nil, failure
 }
 
-func (s *settings) sendHTTP(ctx context.Context, method, server, path string) (*httpResult, *Error) {
+// connect waits for a link, because the connection decides which cluster is the client's, and when to
+// give it up. Its failure does not matter: HTTP also works where WebSockets don't.
+func (c *Client) connect(ctx context.Context, limit time.Duration) {
+	k := &call{request: request{Op: "ping"}, giveUpAt: time.Now().Add(limit)}
+	_ = c.await(ctx, func(finish func(*Error)) {
+		k.done = func(*message, *Error) { finish(nil) }
+		c.conn.submit(k, 0)
+	}, func() { c.conn.forget(k) })
+}
+
+func (c *connection) knownCluster() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cluster.id
+}
+
+// checkCluster returns an error with the code "wrong_cluster" if a response names another cluster.
+func (c *connection) checkCluster(socketURL string, response *http.Response) *Error {
+	named := response.Header.Get(clusterHeader)
+	if named == "" {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.cluster.id == "" && response.StatusCode == http.StatusOK {
+		c.cluster.id = named
+	}
+	err := c.cluster.mismatch(socketURL, named)
+	if err != nil {
+		err.Code = "wrong_cluster"
+		c.turn(socketURL)
+	}
+	return err
+}
+
+func (c *connection) sendHTTP(ctx context.Context, method, socketURL, path string) (*httpResult, *Error) {
+	server := httpURLOf(socketURL)
 	// A silent server must leave time for the others.
-	ctx, cancel := context.WithTimeout(ctx, s.timeout/time.Duration(len(s.urls)))
+	ctx, cancel := context.WithTimeout(ctx, c.timeout/time.Duration(len(c.urls)))
 	defer cancel()
-	header, failure := s.header(ctx)
+	header, failure := c.header(ctx)
 	if failure != nil {
 		return nil, failure
 	}
-	ip, err := s.chooseAddress(ctx, server)
+	ip, err := c.chooseAddress(ctx, socketURL)
 	if err != nil {
 		return nil, brokenError(server, err)
 	}
@@ -139,20 +182,27 @@ func (s *settings) sendHTTP(ctx context.Context, method, server, path string) (*
 		return nil, badRequest("%v", err)
 	}
 	request.Header = header
-	result, failure := exchange(s.httpClient(dialerOf(ip)), server, request)
+	if id := c.knownCluster(); id != "" {
+		header.Set(clusterHeader, id)
+	}
+	result, failure := c.exchange(c.httpClient(dialerOf(ip)), socketURL, request)
 	if failure != nil && failure.Code == "unavailable" && method != http.MethodGet && mayBeSent.Load() {
 		failure = &Error{Code: "outcome_unknown", Message: failure.Message + "; it may have taken effect", cause: failure}
 	}
 	return result, failure
 }
 
-func exchange(client *http.Client, server string, request *http.Request) (*httpResult, *Error) {
+func (c *connection) exchange(client *http.Client, socketURL string, request *http.Request) (*httpResult, *Error) {
+	server := httpURLOf(socketURL)
 	defer client.CloseIdleConnections()
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, brokenError(server, err)
 	}
 	defer response.Body.Close()
+	if err := c.checkCluster(socketURL, response); err != nil {
+		return nil, err
+	}
 	if response.StatusCode != http.StatusOK {
 		return nil, rejectionOf(server, response)
 	}

@@ -66,9 +66,23 @@ const (
 	backoffWaitingMax = time.Second
 	// Even for a lock that is about to expire, attempts are at least retryMin apart.
 	retryMin = 250 * time.Millisecond
-	// headStart is that of the other servers over one that drains or can't reach the locks.
+	// Servers that respond within nearness of the first are equally near. Connecting takes several round
+	// trips, so this covers the zones of a region, but no other region.
+	nearness = 15 * time.Millisecond
+	// voteTime is how long a new client waits for most of its URLs to name the same cluster.
+	voteTime = 100 * time.Millisecond
+	// A client gives up its cluster if its addresses lead only to others for startOverAfter, which
+	// outlasts a restart.
+	startOverAfter = 30 * time.Second
+	// A renewal is overdue after a fifth of the time that its lock had left, and overdueMin.
+	overdueDivisor = 5
+	overdueMin     = 500 * time.Millisecond
+	// headStart is that of the other servers over one that could not serve. They have it for avoidFor.
 	headStart = time.Second
-	// If no server can reach the locks, the client changes servers only once per avoidInterval.
+	avoidFor  = time.Minute
+	// searchTime is how long the client looks for a replacement of a server that still responds.
+	searchTime = silence + headStart
+	// Errors make the client leave its server only once per avoidInterval, because all may have the same.
 	avoidInterval = 10 * time.Second
 	// Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
 	overlap = 2 * time.Second

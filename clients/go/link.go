@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/coder/websocket"
 )
@@ -17,6 +18,9 @@ import (
 type link struct {
 	url    string
 	socket *websocket.Conn
+	// Both are set by the response to the first ping. An older server names no cluster.
+	cluster  string
+	openedAt time.Time
 	// close makes read and write return, and does not block.
 	close context.CancelFunc
 
@@ -45,15 +49,20 @@ func (l *link) greet(ctx context.Context) error {
 		return err
 	}
 	messages, err := l.readFrame(ctx)
-	if err == nil && (len(messages) == 0 || messages[0].Status == 0) {
+	if err != nil {
+		return err
+	}
+	if len(messages) == 0 || messages[0].Status == 0 {
 		return errors.New("it does not speak Holdfast's protocol")
 	}
-	return err
+	l.cluster, l.openedAt = messages[0].Cluster, time.Now()
+	return nil
 }
 
 // send queues a request. Requests that queue up while a frame is written share the next one.
 func (l *link) send(r request) {
-	r.SentOnce = r.SentOnce && l.socket.Subprotocol() == protocolV11
+	protocol := l.socket.Subprotocol()
+	r.SentOnce = r.SentOnce && (protocol == protocolV12 || protocol == protocolV11)
 	l.mu.Lock()
 	l.unsent = append(l.unsent, r)
 	l.mu.Unlock()

@@ -139,6 +139,7 @@ type Option func(*settings) error
 
 type settings struct {
 	urls          []string // of the WebSockets
+	clusterID     string   // empty unless it is pinned
 	key           func(context.Context) (string, error)
 	keyCanChange  bool
 	tls           *tls.Config
@@ -151,14 +152,16 @@ type settings struct {
 	// Of the last successful handshake. The header is dropped when a server rejects a token.
 	lastHeader  atomic.Pointer[http.Header]
 	lastAddress atomic.Value
+	// By URL: how many addresses of its host name an attempt passes over at first.
+	turns map[string]*atomic.Uint32
 }
 
 func (s *settings) patience() time.Duration {
 	return max(s.timeout, patienceMin)
 }
 
-// WithURLs adds servers of the same service. The client uses the one that responds first, and fails
-// over to another.
+// WithURLs adds servers of the same service. The client uses one of the nearest, and fails over to
+// another.
 func WithURLs(urls ...string) Option {
 	return func(s *settings) error {
 		for _, given := range urls {
@@ -167,6 +170,21 @@ func WithURLs(urls ...string) Option {
 				return err
 			}
 			s.urls = append(s.urls, socketURL)
+			s.turns[socketURL] = &atomic.Uint32{}
+		}
+		return nil
+	}
+}
+
+var clusterIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+// WithClusterID sets the only cluster that the client may use. By default it keeps to the first one that
+// it finds, and starts over if its URLs lead only to another for 30 s.
+func WithClusterID(id string) Option {
+	return func(s *settings) error {
+		// The value may be a misplaced API key, so the message does not show it.
+		if s.clusterID = id; !clusterIDPattern.MatchString(id) {
+			return badRequest("the cluster id must be 16 lower-case hex digits")
 		}
 		return nil
 	}
@@ -252,6 +270,10 @@ func socketURLOf(given string) (string, error) {
 	}
 	shown := secretsOfURL.ReplaceAllString(given, "...")
 	return "", badRequest("the URL must be like http://127.0.0.1:7420, not %q", shown)
+}
+
+func httpURLOf(socketURL string) string {
+	return "http" + strings.TrimSuffix(socketURL[len("ws"):], "/v1/ws")
 }
 
 func headerValueOf(what, key string) (string, *Error) {

@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// The client prefers v1.1, which adds sentOnce.
+// The client prefers the newest version. v1.1 adds sentOnce, and in v1.2 a ping's response names the cluster.
 const (
 	protocolV1  = "holdfast.v1.json"
 	protocolV11 = "holdfast.v1.1.json"
+	protocolV12 = "holdfast.v1.2.json"
 )
 
 // request is a request of the JSON protocol.
@@ -53,6 +54,8 @@ type message struct {
 	Status int    `json:"status"`
 	Event  string `json:"event"`
 	Name   string `json:"name"`
+
+	Cluster string `json:"cluster"`
 
 	LockToken    string `json:"lockToken"`
 	FencingToken uint64 `json:"fencingToken"`

@@ -28,6 +28,7 @@ type fields = map[string]any
 type service struct {
 	t        *testing.T
 	url      string
+	cluster  string // what a ping's response names
 	manual   []string
 	requests map[string]chan received
 	// handshake may respond instead of the WebSocket, and then returns true.
@@ -69,7 +70,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			r := received{one, socket}
 			s.requests[r.Op] <- r
 			if !slices.Contains(s.manual, r.Op) {
-				r.grant(nil)
+				r.grant(fields{"cluster": s.cluster})
 			}
 		}
 	}

@@ -69,12 +69,12 @@ func (liveAddress) Close() error { return nil }
 
 // chooseAddress races health checks, because a request may not be safe to send twice, and because the
 // kernel also accepts connections for a frozen server.
-func (s *settings) chooseAddress(ctx context.Context, server string) (net.IPAddr, error) {
-	probe, err := http.NewRequest(http.MethodGet, server+"/healthz", nil)
+func (s *settings) chooseAddress(ctx context.Context, socketURL string) (net.IPAddr, error) {
+	probe, err := http.NewRequest(http.MethodGet, httpURLOf(socketURL)+"/healthz", nil)
 	if err != nil {
 		return net.IPAddr{}, err
 	}
-	ips, err := s.addressesOf(ctx, probe.URL.Hostname())
+	ips, err := s.addressesOf(ctx, probe.URL.Hostname(), socketURL)
 	if err != nil {
 		return net.IPAddr{}, err
 	}
@@ -105,12 +105,20 @@ func dialerOf(ip net.IPAddr) func(context.Context, string, string) (net.Conn, er
 	}
 }
 
+// turn makes the next attempt begin with another address of the URL's host name.
+func (s *settings) turn(socketURL string) {
+	s.turns[socketURL].Add(1)
+	s.lastAddress.Store("")
+}
+
 // addressesOf returns the addresses in the order in which to try them.
-func (s *settings) addressesOf(ctx context.Context, host string) ([]net.IPAddr, error) {
+func (s *settings) addressesOf(ctx context.Context, host, socketURL string) ([]net.IPAddr, error) {
 	ips, err := s.lookUp(ctx, host)
 	if err != nil {
 		return nil, err
 	}
+	first := int(s.turns[socketURL].Load() % uint32(max(1, len(ips))))
+	ips = slices.Concat(ips[first:], ips[:first])
 	if i := slices.IndexFunc(ips, func(ip net.IPAddr) bool { return ip.String() == s.lastAddress.Load() }); i > 0 {
 		ips[0], ips[i] = ips[i], ips[0]
 	}

@@ -9,7 +9,7 @@ import type { Client, ClientOptions } from '../driver.ts';
 import { EVENTUALLY, scenario as inLanguages, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';
 
-const WITHOUT_RULES = ['Python', 'Python with asyncio', 'Go', 'Java'] as const;
+const WITHOUT_RULES = ['Java'] as const;
 const scenario = (title: string, play: (scene: Scene) => Promise<void>): void =>
   inLanguages(title, play, WITHOUT_RULES);
 

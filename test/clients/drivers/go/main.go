@@ -20,6 +20,7 @@ type command struct {
 	Release                               *bool
 	GraceMs                               *time.Duration
 	Op, Name, Owner, Prefix, Reason       string
+	ClusterID                             string
 	APIKey, TokenFile, CAFile             string
 	URLs, Names                           []string
 	TimeoutMs, TTLMs, WaitMs, LockDelayMs time.Duration
@@ -148,6 +149,9 @@ func open(c command) error {
 		holdfast.WithURLs(c.URLs[1:]...),
 		holdfast.WithAPIKey(c.APIKey),
 		holdfast.WithTimeout(c.TimeoutMs * time.Millisecond),
+	}
+	if c.ClusterID != "" {
+		options = append(options, holdfast.WithClusterID(c.ClusterID))
 	}
 	if c.TokenFile != "" {
 		options = append(options, holdfast.WithTokenFunc(func(context.Context) (string, error) {

@@ -1,0 +1,68 @@
+package holdfast
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// candidate is a link that a search has opened.
+type candidate struct {
+	*link
+	// leftAt is when the client left this server because it could not serve. It is zero unless that was
+	// recently.
+	leftAt time.Time
+}
+
+// candidates are in the order of the client's URLs.
+type candidates []candidate
+
+// choiceAt returns until when to wait for the servers that have not responded yet. voters is the number
+// of URLs if the client does not know its cluster yet, and otherwise 0.
+func (all candidates) choiceAt(voters int) time.Time {
+	first := all.earliest()
+	wait := headStart
+	if welcome := all.welcome(); len(welcome) > 0 {
+		wait = min(wait, welcome.earliest().Sub(first)+nearness)
+	}
+	if _, votes := all.commonestCluster(); votes > 0 && 2*votes <= voters {
+		wait = max(wait, voteTime)
+	}
+	return first.Add(wait)
+}
+
+// commonestCluster gives a tie to the earliest URL, so that clients with the same list agree.
+func (all candidates) commonestCluster() (id string, most int) {
+	votes := map[string]int{}
+	for _, c := range all {
+		votes[c.cluster]++
+	}
+	for _, c := range all {
+		if c.cluster != "" && votes[c.cluster] > most {
+			id, most = c.cluster, votes[c.cluster]
+		}
+	}
+	return id, most
+}
+
+// choose draws one of the equally near servers, so that clients spread out.
+func (all candidates) choose(preferredURL string) *link {
+	welcome := all.welcome()
+	if len(welcome) == 0 {
+		return slices.MinFunc(all, func(a, b candidate) int { return a.leftAt.Compare(b.leftAt) }).link
+	}
+	limit := welcome.earliest().Add(nearness)
+	near := slices.DeleteFunc(welcome, func(c candidate) bool { return c.openedAt.After(limit) })
+	if i := slices.IndexFunc(near, func(c candidate) bool { return c.url == preferredURL }); i >= 0 {
+		return near[i].link
+	}
+	return near[rand.N(len(near))].link
+}
+
+func (all candidates) welcome() candidates {
+	return slices.DeleteFunc(slices.Clone(all), func(c candidate) bool { return !c.leftAt.IsZero() })
+}
+
+func (all candidates) earliest() time.Time {
+	return slices.MinFunc(all, func(a, b candidate) int { return a.openedAt.Compare(b.openedAt) }).openedAt
+}

@@ -1,0 +1,73 @@
+package holdfast
+
+// When the client looks for another server although its link responds. The methods need the mutex.
+
+import (
+	"log/slog"
+	"maps"
+	"time"
+)
+
+func (k *call) isRenewal() bool {
+	return k.Op == "renew" || k.Op == "session.keepalive"
+}
+
+// reconsider looks for another server if the error says that this one can't serve.
+func (c *connection) reconsider(k *call, code string) {
+	isCutOff := code == "shard_unavailable" || code == "outcome_unknown" || code == "moving" ||
+		(code == "internal" && k.isRenewal())
+	if code == "draining" {
+		c.search(Forever)
+		c.kept, c.drainingURL = nil, c.link.url
+	} else if isCutOff && len(c.urls) > 1 && time.Since(c.lastLeftAt) > avoidInterval {
+		c.leave(k, "it responded with "+code)
+	}
+}
+
+// checkRenewal exists because a server may hold a renewal for longer than its lock lasts, and still
+// respond to pings. The second half of the lock's time is left to one server, so that a slow service
+// can finish.
+func (c *connection) checkRenewal(k *call, now time.Time) {
+	span := k.giveUpAt.Sub(k.firstSentAt)
+	waited := min(now.Sub(k.firstSentAt), now.Sub(c.linkedAt), now.Sub(c.lastLeftAt))
+	if waited >= max(overdueMin, span/overdueDivisor) && k.giveUpAt.Sub(now) >= span/2 {
+		// Even a single URL may lead to another process next time.
+		c.leave(k, "a renewal is overdue")
+	}
+}
+
+// leave makes the server the last choice for a while.
+func (c *connection) leave(k *call, why string) {
+	if c.link == nil || c.cancelDial != nil {
+		return
+	}
+	c.log.add(slog.LevelWarn, "trying to replace "+c.link.url+": "+why)
+	c.lastLeftAt, c.leavingFor, c.tries = time.Now(), k, 0
+	c.leftAt[c.link.url] = c.lastLeftAt
+	c.turn(c.link.url)
+	c.search(searchTime)
+}
+
+func (c *connection) search(limit time.Duration) {
+	c.searchUntil = time.Now().Add(limit)
+	c.dial()
+}
+
+// checkSearch ends a search that has found nothing. It also measures again when a server is no longer
+// avoided, because the client may have left a near server for a distant one.
+func (c *connection) checkSearch() {
+	if !c.searchUntil.IsZero() && time.Now().After(c.searchUntil) {
+		c.stopDialing()
+	}
+	if c.cancelDial == nil && c.endAvoidance() && len(c.urls) > 1 {
+		c.kept = c.link
+		c.search(searchTime)
+	}
+}
+
+// endAvoidance reports whether a server has been avoided for long enough, and is an ordinary choice again.
+func (c *connection) endAvoidance() bool {
+	before := len(c.leftAt)
+	maps.DeleteFunc(c.leftAt, func(_ string, at time.Time) bool { return time.Since(at) >= avoidFor })
+	return len(c.leftAt) < before
+}
