@@ -65,13 +65,9 @@ export interface Scene {
 }
 
 /** Declares one test per language. */
-export function scenario(
-  title: string,
-  play: (scene: Scene) => Promise<void>,
-  except: readonly Language[] = [],
-): void {
+export function scenario(title: string, play: (scene: Scene) => Promise<void>): void {
   describe.concurrent(title, () => {
-    for (const { language, isMissing } of LANGUAGES.filter((one) => !except.includes(one.language))) {
+    for (const { language, isMissing } of LANGUAGES) {
       test.skipIf(isMissing)(language, async ({ task, onTestFinished }) => {
         const driver = stage.driverOf(language);
         const relay = await Relay.start(stage.server.port);

@@ -6,12 +6,8 @@ import { Relay } from '../../client/live/relay.ts';
 import { until } from '../../patience.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 import type { Client, ClientOptions } from '../driver.ts';
-import { EVENTUALLY, scenario as inLanguages, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
+import { EVENTUALLY, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';
-
-const WITHOUT_RULES = ['Java'] as const;
-const scenario = (title: string, play: (scene: Scene) => Promise<void>): void =>
-  inLanguages(title, play, WITHOUT_RULES);
 
 const BAD_GATEWAY = 'HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\nConnection: close\r\n\r\n';
 
