@@ -1,7 +1,7 @@
 /**
  * The groups of tests. `npm test` runs those that need only Node: `unit`, `isolated`, `package` and
- * `embedded`. Every other file has its group in its name, such as `takeover.etcd.test.ts`. The group `lint` checks the
- * source tree instead of behaviour, so `npm run lint` runs it.
+ * `embedded`. Every other file has its group in its name, such as `takeover.etcd.test.ts`.
+ * The group `lint` checks the source tree instead of behaviour, so `npm run lint` runs it.
  */
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
