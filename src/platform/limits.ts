@@ -500,6 +500,11 @@ export const LIMITS = {
   publisherMs: 6_000,
   /** How often a publisher reads its share and reports its progress. A change of shares takes two or three polls. */
   publisherPollMs: 500,
+  /**
+   * Slots per stored key of chain heads: few keys when all slots change, and small values when few do. A share
+   * consists of whole keys. It is part of the stored format, so only the simulation may use another value.
+   */
+  publisherSlotsPerKey: 64,
   /** Keys of chain heads per transaction. A key has at most 8 KiB. */
   publisherHeadsPerTxn: 64,
   /** Processes that share the publishing: one for each key of heads of a place. Further ones stand by. */

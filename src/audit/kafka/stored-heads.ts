@@ -8,12 +8,6 @@ import { PUBLISHER_HEADS_PREFIX, publisherHeadsKey } from '../../storage/slots/r
 import { type Change, eachEntry, type KeyValue, type ShardStore } from '../../storage/store.ts';
 import { type Head, SLOTS } from '../heads.ts';
 
-/**
- * Slots per stored key of heads. A compromise between few keys when all slots change and small values when
- * few do. A share consists of whole keys.
- */
-const SLOTS_A_KEY = 64;
-
 /** `hash` is '' if the slot has no event yet. Older versions ignore `revision`. */
 type StoredHead = [
   slot: number,
@@ -28,9 +22,17 @@ type StoredHead = [
 /** Returns, by slot, 1 if the slot belongs to member `index` of `count`. */
 export function shareOf(index: number, count: number): Uint8Array {
   const share = new Uint8Array(SLOTS);
-  for (let key = index; key * SLOTS_A_KEY < SLOTS; key += count)
-    share.fill(1, key * SLOTS_A_KEY, (key + 1) * SLOTS_A_KEY);
+  for (let key = index; firstSlotOf(key) < SLOTS; key += count)
+    share.fill(1, firstSlotOf(key), firstSlotOf(key + 1));
   return share;
+}
+
+function firstSlotOf(key: number): number {
+  return key * LIMITS.publisherSlotsPerKey;
+}
+
+function keyOf(slot: number): number {
+  return Math.floor(slot / LIMITS.publisherSlotsPerKey);
 }
 
 /** Returns the heads of all slots. @throws ShardError */
@@ -73,7 +75,7 @@ export class StoredHeads {
   async load(share: Uint8Array): Promise<void> {
     await eachEntry(this.home, PUBLISHER_HEADS_PREFIX, {}, (entry) => {
       const key = Number(entry.key.slice(PUBLISHER_HEADS_PREFIX.length));
-      if (share[key * SLOTS_A_KEY] === 1) this.merge(entry);
+      if (share[firstSlotOf(key)] === 1) this.merge(entry);
     });
   }
 
@@ -81,7 +83,7 @@ export class StoredHeads {
   advance(heads: Iterable<readonly [number, Head]>): void {
     for (const [slot, head] of heads) {
       if (!this.keepIfLater(slot, head)) continue;
-      this.unrecorded.add(Math.floor(slot / SLOTS_A_KEY));
+      this.unrecorded.add(keyOf(slot));
       if (head.unfinished) this.unfinished.add(slot);
       else this.unfinished.delete(slot);
     }
@@ -89,7 +91,7 @@ export class StoredHeads {
 
   /** For when the home may have been restored, and has lost heads that were recorded. */
   recordAllAgain(): void {
-    for (const slot of this.heads.keys()) this.unrecorded.add(Math.floor(slot / SLOTS_A_KEY));
+    for (const slot of this.heads.keys()) this.unrecorded.add(keyOf(slot));
   }
 
   /** @throws ShardError */
@@ -130,7 +132,7 @@ export class StoredHeads {
 
   private changeOf(key: number): Change {
     const rows: StoredHead[] = [];
-    for (let slot = key * SLOTS_A_KEY; slot < (key + 1) * SLOTS_A_KEY; slot++) {
+    for (let slot = firstSlotOf(key); slot < firstSlotOf(key + 1); slot++) {
       const head = this.heads.get(slot);
       if (head === undefined) continue;
       const { number, place, unfinished, hash = '', shard, revision } = head;
