@@ -7,7 +7,7 @@ import { createHmac } from 'node:crypto';
 import { TrailKind, type TrailRecord, TrailWhy } from '../lock/journal/trail.ts';
 import { skipWordsWithout, viewOf } from '../platform/byte-ranges.ts';
 import { LIMITS } from '../platform/limits.ts';
-import { Mode, MODE_NAMES } from '../platform/op.ts';
+import { Mode, MODE_NAMES, SESSION_KEY } from '../platform/op.ts';
 import { TextWriter } from '../platform/text-writer.ts';
 import { addressText } from './address.ts';
 import { DecodeCache } from './decode-cache.ts';
@@ -274,6 +274,8 @@ export class EventWriter implements CurrentEvent {
 
   /** Writes the key's namespace, if it has one. Returns the offset of the name. */
   private writeNamespace(bytes: Uint8Array, view: DataView, keyAt: number, keyEnd: number): number {
+    // A session of the default namespace. Its id may be a UUID that contains a NUL.
+    if (bytes[keyAt] === SESSION_KEY) return keyAt;
     for (let at = skipWordsWithout(NUL, view, keyAt, keyEnd); at < keyEnd; at++) {
       if (bytes[at] !== NUL) continue;
       this.writeText(BEFORE.namespace, bytes, keyAt, at - keyAt);

@@ -126,6 +126,18 @@ describe('a chain of events', () => {
     expect(verifySlot(events.map(textOf)).problems).toEqual([]);
   });
 
+  it.each(['uuid:secret', 'uuid:secret-15-bytes'])('finds no namespace in the zeros of the id %s', (id) => {
+    const entries = new Entries();
+    const chain = newChain();
+    const read = (entry: Uint8Array): AuditEvent => eventOf(chain.add('s0', entry)[0]);
+    const opened = read(entries.run({ kind: 'sessionOpen', name: '', session: id }));
+    const granted = read(
+      entries.run({ kind: 'acquire', name: 'a', token: 'uuid:1', session: id, flags: ['newStub'] }),
+    );
+    expect(opened.namespace).toBeUndefined();
+    expect(opened.session).toBe(granted.session);
+  });
+
   it('hashes session ids and formats IP addresses', () => {
     const entries = new Entries();
     const chain = newChain();
