@@ -2,20 +2,29 @@
  * A whole cluster in one thread: model stores, machines that run processes, and the
  * network between processes and clients.
  */
+import type { FrontCoreSettings } from '../../src/api/front-core.ts';
+import type { ChainIdentity } from '../../src/audit/chain.ts';
 import type { Quota } from '../../src/platform/config/access/allowances.ts';
+import type { PlaceSettings } from '../../src/platform/config/places.ts';
 import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { openCluster } from '../../src/storage/slots/bootstrap.ts';
-import { parseHashKey, type HashKey } from '../../src/storage/slots/hash.ts';
+import { parseHashKey } from '../../src/storage/slots/hash.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
-import type { PlaceRegions } from '../../src/storage/slots/places.ts';
+import { openPlaces } from '../../src/storage/slots/place-bootstrap.ts';
+import { placeOf, Places } from '../../src/storage/slots/places.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
 import type { ClusterRecord } from '../../src/storage/slots/records.ts';
 import { shardOf } from '../../src/storage/slots/rendezvous.ts';
-import { type ShardsPlan, targetsOf, weightsOf } from '../../src/storage/slots/shards-plan.ts';
+import { homeShards, type ShardsPlan, targetsOf, weightsOf } from '../../src/storage/slots/shards-plan.ts';
+import type { ShardStore } from '../../src/storage/store.ts';
+import { Callers } from './actors/callers.ts';
 import type { SentFrame, Transport, Way } from './actors/client.ts';
 import type { ClientConnection, Frame } from './actors/client-connection.ts';
 import type { EventRecord, Rule, Violation } from './checks/history.ts';
+import { type Feature, type Features, NO_FEATURES } from './features.ts';
+import { type Layout, regionOf } from './layout.ts';
+import { ModelBroker } from './world/model-broker.ts';
 import { CALM, ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import { INVALID, ModelStore } from './world/model-store.ts';
 import { CALM_PEERS, type PeerFaults, PeerNetwork } from './world/peer-network.ts';
@@ -53,10 +62,9 @@ const PROPAGATION_MS_MAX = 300;
 /** How long a client uses the same process, in ms. */
 const STAYS_MS = 4_000;
 
-export interface ClusterOptions {
-  readonly shards: number;
-  /** The last store is left out of the bootstrap. */
-  readonly hasSpareStore?: boolean | undefined;
+export interface ClusterOptions extends Layout {
+  /** None if not set. */
+  readonly features?: Features;
   /** etcd if not set. */
   readonly engine?: ModelStore['engine'] | undefined;
   readonly machines: number;
@@ -72,8 +80,6 @@ export interface ClusterOptions {
   readonly slowHop: number;
   /** No clock jumps or stops. */
   readonly honestClocks: boolean;
-  /** By store name. Each machine is its own region. Undefined if there are no places. */
-  readonly places: ReadonlyMap<string, PlaceRegions> | undefined;
   readonly quotas?: readonly Quota[] | undefined;
   readonly recordsPositions?: boolean;
 }
@@ -104,11 +110,6 @@ export async function beginCalm(random: Random, machines: number, slots: number)
   return cluster;
 }
 
-/** The region of a machine, if there are places. */
-export function regionOf(machine: number): string {
-  return `r${machine}`;
-}
-
 /** A client's connection to a process. Frames arrive in the order in which they were sent. */
 interface ClientWire {
   readonly number: number;
@@ -124,6 +125,9 @@ export class Cluster {
   readonly random: Random;
   readonly options: ClusterOptions;
   readonly stores: ModelStore[] = [];
+  readonly callers: Callers;
+  /** Undefined if the audit trail is not published. */
+  readonly broker: ModelBroker | undefined;
   readonly network: PeerNetwork;
   /** By machine: the process that runs there. */
   readonly machines: (SimProcess | undefined)[] = [];
@@ -141,8 +145,9 @@ export class Cluster {
   clientNetwork: ClientNetwork;
   /** The shards that a new process starts with. */
   plan: ShardsPlan;
-  private hashKey: HashKey = { k0: 0, k1: 0 };
-  private id = '';
+  private readonly retired: ModelStore[] = [];
+  private layout: FrontCoreSettings['layout'] = { slots: 0, hashKey: { k0: 0, k1: 0 } };
+  private identity: ChainIdentity = { cluster: '', secret: '' };
   /** The target assignment of slots to stores. */
   private targets: HomeTargets;
   /** By machine: the position files in its data folder. */
@@ -157,6 +162,8 @@ export class Cluster {
     this.scheduler = scheduler;
     this.random = random;
     this.options = options;
+    this.callers = new Callers(random.fork('callers'), options.features ?? NO_FEATURES);
+    this.broker = this.has('audit') ? new ModelBroker(scheduler, random.fork('broker')) : undefined;
     this.storeFaults = options.storeFaults;
     this.clientNetwork = options.clientNetwork;
     this.network = new PeerNetwork(scheduler, random.fork('peers'));
@@ -168,12 +175,67 @@ export class Cluster {
     }
     const shards = this.stores.map(({ name }) => this.settingsOf(name, 1));
     if (options.hasSpareStore) shards.pop();
-    this.plan = { version: 0, shards, movesPerSecond: 0, paused: false, before: {}, at: '', by: '' };
+    const places = this.places?.map(({ name }) => name);
+    this.plan = { version: 0, shards, places, movesPerSecond: 0, paused: false, before: {}, at: '', by: '' };
     this.targets = targetsOf(this.plan);
   }
 
+  has(feature: Feature): boolean {
+    return this.options.features?.includes(feature) ?? false;
+  }
+
+  /** The places that have slots of their own, in order. */
+  private get places(): PlaceSettings[] | undefined {
+    return this.options.hasPlaceSlots ? [...new Set(this.options.places!.values())] : undefined;
+  }
+
+  /** The place whose slots the store has. */
+  placeOf(store: string): string | undefined {
+    return this.settingsOf(store, 1).place?.name;
+  }
+
   settingsOf(name: string, weight: number): ShardSettings {
-    return { name, engine: 'etcd', endpoints: [], weight };
+    const { address } = this.stores.find((store) => store.name === name)!;
+    const place = this.options.hasPlaceSlots && this.options.places!.get(name)!;
+    return { name, engine: 'etcd', endpoints: [address], weight, ...(place && { place }) };
+  }
+
+  /** Bootstraps the cluster, or lets the new ones among these shards join it. */
+  open(
+    stores: readonly ShardStore[],
+    shards: readonly ShardSettings[],
+    random: Random,
+  ): Promise<ClusterRecord> {
+    const { places } = this;
+    const file = { slots: this.options.slots, shards };
+    const randomHex = (bytes: number): string => random.hex(bytes);
+    if (places === undefined) return openCluster(stores, file, randomHex);
+    // Every place is served in the first region.
+    return openPlaces(stores, { ...file, places }, regionOf(0), randomHex);
+  }
+
+  /** Gives the name of a removed store to a new, empty one. The old store keeps running. */
+  replaceStore(old: ModelStore): ModelStore {
+    const address = `${old.name}-${this.retired.push(old)}`;
+    const store = new ModelStore(this.scheduler, this.random.fork(address), old.name, address);
+    this.scheduler.note(`${old.name} is now at ${address}`);
+    return (this.stores[this.stores.indexOf(old)] = store);
+  }
+
+  /** No store was lost or restored. */
+  get hasAllData(): boolean {
+    return this.lost === undefined && this.restored === undefined;
+  }
+
+  /** Includes the stores that were replaced. */
+  get allStores(): ModelStore[] {
+    return [...this.retired, ...this.stores];
+  }
+
+  /** The numbers of the slots that are in use. */
+  get slots(): number[] {
+    const { slots, places } = this.layout;
+    return Array.from({ length: slots }, (_, slot) => slot).filter((slot) => places?.has(slot) ?? true);
   }
 
   /** An operator has stored this plan. Running processes have to find it in their stores. */
@@ -200,20 +262,21 @@ export class Cluster {
         CALM,
       );
     });
-    const random = this.random.fork('birth');
-    const { shards } = this.plan;
     let bootstrapped: ClusterRecord | undefined;
-    const opened = openCluster(connections, { slots: this.options.slots, shards }, (bytes) =>
-      random.hex(bytes),
-    );
+    const opened = this.open(connections, this.plan.shards, this.random.fork('birth'));
     opened.then(
       (record) => (bootstrapped = record),
       (error: unknown) => this.violate('defect', `the bootstrap of the cluster failed: ${String(error)}`),
     );
     await this.scheduler.run(this.scheduler.now + 1_000);
     if (bootstrapped === undefined) throw new Error('the bootstrap of the cluster did not finish');
-    this.hashKey = parseHashKey(bootstrapped.hashKey);
-    this.id = bootstrapped.id;
+    const places = bootstrapped.places && new Places(bootstrapped.places);
+    this.layout = {
+      slots: places?.slots ?? bootstrapped.slots,
+      places,
+      hashKey: parseHashKey(bootstrapped.hashKey),
+    };
+    this.identity = { cluster: bootstrapped.id, secret: bootstrapped.secret };
     for (let machine = 0; machine < this.options.machines; machine++) {
       if (machine < this.options.machinesAtFirst) this.start(machine);
       else this.machines[machine] = undefined;
@@ -232,21 +295,23 @@ export class Cluster {
     const process = new SimProcess(this.scheduler, this.random.fork(id), {
       id,
       machine,
-      cluster: this.id,
+      cluster: this.identity.cluster,
+      audit: this.broker && { broker: this.broker, identity: this.identity },
       workers: this.options.workers,
-      stores: this.stores,
-      plan: this.plan,
+      stores: () => this.allStores,
+      plan: this.planOf(id),
+      callers: this.callers,
       network: this.network,
       places: this.options.places,
       region: this.options.places && regionOf(machine),
-      slots: this.options.slots,
-      hashKey: this.hashKey,
+      layout: this.layout,
       faults: this.storeFaults,
       requestTimeoutMs: this.options.requestTimeoutMs,
       slowHop: this.options.slowHop,
       honestClocks: this.options.honestClocks,
       isOlder: this.random.fork(`version of ${id}`).chance(this.olderShare),
       positions: this.options.recordsPositions ? (this.positions[machine] ??= new Map()) : undefined,
+      replacesStores: this.has('shardChanges'),
       complain: (text) => {
         if ((this.lost ?? this.restored) !== undefined && text.includes('the shard is halted')) return;
         // A term may resign because of a fault, but never because of its own invalid commit.
@@ -262,6 +327,12 @@ export class Cluster {
     if (this.options.quotas !== undefined) process.front.core.setQuotas(this.options.quotas);
   }
 
+  /** The plan in the order of the process's own shards file. */
+  private planOf(process: string): ShardsPlan {
+    if (!this.has('shardOrder')) return this.plan;
+    return { ...this.plan, shards: this.random.fork(`file of ${process}`).shuffled(this.plan.shards) };
+  }
+
   /** Runs `work` on the main thread of a random process, as its HTTP handler would, if that process serves. */
   inFront(random: Random, work: (process: SimProcess) => void): void {
     const process = random.pick(this.machines);
@@ -272,15 +343,18 @@ export class Cluster {
 
   /** An operator changes the weights of the stores. The processes learn of it at different times. */
   reweigh(weights: readonly number[], movesPerSecond: number): void {
-    const shards = this.stores.map(({ name }, i) => ({ name, weight: weights[i] }));
-    this.targets = { shards, movesPerSecond };
+    const shards = this.stores.map(({ name }, i) => this.settingsOf(name, weights[i]));
+    this.targets = { shards: homeShards(shards, this.plan.places), movesPerSecond };
     this.scheduler.note(`weights ${weights.join()} at ${movesPerSecond} slots/s`);
     for (const process of this.processes) this.setTargets(process);
   }
 
   /** The store that should have the slot. */
   homeOf(slot: number): string {
-    return shardOf(slot, this.targets.shards);
+    return shardOf(
+      slot,
+      this.targets.shards.filter(({ place = 0 }) => place === placeOf(slot)),
+    );
   }
 
   private setTargets(process: SimProcess): void {
@@ -337,7 +411,7 @@ export class Cluster {
    * resume.
    */
   heal(): void {
-    for (const store of this.stores) {
+    for (const store of this.allStores) {
       store.down = false;
       store.full = false;
       store.isLow = false;

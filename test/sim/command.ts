@@ -3,7 +3,7 @@
  * fails, and one at the end. The test of the mutations starts this command. You can
  * also use it to run many thousand seeds by hand:
  *
- *   node command.js FROM COUNT [PROFILE|all] [FAILURES_MAX]
+ *   node command.js FROM COUNT [PROFILE|all] [FAILURES_MAX] [FEATURES|none]
  *
  * From the root of the project, once per core with different seeds:
  *
@@ -14,10 +14,11 @@
  * collection and compiling cost more than they save.
  */
 import { argv, stdout } from 'node:process';
+import { parseFeatures } from './features.ts';
 import type { ProfileName } from './profiles.ts';
 import { run } from './run.ts';
 
-const [, , from = '0', count = '10', profile = 'all', failuresMax = '1'] = argv;
+const [, , from = '0', count = '10', profile = 'all', failuresMax = '1', features] = argv;
 
 let failures = 0;
 let seeds = 0;
@@ -35,7 +36,7 @@ async function failureOf(
   name?: ProfileName,
 ): Promise<{ rules: string[]; text: string } | undefined> {
   try {
-    const { violations } = await run(seed, name);
+    const { violations } = await run(seed, name, parseFeatures(features));
     if (violations.length === 0) return undefined;
     const rules = [...new Set(violations.map(({ rule }) => rule))];
     return { rules, text: violations[0].text };

@@ -21,6 +21,11 @@ const CHOICES: LimitChoices = {
   listPageBytesMax: [DEFAULTS.listPageBytesMax, 300],
   postponedExpiriesMax: [DEFAULTS.postponedExpiriesMax, 2],
   takeoverStepBytes: [DEFAULTS.takeoverStepBytes, 500],
+  publisherMs: [DEFAULTS.publisherMs, 2_500],
+  trailPageEntries: [DEFAULTS.trailPageEntries, 20],
+  trailPageKeys: [DEFAULTS.trailPageKeys, 20],
+  trailGroupBytes: [DEFAULTS.trailGroupBytes, 2_000],
+  headsSignMs: [10_000],
 };
 
 /**
@@ -59,6 +64,8 @@ export function drawLimits(
   if (reattachMs !== undefined) limits.reattachMs = reattachMs;
   limits.waitingBatchBytesMin = random.fork('parked').pick([16 * 1024, 1]);
   limits.movesAtOnceMax = random.fork('homes').pick([8, 1]);
+  // With so few slots, one publisher would otherwise get all of them.
+  limits.publisherSlotsPerKey = 2;
   // Some clients have longer TTLs, and lock delays of up to 1 s.
   limits.ttlUnrecordedMs = random.fork('ttls').pick([PIPED_TTL_MS_MAX / 2, PIPED_TTL_MS_MAX / 16]);
   limits.lockDelayMsMax = 1_000;
@@ -66,6 +73,12 @@ export function drawLimits(
   limits.pipelineStepMs = random.fork('pipeline').pick([5, 0.1]);
   for (const [name, values] of Object.entries({ ...CHOICES, ...own }))
     limits[name as keyof typeof LIMITS] = random.fork(name).pick(values);
+}
+
+/** Gives each place `slots` slots, with unused numbers between the places as in a real cluster. */
+export function setPlaceLimits(slots: number): void {
+  limits.slotsOverRegions = slots;
+  limits.slots = 2 * slots;
 }
 
 export function restoreLimits(): void {

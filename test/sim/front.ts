@@ -9,6 +9,7 @@ import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import type { Log } from '../../src/platform/log.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import type { OpenWire } from '../../src/cluster/peers/wire.ts';
+import type { Callers } from './actors/callers.ts';
 import { ClientConnection, type ConnectionHost, type OnEvent } from './actors/client-connection.ts';
 import { ForwardAudit } from './checks/forward-audit.ts';
 import type { Called, CalledWire } from './world/peer-network.ts';
@@ -16,6 +17,7 @@ import type { Random } from './world/random.ts';
 
 export interface FrontSettings extends Omit<FrontCoreSettings, 'transport' | 'outages' | 'log'> {
   readonly cluster: string;
+  readonly callers: Callers;
   /** True: the clocks of all processes drift but never jump, so the age of a frame can be checked. */
   readonly honestClocks: boolean;
   readonly random: Random;
@@ -66,6 +68,10 @@ export class Front implements ConnectionHost {
     });
     this.auditForwards();
     this.core.start({ sweep: () => void this.sweeps++ });
+  }
+
+  get callers(): Callers {
+    return this.settings.callers;
   }
 
   undisturbedSince(): number {

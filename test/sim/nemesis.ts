@@ -3,8 +3,9 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { ShardError, type WatchEvent } from '../../src/storage/store.ts';
 import { decodeSlotRecord, termKey, voteKey } from '../../src/storage/slots/records.ts';
-import { type Cluster, regionOf } from './cluster.ts';
+import type { Cluster } from './cluster.ts';
 import { EvictionFaults } from './eviction-faults.ts';
+import { regionOf } from './layout.ts';
 import type { ModelStore } from './world/model-store.ts';
 import { declareStoreLost } from './actors/operator.ts';
 import { type Faults, type Profile, STORM } from './profiles.ts';
@@ -216,9 +217,16 @@ export class Nemesis {
   }
 
   private reweigh(): void {
-    const weights = this.cluster.stores.map(() => this.random.pick<number>([0, 1, 1, 3]));
-    if (!weights.some((weight) => weight > 0)) weights[this.random.below(weights.length)] = 1;
-    this.cluster.reweigh(weights, this.random.pick([10, 50, 1_000]));
+    const { cluster } = this;
+    // The operator's plans set the weights.
+    if (cluster.has('shardChanges')) return;
+    const weights = cluster.stores.map(() => this.random.pick<number>([0, 1, 1, 3]));
+    const places = cluster.stores.map(({ name }) => cluster.placeOf(name));
+    for (const place of new Set(places)) {
+      const own = [...places.keys()].filter((i) => places[i] === place);
+      if (own.every((i) => weights[i] === 0)) weights[this.random.pick(own)] = 1;
+    }
+    cluster.reweigh(weights, this.random.pick([10, 50, 1_000]));
   }
 
   /** Often a process starts meanwhile, so that the writes which begin terms and claim slots are slow, too. */
@@ -306,7 +314,7 @@ export class Nemesis {
       for (const { domain, connections } of process.workers) {
         const isWriter = domain.name === store.log.at(-1)!.by;
         if (isWriter && isPut(first, 'holdfast/term/') && this.random.chance(0.5)) {
-          const connection = connections.find(({ name }) => name === store.name)!;
+          const connection = connections.findLast((one) => one.store === store)!;
           connection.deaf = true;
           this.later(
             0,
@@ -438,7 +446,8 @@ export class Nemesis {
    */
   private forget(machine: number, store: ModelStore): void {
     for (const { connections } of this.cluster.machines[machine]?.workers ?? []) {
-      const connection = connections.find(({ name }) => name === store.name)!;
+      const connection = connections.findLast((one) => one.store === store);
+      if (connection === undefined) continue;
       connection.committed = (termKey) => {
         connection.committed = undefined;
         if (this.over) return;
@@ -454,7 +463,7 @@ export class Nemesis {
   }
 
   private up(name: string): void {
-    for (const store of this.cluster.stores) if (store.name === name) store.down = false;
+    for (const store of this.cluster.allStores) if (store.name === name) store.down = false;
     for (const connection of this.cluster.connections) {
       if (connection.name === name && !connection.partitioned) connection.heal();
     }

@@ -1,9 +1,9 @@
 /**
  * A simulated Holdfast process with one clock: a front, workers in their own threads,
- * and a lease keeper in another thread. It can start, drain, be killed, or be paused
+ * a lease keeper and perhaps an audit thread. It can start, drain, be killed, or be paused
  * and resumed, as a whole or one thread at a time.
  */
-import type { WorkerPort } from '../../src/api/front-core.ts';
+import type { FrontCoreSettings, WorkerPort } from '../../src/api/front-core.ts';
 import { ShardList } from '../../src/cluster/admin/shard-list.ts';
 import { Buffers } from '../../src/worker/channel/buffers.ts';
 import { WorkerLoop } from '../../src/worker/loop.ts';
@@ -13,12 +13,12 @@ import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EvictionCause, WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import type { LeaseKeeper } from '../../src/storage/store.ts';
-import type { HashKey } from '../../src/storage/slots/hash.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
-import type { PlaceRegions } from '../../src/storage/slots/places.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
 import type { ShardsPlan } from '../../src/storage/slots/shards-plan.ts';
 import { type PositionFiles, ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
+import type { Callers } from './actors/callers.ts';
+import { type AuditSettings, AuditThread } from './audit-thread.ts';
 import { Front } from './front.ts';
 import { ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import type { ModelStore } from './world/model-store.ts';
@@ -38,15 +38,18 @@ export interface ProcessOptions {
   readonly machine: number;
   readonly cluster: string;
   readonly workers: number;
-  readonly stores: readonly ModelStore[];
+  /** All stores that exist by now. */
+  readonly stores: () => readonly ModelStore[];
   readonly plan: ShardsPlan;
+  readonly callers: Callers;
+  /** Undefined if the trail is not published. */
+  readonly audit: AuditSettings | undefined;
   readonly network: PeerNetwork;
   /** By store name; undefined: there are no places. */
-  readonly places: ReadonlyMap<string, PlaceRegions> | undefined;
+  readonly places: ReadonlyMap<string, PlaceSettings> | undefined;
   /** Where the process runs, if there are places. */
   readonly region: string | undefined;
-  readonly slots: number;
-  readonly hashKey: HashKey;
+  readonly layout: FrontCoreSettings['layout'];
   readonly faults: NetworkFaults;
   readonly requestTimeoutMs: number;
   /** Probability per message between threads that it is slow. */
@@ -56,6 +59,8 @@ export interface ProcessOptions {
   readonly isOlder: boolean;
   /** The position files of its machine, by shard id. If undefined, no positions are recorded. */
   readonly positions: Map<string, ShardPosition> | undefined;
+  /** Names may be given to new stores, so the position of a removed store must no longer be recorded. */
+  readonly replacesStores: boolean;
   /** Called for every error in the code under test. */
   readonly complain: (text: string) => void;
 }
@@ -75,6 +80,8 @@ interface SimWorker {
   readonly domain: Domain;
   readonly worker: WorkerLoop;
   readonly connections: ModelConnection[];
+  /** The connections to the shards that this process serves. */
+  readonly served: ModelConnection[];
   /** When the last message in each direction arrives. Messages do not overtake each other. */
   inboxAt: number;
   outboxAt: number;
@@ -98,11 +105,15 @@ export class SimProcess implements Station {
   private readonly scheduler: Scheduler;
   private readonly random: Random;
   private readonly list: ShardList;
+  private readonly audit: AuditThread | undefined;
+  /** When the last message to the audit thread arrives. */
+  private auditInboxAt = 0;
   readonly options: ProcessOptions;
   private readonly leases = new Map<
     string,
     { worker: number; connection: ModelConnection; lease: string; seen: number; still: number }
   >();
+  private readonly keepers = new Map<ModelStore, ModelConnection>();
   private disturbedAt = -Infinity;
   private thawedAt = -Infinity;
   /** The processes that the front suspects, and those that the nemesis has framed. */
@@ -124,17 +135,18 @@ export class SimProcess implements Station {
     // Two clocks differ by at most 500 ppm, which ttlPadMs allows for.
     this.clock = new SimClock(scheduler, random.fork('clock'), 1 + random.between(-250e-6, 250e-6));
     const shards = options.plan.shards.map((shard): ShardSettings => {
-      const place = options.places?.get(shard.name) as PlaceSettings | undefined;
+      const place = options.places?.get(shard.name);
       return { ...shard, ...(place && { place }) };
     });
     this.list = new ShardList({ ...options.plan, shards });
     this.front = this.makeFront();
     options.network.attach(this);
-    const keepers = options.stores.map((store) => this.openConnection(store, 'keeper', this.keeperDomain));
-    for (let worker = 0; worker < options.workers; worker++)
-      this.workers.push(this.makeWorker(worker, keepers));
+    for (const store of options.stores()) this.keeperConnection(store);
+    for (let worker = 0; worker < options.workers; worker++) this.workers.push(this.makeWorker(worker));
     for (const { worker, domain } of this.workers)
       this.scheduler.after(0, `${domain.name} starts`, () => worker.start(), domain);
+    this.audit = options.audit && this.makeAudit(options.audit);
+    this.postShardsToAudit(shards);
     const { log } = this.front.core.settings;
     this.list.start({ prepare() {}, publish: (change) => this.changeShards(change), log });
     this.beat();
@@ -143,24 +155,35 @@ export class SimProcess implements Station {
   /** Takes the same steps as src/main.ts and src/worker/thread.ts. */
   private changeShards({ shards, removed, targets }: Omit<WorkerShards, 'kind'>): void {
     const names = shards.map(({ name }) => name);
+    const stores = shards.map((shard) => this.storeAt(shard));
     for (const name of removed) this.front.core.shardRemoved(name);
+    this.postShardsToAudit(shards.filter(({ name }) => name !== '' && !removed.includes(name)));
     for (const [index, to] of this.workers.entries())
       this.post(to, `receives the shards ${names.join()}`, () => {
-        const { worker, connections, domain } = to;
-        for (const name of names.slice(connections.length)) {
-          connections.push(this.openConnection(this.storeNamed(name), String(index), domain));
-          worker.addShard(connections.at(-1)!);
+        const { worker, connections, served, domain } = to;
+        for (const store of stores.slice(connections.length)) {
+          const connection = this.openConnection(store, String(index), domain);
+          connections.push(connection);
+          if (this.serves(store)) served.push(connection);
+          worker.addShard(connection);
         }
         worker.setHomes(targets);
         for (const name of removed) {
           const connection = connections.findLast((one) => one.name === name)!;
+          if (this.options.replacesStores && served.includes(connection))
+            served.splice(served.indexOf(connection), 1);
           void worker.removeShard(name).then(() => connection.close());
         }
       });
   }
 
-  private storeNamed(name: string): ModelStore {
-    return this.options.stores.find((store) => store.name === name)!;
+  private storeAt({ endpoints }: ShardSettings): ModelStore {
+    return this.options.stores().find(({ address }) => address === endpoints[0])!;
+  }
+
+  private serves({ name }: ModelStore): boolean {
+    const { places, region = '' } = this.options;
+    return places?.get(name)!.regions.includes(region) ?? true;
   }
 
   get alive(): boolean {
@@ -238,7 +261,7 @@ export class SimProcess implements Station {
     const { core } = this.front;
     await core.leave();
     await core.stopWorkers();
-    await core.peersLeft(LIMITS.peersLeaveMs);
+    await Promise.all([this.stopAudit(), core.peersLeft(LIMITS.peersLeaveMs)]);
     core.close();
     await new Promise<void>((resolve) => this.inFront(TURN_MS_MAX, `${this.id} exits`, resolve));
     this.exit(done);
@@ -293,11 +316,12 @@ export class SimProcess implements Station {
     return connection;
   }
 
-  private makeWorker(index: number, keepers: readonly ModelConnection[]): SimWorker {
-    const { workers, slots, requestTimeoutMs, places, positions } = this.options;
-    const stores = this.list.names.map((name) => this.storeNamed(name));
+  private makeWorker(index: number): SimWorker {
+    const { workers, layout, requestTimeoutMs, places, positions } = this.options;
+    const stores = this.list.settings.map((shard) => this.storeAt(shard));
     const domain = new Domain(`${this.id}.${index}`, this.process);
     const connections = stores.map((store) => this.openConnection(store, String(index), domain));
+    const served = connections.filter(({ store }) => this.serves(store));
     const random = this.random.fork(`lane ${index}`);
     const names = stores.map((store) => store.name);
     const counters = new WorkerCounters(
@@ -315,11 +339,11 @@ export class SimProcess implements Station {
       stores: connections,
       places,
       ...(files && {
-        positions: new ShardPositions(connections, files, this.clock.for(domain), () => random.hex(8)),
+        positions: new ShardPositions(served, files, this.clock.for(domain), () => random.hex(8)),
       }),
-      slots,
+      slots: layout.slots,
       clock: this.clock.for(domain),
-      keeper: this.keeperOf(index, keepers),
+      keeper: this.keeperOf(index, connections),
       counters,
       requestTimeoutMs,
       hasTrail: true,
@@ -330,13 +354,13 @@ export class SimProcess implements Station {
       onProgress: () => void this.workers[index].progress++,
       mainHeartbeat: () => this.front.sweeps,
     });
-    return { domain, worker, connections, inboxAt: 0, outboxAt: 0, progress: 0 };
+    return { domain, worker, connections, served, inboxAt: 0, outboxAt: 0, progress: 0 };
   }
 
   // ---- front
 
   private makeFront(): Front {
-    const { cluster, hashKey, slots, requestTimeoutMs, honestClocks, region } = this.options;
+    const { cluster, callers, layout, requestTimeoutMs, honestClocks, region } = this.options;
     const random = this.random.fork('front');
     return new Front({
       identity: {
@@ -346,7 +370,8 @@ export class SimProcess implements Station {
         ...(region !== undefined && { region }),
       },
       cluster,
-      layout: { slots, hashKey },
+      callers,
+      layout,
       shards: this.list,
       requestTimeoutMs,
       honestClocks,
@@ -426,15 +451,54 @@ export class SimProcess implements Station {
     this.scheduler.after(wait, `${from.domain.name} sends ${describe(moved)}`, run, this.domain);
   }
 
+  // ---- audit
+
+  private makeAudit(settings: AuditSettings): AuditThread {
+    const domain = new Domain(`${this.id}.audit`, this.process);
+    return new AuditThread(settings, {
+      domain,
+      clock: this.clock.for(domain),
+      open: (shard) => this.openConnection(this.storeAt(shard), 'audit', domain),
+      note: (text) => this.scheduler.note(text),
+      complain: this.options.complain,
+    });
+  }
+
+  private postShardsToAudit(shards: readonly ShardSettings[]): void {
+    this.postToAudit('receives the shards', (audit) => audit.setShards(shards));
+  }
+
+  private stopAudit(): Promise<void> | undefined {
+    const stop = (resolve: () => void): void =>
+      this.postToAudit('stops', (audit) => {
+        void audit.stop().then(() => this.inFront(this.hop(), `${this.id}.audit has stopped`, resolve));
+      });
+    return this.audit && new Promise(stop);
+  }
+
+  private postToAudit(what: string, task: (audit: AuditThread) => void): void {
+    const { audit, scheduler } = this;
+    if (audit === undefined) return;
+    const { domain } = audit.host;
+    this.auditInboxAt = Math.max(this.auditInboxAt, scheduler.now + this.hop());
+    scheduler.after(this.auditInboxAt - scheduler.now, `${domain.name} ${what}`, () => task(audit), domain);
+  }
+
   // ---- keeper
 
-  private keeperOf(worker: number, keepers: readonly ModelConnection[]): LeaseKeeper {
+  private keeperConnection(store: ModelStore): ModelConnection {
+    if (!this.keepers.has(store))
+      this.keepers.set(store, this.openConnection(store, 'keeper', this.keeperDomain));
+    return this.keepers.get(store)!;
+  }
+
+  private keeperOf(worker: number, connections: readonly ModelConnection[]): LeaseKeeper {
     const post = (run: () => void) => {
       this.scheduler.after(this.hop(), `${this.id}.${worker} messages the keeper`, run, this.keeperDomain);
     };
     return {
       keep: (shard, lease) => {
-        const connection = keepers.find(({ name }) => name === shard)!;
+        const connection = this.keeperConnection(connections.findLast(({ name }) => name === shard)!.store);
         post(() => this.leases.set(`${shard} ${lease}`, { worker, connection, lease, seen: -1, still: 0 }));
       },
       drop: (shard, lease) => post(() => this.leases.delete(`${shard} ${lease}`)),

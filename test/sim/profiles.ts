@@ -1,9 +1,9 @@
 /** The possible faults, and the workload profiles, each of which is a mix of faults. */
 import { EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
+import type { PlaceSettings } from '../../src/platform/config/places.ts';
 import type { LIMITS } from '../../src/platform/limits.ts';
 import { COPY_SHARE_MAX } from './actors/client.ts';
 import { CALM_CLIENTS, type ClientNetwork } from './cluster.ts';
-import type { PlaceRegions } from '../../src/storage/slots/places.ts';
 import { CALM, type NetworkFaults } from './world/model-connection.ts';
 import { CALM_PEERS, type PeerFaults } from './world/peer-network.ts';
 
@@ -96,7 +96,7 @@ export interface Profile {
   /** Number of stores, 2 if not set. */
   readonly stores?: number;
   /** The place of each store. Each machine is its own region: r0, r1, …. */
-  readonly places?: Readonly<Record<string, PlaceRegions>>;
+  readonly places?: Readonly<Record<string, PlaceSettings>>;
   /** Probability per message between two threads of a process that it is slow. */
   readonly slowHop?: number;
   /** How long the terms must stay the same before slots are handed over for balance, in ms. */

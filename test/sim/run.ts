@@ -8,48 +8,36 @@ import { Buffer } from 'node:buffer';
 import { STUB_ENDED } from '../../src/api/multi-step/session-acquire.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots/records.ts';
-import { OpFlag } from '../../src/platform/op.ts';
 import { checkArenas } from '../lock/table/arena-checks.ts';
-import { keepLarge } from './actors/ballast.ts';
-import { sendHerd } from './actors/herd.ts';
-import { changeShards } from './actors/operator.ts';
-import { SideLoad } from './actors/side-load.ts';
-import { drawLimits, setEvictionLimits, widenLimits } from './drawn-limits.ts';
-import { Actor } from './actors/actor.ts';
+import { ShardChanger } from './actors/shard-changer.ts';
+import { drawLimits, setEvictionLimits, setPlaceLimits, widenLimits } from './drawn-limits.ts';
+import { drawFeatures, type Features } from './features.ts';
+import { drawLayout } from './layout.ts';
+import { PublishedAudit } from './checks/published-audit.ts';
+import { checkSessions } from './checks/session-audit.ts';
 import { checkHistory, describe } from './checks/checker.ts';
-import { Client } from './actors/client.ts';
+import type { Client } from './actors/client.ts';
 import { Cluster } from './cluster.ts';
-import { force } from './actors/forcer.ts';
 import { History, type OpRecord, type Violation } from './checks/history.ts';
 import { LOSS } from './world/model-store.ts';
 import { Nemesis } from './nemesis.ts';
-import { pipe, PIPED_TTL_MS_MAX } from './actors/piper.ts';
+import { PIPED_TTL_MS_MAX } from './actors/piper.ts';
 import { watchEvictions } from './checks/eviction-check.ts';
 import { checkAtRest } from './checks/placement-check.ts';
 import { type Evictions, type Faults, PROFILES, type Profile, type ProfileName } from './profiles.ts';
 import { Random } from './world/random.ts';
-import { read } from './actors/reader.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { checkStores } from './checks/store-audit.ts';
 import { checkFormats } from './checks/format-audit.ts';
 import { QUOTAS } from './actors/quota-probe.ts';
 import { checkNumbersRise } from './checks/restore-audit.ts';
-import { list } from './actors/lister.ts';
-import { SessionActor } from './actors/session-actor.ts';
-import {
-  COOL,
-  CROWDS,
-  FORCED,
-  HOT,
-  NAMES,
-  OF_SESSIONS,
-  WAIT_MS_MAX,
-  targetsFor,
-} from './actors/desired-state.ts';
+import { NAMES, WAIT_MS_MAX } from './actors/desired-state.ts';
+import { load, newClient } from './actors/load.ts';
 
 export interface RunResult {
   readonly seed: number;
   readonly profile: ProfileName;
+  readonly features: Features;
   readonly violations: readonly Violation[];
   readonly hash: number;
   readonly tail: readonly string[];
@@ -76,31 +64,20 @@ export interface RunResult {
   /** How often a slot moved to another store. */
   readonly moves: number;
   readonly forwards: number;
+  /** Messages in the broker, and the number of processes that sent them. */
+  readonly published: number;
+  readonly publishers: number;
+  /** Stores whose names were given to new ones. */
+  readonly replaced: number;
   readonly history: History;
 }
 
-const SHARDS = 2;
 const MACHINES = 3;
 const SLOTS = 16;
-const CLIENTS = 5;
-/** Loads with overlapping rounds, with gaps between rounds, and with nearly only reads. */
-const LOADS = [
-  { writeEveryMs: 40, hot: 0.4, cool: 0.25, readers: 0, pipers: 2 },
-  { writeEveryMs: 100, hot: 0.4, cool: 0.25, readers: 0, pipers: 1 },
-  { writeEveryMs: 200, hot: 0.4, cool: 0.25, readers: 1, pipers: 0 },
-  { writeEveryMs: 700, hot: 0.4, cool: 0, readers: 4, pipers: 1 },
-  { writeEveryMs: 3_000, hot: 0.2, cool: 0, readers: 3, pipers: 3 },
-];
 const SLOW_HOP = 0.001;
-/** Share of claims that wait, and share of clients that use a lock with several holders. */
-const WAITS = [0, 0.3, 0.8];
-const CROWDED = [0, 0.4];
-/** Number of clients that use sessions. */
-const SESSIONS = [0, 0, 2];
-const FORCE_EVERY_MS = 2_500;
+/** Share of the removed shards whose names are given to new stores. */
+const REPLACED_SHARE = 0.7;
 const HANG_UP_EVERY_MS = 6_000;
-const READ_EVERY_MS = 50;
-const BURST_EVERY_MS = 250;
 /**
  * Time after the end of the faults until everything must be served again: a lease
  * that expires, and a few seconds.
@@ -111,6 +88,8 @@ const SERVED_MS = 1_500;
 const WELL_MS = 3_000;
 /** The time for a store that was lost or restored: the longest TTL, and several tries to repair it. */
 const REPLACED_MS = PIPED_TTL_MS_MAX + 30_000;
+/** The time to notice that the leader and the other publishers are dead, and to catch up. */
+const PUBLISHED_MS = 3 * LIMITS.publisherMs;
 /** How often to check whether a stopping process is gone. */
 const STOP_LOOK_MS = 100;
 /** More events than this mean that the code under test is in an endless loop. */
@@ -128,20 +107,23 @@ const ATTENTIVE: ReadonlySet<string> = new Set<keyof Faults>([
   'cutPeers',
 ]);
 
-export async function run(seed: number, profileName?: ProfileName): Promise<RunResult> {
+/** The seed chooses the profile and the features that are not given. */
+export async function run(seed: number, profileName?: ProfileName, chosen?: Features): Promise<RunResult> {
   checkArenas();
   const random = new Random(seed, 'run');
   const name = profileName ?? PROFILE_NAMES[seed % PROFILE_NAMES.length];
   const profile: Profile = PROFILES[name];
+  const features = chosen ?? drawFeatures(seed, profile);
   const { jumpClock, stopClock } = profile.faults;
   drawLimits(random.fork('limits'), profile);
+  if (features.includes('places')) setPlaceLimits(SLOTS / 2);
   const evictions = profile.evictions ?? random.fork('evictions').pick<Evictions>(['none', 'normal']);
   setEvictionLimits(evictions);
   const machines = profile.embedded ? 1 : MACHINES;
   const scheduler = new Scheduler(random.fork('scheduler'));
   const cluster = new Cluster(scheduler, random.fork('cluster'), {
-    shards: profile.stores ?? SHARDS,
-    hasSpareStore: profile.changesShards,
+    ...drawLayout(random.fork('layout'), profile, features),
+    features,
     engine: profile.embedded ? 'embedded' : 'etcd',
     machines,
     workers: 1 + random.fork('lanes').below(2),
@@ -153,19 +135,21 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
     machinesAtFirst: profile.machinesAtFirst ?? machines,
     slowHop: profile.slowHop ?? SLOW_HOP,
     honestClocks: jumpClock === undefined && stopClock === undefined,
-    places: profile.places && new Map(Object.entries(profile.places)),
-    quotas: profile.hasQuotas ? QUOTAS : undefined,
-    recordsPositions: profile.faults.restore !== undefined || profile.changesShards === true,
+    quotas: profile.hasQuotas || features.includes('quotas') ? QUOTAS : undefined,
+    recordsPositions:
+      profile.faults.restore !== undefined ||
+      profile.changesShards === true ||
+      features.includes('shardChanges'),
   });
   cluster.olderShare = profile.olderShare ?? 0;
   await cluster.begin();
   watchEvictions(cluster, evictions === 'justified');
   const history = new History(cluster.closedAt, cluster.killedAt, cluster.events);
   const clients = load(cluster, random, profile, history);
-  if (profile.hasSideLoad) new SideLoad(cluster, clients[0]);
   const wellFrom = await live(cluster, clients, random, profile, history);
   const restAt = scheduler.now;
   const final = await readAllBack(cluster, random, history);
+  final.push(...(await checkPublished(cluster, wellFrom)));
   cluster.finish();
   const violations = [...check(cluster, name, history, { wellFrom, restAt }), ...final];
   return report(seed, name, cluster, history, violations);
@@ -178,7 +162,7 @@ function check(
   times: { wellFrom: number; restAt: number },
 ): Violation[] {
   const profile: Profile = PROFILES[name];
-  const { scheduler, stores } = cluster;
+  const { scheduler, allStores: stores, callers } = cluster;
   const defects: Violation[] = [];
   for (const { at, label, error } of scheduler.crashes) {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
@@ -188,9 +172,10 @@ function check(
   const { requestTimeoutMs } = cluster.options;
   const wasRestored = cluster.restored !== undefined;
   const audit = {
+    callers,
     honestClocks,
     prompt: profile.prompt ?? false,
-    still: name === 'calm',
+    still: name === 'calm' && !cluster.has('shardChanges'),
     resumedMs: profile.resumedMs,
     attentive: Object.keys(profile.faults).every((fault) => ATTENTIVE.has(fault)),
     ...times,
@@ -199,61 +184,10 @@ function check(
     ...defects,
     ...cluster.violations,
     ...checkHistory(history, { honestClocks, requestTimeoutMs, wasRestored }),
+    ...(honestClocks && cluster.hasAllData ? checkSessions(history) : []),
     ...(wasRestored ? checkNumbersRise(stores) : checkStores(stores, history, audit)),
     ...(profile.olderShare === undefined ? [] : stores.flatMap(checkFormats)),
   ];
-}
-
-function load(cluster: Cluster, random: Random, profile: Profile, history: History): Client[] {
-  const join = (name: string): Client => {
-    const transport = cluster.transport(name);
-    const timeoutMs = cluster.options.requestTimeoutMs;
-    return new Client(cluster.scheduler, random.fork(name), name, history, transport, timeoutMs);
-  };
-  const kind = random.fork('load').pick(LOADS);
-  const waits = profile.waits ?? random.fork('waits').pick(WAITS);
-  const crowded = profile.waits === undefined ? random.fork('crowds').pick(CROWDED) : CROWDED[1];
-  const clients: Client[] = [];
-  for (let i = 0; i < CLIENTS; i++) {
-    const client = join(`c${i}`);
-    client.paceMs = kind.writeEveryMs;
-    const want = (lock: string, share: number) => {
-      if (client.random.chance(share)) new Actor(client, lock, targetsFor(lock, waits));
-    };
-    for (const lock of HOT) want(lock, kind.hot);
-    for (const lock of COOL) want(lock, kind.cool);
-    for (const lock of CROWDS) want(lock, crowded);
-    clients.push(client);
-  }
-  for (let i = 0; i < kind.readers; i++) {
-    const client = join(`r${i}`);
-    read(client, kind.cool === 0 ? HOT : NAMES, READ_EVERY_MS);
-    clients.push(client);
-  }
-  const sessions = profile.sessions ?? random.fork('sessions').pick(SESSIONS);
-  for (let i = 0; i < sessions; i++) {
-    const client = join(`s${i}`);
-    client.paceMs = Math.min(200, kind.writeEveryMs);
-    for (let j = 0; j < 2; j++) new SessionActor(client, OF_SESSIONS, waits);
-    clients.push(client);
-  }
-  if (crowded > 0) {
-    const client = join('admin');
-    force(client, FORCED, FORCE_EVERY_MS);
-    clients.push(client);
-  }
-  // Pipers test the order of ops, which isn't checked after a restore. Their long TTLs would only prolong its wait.
-  const pipers = profile.faults.restore === undefined ? kind.pipers : 0;
-  for (let i = 0; i < pipers; i++) {
-    const client = join(`q${i}`);
-    pipe(client, `pipe/${i}`, BURST_EVERY_MS);
-    clients.push(client);
-  }
-  for (let i = 0; i < (profile.largeSlots ?? 0); i++) keepLarge(clients[i], `large${i}`);
-  if (profile.hasHerd) sendHerd(join('herd'));
-  if (profile.hasSideLoad) read(clients[1], HOT, 2 * READ_EVERY_MS, OpFlag.cached);
-  if (profile.hasSideLoad) list(cluster, clients[2]);
-  return clients;
 }
 
 /**
@@ -271,7 +205,10 @@ async function live(
   const faultsUntil = scheduler.now + random.between(8_000, 20_000);
   const nemesis = new Nemesis(cluster, random.fork('nemesis'), profile, faultsUntil);
   for (const client of clients) hangUpNowAndThen(client, faultsUntil);
-  if (profile.changesShards) changeShards(cluster, random.fork('operator'), faultsUntil);
+  const replacedShare = cluster.has('shardChanges') ? REPLACED_SHARE : 0;
+  if (profile.changesShards || replacedShare > 0)
+    new ShardChanger(cluster, random.fork('operator'), replacedShare).start(faultsUntil);
+  cluster.broker?.failUntil(faultsUntil);
   await go(cluster, faultsUntil);
   nemesis.over = true;
   if (profile.prompt) await stopped(cluster);
@@ -367,14 +304,7 @@ function isOfLapsed(history: History, { target, unheardAt, sentAt: askedAt }: Op
  */
 async function readAllBack(cluster: Cluster, random: Random, history: History): Promise<Violation[]> {
   const { scheduler } = cluster;
-  const client = new Client(
-    scheduler,
-    random.fork('reader'),
-    'reader',
-    history,
-    cluster.transport('reader'),
-    cluster.options.requestTimeoutMs,
-  );
+  const client = newClient(cluster, random, history, 'reader');
   const ttlMs = LIMITS.ttlMsMax;
   for (const name of NAMES) {
     client.ask({ op: 'acquire', name, claim: client.newClaim(name), ttlMs }, (reply, { token }) => {
@@ -393,6 +323,16 @@ async function readAllBack(cluster: Cluster, random: Random, history: History): 
   return [{ rule: 'liveness', text: `a new process responded for ${responded} of ${NAMES.length} locks` }];
 }
 
+/** Waits until the last process has published what the killed ones left, and then checks the broker. */
+async function checkPublished(cluster: Cluster, wellFrom: number): Promise<Violation[]> {
+  const { broker, scheduler, hasAllData } = cluster;
+  if (broker === undefined) return [];
+  const audit = new PublishedAudit(broker, cluster.allStores, hasAllData ? 0 : wellFrom);
+  const latest = scheduler.now + PUBLISHED_MS;
+  while (!audit.catchUp() && scheduler.now < latest) await go(cluster, scheduler.now + LIMITS.trailPollMs);
+  return audit.violations(hasAllData);
+}
+
 async function go(cluster: Cluster, until: number): Promise<void> {
   if (await cluster.scheduler.run(until, EVENTS_MAX)) return;
   throw new Error(`more than ${EVENTS_MAX} events: the code under test spins`);
@@ -405,13 +345,14 @@ function report(
   history: History,
   violations: Violation[],
 ): RunResult {
-  const puts = cluster.stores.flatMap(({ log }) =>
+  const puts = cluster.allStores.flatMap(({ log }) =>
     log.flatMap(({ changes }) => changes.filter(({ value }) => value !== undefined)),
   );
   const grants = history.ops.filter(({ op, seen }) => op === 'acquire' && seen?.status === 201);
   return {
     seed,
     profile,
+    features: cluster.options.features!,
     violations,
     hash: cluster.scheduler.hash,
     tail: cluster.scheduler.tail(),
@@ -435,6 +376,9 @@ function report(
       return key.startsWith('holdfast/slot-moved/') && Buffer.from(value!).includes('"pending":true');
     }).length,
     forwards: cluster.forwards,
+    published: cluster.broker?.events.length ?? 0,
+    publishers: cluster.broker?.senders.size ?? 0,
+    replaced: cluster.allStores.length - cluster.stores.length,
     history,
   };
 }

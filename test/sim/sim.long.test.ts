@@ -1,18 +1,24 @@
 import { expect, it } from 'vitest';
+import { FEATURES, NO_FEATURES } from './features.ts';
 import type { ProfileName } from './profiles.ts';
 import { PROFILE_NAMES, run } from './run.ts';
 import { expectSeedsPass, QUICK_SEEDS } from './seeds.ts';
 
 const profiles = PROFILE_NAMES.length;
 
-it('the simulation keeps the contract with three seeds for each profile', () =>
-  expectSeedsPass(QUICK_SEEDS, 3 * profiles - QUICK_SEEDS));
+const { from, count } = QUICK_SEEDS;
+
+it('the simulation keeps the contract with three seeds for each profile', async () => {
+  await expectSeedsPass(0, from);
+  await expectSeedsPass(from + count, 3 * profiles - from - count);
+});
 
 it('the simulation runs a seed the same way every time', async () => {
   const hashes = new Set<number>();
   for (const name of ['everything', 'waits'] satisfies ProfileName[]) {
-    const first = await run(7, name);
-    const second = await run(7, name);
+    const features = name === 'waits' ? FEATURES : NO_FEATURES;
+    const first = await run(7, name, features);
+    const second = await run(7, name, features);
     expect(second.hash).toBe(first.hash);
     expect(second.events).toBe(first.events);
     hashes.add(first.hash);
@@ -22,21 +28,33 @@ it('the simulation runs a seed the same way every time', async () => {
 });
 
 it('a client that wrongly says "sent once" causes unused claims, which expire on time', async () => {
-  const { violations, history } = await run(3, 'calmSide');
+  const { violations, history } = await run(3, 'calmSide', NO_FEATURES);
   expect(violations).toEqual([]);
   expect(history.revived).toBeGreaterThan(0);
 });
 
 it('a wait with permits does not time out early when an older process joins', () =>
-  expectSeedsPass(7, 1, 'upgrades'));
+  expectSeedsPass(7, 1, 'upgrades', NO_FEATURES));
 
-it('a shard can be added again while its removal is unfinished', () => expectSeedsPass(6, 1, 'shards'));
+it('a shard can be added again while its removal is unfinished', () =>
+  expectSeedsPass(6, 1, 'shards', NO_FEATURES));
 
-it('a paused process gives up its slots of a shard that was removed', () => expectSeedsPass(9, 1, 'shards'));
+it('a paused process gives up its slots of a shard that was removed', () =>
+  expectSeedsPass(9, 1, 'shards', NO_FEATURES));
 
-it('a finished move does not revive an old group checkpoint', () => expectSeedsPass(1, 1, 'races'));
+it('a finished move does not revive an old group checkpoint', () =>
+  expectSeedsPass(1, 1, 'races', NO_FEATURES));
 
-it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd'));
+it('a quota holds when the processes list the shards in different orders', () =>
+  expectSeedsPass(43, 1, 'pauses', ['codecs', 'namespaces', 'quotas', 'shardOrder']));
+
+it('a new store can get the name of an initial shard that was removed', () =>
+  expectSeedsPass(47, 1, 'links', ['codecs', 'shardChanges']));
+
+it('a session whose id ends with a zero byte does not stop the audit trail', () =>
+  expectSeedsPass(3, 1, 'lostStore', ['codecs', 'places', 'audit']));
+
+it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd', NO_FEATURES));
 
 it('a wait that is sent again, or joins a session, may queue behind a herd', () =>
-  expectSeedsPass(753, 1, 'herd'));
+  expectSeedsPass(753, 1, 'herd', NO_FEATURES));

@@ -12,8 +12,8 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
 import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
 import { NO_REQUEST } from '../../../src/worker/responses/notification-writer.ts';
+import type { Callers } from './callers.ts';
 import {
-  fillOp,
   readEvent,
   readReply,
   rejection,
@@ -26,6 +26,7 @@ import {
 /** What a connection needs from its front. */
 export interface ConnectionHost {
   readonly core: FrontCore;
+  readonly callers: Callers;
   /** True: the clocks of all processes drift but never jump. */
   readonly honestClocks: boolean;
   /** The end of the last pause. Responses may be late because of a pause, so lateness counts only from here. */
@@ -72,7 +73,7 @@ const WAIT_SLACK_MS = 1_000 + 500;
 const WAITED_MORE_MS = 5;
 const WAITED_LESS_MS = 25;
 
-const op = new Op();
+const reused = new Op();
 
 export class ClientConnection implements Connection {
   private readonly host: ConnectionHost;
@@ -88,6 +89,7 @@ export class ClientConnection implements Connection {
   private readonly onEvent: OnEvent;
   /** The tokens, as hex, whose events this connection has asked for. */
   private readonly listensTo = new Set<string>();
+  private namespace = '';
   private lastId = 0;
   private closed = false;
 
@@ -109,7 +111,8 @@ export class ClientConnection implements Connection {
     const receivedAt = this.core.settings.clock.now();
     for (const [index, request] of frame.requests.entries()) {
       const reply = (response: Reply) => frame.reply(index, response);
-      fillOp(op, request);
+      const op = this.host.callers.toOp(reused, request);
+      this.namespace = this.host.callers.identityOf(request.client).namespace;
       if (this.core.restriction !== undefined && !this.core.restriction.allows(op.kind)) {
         reply(rejection(this.core.restriction.code));
         continue;
@@ -123,10 +126,10 @@ export class ClientConnection implements Connection {
       const text = `${request.op} ${request.name || request.session} ${request.token}`;
       const taker = coordinatorOf(op, this.core.coordinators);
       const longer = { receivedAt, longerMs: this.longerMs(request), text, reply };
-      if (taker !== undefined) this.coordinate(frame, index, longer, taker);
-      else if (op.waitMs > 0) this.beginWait(frame, index, longer);
+      if (taker !== undefined) this.coordinate(op, frame, index, longer, taker);
+      else if (op.waitMs > 0) this.beginWait(op, frame, index, longer);
       else {
-        this.open({ ...longer, longerMs: 0 });
+        this.open(op, { ...longer, longerMs: 0 });
         this.core.routing.submit(op);
       }
     }
@@ -161,7 +164,7 @@ export class ClientConnection implements Connection {
         const event = readEvent(source, next);
         if (event.token !== '' && !this.listensTo.has(event.token))
           this.host.complain(`connection ${this.number} got the token of another client for ${event.name}`);
-        this.onEvent(event);
+        this.onEvent({ ...event, name: this.host.callers.nameOf(this.namespace, event.name) });
         continue;
       }
       const response = readReply(source, next);
@@ -205,23 +208,24 @@ export class ClientConnection implements Connection {
 
   shutDown(): void {}
 
-  private open(pending: Pending): void {
+  private open(op: Op, pending: Pending): void {
     op.id = ++this.lastId;
     op.connection = this.number;
     this.pending.set(op.id, pending);
     this.core.connections.open++;
   }
 
-  private beginWait(frame: Frame, index: number, pending: Pending): void {
-    this.open(pending);
+  private beginWait(op: Op, frame: Frame, index: number, pending: Pending): void {
+    this.open(op, pending);
     const attempt = this.core.coordinators.waits.begin(op);
     if (attempt === 0) this.reject(this.lastId, 'overloaded');
     else this.untracked.set(this.lastId, { frame, index, attempt });
   }
 
-  trackWait({ id }: Op, handle: OpenRequest): Responder {
+  trackWait(op: Op, handle: OpenRequest): Responder {
+    const { id } = op;
     const { frame, index } = this.untracked.get(id)!;
-    return this.coordinate(frame, index, this.end(id, 'tracked')!, { submit: () => handle });
+    return this.coordinate(op, frame, index, this.end(id, 'tracked')!, { submit: () => handle });
   }
 
   /** After a wait, the remaining steps of a session request have their own timeout. */
@@ -230,7 +234,7 @@ export class ClientConnection implements Connection {
     return waitMs + steps + WAIT_SLACK_MS;
   }
 
-  private coordinate(frame: Frame, index: number, pending: Pending, taker: Coordinator): Responder {
+  private coordinate(op: Op, frame: Frame, index: number, pending: Pending, taker: Coordinator): Responder {
     const host = this.host;
     const wait: { handle: OpenRequest | undefined; isOver: boolean } = { handle: undefined, isOver: false };
     const complain = (what: string) =>

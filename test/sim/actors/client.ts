@@ -211,6 +211,7 @@ export class Client {
       endedAt: Infinity,
       status: 0,
       code: '',
+      promisedUntil: 0,
     };
     this.history.sessionOps.push(what);
     let isOpen = true;
@@ -220,13 +221,14 @@ export class Client {
       this.open.delete(giveUp);
       const unknown = reply === undefined || reply.code === 'outcome_unknown';
       if (!unknown) Object.assign(what, { endedAt: this.now, status: reply.status, code: reply.code });
+      if (!unknown && reply.isClaim)
+        what.promisedUntil = this.clock.trueTimeOf(sentLocal + reply.waitedMs + reply.expiresInMs);
       this.scheduler.note(`${this.name} ${op} of ${session}: ${JSON.stringify(reply ?? 'timeout')}`);
       onReply(unknown ? undefined : reply, sentLocal);
     };
     const giveUp = () => end(undefined);
-    const nothing = { name: '', token: '', owner: '', fencingToken: 0, flags: 0, metadata: '' };
     this.transport.send({
-      requests: [{ op, ...nothing, ...PLAIN, session, ttlMs }],
+      requests: [this.sessionRequest(op, session, ttlMs)],
       reply: (_, reply) =>
         void this.scheduler.after(0, `${this.name} receives a reply`, () => end(reply), this.domain),
       lost: () => undefined,
@@ -237,8 +239,13 @@ export class Client {
 
   /** Sends a request in its own frame, and leaves it out of the history. There may be no reply, or two. */
   sendUnrecorded(submission: Submission, onReply: (reply: Reply) => void = () => undefined): void {
+    this.sendRequest(this.request(submission), onReply);
+  }
+
+  /** Like `sendUnrecorded`. */
+  sendRequest(request: Request, onReply: (reply: Reply) => void): void {
     const reply = (_: number, response: Reply): void => this.after(0, () => onReply(response));
-    this.transport.send({ requests: [this.request(submission)], reply, lost: () => undefined });
+    this.transport.send({ requests: [request], reply, lost: () => undefined });
   }
 
   /** Closes the client's connections. The outcome of its open requests stays unknown. */
@@ -302,10 +309,16 @@ export class Client {
     this.after(patience, giveUp);
   }
 
+  sessionRequest(op: SessionOpName, session: string, ttlMs: number): Request {
+    const nothing = { name: '', token: '', owner: '', fencingToken: 0, flags: 0, metadata: '' };
+    return { client: this.name, op, ...nothing, ...PLAIN, session, ttlMs };
+  }
+
   request(submission: Submission): Request {
     const { op, name, claim, fencingToken = 0, ttlMs = 0, target = PLAIN, flags = 0 } = submission;
     const token = claim === undefined || (op === 'verify' && fencingToken > 0) ? '' : claim.token;
     return {
+      client: this.name,
       op,
       name,
       token,

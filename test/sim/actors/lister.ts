@@ -1,5 +1,4 @@
 /** Lists all locks again and again, in small pages that it requests from random processes. */
-import { FULL_ACCESS } from '../../../src/api/auth/identity.ts';
 import type { Exchange } from '../../../src/api/http/exchange.ts';
 import { submitListing } from '../../../src/api/http/handlers/listing.ts';
 import type { HttpContext } from '../../../src/api/http/handlers/ops.ts';
@@ -21,9 +20,11 @@ export function list(cluster: Cluster, client: Client): void {
 
 /** After a rejection, the listing stays incomplete. */
 function requestPage(cluster: Cluster, client: Client, listing: ListingRecord, cursor: string): void {
+  const { callers } = cluster;
+  const identity = callers.identityOf(client.name);
   const exchange: Partial<Exchange> = {
     query: `limit=${client.random.pick([1, 5, 100])}${cursor}`,
-    identity: FULL_ACCESS,
+    identity,
     problems: [],
     guard: (work) => work(),
     fault: () => undefined,
@@ -31,7 +32,8 @@ function requestPage(cluster: Cluster, client: Client, listing: ListingRecord, c
       const { locks, nextCursor } = JSON.parse(String(body)) as Pick<ListingRecord, 'locks'> & {
         nextCursor?: string;
       };
-      listing.locks.push(...locks);
+      for (const lock of locks)
+        listing.locks.push({ ...lock, name: callers.nameOf(identity.namespace, lock.name) });
       if (nextCursor === undefined) listing.endedAt = client.now;
       else requestPage(cluster, client, listing, `&cursor=${nextCursor}`);
     },

@@ -1,22 +1,18 @@
-/** An operator who changes or repairs stores. A repair often dies halfway, and is retried until it has worked. */
+/** An operator who repairs stores. A repair often dies halfway, and is retried until it has worked. */
 import { waitForLocks } from '../../../src/cluster/admin/lost-locks.ts';
 import { declareLost } from '../../../src/cluster/admin/lost-shard.ts';
-import { decidePlan } from '../../../src/cluster/admin/plan-copies.ts';
-import { slotsThatNeed } from '../../../src/cluster/admin/removed-shards.ts';
 import { acceptRestored } from '../../../src/cluster/admin/restored-shard.ts';
 import { type Clock, sleep } from '../../../src/platform/clock.ts';
-import { openCluster, raiseFormat } from '../../../src/storage/slots/bootstrap.ts';
 import { CLUSTER_KEY, decodeClusterRecord, HALTED_KEY } from '../../../src/storage/slots/records.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import type { Cluster, RestoredStore } from '../cluster.ts';
-import { CALM, type Host, ModelConnection, type NetworkFaults } from '../world/model-connection.ts';
+import { type Host, ModelConnection, type NetworkFaults } from '../world/model-connection.ts';
 import type { ModelStore } from '../world/model-store.ts';
 import type { Random } from '../world/random.ts';
 import { Domain } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
 
 const AGAIN_MS = 200;
-const CHANGE_EVERY_MS = 700;
 
 /** The operator never states the clients' TTLs, because the other stores have recorded them. */
 interface Repair {
@@ -34,8 +30,14 @@ export function declareStoreLost(cluster: Cluster, store: ModelStore, random: Ra
       const record = store.get(CLUSTER_KEY);
       return record !== undefined && decodeClusterRecord(record.value).born;
     },
-    attempt: (lost, others, options) =>
-      declareLost(lost, undefined, others, { ...options, longestTtlMs: undefined }),
+    attempt: (lost, others, options) => {
+      const siblings = siblingsOf(cluster, lost, others);
+      const witnesses = siblings.length > 0 ? siblings : others;
+      return declareLost(lost, cluster.placeOf(lost.name), witnesses, {
+        ...options,
+        longestTtlMs: undefined,
+      });
+    },
   });
 }
 
@@ -43,7 +45,8 @@ export function declareStoreLost(cluster: Cluster, store: ModelStore, random: Ra
 export function acceptStore(cluster: Cluster, restored: RestoredStore, random: Random): void {
   operate(cluster, restored.store, random, {
     isDone: () => restored.isAccepted,
-    attempt: async (store, others, options) => {
+    attempt: async (store, all, options) => {
+      const others = siblingsOf(cluster, store, all);
       if ((await store.get(HALTED_KEY)) === undefined) throw new Error(`${store.name} is not halted`);
       const { waitMs } = await waitForLocks(store, others, undefined);
       await acceptRestored(store, others, { ...options, waitMs });
@@ -52,34 +55,12 @@ export function acceptStore(cluster: Cluster, restored: RestoredStore, random: R
   });
 }
 
-/** Takes the steps of `holdfast shards apply` until `until`: it adds stores, empties them and removes them. */
-export function changeShards(cluster: Cluster, random: Random, until: number): void {
-  const { scheduler, options } = cluster;
-  const { domain, clock, connections } = connect(cluster, cluster.stores, random, CALM);
-  const change = async (store: ShardStore): Promise<void> => {
-    const { plan } = cluster;
-    const listed = plan.shards.find(({ name }) => name === store.name);
-    const shards = plan.shards.filter((shard) => shard !== listed);
-    const others = connections.filter(({ name }) => shards.some((shard) => shard.name === name));
-    if (listed?.weight !== 0) shards.push(cluster.settingsOf(store.name, listed === undefined ? 1 : 0));
-    else if ((await slotsThatNeed(store, others)) > 0) return;
-    if (shards.every(({ weight }) => weight === 0)) return;
-    const stores = [...others, store];
-    if (listed === undefined)
-      await openCluster(stores, { slots: options.slots, shards }, (n) => random.hex(n));
-    await raiseFormat(stores);
-    const next = { ...plan, shards, version: plan.version + 1, movesPerSecond: random.pick([10, 1_000]) };
-    if (await decidePlan(stores, plan, next)) cluster.setPlan(next);
-  };
-  const repeat = async (): Promise<void> => {
-    for (; scheduler.now < until; await sleep(clock, random.delay(CHANGE_EVERY_MS)))
-      await change(random.pick(connections));
-  };
-  const fail = (error: unknown): void => cluster.violate('defect', `${domain.name}: ${String(error)}`);
-  scheduler.after(CHANGE_EVERY_MS, `${domain.name} starts`, () => void repeat().catch(fail), domain);
+function siblingsOf(cluster: Cluster, store: ShardStore, others: readonly ShardStore[]): ShardStore[] {
+  return others.filter(({ name }) => cluster.placeOf(name) === cluster.placeOf(store.name));
 }
 
-function connect(
+/** Connects a new operator to these stores. */
+export function connect(
   { scheduler }: Cluster,
   stores: readonly ModelStore[],
   random: Random,

@@ -1,5 +1,8 @@
 /** Checks that no fault has left the counts of the quotas too high or too low. */
+import type { ClaimTable } from '../../../src/lock/table/claim-table.ts';
+import { latin1 } from '../../../src/lock/table/latin1.ts';
 import { RowKind } from '../../../src/lock/table/row-kinds.ts';
+import { type Scope, SCOPES } from '../../../src/lock/table/usage.ts';
 import type { Quota } from '../../../src/platform/config/access/allowances.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Client } from './client.ts';
@@ -10,6 +13,9 @@ import { type Claim, SIDE_PREFIX } from '../checks/history.ts';
 const SIDE_LOCKS = 3;
 const AMPLE = 1_000_000;
 const TTL_MS = 3_000;
+const EVERY_MS = 250;
+/** This long after the last request, its claim has expired and all workers know that. */
+const REST_MS = 7_000;
 
 /** The side load keeps running into its quota. All other clients are only counted. */
 export const QUOTAS: readonly Quota[] = [
@@ -35,18 +41,43 @@ export function checkQuotas(cluster: Cluster, client: Client): void {
   });
 }
 
+/** For runs without the side load: uses the quota up with claims that expire, and checks it at the end. */
+export function exhaustQuota(cluster: Cluster, client: Client): void {
+  client.after(client.random.delay(EVERY_MS), () => {
+    if (client.stopped) return client.after(REST_MS, () => checkQuotas(cluster, client));
+    const claim = client.newClaim(`${SIDE_PREFIX}${client.random.below(2 * SIDE_LOCKS)}`);
+    client.sendUnrecorded({ op: 'acquire', name: claim.name, claim, ttlMs: LIMITS.ttlMsMin });
+    exhaustQuota(cluster, client);
+  });
+}
+
 function checkCounts(cluster: Cluster): void {
   for (const { worker, domain } of cluster.processes.flatMap(({ workers }) => workers)) {
-    const tables = worker.shards.flatMap(({ ownedSlots }) =>
-      [...ownedSlots.values()].map(({ slot }) => slot.claims),
+    const rows = worker.shards.flatMap(({ ownedSlots }) =>
+      [...ownedSlots.values()].flatMap(({ slot }) => usersOf(slot.claims)),
     );
-    const kinds = tables.flatMap((claims) => [...claims.rows()].map((row) => claims.kind(row)));
-    const counts = worker.host.quotas!.usage.namespaces.report().get('');
-    for (const name of ['claim', 'waiter', 'session'] as const) {
-      const { length } = kinds.filter((kind) => kind === RowKind[name]);
-      const counted = counts?.[RowKind[name]] ?? 0;
-      if (counted !== length)
-        cluster.violate('quota', `${domain.name} has ${length} ${name}s, but counts ${counted}`);
+    for (const scope of SCOPES) {
+      const report = worker.host.quotas!.usage[scope].report();
+      for (const user of new Set([...report.keys(), ...rows.map((row) => row[scope])]))
+        for (const name of ['claim', 'waiter', 'session'] as const) {
+          const { length } = rows.filter((row) => row[scope] === user && row.kind === RowKind[name]);
+          const counted = report.get(user)?.[RowKind[name]] ?? 0;
+          if (counted !== length)
+            cluster.violate(
+              'quota',
+              `${domain.name} has ${length} ${name}s of "${user}", but counts ${counted}`,
+            );
+        }
     }
   }
+}
+
+/** The kind, namespace and principal of each row. The default namespace is ''. */
+function usersOf(claims: ClaimTable): (Record<Scope, string> & { kind: RowKind })[] {
+  return claims.rows().map((row) => ({
+    kind: claims.kind(row),
+    namespaces:
+      /^([a-z][\w-]*)\0/.exec(latin1(claims.bytes, claims.keyAt(row), claims.keyLength(row)))?.[1] ?? '',
+    principals: latin1(claims.bytes, claims.principalAt(row), claims.principalLength(row)),
+  }));
 }

@@ -23,6 +23,7 @@ import {
 } from '../checks/history.ts';
 
 export interface Request extends Target {
+  readonly client: string;
   readonly op: OpName | SessionOpName;
   /** The name of the lock; '' in a request about a session. */
   readonly name: string;
@@ -66,7 +67,7 @@ const KINDS: Readonly<Record<OpName | SessionOpName, number>> = {
 };
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-/** The principal of the requests for the side load's locks. Other requests have none. */
+/** The principal of the requests for the side load's locks. */
 export const SIDE_PRINCIPAL = 'side';
 
 const response = new OpResponse();
@@ -76,13 +77,16 @@ export function wantsEvents(token: string): boolean {
   return token.charCodeAt(token.length - 1) % 2 === 0;
 }
 
-/** Sets all fields of the op that the client chooses. */
-export function fillOp(op: Op, request: Request): void {
-  const session = tokenBytes(request.session);
+/**
+ * Sets all fields of the op that the client chooses, without a codec.
+ * @param bytesOf converts tokens and session ids; by default to their stored form
+ */
+export function fillOp(op: Op, request: Request, bytesOf = tokenBytes): Op {
+  const session = bytesOf(request.session);
   const isLock = request.name !== '';
   const key = isLock ? Buffer.from(request.name) : Buffer.from([SESSION_KEY, ...session]);
-  const token = tokenBytes(request.token);
-  const owner = Buffer.from(request.op === 'acquire' ? request.owner : '');
+  const token = bytesOf(request.token);
+  const owner = Buffer.from(request.op === 'acquire' || request.op === 'open' ? request.owner : '');
   const metadata = Buffer.from(request.metadata);
   const principal = Buffer.from(request.name.startsWith(SIDE_PREFIX) ? SIDE_PRINCIPAL : '');
   op.makePlain();
@@ -114,6 +118,7 @@ export function fillOp(op: Op, request: Request): void {
   op.sessionLength = isLock ? session.length : 0;
   op.principalAt = op.sessionAt + session.length;
   op.principalLength = principal.length;
+  return op;
 }
 
 export function readEvent(source: ResponseBytes, at: number): Omit<EventRecord, 'at'> {
@@ -174,7 +179,7 @@ export function rejection(code: ErrorCode): Reply {
 }
 
 /** A UUID is sent as its 16 bytes, any other token as its characters. */
-function tokenBytes(token: string): Uint8Array {
+export function tokenBytes(token: string): Uint8Array {
   if (!UUID.test(token)) return Buffer.from(token);
   return Buffer.from(token.replaceAll('-', ''), 'hex');
 }

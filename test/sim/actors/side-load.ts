@@ -9,7 +9,7 @@ import { checkQuotas } from './quota-probe.ts';
 import type { Cluster } from '../cluster.ts';
 import type { SimProcess } from '../process.ts';
 import type { Client, Submission } from './client.ts';
-import { fillOp, readReply, type Reply } from './request.ts';
+import { readReply, type Reply } from './request.ts';
 
 const NAMES = Array.from({ length: 8 }, (_, i) => `${SIDE_PREFIX}${i}`);
 const TTL_MS = 2_000;
@@ -116,8 +116,7 @@ export class SideLoad {
   }
 
   private opOf(submission: Submission, process: SimProcess): Op {
-    const op = new Op();
-    fillOp(op, this.client.request(submission));
+    const op = this.cluster.callers.toOp(new Op(), this.client.request(submission));
     op.receivedAt = process.clock.now();
     return op;
   }

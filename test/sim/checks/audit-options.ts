@@ -1,5 +1,9 @@
+import type { Callers } from '../actors/callers.ts';
+
 /** What the audits must know about a run. If nothing fails in it, they can check stricter rules. */
 export interface AuditOptions {
+  /** Undefined if keys are plain names, and principals are not checked. */
+  readonly callers?: Callers;
   /** False: the clocks of owners jumped. */
   readonly honestClocks: boolean;
   /** No fault happened and no thread was blocked. */

@@ -101,6 +101,8 @@ export interface SessionRecord {
   endedAt: number;
   status: number;
   code: ErrorCode | '';
+  /** Until when the response promised the session; 0 if it didn't. */
+  promisedUntil: number;
 }
 
 /** Everything known about one token: a claim that its client tried to get. */
@@ -202,9 +204,12 @@ export type Rule =
   | 'one home'
   | 'durability'
   | 'audit trail'
+  | 'published'
   | 'events'
   | 'listing'
   | 'quota'
+  | 'access'
+  | 'session'
   | 'formats'
   | 'answered'
   | 'liveness'

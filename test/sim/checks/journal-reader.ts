@@ -29,6 +29,7 @@ export interface JournalRow {
   readonly name: string;
   readonly token: string;
   readonly owner: string;
+  readonly principal: string;
   readonly ttlMs: number;
   readonly mode: number;
   readonly limit: number;
@@ -38,6 +39,9 @@ export interface JournalRow {
   readonly stub: number;
   readonly batch: number;
 }
+
+/** A session, or a stub of a session or batch. */
+type JournalStub = Pick<JournalRow, 'name' | 'owner' | 'principal' | 'ttlMs'>;
 
 export type JournalEffect = Numbered &
   (
@@ -50,7 +54,7 @@ export type JournalEffect = Numbered &
     | { readonly kind: 'confirmed' }
     | { readonly kind: 'downgraded' }
     | { readonly kind: 'cleared'; readonly onlyOne: boolean }
-    | { readonly kind: 'opened'; readonly name: string; readonly ttlMs: number }
+    | (JournalStub & { readonly kind: 'opened' })
     | { readonly kind: 'joined'; readonly to: number; readonly active: boolean }
   );
 
@@ -155,19 +159,20 @@ class EntryReader {
     const name = this.take(keyLength).toString();
     const token = this.take(tokenLength).toString('hex');
     const owner = this.take(ownerLength).toString();
-    this.take(metadataLength + principalLength);
-    return { hash, name, token, owner, ttlMs, mode, limit, permits, lockDelayMs, stub, batch };
+    this.take(metadataLength);
+    const principal = this.take(principalLength).toString();
+    return { hash, name, token, owner, principal, ttlMs, mode, limit, permits, lockDelayMs, stub, batch };
   }
 
-  private stub(head: number): { hash: number; name: string; ttlMs: number } {
+  private stub(head: number): JournalStub & { hash: number } {
     const hash = this.hash();
     const ttlMs = this.varint();
     const keyLength = this.varint();
     const ownerLength = head & FLAG[1] ? this.varint() : 0;
     const principalLength = head & FLAG[2] ? this.varint() : 0;
     const name = this.take(keyLength).toString('latin1');
-    this.take(ownerLength + principalLength);
-    return { hash, name, ttlMs };
+    const owner = this.take(ownerLength).toString();
+    return { hash, name, ttlMs, owner, principal: this.take(principalLength).toString() };
   }
 
   private hash(): number {

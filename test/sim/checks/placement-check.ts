@@ -15,7 +15,7 @@ interface SlotText {
 
 /** Reports every slot that is not with its planned owner, and everything that is unfinished. */
 export function checkAtRest(cluster: Cluster): void {
-  for (const store of cluster.stores) checkOwners(store, cluster);
+  for (const store of cluster.allStores) checkOwners(store, cluster);
   checkServed(cluster);
   // A client may have just sent a request.
   if (cluster.processes.some(({ front }) => front.withoutResponse.length > 0)) return;
@@ -34,7 +34,7 @@ export function checkAtRest(cluster: Cluster): void {
 /** A record that names an owner is not enough: a worker must serve the slot, and every front must know it. */
 function checkServed(cluster: Cluster): void {
   const shards = cluster.processes.flatMap(({ workers }) => workers.flatMap(({ worker }) => worker.shards));
-  for (let slot = 0; slot < cluster.options.slots; slot++) {
+  for (const slot of cluster.slots) {
     const { length } = shards.filter(({ ownedSlots }) => ownedSlots.has(slot));
     if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} workers`);
   }
@@ -53,7 +53,10 @@ function checkOwners(store: ModelStore, cluster: Cluster): void {
   );
   const placement = new Placement();
   const regions = cluster.options.places?.get(store.name)?.regions;
-  if (regions !== undefined && store.leaderRegion !== regions[0])
+  const isListed = cluster.plan.shards.some(({ endpoints }) => endpoints[0] === store.address);
+  if (!isListed && terms.size > 0)
+    cluster.violate('liveness', `the removed store ${store.address} has terms`);
+  if (isListed && regions !== undefined && store.leaderRegion !== regions[0])
     cluster.violate('liveness', `the leader of ${store.name} stays in ${store.leaderRegion}`);
   placement.update(candidates(terms, regions), 0, workerNames(terms));
   if ([...terms.values()].some(({ state }) => state !== 'serving'))

@@ -1,5 +1,6 @@
 /** Compares the events and listings that clients received with the journals. */
 import { Event } from '../../../src/protocol/binary/response.ts';
+import { NEIGHBOUR_PREFIX } from '../actors/callers.ts';
 import { tokenHex, wantsEvents } from '../actors/request.ts';
 import type { AuditOptions } from './audit-options.ts';
 import { type History, SIDE_PREFIX, type Violation } from './history.ts';
@@ -76,7 +77,8 @@ export function checkListings(
     }
     for (const { name, fencingToken, beliefs } of claims.values()) {
       const wasHeld = beliefs.some(({ from, until }) => from <= sentAt && until > endedAt);
-      if (wasHeld && !shown.has(`${name} ${fencingToken}`)) violate(`lacks ${name} ${fencingToken}`);
+      if (!wasHeld || name.startsWith(NEIGHBOUR_PREFIX)) continue;
+      if (!shown.has(`${name} ${fencingToken}`)) violate(`lacks ${name} ${fencingToken}`);
     }
   }
   return violations;

@@ -12,6 +12,7 @@
  *   exclusion   holders and waiters are compatible (journal-state.ts)
  *   durability  whatever a response acknowledged was written first
  *   audit trail each commit has audit records for exactly its effects
+ *   access      a claim or session is stored with its owner and its client's principal
  *   repeat      a token is granted once, unless its client wrongly said "sent once"
  *   rejected    a rejected request was not written, not even later
  *   freed early no claim expires while its client was promised more time
@@ -36,6 +37,7 @@ import { type Grant, JournalState } from './journal-state.ts';
 import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
 import { readTrail } from '../../../src/lock/journal/trail.ts';
 import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
+import type { Callers } from '../actors/callers.ts';
 import { tokenHex } from '../actors/request.ts';
 import { checkWaits, type OwnersOf } from './waits-audit.ts';
 import { checkEvents, checkListings } from './reports-audit.ts';
@@ -76,7 +78,7 @@ export function checkStores(
 ): Violation[] {
   const { honestClocks, prompt } = options;
   const violations: Violation[] = [];
-  const audit = new StoreAudit(violations);
+  const audit = new StoreAudit(violations, options.callers);
   const locks = audit.run(stores);
   const grants = new Map<string, Grant>();
   for (const grant of locks.grants) grants.set(`${grant.name} ${grant.fencingToken}`, grant);
@@ -126,10 +128,12 @@ class StoreAudit {
   /** Slots that were recreated and have no effect yet. */
   private readonly raised = new Set<number>();
   private readonly locks: JournalState;
+  private readonly callers: Callers | undefined;
   private store = '';
   private applied: Applied | undefined;
 
-  constructor(violations: Violation[]) {
+  constructor(violations: Violation[], callers: Callers | undefined) {
+    this.callers = callers;
     this.violations = violations;
     this.locks = new JournalState((rule, text) => this.violate(rule, this.applied!, text));
   }
@@ -291,7 +295,18 @@ class StoreAudit {
     } catch (error) {
       return this.violate('durability', applied, `entry ${term}/${seq} can't be read: ${String(error)}`);
     }
-    for (const effect of effects) this.effect(term, effect, applied);
+    for (const effect of effects) this.effect(term, this.withPlainName(effect, applied), applied);
+  }
+
+  private withPlainName(effect: JournalEffect, applied: Applied): JournalEffect {
+    const { callers } = this;
+    if (callers === undefined || !('principal' in effect)) return effect;
+    const { owner, principal } = effect;
+    const name = effect.kind === 'opened' ? effect.name : callers.nameOfKey(effect.name);
+    // An owner begins with the name of its client. Stubs have none.
+    if (owner !== '' && principal !== callers.identityOf(owner.split(':')[0], name).principal)
+      this.violate('access', applied, `${JSON.stringify({ name, owner, principal })} has a wrong label`);
+    return { ...effect, name };
   }
 
   private effect(term: string, effect: JournalEffect, applied: Applied): void {

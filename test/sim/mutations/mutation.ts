@@ -1,4 +1,5 @@
 /** A mutation: exact text in a file, its replacement, and the tests that must detect it. */
+import type { Features } from '../features.ts';
 import type { ProfileName } from '../profiles.ts';
 
 interface Edit {
@@ -14,6 +15,8 @@ interface Edit {
 interface BySeeds {
   readonly profile: ProfileName;
   readonly seeds: number;
+  /** None if not set. */
+  readonly features?: Features;
 }
 
 /** Detected by the tests in this file. */

@@ -8,6 +8,7 @@ import type { Mutation } from './mutation.ts';
 import { COMMIT_MUTATIONS } from './commits.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
+import { FEATURE_MUTATIONS } from './features.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
 import { PIPELINE_MUTATIONS } from './pipeline.ts';
 import { REPORT_MUTATIONS } from './reports.ts';
@@ -449,4 +450,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REPORT_MUTATIONS,
   ...RESTORE_MUTATIONS,
   ...SENT_ONCE_MUTATIONS,
+  ...FEATURE_MUTATIONS,
 ];

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { execPath } from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { featuresText, NO_FEATURES } from '../features.ts';
 import type { Mutation } from './mutations.ts';
 import type { ProfileName } from '../profiles.ts';
 
@@ -73,14 +74,14 @@ export class Workshop {
     await writeFile(path, mutated(original, mutation));
     try {
       if ('tests' in mutation) return await this.runTests(mutation.tests);
-      return await this.run(mutation.profile, mutation.seeds);
+      return await this.run(mutation.profile, mutation.seeds, mutation.features);
     } finally {
       await writeFile(path, original);
     }
   }
 
   /** Compiles the current tree and runs seeds until one fails. */
-  async run(profile: ProfileName, seeds: number): Promise<Finding> {
+  async run(profile: ProfileName, seeds: number, features = NO_FEATURES): Promise<Finding> {
     const tree = join(this.folder, 'tree');
     const built = join(this.folder, 'built');
     const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
@@ -99,7 +100,16 @@ export class Workshop {
     const options = { timeout: seeds * SEED_MS };
     const { stdout } = await execute(
       execPath,
-      ['--single-threaded', '--max-semi-space-size=64', command, '0', String(seeds), profile],
+      [
+        '--single-threaded',
+        '--max-semi-space-size=64',
+        command,
+        '0',
+        String(seeds),
+        profile,
+        '1',
+        featuresText(features),
+      ],
       options,
     );
     const lines = stdout.trim().split('\n');

@@ -74,6 +74,7 @@ export interface Host {
 
 export class ModelConnection implements ShardStore {
   readonly name: string;
+  readonly store: ModelStore;
   faults: NetworkFaults;
   /** Cut off from the store: nothing arrives in either direction. */
   partitioned = false;
@@ -93,7 +94,6 @@ export class ModelConnection implements ShardStore {
 
   private readonly scheduler: Scheduler;
   private readonly random: Random;
-  private readonly store: ModelStore;
   private readonly client: string;
   private readonly host: Host;
   /** Requests that are kept in kernels and switches until a partition ends. */

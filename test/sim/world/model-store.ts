@@ -60,6 +60,8 @@ const EXPIRY_CHECK_MS = 500;
 
 export class ModelStore {
   readonly name: string;
+  /** Unlike the name, it is not given to a later store. */
+  readonly address: string;
   readonly log: Applied[] = [];
   revision = 1;
   compacted = 0;
@@ -91,7 +93,8 @@ export class ModelStore {
   private keyBytes = 0;
   private readonly leasesById = new Map<string, Lease>();
 
-  constructor(scheduler: Scheduler, random: Random, name: string) {
+  constructor(scheduler: Scheduler, random: Random, name: string, address = name) {
+    this.address = address;
     this.scheduler = scheduler;
     this.random = random;
     this.name = name;

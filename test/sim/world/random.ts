@@ -63,6 +63,11 @@ export class Random {
     return from[this.below(from.length)];
   }
 
+  shuffled<T>(items: readonly T[]): T[] {
+    const left = [...items];
+    return items.map(() => left.splice(this.below(left.length), 1)[0]);
+  }
+
   hex(bytes: number): string {
     let text = '';
     for (let i = 0; i < bytes; i++) text += this.below(256).toString(16).padStart(2, '0');

@@ -1,0 +1,61 @@
+/** The product's optional features. Each seed draws them independently of each other and of its faults. */
+import type { Profile } from './profiles.ts';
+import { Random } from './world/random.ts';
+
+/** How likely a seed is to have each feature. */
+const CHANCES = {
+  /** Requests are encoded as binary or JSON, and parsed by the server's codecs. Every other feature needs it. */
+  codecs: 1,
+  /** Each client has its own principal, and an intruder tries the tokens and sessions of the others. */
+  keys: 0.5,
+  /** A neighbour uses the same lock names in another namespace. */
+  namespaces: 0.4,
+  /** One principal keeps running into its quota, and the usage of all others is counted. */
+  quotas: 0.4,
+  /** Two places with their own shards, slots and regions. */
+  places: 0.3,
+  /** The processes share the publishing of the audit trail to a broker that has its own faults. */
+  audit: 0.4,
+  /** Each process lists the shards in its own order. */
+  shardOrder: 0.5,
+  /** An operator removes shards, and adds them again or gives their names to new stores. */
+  shardChanges: 0.3,
+} as const;
+
+export type Feature = keyof typeof CHANCES;
+export type Features = readonly Feature[];
+
+export const FEATURES = Object.keys(CHANCES) as Features;
+
+/**
+ * For runs that must stay the same when a feature is added: seeds that found a bug, and mutations, whose
+ * number of seeds is tuned.
+ */
+export const NO_FEATURES: Features = [];
+
+export function drawFeatures(seed: number, profile: Profile): Features {
+  const random = new Random(seed, 'features');
+  return FEATURES.filter((name) => random.fork(name).chance(CHANCES[name]) && fits(name, profile));
+}
+
+function fits(feature: Feature, { embedded, olderShare, faults }: Profile): boolean {
+  // Places need etcd, and an embedded shard is the folder of its name.
+  if (embedded) return feature !== 'places' && feature !== 'shardChanges';
+  if (feature !== 'shardChanges') return true;
+  // Older versions can't follow a plan, and the simulated operator does one thing at a time.
+  return olderShare === undefined && faults.lose === undefined && faults.restore === undefined;
+}
+
+export function featuresText(features: Features): string {
+  return features.join() || 'none';
+}
+
+/** Reads what `featuresText` wrote. Undefined stays undefined, which lets each seed draw its own. */
+export function parseFeatures(text: string | undefined): Features | undefined {
+  if (text === undefined) return undefined;
+  const names = text === 'none' ? [] : text.split(',');
+  const unknown = names.find((name) => !(name in CHANCES));
+  if (unknown !== undefined)
+    throw new Error(`unknown feature "${unknown}"; there are ${FEATURES.join(', ')}`);
+  return FEATURES.filter((name) => names.includes(name) || (name === 'codecs' && names.length > 0));
+}
