@@ -2,8 +2,7 @@ import { expect, it } from 'vitest';
 import { systemClock } from '../../src/platform/clock.ts';
 import { LOG_LEVELS } from '../../src/platform/config/log-level.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { LogOutput } from '../../src/platform/log-output.ts';
-import { openLog } from '../../src/platform/log.ts';
+import { LogOutput, openLog } from '../../src/platform/log.ts';
 
 /** A file or pipe that accepts `capacity` more bytes, and then fails with `code`. */
 function device(capacity = Infinity, code = 'ENOSPC') {
