@@ -252,16 +252,20 @@ function addCompletion(program: Command): void {
 const detach = '--detach';
 const detached = 'return immediately; the slots keep moving';
 
+function rate(command: Command): Command {
+  return command.option(
+    '--rate <n>',
+    'maximum number of slots to move per second (default: 200)',
+    integer(1, 10_000),
+  );
+}
+
+function withFile(command: Command): Command {
+  return rate(command).option('--shards <file>', 'the shards file (HOLDFAST_SHARDS; default: shards.yaml)');
+}
+
 function addShards(program: Command): void {
   const group = program.command('shards').description('show, change, back up and defragment the shards');
-  const rate = (command: Command): Command =>
-    command.option(
-      '--rate <n>',
-      'maximum number of slots to move per second (default: 200)',
-      integer(1, 10_000),
-    );
-  const withFile = (command: Command): Command =>
-    rate(command).option('--shards <file>', 'the shards file (HOLDFAST_SHARDS; default: shards.yaml)');
   const load = () => import('./shards.ts');
   const run = (command: Command, work: (flags: ShardsFlags) => Promise<void>): void => {
     command.action((flags: ShardsFlags) => respond(flags, () => work(flags)));

@@ -436,7 +436,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'an unreachable process keeps its slots',
     file: 'src/api/health/reachability.ts',
-    find: 'if (this.doubtfulMs >= LIMITS.isolatedAfterMs) this.report(false);',
+    find: 'if (this.doubtfulMs >= LIMITS.isolatedAfterMs + longestFailureTimes(others).extraMs) this.report(false);',
     replace: '',
     profile: 'isolation',
     seeds: 10,
