@@ -148,6 +148,8 @@ export function grantBacklog(
  */
 export function detach(slot: Slot, connection: number, now: number, observer: MachineObserver): void {
   if (!slot.hasExtras) return;
-  for (const [row, waiter] of slot.extras.attached)
-    if (waiter.connection === connection) detachWaiter(slot, row, now, observer);
+  for (const [row, waiter] of slot.extras.attached) {
+    if (waiter.connection !== connection) continue;
+    detachWaiter(slot, row, now, observer);
+  }
 }
