@@ -18,12 +18,12 @@ import type { ClusterRecord } from '../../src/storage/slots/records.ts';
 import { shardOf } from '../../src/storage/slots/rendezvous.ts';
 import { homeShards, type ShardsPlan, targetsOf, weightsOf } from '../../src/storage/slots/shards-plan.ts';
 import type { ShardStore } from '../../src/storage/store.ts';
-import { Callers } from './actors/callers.ts';
+import { Callers } from './features/callers.ts';
 import type { SentFrame, Transport, Way } from './actors/client.ts';
 import type { ClientConnection, Frame } from './actors/client-connection.ts';
 import type { EventRecord, Rule, Violation } from './checks/history.ts';
-import { type Feature, type Features, NO_FEATURES } from './features.ts';
-import { type Layout, regionOf } from './layout.ts';
+import { type Feature, type Features, NO_FEATURES } from './features/features.ts';
+import { type Layout, regionOf } from './features/layout.ts';
 import { ModelBroker } from './world/model-broker.ts';
 import { CALM, ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import { INVALID, ModelStore } from './world/model-store.ts';
@@ -225,6 +225,13 @@ export class Cluster {
   /** No store was lost or restored. */
   get hasAllData(): boolean {
     return this.lost === undefined && this.restored === undefined;
+  }
+
+  /** The stores of the current plan. */
+  get listedStores(): ModelStore[] {
+    return this.stores.filter(({ address }) =>
+      this.plan.shards.some(({ endpoints }) => endpoints[0] === address),
+    );
   }
 
   /** Includes the stores that were replaced. */

@@ -14,7 +14,7 @@
  * collection and compiling cost more than they save.
  */
 import { argv, stdout } from 'node:process';
-import { parseFeatures } from './features.ts';
+import { parseFeatures } from './features/features.ts';
 import type { ProfileName } from './profiles.ts';
 import { run } from './run.ts';
 

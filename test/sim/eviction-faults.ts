@@ -63,17 +63,20 @@ export class EvictionFaults {
     const process = cluster.machines[machine];
     if (process === undefined || scheduler.now < this.nextFailoverAt) return;
     this.nextFailoverAt = scheduler.now + EVICTED_MS + RECOVERY_MS;
+    const listed = cluster.listedStores;
     const how = this.random.pick(['freeze', 'kill', 'restart']);
     if (how === 'freeze') process.pause(process.process);
     else cluster.kill(machine);
     if (how === 'restart') cluster.start(machine);
     scheduler.after(EVICTED_MS, 'nemesis checks the failover', () => {
       if (this.isOver()) return;
-      if (cluster.stores.some((store) => termKeysOf(process, store).length > 0))
-        cluster.violate(
-          'liveness',
-          `${process.id} still has terms ${EVICTED_MS} ms after the fault "${how}"`,
-        );
+      // Nobody serves a removed shard, so only leases end the terms there.
+      for (const store of listed.filter((one) => cluster.listedStores.includes(one)))
+        if (termKeysOf(process, store).length > 0)
+          cluster.violate(
+            'liveness',
+            `${process.id} still has terms in ${store.address} ${EVICTED_MS} ms after the fault "${how}"`,
+          );
       if (how === 'freeze') process.resume(process.process);
       if (how === 'kill') cluster.start(machine);
     });

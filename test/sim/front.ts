@@ -9,7 +9,7 @@ import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import type { Log } from '../../src/platform/log.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import type { OpenWire } from '../../src/cluster/peers/wire.ts';
-import type { Callers } from './actors/callers.ts';
+import type { Callers } from './features/callers.ts';
 import { ClientConnection, type ConnectionHost, type OnEvent } from './actors/client-connection.ts';
 import { ForwardAudit } from './checks/forward-audit.ts';
 import type { Called, CalledWire } from './world/peer-network.ts';

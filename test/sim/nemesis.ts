@@ -5,7 +5,7 @@ import { ShardError, type WatchEvent } from '../../src/storage/store.ts';
 import { decodeSlotRecord, termKey, voteKey } from '../../src/storage/slots/records.ts';
 import type { Cluster } from './cluster.ts';
 import { EvictionFaults } from './eviction-faults.ts';
-import { regionOf } from './layout.ts';
+import { regionOf } from './features/layout.ts';
 import type { ModelStore } from './world/model-store.ts';
 import { declareStoreLost } from './actors/operator.ts';
 import { type Faults, type Profile, STORM } from './profiles.ts';

@@ -11,10 +11,10 @@ import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots
 import { checkArenas } from '../lock/table/arena-checks.ts';
 import { ShardChanger } from './actors/shard-changer.ts';
 import { drawLimits, setEvictionLimits, setPlaceLimits, widenLimits } from './drawn-limits.ts';
-import { drawFeatures, type Features } from './features.ts';
-import { drawLayout } from './layout.ts';
-import { PublishedAudit } from './checks/published-audit.ts';
-import { checkSessions } from './checks/session-audit.ts';
+import { drawFeatures, type Features } from './features/features.ts';
+import { drawLayout } from './features/layout.ts';
+import { PublishedAudit } from './features/published-audit.ts';
+import { checkSessions } from './features/session-audit.ts';
 import { checkHistory, describe } from './checks/checker.ts';
 import type { Client } from './actors/client.ts';
 import { Cluster } from './cluster.ts';

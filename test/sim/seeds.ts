@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { bundledRun } from './bundled.ts';
 import { restoreLimits } from './drawn-limits.ts';
-import { type Features, featuresText } from './features.ts';
+import { type Features, featuresText } from './features/features.ts';
 import type { ProfileName } from './profiles.ts';
 import { run, type RunResult } from './run.ts';
 

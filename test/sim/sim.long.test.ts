@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { FEATURES, NO_FEATURES } from './features.ts';
+import { FEATURES, NO_FEATURES } from './features/features.ts';
 import type { ProfileName } from './profiles.ts';
 import { PROFILE_NAMES, run } from './run.ts';
 import { expectSeedsPass, QUICK_SEEDS } from './seeds.ts';

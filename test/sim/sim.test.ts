@@ -6,11 +6,11 @@
  *   HOLDFAST_SIM_FROM=1000    the first of them
  *   HOLDFAST_SIM_SEED=42      this one only, with the whole tail of its trace
  *   HOLDFAST_SIM_PROFILE=kills
- *   HOLDFAST_SIM_FEATURES=keys,places   instead of those that each seed draws (features.ts); or none
+ *   HOLDFAST_SIM_FEATURES=keys,places   instead of those that each seed draws (features/); or none
  */
 import { env } from 'node:process';
 import { describe, expect, it } from 'vitest';
-import { parseFeatures } from './features.ts';
+import { parseFeatures } from './features/features.ts';
 import { PROFILE_NAMES } from './run.ts';
 import type { ProfileName } from './profiles.ts';
 import { expectSeedsPass, QUICK_SEEDS } from './seeds.ts';

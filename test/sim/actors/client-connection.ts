@@ -12,7 +12,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
 import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
 import { NO_REQUEST } from '../../../src/worker/responses/notification-writer.ts';
-import type { Callers } from './callers.ts';
+import type { Callers } from '../features/callers.ts';
 import {
   readEvent,
   readReply,

@@ -1,4 +1,4 @@
-import type { Callers } from '../actors/callers.ts';
+import type { Callers } from '../features/callers.ts';
 
 /** What the audits must know about a run. If nothing fails in it, they can check stricter rules. */
 export interface AuditOptions {

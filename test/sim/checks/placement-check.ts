@@ -53,10 +53,12 @@ function checkOwners(store: ModelStore, cluster: Cluster): void {
   );
   const placement = new Placement();
   const regions = cluster.options.places?.get(store.name)?.regions;
-  const isListed = cluster.plan.shards.some(({ endpoints }) => endpoints[0] === store.address);
+  const isListed = cluster.listedStores.includes(store);
   if (!isListed && terms.size > 0)
     cluster.violate('liveness', `the removed store ${store.address} has terms`);
-  if (isListed && regions !== undefined && store.leaderRegion !== regions[0])
+  // The leader follows the owners of the slots, so that of an empty shard may be anywhere.
+  const hasSlots = read(store, 'holdfast/slot/').length > 0;
+  if (hasSlots && regions !== undefined && store.leaderRegion !== regions[0])
     cluster.violate('liveness', `the leader of ${store.name} stays in ${store.leaderRegion}`);
   placement.update(candidates(terms, regions), 0, workerNames(terms));
   if ([...terms.values()].some(({ state }) => state !== 'serving'))

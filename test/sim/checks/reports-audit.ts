@@ -1,6 +1,6 @@
 /** Compares the events and listings that clients received with the journals. */
 import { Event } from '../../../src/protocol/binary/response.ts';
-import { NEIGHBOUR_PREFIX } from '../actors/callers.ts';
+import { NEIGHBOUR_PREFIX } from '../features/callers.ts';
 import { tokenHex, wantsEvents } from '../actors/request.ts';
 import type { AuditOptions } from './audit-options.ts';
 import { type History, SIDE_PREFIX, type Violation } from './history.ts';

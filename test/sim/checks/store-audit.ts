@@ -37,7 +37,7 @@ import { type Grant, JournalState } from './journal-state.ts';
 import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
 import { readTrail } from '../../../src/lock/journal/trail.ts';
 import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
-import type { Callers } from '../actors/callers.ts';
+import type { Callers } from '../features/callers.ts';
 import { tokenHex } from '../actors/request.ts';
 import { checkWaits, type OwnersOf } from './waits-audit.ts';
 import { checkEvents, checkListings } from './reports-audit.ts';

@@ -1,5 +1,5 @@
 /** A mutation: exact text in a file, its replacement, and the tests that must detect it. */
-import type { Features } from '../features.ts';
+import type { Features } from '../features/features.ts';
 import type { ProfileName } from '../profiles.ts';
 
 interface Edit {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { execPath } from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { featuresText, NO_FEATURES } from '../features.ts';
+import { featuresText, NO_FEATURES } from '../features/features.ts';
 import type { Mutation } from './mutations.ts';
 import type { ProfileName } from '../profiles.ts';
 

@@ -1,8 +1,7 @@
 /** The stores of a run, and their places. Each machine is its own region. */
-import type { PlaceSettings } from '../../src/platform/config/places.ts';
+import type { PlaceSettings } from '../../../src/platform/config/places.ts';
 import type { Features } from './features.ts';
-import type { Profile } from './profiles.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../world/random.ts';
 
 export interface Layout {
   /** The number of stores: s0, s1, …. */
@@ -15,6 +14,14 @@ export interface Layout {
   readonly hasPlaceSlots?: boolean;
 }
 
+/** The parts of a profile that determine its stores. */
+interface ProfileLayout {
+  readonly stores?: number;
+  readonly places?: Readonly<Record<string, PlaceSettings>>;
+  readonly changesShards?: boolean;
+  readonly prompt?: boolean;
+}
+
 const SHARDS = 2;
 const FIRST: PlaceSettings = { name: 'global', regions: ['r0', 'r1', 'r2'] };
 export const SECOND_PLACE = 'west';
@@ -23,7 +30,7 @@ export function regionOf(machine: number): string {
   return `r${machine}`;
 }
 
-export function drawLayout(random: Random, profile: Profile, features: Features): Layout {
+export function drawLayout(random: Random, profile: ProfileLayout, features: Features): Layout {
   const hasPlaceSlots = features.includes('places');
   const inFirstPlace = profile.places === undefined ? (profile.stores ?? SHARDS) : 1;
   const hasPlaces = hasPlaceSlots || profile.places !== undefined;

@@ -2,17 +2,17 @@
  * The audit thread of a simulated process: the production publisher, follower and trimmer, connected as in
  * src/audit/thread.ts. The model broker replaces Kafka.
  */
-import type { ChainIdentity } from '../../src/audit/chain.ts';
-import { Publisher } from '../../src/audit/kafka/publisher.ts';
-import { type Report, Stage, type StageName } from '../../src/audit/stage.ts';
-import { Trimmer } from '../../src/audit/trimmer.ts';
-import { sleep } from '../../src/platform/clock.ts';
-import type { ShardSettings } from '../../src/platform/config/shards.ts';
-import { LIMITS } from '../../src/platform/limits.ts';
-import type { ShardStore } from '../../src/storage/store.ts';
-import { KAFKA_READER } from '../../src/storage/trail/readers.ts';
-import type { ModelBroker } from './world/model-broker.ts';
-import type { Host } from './world/model-connection.ts';
+import type { ChainIdentity } from '../../../src/audit/chain.ts';
+import { Publisher } from '../../../src/audit/kafka/publisher.ts';
+import { type Report, Stage, type StageName } from '../../../src/audit/stage.ts';
+import { Trimmer } from '../../../src/audit/trimmer.ts';
+import { sleep } from '../../../src/platform/clock.ts';
+import type { ShardSettings } from '../../../src/platform/config/shards.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import type { ShardStore } from '../../../src/storage/store.ts';
+import { KAFKA_READER } from '../../../src/storage/trail/readers.ts';
+import type { ModelBroker } from '../world/model-broker.ts';
+import type { Host } from '../world/model-connection.ts';
 
 export interface AuditSettings {
   readonly broker: ModelBroker;

@@ -1,5 +1,5 @@
 /** Checks by what the clients saw that no session ends before its time. */
-import type { History, Violation } from './history.ts';
+import type { History, Violation } from '../checks/history.ts';
 
 /** A keep-alive finds its session as long as that was promised, unless its client has ended it. */
 export function checkSessions({ sessionOps }: History): Violation[] {

@@ -12,8 +12,8 @@ import { SlotVerifier } from '../../../src/audit/verify.ts';
 import { readTrail, TrailKind } from '../../../src/lock/journal/trail.ts';
 import { TRAIL_PREFIX } from '../../../src/storage/slots/records.ts';
 import type { ModelBroker } from '../world/model-broker.ts';
-import type { Violation } from './history.ts';
-import { type AuditedStore, writesOf } from './store-audit.ts';
+import type { Violation } from '../checks/history.ts';
+import { type AuditedStore, writesOf } from '../checks/store-audit.ts';
 
 interface PublishedEvent {
   readonly id: string;

@@ -6,11 +6,11 @@ import { Identity } from '../../../src/api/auth/identity.ts';
 import type { Op } from '../../../src/platform/op.ts';
 import { DEFAULT_NAMESPACE } from '../../../src/protocol/caller.ts';
 import { SIDE_PREFIX } from '../checks/history.ts';
-import type { Features } from '../features.ts';
-import { SECOND_PLACE } from '../layout.ts';
+import type { Features } from './features.ts';
+import { SECOND_PLACE } from './layout.ts';
 import type { Random } from '../world/random.ts';
 import { encodeAndParse } from './codecs.ts';
-import { fillOp, type Request, SIDE_PRINCIPAL } from './request.ts';
+import { fillOp, type Request, SIDE_PRINCIPAL } from '../actors/request.ts';
 
 /** The client that may end the claims of others. */
 export const ADMIN = 'admin';

@@ -1,6 +1,5 @@
 /** The product's optional features. Each seed draws them independently of each other and of its faults. */
-import type { Profile } from './profiles.ts';
-import { Random } from './world/random.ts';
+import { Random } from '../world/random.ts';
 
 /** How likely a seed is to have each feature. */
 const CHANCES = {
@@ -33,12 +32,19 @@ export const FEATURES = Object.keys(CHANCES) as Features;
  */
 export const NO_FEATURES: Features = [];
 
-export function drawFeatures(seed: number, profile: Profile): Features {
+/** The parts of a profile that rule some features out. */
+interface Constraints {
+  readonly embedded?: boolean;
+  readonly olderShare?: number;
+  readonly faults: { readonly lose?: number; readonly restore?: number };
+}
+
+export function drawFeatures(seed: number, profile: Constraints): Features {
   const random = new Random(seed, 'features');
   return FEATURES.filter((name) => random.fork(name).chance(CHANCES[name]) && fits(name, profile));
 }
 
-function fits(feature: Feature, { embedded, olderShare, faults }: Profile): boolean {
+function fits(feature: Feature, { embedded, olderShare, faults }: Constraints): boolean {
   // Places need etcd, and an embedded shard is the folder of its name.
   if (embedded) return feature !== 'places' && feature !== 'shardChanges';
   if (feature !== 'shardChanges') return true;

@@ -2,8 +2,8 @@
 import { SIDE_PREFIX } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 import { NEIGHBOUR } from './callers.ts';
-import type { Client } from './client.ts';
-import type { Request } from './request.ts';
+import type { Client } from '../actors/client.ts';
+import type { Request } from '../actors/request.ts';
 
 const EVERY_MS = 400;
 /** Only recent requests are likely to be about something that still exists. */

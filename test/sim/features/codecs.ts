@@ -10,7 +10,7 @@ import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { type Fields, Place } from '../../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../../src/protocol/json/request.ts';
 import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
-import { fillOp, type Request, tokenBytes } from './request.ts';
+import { fillOp, type Request, tokenBytes } from '../actors/request.ts';
 
 const REASON = 'the administrator wants it';
 
