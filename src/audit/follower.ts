@@ -104,13 +104,15 @@ export class Follower {
 
   async run(): Promise<void> {
     while (!this.stopped) {
+      const dueAt = this.clock.now() + LIMITS.trailPollMs;
       try {
         await this.catchUp();
         this.stage.succeeded('follow');
       } catch (error) {
         if (!this.stopped) this.stage.failed('follow', 'following the audit trail failed; retrying', error);
       }
-      await this.pause(LIMITS.trailPollMs);
+      // A full pause after a long pass would make the next pass longer still.
+      await this.pause(Math.max(0, dueAt - this.clock.now()));
     }
   }
 
@@ -330,6 +332,8 @@ export class Follower {
     this.delivering = this.retry(deliver);
     // It fails only after a stop. The next wait for it then ends the pass, so no later group overtakes it.
     this.delivering.catch(() => undefined);
+    // Chaining blocks the thread, so the group must get to its socket first.
+    await sleep(this.clock, 0);
   }
 
   private async retry(deliver: () => Promise<void>): Promise<void> {
