@@ -102,6 +102,8 @@ async function readAsMember<Value>(
       autocommit: false,
       // Don't fetch more while a message is waiting for the reader.
       highWaterMark: 1,
+      // The default of 10 MB holds so many compressed events that they outlive several garbage collections.
+      maxBytes: LIMITS.kafkaBatchBytes,
     }),
   ];
   const late = `joining the consumer group ${reader.group} took more than ${LIMITS.kafkaStallMs} ms`;

@@ -29,9 +29,33 @@ export const COLUMNS =
   'time, cluster, slot, number, place, kind, namespace, lock, principal, forced_by, event';
 export const COPY = `COPY ${EVENTS} (${COLUMNS}) FROM STDIN (FORMAT binary)`;
 
+/** The content of a JSON string without escapes, and integers that fit their columns. */
+const PLAIN = String.raw`[^"\\\x00-\x1f]*`;
+const SMALL = String.raw`(?:0|[1-9]\d{0,8})`;
+const LARGE = String.raw`(?:0|[1-9]\d{0,14})`;
+const captured = (name: string): string => `(?:,"${name}":"(${PLAIN})")?`;
+const skipped = (...names: string[]): string => `(?:,"(?:${names.join('|')})":(?:${LARGE}|"${PLAIN}"))*`;
+
+/**
+ * An event as event-writer.ts writes it, unless a string has escapes. Matching this takes a fraction of the time
+ * of `JSON.parse`, which was the largest cost of a sink.
+ */
+const USUAL_EVENT = new RegExp(
+  [
+    String.raw`^\{"version":${SMALL},"id":"([\w-]+)/${PLAIN}","time":"(${PLAIN})","event":"(${PLAIN})"`,
+    `,"slot":(${SMALL}),"number":(${LARGE}),"place":(${SMALL})`,
+    captured('namespace') + captured('lock') + skipped('fencingToken', 'mode', 'limit', 'permits', 'ttlMs'),
+    captured('principal') + skipped('owner', 'session', 'address'),
+    captured('by') + skipped('why', 'heldMs', 'from', 'shard', 'previous'),
+    String.raw`\}$`,
+  ].join(''),
+);
+
 /** Returns undefined if the string is not an event. Only the members that the archive needs are validated. */
 export function readArchived(text: string): ArchivedEvent | undefined {
   try {
+    const match = USUAL_EVENT.exec(text);
+    if (match !== null) return fromMatch(match);
     const { id, time, slot, number, place, event: kind, ...more } = JSON.parse(text) as AuditEvent;
     const { namespace, lock, principal, by } = more;
     // Throws if the time is invalid.
@@ -54,6 +78,24 @@ export function readArchived(text: string): ArchivedEvent | undefined {
   }
 }
 
+/** @throws RangeError if the time is invalid */
+function fromMatch(match: RegExpExecArray): ArchivedEvent {
+  msOf(match[2]);
+  return {
+    time: match[2],
+    cluster: match[1],
+    slot: Number(match[4]),
+    number: Number(match[5]),
+    place: Number(match[6]),
+    kind: match[3],
+    namespace: match[7],
+    lock: match[8],
+    principal: match[9],
+    by: match[10],
+    text: match.input,
+  };
+}
+
 /** The largest value of PostgreSQL's `integer`. */
 const INTEGER_MAX = 2 ** 31 - 1;
 /** PostgreSQL counts microseconds from the year 2000. */
@@ -69,7 +111,7 @@ const BYTES_A_CHARACTER_MAX = 3;
 const SHORT = 32;
 
 /** Caches the last parsed time, because all events of a commit share it. */
-let lastTime = '';
+let lastTime: string | undefined;
 let lastMs = 0;
 
 /** @throws RangeError if the string is not in the time format of events */

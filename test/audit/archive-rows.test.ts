@@ -1,0 +1,49 @@
+import fc from 'fast-check';
+import { expect, it, vi } from 'vitest';
+import { readArchived } from '../../src/audit/archive/postgres/rows.ts';
+import { Chain } from '../../src/audit/chain.ts';
+import { textOf } from '../servers/audit-events.ts';
+import { WALL } from './entries.ts';
+import { randomTrail } from './random-trail.ts';
+
+const chain = new Chain({ cluster: '0123456789abcdef', secret: '00ff' }, new Map());
+const TEXTS = randomTrail(1, WALL, true).flatMap(([shard, entry]) => chain.add(shard, entry).map(textOf));
+
+/** With a leading space, only `JSON.parse` can read it. */
+function parsed(text: string): object | undefined {
+  const event = readArchived(` ${text}`);
+  return event && { ...event, text };
+}
+
+it('reads events without JSON.parse, unless they have escapes', ({ onTestFinished }) => {
+  const expected = TEXTS.map(parsed);
+  const parse = vi.spyOn(JSON, 'parse');
+  onTestFinished(() => parse.mockRestore());
+  const events = TEXTS.map(readArchived);
+  expect(parse).toHaveBeenCalledTimes(TEXTS.filter((text) => text.includes('\\')).length);
+  expect(events).toEqual(expected);
+  expect(events).not.toContain(undefined);
+});
+
+it('reads a damaged event as JSON.parse does', () => {
+  const insertion = fc.constantFrom(
+    '',
+    '"',
+    '\\',
+    '\n',
+    '0',
+    '/',
+    '}',
+    ',"lock":"x"',
+    ',"by":7',
+    '9999999999',
+  );
+  fc.assert(
+    fc.property(fc.constantFrom(...TEXTS), fc.nat(), fc.nat(3), insertion, (whole, at, cut, inserted) => {
+      const from = at % (whole.length + 1);
+      const text = whole.slice(0, from) + inserted + whole.slice(from + cut);
+      expect(readArchived(text)).toEqual(parsed(text));
+    }),
+    { seed: 1, numRuns: 5_000 },
+  );
+});
