@@ -245,3 +245,11 @@ test('the table shows the figures that are judged', () => {
     ['release to next grant', '3.00', '–'],
   ]);
 });
+
+test('a profile misses its target if the audit trail was behind in one run, or was not measured', () => {
+  const profile = newProfile({ targets: { auditLagMs: 3_000 } });
+  const isMet = (...lags: number[]): boolean =>
+    judge(newFound({ profile, runs: lags.map((auditLagMs) => ({ ...newRun(), auditLagMs })) })).met;
+  expect([isMet(900, 3_000, 900), isMet(900, 3_001, 900)]).toEqual([true, false]);
+  expect(judge(newFound({ profile })).met).toBe(false);
+});
