@@ -3,7 +3,8 @@
  * reading from etcd, sending and trimming.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { TickSampler, ticksOf } from '../../loadtest/cpu.ts';
+import { setTimeout as pause } from 'node:timers/promises';
+import { ticksOf } from '../../loadtest/cpu.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { TestKafka } from '../../test/servers/kafka.ts';
 import { runLoadDriver } from '../children.ts';
@@ -21,7 +22,10 @@ const command = scenarioCommand('publishers')
   .parse();
 const [rate, seconds] = command.processedArgs as number[];
 const { warmup: warmupSeconds, runs } = command.opts<{ warmup: number; runs: number }>();
+const PUBLISHED = 'holdfast_audit_published_total';
+/** Of a thread's stat file in /proc. */
 const NICE_FIELD = 16;
+const US_PER_TICK = 10_000;
 
 /** The audit thread is the only one with a lower priority than the main thread. */
 function auditThreadOf(pid: number): string {
@@ -47,7 +51,10 @@ async function measure(
   });
   try {
     const threads = targets.map(({ server }) => auditThreadOf(server.pid));
-    const sampler = new TickSampler(() => new Map(threads.map((path) => [path, ticksOf(path) ?? 0])));
+    const sample = async (): Promise<{ ticks: number; events: number[] }> => ({
+      ticks: sum(threads.map((path) => ticksOf(path) ?? 0)),
+      events: (await Promise.all(targets.map((one) => totalsOf([one], [PUBLISHED])))).flat(),
+    });
     const url = targets.map(({ wsUrl }) => wsUrl).join(',');
     const load = {
       url,
@@ -58,16 +65,20 @@ async function measure(
       sockets: 9,
       opsPerFrame: 64,
     };
-    const { result } = await runLoadDriver(load, pids).finally(() => sampler.stop());
+    const [from, { result }] = await Promise.all([
+      pause(1_000 * warmupSeconds).then(sample),
+      runLoadDriver(load, pids),
+    ]);
+    // On a saturated machine the threads fall behind, so their time counts until the last event is published.
     const lagMs = await kafkaLagMs(kafka, targets, before, result.toWallMs);
-    const cores = sum([...sampler.between(result.fromWallMs, result.toWallMs).values()]);
-    const shares = await Promise.all(
-      targets.map((one) => totalsOf([one], ['holdfast_audit_published_total'])),
-    );
+    const to = await sample();
+    const shares = to.events.map((events, i) => events - from.events[i]);
     return {
-      cpuUsPerEvent: (1e6 * cores) / result.achieved,
-      largestShare: Math.max(...shares.flat()) / sum(shares.flat()),
+      cpuUsPerEvent: (US_PER_TICK * (to.ticks - from.ticks)) / sum(shares),
+      largestShare: Math.max(...shares) / sum(shares),
       achieved: result.achieved,
+      p50Ms: result.latency.p50Ms,
+      p95Ms: result.latency.p95Ms,
       lagMs,
     };
   } finally {

@@ -1,13 +1,8 @@
-/**
- * Measures the audit thread's CPU time per event, for the log and for Kafka. Reading from the
- * shards and sending are excluded.
- */
+/** Measures the audit log's CPU time per event. Reading from the shards is excluded. */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Chain } from '../../src/audit/chain.ts';
 import { AuditLog } from '../../src/audit/log/log.ts';
-import { EventBatch } from '../../src/audit/kafka/event-batch.ts';
-import { encodeRecordBatch } from '../../src/audit/kafka/record-batch.ts';
 import { ByteWriter } from '../../src/lock/journal/codec.ts';
 import { TRAIL_VERSION, TrailKind, TrailMore } from '../../src/lock/journal/trail.ts';
 import { compare } from '../runner/interleave.ts';
@@ -15,7 +10,7 @@ import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
 const command = scenarioCommand('trail')
   .argument('[seconds]', 'seconds of events, of which the first three are not measured', number, 12)
-  .option('--runs <n>', 'runs for each destination', number, 1)
+  .option('--runs <n>', 'number of runs', number, 1)
   .parse();
 const [rounds] = command.processedArgs as [number];
 const SLOTS = 4_096;
@@ -105,27 +100,8 @@ async function ofLog(folder: string): Promise<number> {
   return us;
 }
 
-function ofKafka(): Promise<number> {
-  const batch = new EventBatch();
-  const header = {
-    compression: 'lz4',
-    producerId: 1n,
-    producerEpoch: 0,
-    firstSequence: 0,
-    wallMs: 0,
-  } as const;
-  return measure(
-    (entries, chain) => {
-      batch.clear();
-      for (const entry of entries) chain.stream('s0', entry, { append: (event) => batch.add(event) });
-      encodeRecordBatch(batch, [...Array(batch.count).keys()], header);
-    },
-    async (_, chain) => void chain.takeChanged(),
-  );
-}
-
 await runScenario(command, async ({ folder }) => ({
-  rows: await compare(['log', 'kafka'], command.opts<{ runs: number }>().runs, async (name) => ({
-    cpuUsPerEvent: await (name === 'log' ? ofLog(join(folder, 'log')) : ofKafka()),
+  rows: await compare(['log'], command.opts<{ runs: number }>().runs, async () => ({
+    cpuUsPerEvent: await ofLog(join(folder, 'log')),
   })),
 }));

@@ -1,11 +1,12 @@
 /** The generated blocks of the docs. Each lies between `<!-- figures:NAME -->` and `<!-- /figures -->`. */
 import { digits, markdownTable, whole } from '../../loadtest/report/text.ts';
+import { auditNeeds, publishedPerSecond } from '../../src/cli/capacity/audit.ts';
 import { holdfastCores } from '../runner/load.ts';
 import { median, sum } from '../runner/statistics.ts';
 import { check, errorsOf } from '../scale/fit.ts';
 import { modelPoints } from '../scale/measure/observe.ts';
-import { type Context, readResult } from './parts.ts';
-import { refit } from './refit.ts';
+import { type Context, readAuditResults, readResult } from './parts.ts';
+import { refit, roughly } from './refit.ts';
 
 export const PAGES = [
   'README.md',
@@ -123,20 +124,37 @@ function lead({ rows } = readResult('alternatives')): string[] {
   ];
 }
 
-function audited(trail = readResult('trail')): string[] {
-  const { log, kafka } = refit(readResult('model'), trail).auditEventsPerSecond;
-  const rows = [
-    ['`--audit`', 'every process, for all events', whole(log)],
-    ['`--kafka`', 'the one process that publishes', whole(kafka)],
+function audited(results = readAuditResults()): string[] {
+  const { logEventsPerSecond, auditRates: rates } = refit(readResult('model'), results);
+  const published = (processes: number): string => whole(roughly(publishedPerSecond(rates, processes)));
+  const [one, three] = results.publishers.rows.map(({ median: of }) => digits(of['cpuUsPerEvent']));
+  const needs = (ops: number): string[] => {
+    const { processes, partitions, sinks, postgresCores } = auditNeeds(rates, ops);
+    return [ops, processes, partitions, sinks, postgresCores].map(whole);
+  };
+  return [
+    table('stage | events/s', [
+      ['`--audit`, with any number of processes', whole(logEventsPerSecond)],
+      [
+        '`--kafka`, from etcd into the broker, with 1 / 3 / 6 processes',
+        [1, 3, 6].map(published).join(' / '),
+      ],
+      ['one sink, from the broker into PostgreSQL', whole(rates.sinkEventsPerSecond)],
+    ]),
+    table('ops/s | processes | partitions | sinks | cores of PostgreSQL', [66_667, 600_000].map(needs)),
+    [
+      `- The log. ${source(results.trail)}`,
+      `- Publishing costs ${one} µs per event in one process, and ${three} µs in three together. ${source(results.publishers)}`,
+      `- The sink. ${source(results.sink)}`,
+    ].join('\n'),
   ];
-  return [table('destination | who does the work | most ops/s per cluster', rows), source(trail)];
 }
 
 function costs(model = readResult('model')): string[] {
   const {
     costs: { front, lanes: worker, other, etcd },
     ...fitted
-  } = refit(model, readResult('trail'));
+  } = refit(model, readAuditResults());
   const errors = errorsOf(check(modelPoints(model.samples, model.cores)), 'unseen');
   return [
     table('CPU time of Holdfast and one etcd member | µs', [

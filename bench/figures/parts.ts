@@ -24,6 +24,8 @@ export const PARTS = {
   saturation: { args: 'audit 1200000 4 3 off,no-sent-once,secured,audit,quorum', keep: compared },
   model: { args: 'scale --only model --runs 3 --seconds 2 --warmup 1', keep: points },
   trail: { args: 'trail 6 --runs 3', keep: compared },
+  publishers: { args: 'publishers', keep: compared },
+  sink: { args: 'sink 1000000 10', keep: moved },
   failover: { args: 'faults --only kill,freeze,loaded --runs 3', keep: pauses },
   alternatives: {
     args: `peers --only ${ALTERNATIVES} --seconds 2 --sweep-seconds 0.5 --rate-seconds 1 --warmup-seconds 1.5`,
@@ -37,6 +39,11 @@ export type Result<N extends PartName> = Context & ReturnType<(typeof PARTS)[N][
 
 function compared({ rows }: { rows: Compared[] }) {
   return { runs: rows[0].runs.length, rows };
+}
+
+function moved({ perSecond, cores, lag }: { perSecond: number; cores: Record<string, number>; lag: number }) {
+  if (lag === 0) throw new Error('the sink ran out of events');
+  return { runs: 1, perSecond, cores };
 }
 
 function profiles(outcome: Outcome, members: number) {
@@ -76,6 +83,10 @@ export function resultPath(name: PartName): string {
 
 export function readResult<N extends PartName>(name: N): Result<N> {
   return JSON.parse(readFileSync(resultPath(name), 'utf8')) as Result<N>;
+}
+
+export function readAuditResults() {
+  return { trail: readResult('trail'), publishers: readResult('publishers'), sink: readResult('sink') };
 }
 
 /** A replacer for JSON that drops digits which are only noise. */

@@ -1,4 +1,5 @@
 /** Derives the constants of `holdfast capacity` from the stored results. Pure. */
+import type { AuditRates } from '../../src/cli/capacity/audit.ts';
 import { coresOf, type ExtraCosts } from '../../src/cli/capacity/model.ts';
 import type { MODEL_POINTS } from '../scale/dimensions.ts';
 import { fit } from '../scale/fit.ts';
@@ -6,7 +7,13 @@ import { modelPoints, settingOf } from '../scale/measure/observe.ts';
 import type { LoadSample } from '../scale/point.ts';
 import type { Result } from './parts.ts';
 
-export function refit({ at, samples, cores }: Result<'model'>, trail: Result<'trail'>) {
+export interface AuditResults {
+  readonly trail: Result<'trail'>;
+  readonly publishers: Result<'publishers'>;
+  readonly sink: Result<'sink'>;
+}
+
+export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResults) {
   const sample = (series: keyof typeof MODEL_POINTS): LoadSample => {
     const found = samples.find(({ point }) => point.series === series);
     if (found === undefined) throw new Error(`the part model lacks the point "${series}"`);
@@ -30,16 +37,27 @@ export function refit({ at, samples, cores }: Result<'model'>, trail: Result<'tr
   const perLock = (of: 'holdfast' | 'etcd'): number =>
     Math.max(0, many.memory[of] - few.memory[of]) / (many.point.held! - few.point.held!);
   const auditCosts = extra(sample('audit log'));
-  const [logUs, kafkaUs] = trail.rows.map(({ median }) => median['cpuUsPerEvent']);
   // Only a real server also reads the events from the shards.
-  const readUs = Math.max(0, auditCosts.other - logUs);
-  const perSecond = (us: number): number => Number((1e6 / (us + readUs)).toPrecision(2));
+  const logUs = Math.max(auditCosts.other, audit.trail.rows[0].median['cpuUsPerEvent']);
   return {
     ...{ at: at.slice(0, 10), costs, securedCosts: extra(sample('TLS, keys and quotas')), auditCosts },
-    auditEventsPerSecond: { log: perSecond(logUs), kafka: perSecond(kafkaUs) },
+    logEventsPerSecond: roughly(1e6 / logUs),
+    auditRates: auditRatesOf(audit),
     memory: {
       ...{ locks: few.point.held!, processBytes: few.memory.holdfast, etcdBytes: few.memory.etcd },
       ...{ processBytesPerLock: perLock('holdfast'), etcdBytesPerLock: perLock('etcd') },
     },
   };
+}
+
+/** What each further process adds is the cost of reading. It includes the polls, so high rates cost less. */
+function auditRatesOf({ publishers, sink }: AuditResults): AuditRates {
+  const [one, three] = publishers.rows.map(({ median }) => median['cpuUsPerEvent']);
+  const readUs = Math.max(0, (three - one) / 2);
+  const postgresUs = (1e6 * sink.cores['PostgreSQL']) / sink.perSecond;
+  return { readUs, publishUs: one - readUs, sinkEventsPerSecond: roughly(sink.perSecond), postgresUs };
+}
+
+export function roughly(value: number): number {
+  return Number(value.toPrecision(2));
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { PAGES, withFigures } from '../../bench/figures/blocks.ts';
-import { PARTS, readResult, rounded } from '../../bench/figures/parts.ts';
+import { PARTS, readAuditResults, readResult, rounded } from '../../bench/figures/parts.ts';
 import { refit } from '../../bench/figures/refit.ts';
 import { settingOf } from '../../bench/scale/measure/observe.ts';
 import { type Circumstances, outcomeOf } from '../../bench/slo/outcome.ts';
@@ -11,7 +11,7 @@ import { predict, withExtraCosts } from '../../src/cli/capacity/model.ts';
 import { COSTS } from '../cli/capacity/known-costs.ts';
 import { newFound } from './slo/found.ts';
 
-const [model, trail] = [readResult('model'), readResult('trail')];
+const [model, trail] = [readResult('model'), readAuditResults()];
 const unpadded = (text: string): string => text.replaceAll(/([ -])\1+/g, '$1');
 
 test.each(PAGES)('%s shows the stored results', (path) => {

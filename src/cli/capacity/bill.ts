@@ -1,5 +1,6 @@
 /** Machines, disks and the monthly bill for a load, from the model of plan.ts and a list of prices. Pure. */
-import { AUDIT_EVENTS_PER_SECOND, EVENT_BYTES, MEMORY, PRODUCTION_COSTS } from './measured.ts';
+import { AUDIT_SHARE, publishedPerSecond } from './audit.ts';
+import { AUDIT_RATES, EVENT_BYTES, MEMORY, PRODUCTION_COSTS } from './measured.ts';
 import { DEFAULT_LIMITS, planFor, type Plan, reachableLimits } from './plan.ts';
 import type { MachinePrice, Prices } from './prices.ts';
 
@@ -50,8 +51,6 @@ const MEMORY_SHARE = 0.7;
  * Cores that a process needs in addition to its workers: one for the front, and one for all other threads.
  */
 const OTHER_THREADS = 2;
-/** The share of its core that the audit thread may use. It needs the rest to catch up after an outage. */
-const AUDIT_SHARE = 0.8;
 /** Kafka's replication factor. */
 const COPIES = 3;
 /** The most locks per shard that have been tested. */
@@ -59,7 +58,9 @@ const LOCKS_OF_SHARD_MAX = 10_000_000;
 
 export function billFor(load: Load, prices: Prices): Bill {
   const { regions } = load;
-  const auditedOpsPerSecond = AUDIT_SHARE * AUDIT_EVENTS_PER_SECOND.kafka;
+  // One process may be down.
+  const auditedOpsPerSecond = (processes: number): number =>
+    AUDIT_SHARE * publishedPerSecond(AUDIT_RATES, Math.max(1, processes - 1));
   const limits = { ...reachableLimits(PRODUCTION_COSTS), auditedOpsPerSecond };
   const plan = planFor(PRODUCTION_COSTS, load.opsPerSecond / regions, limits);
   const lines = [...machines(load, plan, prices)];

@@ -1,7 +1,8 @@
 /** `holdfast capacity`: machines and their monthly bill for a load. */
 import { fileURLToPath } from 'node:url';
+import { auditNeeds, publishedPerSecond } from './audit.ts';
 import { billFor, counted, NoMachine, PUBLISHED, type Bill } from './bill.ts';
-import { AUDIT_EVENTS_PER_SECOND, MEASURED_AT } from './measured.ts';
+import { AUDIT_RATES, LOG_EVENTS_PER_SECOND, MEASURED_AT } from './measured.ts';
 import { readPrices, type Prices } from './prices.ts';
 import { aligned, printable } from '../client/text.ts';
 import { CommandError, Exit } from '../exit.ts';
@@ -31,12 +32,33 @@ export function runCapacity({ ops, locks, regions, prices: path = PRICES, json }
   const { currency, date } = prices;
   process.stdout.write(
     json
-      ? `${JSON.stringify({ ...rest, auditedOpsPerCluster: AUDIT_EVENTS_PER_SECOND, currency, pricesFrom: date, published: { ...PUBLISHED, currency: 'USD' } })}\n`
+      ? `${JSON.stringify({ ...rest, ...auditOf(bill), currency, pricesFrom: date, published: { ...PUBLISHED, currency: 'USD' } })}\n`
       : textOf(bill, prices),
   );
 }
 
-function textOf({ load, plan, lines, monthly }: Bill, { currency, date }: Prices): string {
+function auditOf({ load, plan }: Bill) {
+  const kafka = Math.round(publishedPerSecond(AUDIT_RATES, plan.processes));
+  return {
+    auditedOpsPerCluster: { log: LOG_EVENTS_PER_SECOND, kafka },
+    // Each region has one topic and one database for all its clusters.
+    auditPerRegion: {
+      ...auditNeeds(AUDIT_RATES, load.opsPerSecond / load.regions),
+      processes: plan.cells * auditNeeds(AUDIT_RATES, plan.cellOpsPerSecond).processes,
+    },
+  };
+}
+
+function auditText(bill: Bill): string[] {
+  const { auditedOpsPerCluster: most, auditPerRegion: needs } = auditOf(bill);
+  return [
+    `Audit trail: a cluster of ${bill.plan.processes} processes publishes up to about ${whole(Number(most.kafka.toPrecision(2)))} events/s with --kafka, which this estimate assumes, and a sink stores ${whole(AUDIT_RATES.sinkEventsPerSecond)} in PostgreSQL. With --audit the limit is ${whole(most.log)}, however many processes there are.`,
+    `For the trail, each region needs at least ${needs.processes} of its processes, ${counted(needs.partitions, 'partition')}, ${counted(needs.sinks, 'sink')} and ${counted(needs.postgresCores, 'core')} of PostgreSQL. Sinks and PostgreSQL are not in the total.`,
+  ];
+}
+
+function textOf(bill: Bill, { currency, date }: Prices): string {
+  const { load, plan, lines, monthly } = bill;
   const rows = [
     ['', 'COUNT', 'UNIT', `${currency} EACH`, `${currency} PER MONTH`, 'BASIS'],
     ...lines.map(({ what, count, unit, eachMonthly, monthly: all, why }) => [
@@ -57,7 +79,7 @@ function textOf({ load, plan, lines, monthly }: Bill, { currency, date }: Prices
     `Reference estimate: ${whole(PUBLISHED.monthly)} USD per month for 66,667 ops/s, ${whole(PUBLISHED.optimisedMonthly)} optimised, ${whole(PUBLISHED.tenMillionMonthly)} for 10,000,000.`,
     `Expected latency: P50 ${p50Ms.toFixed(1)} ms, P95 ${p95Ms.toFixed(1)} ms. The model extrapolates from measurements on one 2-core machine on ${MEASURED_AT} (docs/reference/performance.md).`,
     'The estimate includes TLS, API keys, quotas, the audit trail and forwarding between processes.',
-    `Audit trail: a cluster sustains at most about ${whole(AUDIT_EVENTS_PER_SECOND.kafka)} ops/s with --kafka, which this estimate assumes, or ${whole(AUDIT_EVENTS_PER_SECOND.log)} with --audit. More processes do not raise this, because one thread follows all shards. More clusters do.`,
+    ...auditText(bill),
     `Prices as of ${date}. Traffic between zones and regions, load balancers and backups are not included.`,
     '',
   ].join('\n');

@@ -12,7 +12,8 @@ export const FITTED = {
   },
   securedCosts: { front: 0.6579, lanes: 0, other: 0, etcd: 0 },
   auditCosts: { front: 0.3098, lanes: 0.4715, other: 4.18, etcd: 0.8413 },
-  auditEventsPerSecond: { log: 220000, kafka: 90000 },
+  logEventsPerSecond: 220000,
+  auditRates: { readUs: 0.7505, publishUs: 8.569, sinkEventsPerSecond: 36000, postgresUs: 26.08 },
   memory: {
     locks: 100000,
     processBytes: 197406720,

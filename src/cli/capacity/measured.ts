@@ -1,4 +1,5 @@
 /** The measurements on which `holdfast capacity` is based. `npm run bench -- figures` fits them again. */
+import type { AuditRates } from './audit.ts';
 import { FITTED } from './fitted.ts';
 import { type Coefficients, withExtraCosts } from './model.ts';
 
@@ -16,8 +17,7 @@ export const MEMORY = FITTED.memory;
 /** The size of an audit event in Kafka, for names of 21 bytes. Each acquire and each release is one event. */
 export const EVENT_BYTES = 245;
 
-/**
- * The events per second that an audit thread handles with a whole core. One thread follows all shards, so
- * these are limits of a cluster.
- */
-export const AUDIT_EVENTS_PER_SECOND = FITTED.auditEventsPerSecond;
+/** The events per second that a local audit log takes with a whole core. Each log has all events of its cluster. */
+export const LOG_EVENTS_PER_SECOND = FITTED.logEventsPerSecond;
+
+export const AUDIT_RATES: AuditRates = FITTED.auditRates;

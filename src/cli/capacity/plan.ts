@@ -26,8 +26,8 @@ export interface PlanLimits {
   readonly distanceMs: number;
   /** The minimum number of processes per cell, so that one can fail. */
   readonly processesMin: number;
-  /** The rate that a cell's audit trail may have, however many processes it has. Absent without a trail. */
-  readonly auditedOpsPerSecond?: number;
+  /** The rate that a cell's audit trail may have with this many processes. Absent without a trail. */
+  readonly auditedOpsPerSecond?: (processes: number) => number;
 }
 
 export interface Plan {
@@ -194,7 +194,7 @@ function brokenLimit(
   if (cores.etcd / shards > limits.memberCores * limits.memberUtilization) return "etcd's processors";
   if ((opsPerSecond * limits.bytesPerOp) / shards > limits.diskBytesPerSecond) return "etcd's disk";
   if (opsPerCommit * limits.bytesPerOp > limits.entryBytes) return "an entry's size";
-  if (opsPerSecond > (limits.auditedOpsPerSecond ?? Infinity)) return 'the audit thread';
+  if (opsPerSecond > (limits.auditedOpsPerSecond?.(processes) ?? Infinity)) return 'the audit threads';
   if (p50Ms > limits.p50Ms) return 'P50';
   return '';
 }

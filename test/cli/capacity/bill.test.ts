@@ -2,8 +2,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Chain } from '../../../src/audit/chain.ts';
+import { auditNeeds, publishedPerSecond } from '../../../src/cli/capacity/audit.ts';
 import { billFor } from '../../../src/cli/capacity/bill.ts';
-import { AUDIT_EVENTS_PER_SECOND, COSTS, EVENT_BYTES } from '../../../src/cli/capacity/measured.ts';
+import { AUDIT_RATES, COSTS, EVENT_BYTES } from '../../../src/cli/capacity/measured.ts';
 import { readPrices } from '../../../src/cli/capacity/prices.ts';
 import { Entries } from '../../audit/entries.ts';
 import { holdfast } from '../command.ts';
@@ -34,9 +35,16 @@ describe('the measurements', () => {
 });
 
 describe('the bill', () => {
-  it('gives no cluster more ops than its audit thread can follow', () => {
+  it('gives no cluster more ops than its audit threads can publish while one is down', () => {
     const { plan } = billFor({ ...LOAD, opsPerSecond: 10_000_000 }, readPrices(PRICES));
-    expect(plan.cellOpsPerSecond).toBeLessThan(AUDIT_EVENTS_PER_SECOND.kafka);
+    expect(plan.cellOpsPerSecond).toBeLessThan(publishedPerSecond(AUDIT_RATES, plan.processes - 1));
+  });
+
+  it('counts the processes, partitions and sinks of the audit trail', () => {
+    const rates = { readUs: 0.5, publishUs: 3, sinkEventsPerSecond: 100_000, postgresUs: 10 };
+    expect(auditNeeds(rates, 66_667)).toEqual({ processes: 1, partitions: 6, sinks: 1, postgresCores: 1 });
+    expect(auditNeeds(rates, 600_000)).toEqual({ processes: 4, partitions: 8, sinks: 8, postgresCores: 8 });
+    expect(auditNeeds(rates, 2_000_000).processes).toBe(Infinity);
   });
 
   it('charges for TLS, quotas and the audit trail', () => {
@@ -109,7 +117,7 @@ describe('holdfast capacity', () => {
     const { stdout } = await holdfast(args, folder.path);
     expect(stdout).toMatch(/^total +[\d,]+$/m);
     expect(stdout).toContain('10,500 USD per month');
-    expect(stdout).toContain('More processes do not raise this');
+    expect(stdout).toMatch(/needs at least 1 of its processes, 6 partitions, 1 sink /);
     const { monthly } = billFor(LOAD, readPrices(PRICES));
     const response = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
     expect(response).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });

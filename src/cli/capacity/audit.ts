@@ -1,0 +1,41 @@
+/** What the audit trail's way from the shards through Kafka into PostgreSQL sustains, and what a load needs. Pure. */
+
+/** Measured with a real broker and a real PostgreSQL. */
+export interface AuditRates {
+  /** CPU time per event, in µs: for reading it, in every process, and for publishing it, in one of them. */
+  readonly readUs: number;
+  readonly publishUs: number;
+  readonly sinkEventsPerSecond: number;
+  readonly postgresUs: number;
+}
+
+export interface AuditNeeds {
+  /** Infinity if reading alone exceeds a thread, so that the load needs several clusters. */
+  readonly processes: number;
+  readonly partitions: number;
+  readonly sinks: number;
+  readonly postgresCores: number;
+}
+
+/** The share of its rate that a stage may use. It needs the rest to catch up after an outage. */
+export const AUDIT_SHARE = 0.8;
+/** The measurements have this many partitions, which also leaves room for more sinks. */
+const PARTITIONS_MIN = 6;
+
+/** The events per second that a cluster publishes if each process has a core for its audit thread. */
+export function publishedPerSecond({ readUs, publishUs }: AuditRates, processes: number): number {
+  return 1e6 / (readUs + publishUs / processes);
+}
+
+/** Each acquire and each release is one event. */
+export function auditNeeds(rates: AuditRates, opsPerSecond: number): AuditNeeds {
+  const spareUs = (1e6 * AUDIT_SHARE) / opsPerSecond - rates.readUs;
+  const sinks = Math.ceil(opsPerSecond / (AUDIT_SHARE * rates.sinkEventsPerSecond));
+  return {
+    processes: spareUs > 0 ? Math.ceil(rates.publishUs / spareUs) : Infinity,
+    // A sink reads whole partitions, so all sinks should get the same number.
+    partitions: sinks * Math.ceil(PARTITIONS_MIN / sinks),
+    sinks,
+    postgresCores: Math.ceil((opsPerSecond * rates.postgresUs) / 1e6 / AUDIT_SHARE),
+  };
+}
