@@ -88,6 +88,20 @@ class Reader {
   }
 }
 
+/** Acquires 300 new locks, and adds their fencing tokens to `tokens`. */
+async function grantMany({ url }: ManagedProcess, tokens: Map<string, number>): Promise<void> {
+  const names = Array.from({ length: 300 }, (_, i) => `shared-${tokens.size + i}`);
+  const ops = names.map((name) => ({ op: 'acquire', name, ttlMs: 3_600_000 }));
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`${url}/v1/batch`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify({ ops }),
+  });
+  const { results } = (await response.json()) as { results: { fencingToken: number }[] };
+  for (const [i, name] of names.entries()) tokens.set(name, results[i].fencingToken);
+}
+
 describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
@@ -345,18 +359,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     reader = new Reader(kafka.address);
     await reader.read(cluster);
     const tokens = new Map<string, number>();
-    const grant = async ({ url }: ManagedProcess): Promise<void> => {
-      const names = Array.from({ length: 300 }, (_, i) => `shared-${tokens.size + i}`);
-      const ops = names.map((name) => ({ op: 'acquire', name, ttlMs: 3_600_000 }));
-      const headers = { 'content-type': 'application/json' };
-      const response = await fetch(`${url}/v1/batch`, {
-        method: 'POST',
-        headers,
-        body: JSON.stringify({ ops }),
-      });
-      const { results } = (await response.json()) as { results: { fencingToken: number }[] };
-      for (const [i, name] of names.entries()) tokens.set(name, results[i].fencingToken);
-    };
+    const grant = (place: ManagedProcess): Promise<void> => grantMany(place, tokens);
     const allArrived = (): Promise<unknown> => until(() => expect(reader.verify()).toEqual(tokens), WAIT);
     const restartAll = async (program: string | undefined): Promise<void> => {
       for (const place of places) {
@@ -367,25 +370,10 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
         await processes.settled();
       }
     };
-    const published = (): Promise<number[]> =>
-      Promise.all(
-        places.map(({ url }) =>
-          fetch(`${url}/metrics`).then(async (page) =>
-            Number(/^holdfast_audit_published_total (.*)$/m.exec(await page.text())![1]),
-          ),
-        ),
-      );
-
     await restartAll(undefined);
     for (const { server } of places) await until(() => expect(server.output).toMatch(/shares\W+3/), WAIT);
     await allArrived();
-    const before = await published();
-    await grant(first);
-    await until(async () => {
-      const shares = (await published()).map((count, i) => count - before[i]);
-      expect(shares[0] + shares[1] + shares[2]).toBeGreaterThanOrEqual(300);
-      expect(Math.min(...shares)).toBeGreaterThan(50);
-    }, WAIT);
+    await expectShared(() => grant(first));
 
     await grant(second);
     await third.kill();
@@ -402,6 +390,31 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     await restartAll(release);
     await grant(first);
     await allArrived();
+    await expectSigned(cluster);
+  });
+
+  /** Each process publishes a fair part of the 300 events that `grant` causes. */
+  async function expectShared(grant: () => Promise<void>): Promise<void> {
+    const { places } = processes;
+    const published = (): Promise<number[]> =>
+      Promise.all(
+        places.map(({ url }) =>
+          fetch(`${url}/metrics`).then(async (page) =>
+            Number(/^holdfast_audit_published_total (.*)$/m.exec(await page.text())![1]),
+          ),
+        ),
+      );
+
+    const before = await published();
+    await grant();
+    await until(async () => {
+      const shares = (await published()).map((count, i) => count - before[i]);
+      expect(shares[0] + shares[1] + shares[2]).toBeGreaterThanOrEqual(300);
+      expect(Math.min(...shares)).toBeGreaterThan(50);
+    }, WAIT);
+  }
+
+  async function expectSigned(cluster: string): Promise<void> {
     // A signature of the shared publishers covers all shares, and shows a chain that was cut short.
     const hashes = new Set(reader.events.map(({ text: json }) => hashOfEvent(json)));
     const signed = await firstSignedWith(cluster, 1_000);
@@ -411,7 +424,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     const covered = texts.slice(0, texts.findIndex((json) => hashOfEvent(json) === hash) + 1);
     expect(verifySlot(covered, hash).problems).toEqual([]);
     expect(verifySlot(covered.slice(0, -1), hash).problems).not.toEqual([]);
-  });
+  }
 
   async function firstSignedWith(cluster: string, slots: number): Promise<SignedHeads['heads']> {
     const consumer = newConsumer(kafka.address);
