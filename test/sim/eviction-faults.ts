@@ -63,15 +63,15 @@ export class EvictionFaults {
     const process = cluster.machines[machine];
     if (process === undefined || scheduler.now < this.nextFailoverAt) return;
     this.nextFailoverAt = scheduler.now + EVICTED_MS + RECOVERY_MS;
-    const listed = cluster.listedStores;
     const how = this.random.pick(['freeze', 'kill', 'restart']);
+    // Only leases end terms in a removed shard, and those of a silent process in a place of several regions.
+    const isEvicted = !cluster.has('shardChanges') && !(how === 'freeze' && cluster.has('places'));
     if (how === 'freeze') process.pause(process.process);
     else cluster.kill(machine);
     if (how === 'restart') cluster.start(machine);
     scheduler.after(EVICTED_MS, 'nemesis checks the failover', () => {
       if (this.isOver()) return;
-      // Nobody serves a removed shard, so only leases end the terms there.
-      for (const store of listed.filter((one) => cluster.listedStores.includes(one)))
+      for (const store of isEvicted ? cluster.stores : [])
         if (termKeysOf(process, store).length > 0)
           cluster.violate(
             'liveness',
