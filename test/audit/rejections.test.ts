@@ -50,3 +50,18 @@ it('drops what cannot be sent', async () => {
   }
   expect(tries).toBe(2);
 });
+
+it.each([
+  ['', {}],
+  ['team\0', { namespace: 'team' }],
+])('leaves the secret id out of the sample of a session op in "%s"', async (name, namespace) => {
+  const rejected = new Rejected();
+  rejected.see(opOf({ kind: 'sessionOpen', name, session: 'a secret of 22 letters', principal: 'ci' }));
+  const sent: string[] = [];
+  const rejections = new Rejections('p', async (_, value) => void sent.push(value));
+  rejections.add('forbidden', rejected.take()!);
+  await rejections.publish(0);
+  expect(JSON.parse(sent[0]).samples).toEqual([
+    { code: 'forbidden', ...namespace, lock: '', principal: 'ci' },
+  ]);
+});

@@ -1,9 +1,9 @@
 /** Counts rejected requests and keeps a few of them, for the audit trail's topic of rejections. */
 import { LIMITS } from '../../platform/limits.ts';
-import type { Op } from '../../platform/op.ts';
+import { type Op, SESSION_KEY } from '../../platform/op.ts';
 
 export interface RejectedRequest {
-  /** As in a slot: `namespace \0` before the name, outside the namespace `default`. */
+  /** As in a slot: `namespace \0` before the name, outside the namespace `default`. A session has no name, because its id is a secret. */
   readonly key: string;
   readonly principal: string;
   readonly owner: string;
@@ -25,7 +25,7 @@ export class Rejected {
     const text = (at: number, length: number): string =>
       Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString();
     this.samples.push({
-      key: text(keyAt, keyLength),
+      key: text(keyAt, keyLength).split(String.fromCharCode(SESSION_KEY))[0],
       principal: text(principalAt, principalLength),
       owner: text(ownerAt, ownerLength),
     });
