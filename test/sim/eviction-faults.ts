@@ -1,6 +1,7 @@
 /** The faults of the nemesis that concern evictions. profiles.ts describes each of them. */
 import { EVICTION_CAUSES } from '../../src/platform/metrics/counters.ts';
 import { decodeTermRecord, TERM_PREFIX } from '../../src/storage/slots/records.ts';
+import { wasRemoved } from '../../src/storage/slots/shards-plan.ts';
 import { prefixEnd } from '../../src/storage/store.ts';
 import type { Cluster } from './cluster.ts';
 import type { SimProcess } from './process.ts';
@@ -64,14 +65,16 @@ export class EvictionFaults {
     if (process === undefined || scheduler.now < this.nextFailoverAt) return;
     this.nextFailoverAt = scheduler.now + EVICTED_MS + RECOVERY_MS;
     const how = this.random.pick(['freeze', 'kill', 'restart']);
-    // Only leases end terms in a removed shard, and those of a silent process in a place of several regions.
-    const isEvicted = !cluster.has('shardChanges') && !(how === 'freeze' && cluster.has('places'));
+    // Only leases end the terms of a silent process in a place of several regions.
+    const listed = how === 'freeze' && cluster.has('places') ? [] : cluster.listedStores;
+    const { version } = cluster.plan;
     if (how === 'freeze') process.pause(process.process);
     else cluster.kill(machine);
     if (how === 'restart') cluster.start(machine);
     scheduler.after(EVICTED_MS, 'nemesis checks the failover', () => {
       if (this.isOver()) return;
-      for (const store of isEvicted ? cluster.stores : [])
+      // Nobody evicts from a shard while it is removed, even if it has been added again since.
+      for (const store of listed.filter(({ name }) => !wasRemoved(cluster.plan, name, version)))
         if (termKeysOf(process, store).length > 0)
           cluster.violate(
             'liveness',

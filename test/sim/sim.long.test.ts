@@ -54,6 +54,16 @@ it('a new store can get the name of an initial shard that was removed', () =>
 it('a session whose id ends with a zero byte does not stop the audit trail', () =>
   expectSeedsPass(3, 1, 'lostStore', ['codecs', 'places', 'audit']));
 
+it('a frozen process is evicted in time while a shard is removed and added again', () =>
+  expectSeedsPass(92, 1, 'failover', [
+    'codecs',
+    'namespaces',
+    'quotas',
+    'audit',
+    'shardOrder',
+    'shardChanges',
+  ]));
+
 it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd', NO_FEATURES));
 
 it('a wait that is sent again, or joins a session, may queue behind a herd', () =>
