@@ -1,4 +1,9 @@
-/** Exit codes of the commands, as in sysexits(3), and the error that carries one. */
+/**
+ * How commands end: their exit codes, as in sysexits(3), the error that carries one, and what must not end a
+ * command that keeps running.
+ */
+import { closeSync } from 'node:fs';
+import { isatty } from 'node:tty';
 import { redact } from '../platform/config/redact.ts';
 
 export const Exit = {
@@ -23,4 +28,23 @@ export class CommandError extends Error {
     super(redact(message), options);
     this.exitCode = exitCode;
   }
+}
+
+/**
+ * Keeps a full disk or a closed pipe from ending the process. The log has its own protection; this covers
+ * Node's warnings, libraries and the messages of `holdfast up`.
+ */
+export function ignoreOutputErrors(): void {
+  // main.ts ends other commands when their reader has gone.
+  for (const stream of [process.stdout, process.stderr])
+    stream.removeAllListeners('error').on('error', () => {});
+  const terminals = [0, 1, 2].filter((fd) => isatty(fd));
+  // At exit, Node restores the mode of each open terminal, and aborts if that terminal has been closed.
+  process.on('exit', () => terminals.filter((fd) => !isatty(fd)).forEach((fd) => closeSync(fd)));
+}
+
+/** SIGHUP requests a reload of the secrets, unless the terminal that shows the log has been closed. */
+export function onHangup(reload: () => void, stop: () => void): void {
+  const terminals = [1, 2].filter((fd) => isatty(fd));
+  process.on('SIGHUP', () => (terminals.every((fd) => isatty(fd)) ? reload() : stop()));
 }

@@ -15,8 +15,7 @@ import { serve, type Server } from '../main.ts';
 import { FolderLockError } from '../storage/embedded/folder-lock.ts';
 import { ShardError } from '../storage/store.ts';
 import { ClusterMismatch } from '../storage/slots/bootstrap.ts';
-import { CommandError, Exit } from './exit.ts';
-import { ignoreOutputErrors, onHangup } from './outputs.ts';
+import { CommandError, Exit, ignoreOutputErrors, onHangup } from './exit.ts';
 
 /** A part of the service failed. The process supervisor should start it again. */
 const EXIT_FAILED = 1;

@@ -13,8 +13,7 @@ import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { LogLevel } from '../../platform/config/log-level.ts';
 import { type LogFormat, openLog } from '../../platform/log.ts';
-import { CommandError, Exit } from '../exit.ts';
-import { ignoreOutputErrors, onHangup } from '../outputs.ts';
+import { CommandError, Exit, ignoreOutputErrors, onHangup } from '../exit.ts';
 
 export interface SinkFlags {
   readonly kafka: readonly string[];

@@ -6,8 +6,7 @@
 import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readSettings, type Flags } from '../../platform/config/settings.ts';
-import { CommandError, Exit } from '../exit.ts';
-import { ignoreOutputErrors } from '../outputs.ts';
+import { CommandError, Exit, ignoreOutputErrors } from '../exit.ts';
 import type { Binary } from './programs/provisioner.ts';
 import { provideProgram } from './programs/table.ts';
 import { startLocalArchive } from './local-archive.ts';
