@@ -12,6 +12,7 @@
  * Slots without an owner don't count, because they affect all processes alike.
  */
 import { mismatchOf } from '../../cluster/peers/handshake.ts';
+import { vacatedBy } from '../../cluster/peers/link.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -81,8 +82,9 @@ export class OwnerAccess {
 
     const mayYield = this.isJoining && now - this.createdAt < LIMITS.joinYieldMs;
     this.mustYield = mayYield && down.some((link) => isMismatched(link) && isServing(link));
+    // An owner that has left its address is about to be evicted, and requests can wait for that.
     const hasFailed = (link: PeerReport): boolean =>
-      isLasting(link) || (this.isJoining && link.detail !== '');
+      isLasting(link) || (this.isJoining && link.detail !== '' && vacatedBy(link.detail) === undefined);
     const servesNothing = reached === 0 && down.length > 0 && down.every(hasFailed);
     if (this.mustYield || servesNothing || alive.length > reached) this.setCutOff(down, reached > 0);
     else this.clearCutOff(hasStarted);

@@ -457,7 +457,7 @@ export class PeerLink {
   }
 }
 
-function vacatedBy(closeReason: string): Vacated | undefined {
+export function vacatedBy(closeReason: string): Vacated | undefined {
   if (closeReason.includes('ECONNREFUSED')) return 'connection_refused';
   return isAddressReused(closeReason) ? 'address_reused' : undefined;
 }

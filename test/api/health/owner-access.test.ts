@@ -106,3 +106,10 @@ test('a running process is cut off when most owners reject it', () => {
   expect(seen.unreachable).toEqual(['p1']);
   expect(sees([OTHER_KEY, OTHER_KEY])).toMatchObject({ mustYield: false, cutOff: expect.anything() });
 });
+
+test('a process that starts after the only owner was killed lets requests wait for the takeover', () => {
+  const dead = { fault: 'connect ECONNREFUSED 10.0.0.0:1' };
+  const { sees } = start(0, false);
+  expect(sees([dead], 100).cutOff).toBeUndefined();
+  expect(sees([dead], LIMITS.isolatedAfterMs).cutOff).toBeDefined();
+});
