@@ -54,7 +54,7 @@ export async function checkUsage({ cluster }: Deployment, { samples }: History):
   });
 }
 
-/** Checks that every grant that a client saw reaches PostgreSQL, and that no chain of events has a gap. */
+/** Checks that every grant that a client saw reaches PostgreSQL with its address, and that no chain of events has a gap. */
 export async function checkArchive({ postgres }: Deployment, { claims }: History): Promise<string[]> {
   const client = new Client({ connectionString: postgres.url });
   await client.connect();
@@ -71,7 +71,10 @@ export async function checkArchive({ postgres }: Deployment, { claims }: History
       .map(({ name, fencingToken }) => `${name} ${fencingToken}`)
       .filter((one) => !stored.has(one));
     const gaps = await lines('event', `kind = 'gap'`);
+    const lacksAddress = `event::json->>'address' IS NULL`;
+    const anonymous = await lines('event', `kind = 'granted' AND lock LIKE 'quick/%' AND ${lacksAddress}`);
     return [
+      ...anonymous.map((event) => `a grant without the client's address: ${event}`),
       ...gaps.map((gap) => `a gap in PostgreSQL: ${gap}`),
       ...missing.map((one) => `not in PostgreSQL: ${one}`),
     ];

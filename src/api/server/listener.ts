@@ -48,8 +48,6 @@ export const SendResult = { buffered: 0, sent: 1, dropped: 2 } as const;
 /** Must not be used after its route's `close` was called, except for `getUserData`. */
 export interface WebSocket<Data> {
   getUserData(): Data;
-  /** The client's IP address in 4 or 16 bytes, valid until the next call. */
-  getRemoteAddress(): ArrayBuffer;
   /** Returns a `SendResult`. The caller may reuse `message` afterwards. */
   send(message: Uint8Array, isBinary: boolean): number;
   /** Bytes that were sent, but that the kernel has not accepted yet. */

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { type WebSocket as WsSocket, WebSocketServer } from 'ws';
 import { SendResult, type SocketRoute, type WebSocket } from './listener.ts';
-import { addressBytes, arrayBufferOf } from './node-http.ts';
+import { arrayBufferOf } from './node-http.ts';
 
 /** RFC 6455, section 5.5: a control frame has 125 bytes, and the close code takes two. */
 const CLOSE_REASON_BYTES_MAX = 123;
@@ -53,7 +53,6 @@ export class NodeSockets<Data> {
 class NodeSocket<Data> implements WebSocket<Data> {
   private readonly ws: WsSocket;
   private readonly connection: IncomingMessage['socket'];
-  private readonly remoteAddress: string;
   private readonly data: Data;
   private readonly route: SocketRoute<Data>;
   /**
@@ -73,7 +72,6 @@ class NodeSocket<Data> implements WebSocket<Data> {
   ) {
     this.ws = ws;
     this.connection = socket;
-    this.remoteAddress = socket.remoteAddress!;
     this.data = data;
     this.route = route;
     this.open = open.add(this);
@@ -94,10 +92,6 @@ class NodeSocket<Data> implements WebSocket<Data> {
 
   getUserData(): Data {
     return this.data;
-  }
-
-  getRemoteAddress(): ArrayBuffer {
-    return addressBytes(this.remoteAddress);
   }
 
   send(message: Uint8Array, isBinary: boolean): number {

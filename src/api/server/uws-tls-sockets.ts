@@ -53,10 +53,6 @@ class TlsSocket<Data> implements WebSocket<Data> {
     return this.native.getUserData();
   }
 
-  getRemoteAddress(): ArrayBuffer {
-    return this.native.getRemoteAddress();
-  }
-
   getBufferedAmount(): number {
     return this.native.getBufferedAmount() + this.postponedBytes;
   }

@@ -61,6 +61,8 @@ interface SocketData {
    * again.
    */
   authorization?: string | undefined;
+  /** For the audit trail. It is read during the handshake, because newer builds of uWS forget it afterwards. */
+  readonly address: Uint8Array;
   /** Id of the handshake; '' for a peer. */
   readonly requestId: string;
   socket: Socket | undefined;
@@ -74,7 +76,7 @@ interface PeerData extends SocketData {
 /** The smallest value that uWS accepts. */
 const PEER_IDLE_SECONDS = 8;
 
-const NO_ADDRESS = new Uint8Array(0);
+const UNOPENED = { socket: undefined, writer: undefined };
 
 type Rejection = (exchange: Exchange) => void;
 
@@ -218,9 +220,9 @@ export class WebSockets {
       this.settings.quotas.count(exchange.identity, 1);
       this.clients++;
       const from = protocol ?? DEFAULT_SUBPROTOCOL;
-      const { identity, requestId } = exchange;
+      const { identity, requestId, recordedAddress: address } = exchange;
       const token = identity.credential.issuer && authorization;
-      const data = { from, identity, authorization: token, requestId, socket: undefined, writer: undefined };
+      const data = { from, address, identity, authorization: token, requestId, ...UNOPENED };
       // Respond with the protocol, never with a key that was offered next to it.
       handshake.accept(data, offered === '' ? '' : from, requestId);
     });
@@ -248,7 +250,7 @@ export class WebSockets {
     if (!this.settings.acceptsPeers()) return exchange.fault('not_found');
     this.peers++;
     const { remoteAddress: from, certificate } = handshake;
-    const data = { from, identity: FULL_ACCESS, requestId: '', socket: undefined, writer: undefined };
+    const data = { from, address: new Uint8Array(0), identity: FULL_ACCESS, requestId: '', ...UNOPENED };
     handshake.accept({ ...data, certificate }, '', '');
   }
 
@@ -257,13 +259,11 @@ export class WebSockets {
     data.writer = new SocketWriter(ws, this.backlog);
     const protocol = SUBPROTOCOLS.get(data.from)!;
     const Socket = protocol.isBinary ? BinarySocket : JsonSocket;
-    // Copy the address, because uWS reuses its memory.
-    const address = this.settings.http.hasTrail ? new Uint8Array(ws.getRemoteAddress()).slice() : NO_ADDRESS;
     data.socket = new Socket(
       this.settings.context,
       data.writer,
       data.identity,
-      address,
+      data.address,
       data.requestId,
       protocol,
     );

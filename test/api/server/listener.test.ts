@@ -107,7 +107,22 @@ describe('a listener', () => {
       bytes.fill(0);
     });
     await until(() => expect(received).toEqual(['one true', 'two false']));
-    expect([...new Uint8Array(socket.getRemoteAddress())]).toEqual([127, 0, 0, 1]);
+  });
+
+  test("knows the client's address during a handshake that is accepted later", async () => {
+    await listener.close();
+    let address: number[] = [];
+    await start(newListener(), {
+      upgrade: (response, _request, { accept }) => {
+        response.onAborted(() => {});
+        setImmediate(() => {
+          address = [...new Uint8Array(response.getRemoteAddress())];
+          accept({}, '', 'id-1');
+        });
+      },
+    });
+    await open();
+    expect(address).toEqual([127, 0, 0, 1]);
   });
 
   test('buffers for a slow reader, reports the drain, and drops above the limit', async () => {
