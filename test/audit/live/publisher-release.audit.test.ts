@@ -33,8 +33,15 @@ beforeAll(async () => {
 afterAll(() => void vi.unstubAllGlobals());
 
 function runRelease(process: TrailProcess): void {
+  let undelivered: ChainedEvent[] | undefined;
   const producer = {
-    send: (events: ChainedEvent[]) => process.send(events.map(textOf)),
+    // If it is stopped while a send fails, the release skips those events and sends later ones. No other
+    // version can make up for that, so Kafka stays unreachable for such a process.
+    send: async (events: ChainedEvent[]) => {
+      if (events !== (undelivered ??= events)) throw new Error('no response from Kafka');
+      await process.send(events.map(textOf));
+      undelivered = undefined;
+    },
     sendHeads: () => process.send([]),
     close: async () => {},
   };
