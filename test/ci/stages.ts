@@ -81,7 +81,6 @@ export const STAGES: readonly Stage[] = [
       'audit/live/archive.audit',
       'audit/live/publisher-release.audit',
       'audit/live/releases.audit',
-      'audit/live/sinks.audit',
       'audit/live/stores.audit',
       'doctor/archive.audit',
       'clients/exports.clients',
@@ -112,7 +111,7 @@ export const STAGES: readonly Stage[] = [
   {
     name: 'serial',
     level: 'ci',
-    purpose: 'tests with both leases and a JVM or compiler: Kafka, the soak test, the four clients',
+    purpose: 'tests with both leases and a JVM or compiler: the soak test, the four clients',
     groups: ['audit', 'clients', 'long', 'tools'],
     // With the default failure timeout, it allows no eviction besides those that it causes.
     paths: ['chaos/eviction.etcd'],
@@ -147,6 +146,13 @@ export const STAGES: readonly Stage[] = [
       'any-request.long',
     ],
     workers: WAITING_WORKERS,
+  },
+  {
+    name: 'kafka',
+    level: 'full',
+    purpose: 'publishers and sinks through faults of a real broker',
+    paths: ['audit/live/kafka.audit', 'audit/live/sinks.audit'],
+    workers: 1,
   },
   {
     name: 'older-releases',
