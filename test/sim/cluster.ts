@@ -14,10 +14,10 @@ import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import { openPlaces } from '../../src/storage/slots/place-bootstrap.ts';
 import { placeOf, Places } from '../../src/storage/slots/places.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
-import type { ClusterRecord } from '../../src/storage/slots/records.ts';
+import { type ClusterRecord, USAGE_PREFIX } from '../../src/storage/slots/records.ts';
 import { shardOf } from '../../src/storage/slots/rendezvous.ts';
 import { homeShards, type ShardsPlan, targetsOf, weightsOf } from '../../src/storage/slots/shards-plan.ts';
-import type { ShardStore } from '../../src/storage/store.ts';
+import { prefixEnd, type ShardStore } from '../../src/storage/store.ts';
 import { Callers } from './features/callers.ts';
 import type { SentFrame, Transport, Way } from './actors/client.ts';
 import type { ClientConnection, Frame } from './actors/client-connection.ts';
@@ -299,6 +299,10 @@ export class Cluster {
   start(machine: number): void {
     const id = `p${machine}.${++this.incarnations}`;
     this.scheduler.note(`start ${id}`);
+    // A real start does this while it opens embedded shards (cluster/admin/open-shards.ts).
+    const oldUsage = { delete: USAGE_PREFIX, upTo: prefixEnd(USAGE_PREFIX) };
+    for (const store of this.has('quotas') ? this.stores : [])
+      if (store.engine === 'embedded') store.txn({ compares: [], changes: [oldUsage] }, id);
     const process = new SimProcess(this.scheduler, this.random.fork(id), {
       id,
       machine,

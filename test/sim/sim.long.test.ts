@@ -64,6 +64,9 @@ it('a frozen process is evicted in time while a shard is removed and added again
     'shardChanges',
   ]));
 
+it('the quota usage of an earlier process does not count on embedded shards', () =>
+  expectSeedsPass(22, 1, 'slowEmbedded', ['codecs', 'quotas', 'shardOrder']));
+
 it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd', NO_FEATURES));
 
 it('a wait that is sent again, or joins a session, may queue behind a herd', () =>
