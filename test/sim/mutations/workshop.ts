@@ -38,8 +38,8 @@ interface TestReport {
   }[];
 }
 
-/** The longest time for one seed. */
-export const SEED_MS = 5_000;
+/** Ends a seed that a mutation has made endless. A slow and busy machine must not reach it. */
+export const SEED_MS = 30_000;
 
 const PARTS = ['src', 'test', 'package.json', 'vitest.config.ts'];
 
