@@ -123,8 +123,9 @@ profiles:
     sockets: 9
     opsPerFrame: 64
     servers: 3
-    # Three processes compile the same code, each with a third of the ops.
-    warmupSeconds: 6
+    # Three processes compile the same code, each with a third of the ops. This warm-up lets V8 finish;
+    # `rollout` covers new processes.
+    warmupSeconds: 25
     targets:
       p50Ms: 7
       p95Ms: 25

@@ -64,11 +64,11 @@ class Measure {
     return performance.now() < this.to && this.failed < FAILURES_MAX;
   }
 
-  /** Records that a block completed now. `since` is its intended send time. */
-  responded(since: number): void {
+  /** Records that a block completed now. `since` is its intended send time, and `dueAt` decides whether it counts. */
+  responded(since: number, dueAt = since): void {
     const now = performance.now();
-    if (now >= this.from && now < this.to) this.onTime += this.locks;
-    if (since < this.from || since >= this.to) return;
+    if (dueAt < this.from || dueAt >= this.to) return;
+    if (now < this.to) this.onTime += this.locks;
     this.latency.recordValueWithCount(Math.max(0, Math.round((now - since) * 1000)), this.locks);
   }
 
@@ -152,7 +152,7 @@ export async function openModel(
       measure.responded(dueAt);
       const releasedAt = performance.now();
       await client.release(block);
-      measure.responded(releasedAt);
+      measure.responded(releasedAt, dueAt);
     } catch (error) {
       measure.fail(error);
     }

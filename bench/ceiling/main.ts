@@ -56,8 +56,8 @@ class Measure implements Arrivals {
   }
 
   committed(intendedAt: number, now: number, ops: number): void {
-    if (now >= this.from && now < this.to) this.onTime += ops;
     if (intendedAt < this.from || intendedAt >= this.to) return;
+    if (now < this.to) this.onTime += ops;
     this.latency.recordValueWithCount(Math.round((now - intendedAt) * 1000), Math.max(1, Math.round(ops)));
   }
 

@@ -1,5 +1,5 @@
 /** The CPU usage of the runs, and whether it explains a missed target. */
-import { measuredErrorsOf } from '../../loadtest/results/result.ts';
+import { achievableOf, measuredErrorsOf } from '../../loadtest/results/result.ts';
 import type { CeilingMeasurement, Measurement } from './records.ts';
 import { median, sum } from '../runner/statistics.ts';
 import { coresByPart } from '../runner/load.ts';
@@ -41,7 +41,7 @@ export function saturationOf(
   const atFullRate = runs.map((run) => {
     const { offered, achieved } = run.result;
     // A failed acquire is not followed by a release, so errors lower the offered rate too.
-    const wanted = measuredErrorsOf(run.result) > 0 ? Math.max(rate, offered) : offered;
+    const wanted = measuredErrorsOf(run.result) > 0 ? Math.max(rate, offered) : achievableOf(run.result);
     return usedBy(run) * Math.max(1, wanted / Math.max(1, achieved));
   });
   return { available, used, needed: Math.ceil(median(atFullRate) / SATURATED) };

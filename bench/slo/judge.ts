@@ -4,6 +4,7 @@
  * profile.
  */
 import {
+  achievableOf,
   errorsOf,
   measuredErrorsOf,
   mergeLatencies,
@@ -112,7 +113,7 @@ function measuredBy(
   const handOffs = runs.map(({ result }) => result.handOff).filter(({ count }) => count > 0);
   const lags = runs.flatMap(({ auditLagMs }) => auditLagMs ?? []);
   return {
-    achieved: median(runs.map(({ result }) => result.achieved / result.offered)),
+    achieved: median(runs.map(({ result }) => result.achieved / achievableOf(result))),
     errorRate: runs.length === 0 ? undefined : errorRate,
     p50Ms: figures?.p50Ms,
     p95Ms: figures?.p95Ms,

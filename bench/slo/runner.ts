@@ -39,7 +39,10 @@ export class Runner {
 
   async run(): Promise<void> {
     await interleave(this.plan.profiles, this.plan.runs, async (profile, run) => {
-      if (profile.ceiling) await this.keep(profile, run + 1, 'the ceiling', this.ceilings, this.ceiling);
+      // A ceiling that no target depends on runs once, which leaves the time for long warm-ups.
+      const isJudged = profile.targets.overCeilingP50Ms !== undefined;
+      if (profile.ceiling && (run === 0 || isJudged))
+        await this.keep(profile, run + 1, 'the ceiling', this.ceilings, this.ceiling);
       await this.keep(profile, run + 1, 'Holdfast', this.runs, this.load);
     });
   }

@@ -21,6 +21,8 @@ export class Client {
   position = 0;
   /** When the step at `position` is due. */
   dueAt = 0;
+  /** When it would be due if the server responded at once. */
+  scheduledAt = 0;
   /** Calls without a response yet. */
   pending = 0;
   readonly held = new Map<number, Held>();

@@ -210,6 +210,7 @@ export class ClientsEngine {
     client.steps = steps;
     client.position = 0;
     client.dueAt = dueAt;
+    client.scheduledAt = dueAt;
     client.hasFailed = false;
     this.go(client);
   }
@@ -223,7 +224,9 @@ export class ClientsEngine {
         if (client.pending > 0) return;
       } else if (client.held.size > 0 || client.session !== undefined) {
         const [least, most] = step.ms;
-        client.dueAt += least + Math.random() * (most - least);
+        const holdMs = least + Math.random() * (most - least);
+        client.dueAt += holdMs;
+        client.scheduledAt += holdMs;
         return this.holding.add(client.dueAt, client);
       }
     }
@@ -278,7 +281,7 @@ export class ClientsEngine {
       for (const one of [...client.held.values()]) this.letGo(client, one, sentAt);
     }
     if (this.isMeasuring) {
-      this.recorder.offered(client.dueAt, 1);
+      this.recorder.offered(client.scheduledAt, 1);
       this.open++;
     }
     this.transport.send(call);
@@ -349,15 +352,16 @@ export class ClientsEngine {
   private record(call: OpenCall, isGood: boolean, wasPassedOn: boolean, now: number): void {
     this.open--;
     const { kind, dueAt, status, code } = call;
+    const { scheduledAt } = call.client!;
     const isExpected = this.settings.workload.expect.includes(code);
     const hasWaited = call.wasQueued || wasPassedOn || code === 'wait_timeout';
     const label = call.isOfOther
       ? this.labels.ofOthers(kind as 'get' | 'cached')
       : this.labels.of(kind, isGood, hasWaited);
-    if (isGood) this.recorder.responded(label, dueAt, now, 1);
-    else if (isExpected) this.recorder.rejected(label, code, dueAt, now);
-    else if (status === 0) this.recorder.cut(dueAt, 1);
-    else this.recorder.failed(code, dueAt, now);
+    if (isGood) this.recorder.responded(label, dueAt, now, 1, scheduledAt);
+    else if (isExpected) this.recorder.rejected(label, code, dueAt, now, scheduledAt);
+    else if (status === 0) this.recorder.cut(scheduledAt, 1);
+    else this.recorder.failed(code, dueAt, now, 1, scheduledAt);
   }
 
   /** Returns whether the lock was handed off to the client. */

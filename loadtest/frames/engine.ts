@@ -72,6 +72,7 @@ export class FramesEngine {
   private readonly position: Uint8Array;
   private readonly pending: Int32Array;
   private readonly intendedAt: Float64Array;
+  private readonly scheduledAt: Float64Array;
   /** How many acquires of the frame in flight were rejected as overloaded, and so had no effect. */
   private readonly rejected: Int32Array;
   // ---- by name
@@ -106,6 +107,7 @@ export class FramesEngine {
     this.position = new Uint8Array(this.blocks);
     this.pending = new Int32Array(this.blocks);
     this.intendedAt = new Float64Array(this.blocks);
+    this.scheduledAt = new Float64Array(this.blocks);
     this.rejected = new Int32Array(this.blocks);
     this.fence = new Float64Array(this.blocks * this.ops);
     this.doubt = new Uint8Array(this.blocks * this.ops);
@@ -247,9 +249,10 @@ export class FramesEngine {
   }
 
   private responded(block: number, good: number, now: number): void {
-    if (good > 0) this.recorder.responded(this.step[block], this.intendedAt[block], now, good);
+    const scheduledAt = this.scheduledAt[block];
+    if (good > 0) this.recorder.responded(this.step[block], this.intendedAt[block], now, good, scheduledAt);
     if (this.unrecordedRejections === 0) return;
-    this.recorder.failed('overloaded', this.intendedAt[block], now, this.unrecordedRejections);
+    this.recorder.failed('overloaded', this.intendedAt[block], now, this.unrecordedRejections, scheduledAt);
     this.rejected[block] += this.unrecordedRejections;
     this.unrecordedRejections = 0;
   }
@@ -288,7 +291,7 @@ export class FramesEngine {
     if (status === NOT_HELD_STATUS && this.doubt[id] === 1) return false;
     const code = codeOfWire(view.getUint8(at + 10)) ?? `status ${status}`;
     if (step === Kind.acquire && code === 'overloaded') this.unrecordedRejections++;
-    else this.recorder.failed(code, this.intendedAt[block], now);
+    else this.recorder.failed(code, this.intendedAt[block], now, 1, this.scheduledAt[block]);
     return false;
   }
 
@@ -311,8 +314,9 @@ export class FramesEngine {
     if (position >= cycle.length || hasNothing) return this.toIdle(block);
     const { kind, holdMs, holding } = cycle[position];
     this.position[block] = position;
+    this.scheduledAt[block] += holdMs;
     if (holdMs === 0) {
-      this.recorder.offered(now, this.ops);
+      this.recorder.offered(this.scheduledAt[block], this.ops);
       this.send(block, kind, now);
     } else {
       this.intendedAt[block] = now + holdMs;
@@ -328,7 +332,7 @@ export class FramesEngine {
           const dueAt = this.intendedAt[block];
           if (dueAt > now) break;
           holding.shift();
-          this.recorder.offered(dueAt, this.ops);
+          this.recorder.offered(this.scheduledAt[block], this.ops);
           this.send(block, kind, dueAt);
         }
       }
@@ -343,7 +347,9 @@ export class FramesEngine {
       hasFree: () => this.idle[this.nextPart].size > 0,
       arrive: (dueAt) => {
         this.recorder.offered(dueAt, this.ops);
-        this.send(this.idle[this.nextPart].shift(), this.cycles[this.nextPart][0].kind, dueAt);
+        const block = this.idle[this.nextPart].shift();
+        this.scheduledAt[block] = dueAt;
+        this.send(block, this.cycles[this.nextPart][0].kind, dueAt);
         this.nextPart = this.mix.next();
       },
       turn: (now) => {
@@ -410,7 +416,7 @@ export class FramesEngine {
     for (let block = socket; block < this.blocks; block += this.sockets.count) {
       const lost = this.pending[block];
       if (lost === 0) continue;
-      if (this.step[block] !== RECOVER) this.recorder.cut(this.intendedAt[block], lost);
+      if (this.step[block] !== RECOVER) this.recorder.cut(this.scheduledAt[block], lost);
       this.open -= lost;
       this.send(block, RECOVER, performance.now());
     }

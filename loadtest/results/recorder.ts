@@ -1,4 +1,10 @@
-/** Records what one driver process sends and receives, and builds its result. */
+/**
+ * Records what one driver process sends and receives, and builds its result.
+ *
+ * An op's latency counts from `intendedAt`, which for a release follows the grant. Whether it is measured depends
+ * on `scheduledAt`: when it would be due if the server responded at once. So a server that works off the backlog
+ * of the warm-up gets credit for neither those acquires nor their releases.
+ */
 import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, microseconds, newHistogram, type Latency } from './latency.ts';
 import type { LoadResult, Protocol, Safety } from './result.ts';
@@ -58,7 +64,7 @@ export class Recorder {
     this.onSecond = onSecond;
   }
 
-  /** The load starts at `startMs`. Ops whose intended time is in [fromMs, toMs) are measured. */
+  /** The load starts at `startMs`. Ops that are scheduled in [fromMs, toMs) are measured. */
   start(startMs: number, fromMs: number, toMs: number): void {
     this.from = fromMs;
     this.to = toMs;
@@ -99,39 +105,34 @@ export class Recorder {
   }
 
   /** Records ops that are being sent. */
-  offered(intendedAt: number, ops: number): void {
+  offered(scheduledAt: number, ops: number): void {
     if (!this.isRunning) return;
     this.second.sent += ops;
-    if (this.isMeasured(intendedAt)) this.totalOffered += ops;
+    if (this.isMeasured(scheduledAt)) this.totalOffered += ops;
   }
 
-  /** Records ops that were due at `intendedAt` but never sent, because no client became free. */
-  unsent(intendedAt: number, ops: number): void {
-    if (!this.isMeasured(intendedAt)) return;
+  /** Records ops that were due at `scheduledAt` but never sent, because no client became free. */
+  unsent(scheduledAt: number, ops: number): void {
+    if (!this.isMeasured(scheduledAt)) return;
     this.totalOffered += ops;
     this.totalUnsent += ops;
   }
 
-  /** Records `ops` expected responses that arrived at `now`. */
-  responded(label: number, intendedAt: number, now: number, ops: number): void {
-    if (!this.isRunning) return;
-    if (now >= this.secondEnd) this.turn(now);
-    if (now >= this.from && now < this.to) this.onTime += ops;
-    const us = microseconds(now - intendedAt);
-    if (now < this.to) this.second.responded(us, ops, this.isApart[label]);
-    if (!this.isMeasured(intendedAt)) return;
-    this.totalResponses += ops;
-    this.byLabel[label]!.recordValueWithCount(us, ops);
+  /** Records `ops` successful responses that arrived at `now`. */
+  responded(label: number, intendedAt: number, now: number, ops: number, scheduledAt = intendedAt): void {
+    this.timed(label, intendedAt, now, ops, scheduledAt);
+    if (this.isMeasured(scheduledAt) && now < this.to) this.onTime += ops;
   }
 
-  /** Records a rejection that the workload expects. It counts as a response, and also by its code. */
-  rejected(label: number, code: string, intendedAt: number, now: number): void {
-    this.responded(label, intendedAt, now, 1);
-    if (this.isMeasured(intendedAt)) this.rejections.set(code, (this.rejections.get(code) ?? 0) + 1);
+  /** Records a rejection that the workload expects. It has a latency, but is not throughput. */
+  rejected(label: number, code: string, intendedAt: number, now: number, scheduledAt = intendedAt): void {
+    this.timed(label, intendedAt, now, 1, scheduledAt);
+    this.second.rejected++;
+    if (this.isMeasured(scheduledAt)) this.rejections.set(code, (this.rejections.get(code) ?? 0) + 1);
   }
 
-  failed(code: string, intendedAt: number, now: number, ops = 1): void {
-    if (this.isMeasured(intendedAt)) {
+  failed(code: string, intendedAt: number, now: number, ops = 1, scheduledAt = intendedAt): void {
+    if (this.isMeasured(scheduledAt)) {
       this.totalFailures.recordValueWithCount(microseconds(now - intendedAt), ops);
       this.measuredErrors += ops;
     }
@@ -145,9 +146,9 @@ export class Recorder {
     if (this.isMeasured(releasedAt)) this.handOff.recordValueWithCount(microseconds(now - releasedAt), 1);
   }
 
-  cut(intendedAt: number, ops: number): void {
-    if (intendedAt >= this.from) this.totalCut += ops;
-    if (this.isMeasured(intendedAt)) this.measuredErrors += ops;
+  cut(scheduledAt: number, ops: number): void {
+    if (scheduledAt >= this.from) this.totalCut += ops;
+    if (this.isMeasured(scheduledAt)) this.measuredErrors += ops;
   }
 
   /** Errors so far. */
@@ -195,14 +196,24 @@ export class Recorder {
     };
   }
 
+  private timed(label: number, intendedAt: number, now: number, ops: number, scheduledAt: number): void {
+    if (!this.isRunning) return;
+    if (now >= this.secondEnd) this.turn(now);
+    const us = microseconds(now - intendedAt);
+    if (now < this.to) this.second.responded(us, ops, this.isApart[label]);
+    if (!this.isMeasured(scheduledAt)) return;
+    this.totalResponses += ops;
+    this.byLabel[label]!.recordValueWithCount(us, ops);
+  }
+
   private unmeasuredErrors(open: number): number {
     const unsettled = this.totalOffered - this.totalUnsent - this.totalResponses - this.measuredErrors;
     const measuredOpen = Math.min(open, unsettled);
     return this.totalFailed + this.totalCut + open - this.measuredErrors - measuredOpen;
   }
 
-  private isMeasured(intendedAt: number): boolean {
-    return intendedAt >= this.from && intendedAt < this.to;
+  private isMeasured(scheduledAt: number): boolean {
+    return scheduledAt >= this.from && scheduledAt < this.to;
   }
 
   private keep(second: Second, isLast: boolean): void {

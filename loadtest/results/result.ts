@@ -30,7 +30,7 @@ export interface LoadResult {
   readonly processes: number;
   readonly sockets: number;
   readonly opsPerFrame: number;
-  /** In ops/s over the measured time: ops that were due, and ops that got the expected response. */
+  /** In ops/s: the ops that were due in the measured time, and those of them that succeeded before its end. */
   readonly offered: number;
   readonly achieved: number;
   readonly answered: number;
@@ -46,7 +46,7 @@ export interface LoadResult {
    * example during the warm-up. Absent in the results of earlier versions.
    */
   readonly unmeasuredErrors?: number;
-  /** Expected rejections, such as `lock_held`, by code. They are included in `answered`. */
+  /** Expected rejections, such as `lock_held`, by code. They are included in `answered`, but not in `achieved`. */
   readonly refusals: Readonly<Record<string, number>>;
   readonly safety: Safety;
   readonly latency: Latency;
@@ -111,6 +111,11 @@ export function mergeSafety(parts: readonly Safety[]): Safety {
     fallingFences: parts.reduce((n, part) => n + part.fallingFences, 0),
     examples: parts.flatMap((part) => part.examples).slice(0, EXAMPLES_MAX),
   };
+}
+
+/** The rate of ops that should have succeeded: those offered, without the expected rejections. */
+export function achievableOf({ offered, refusals, seconds }: LoadResult): number {
+  return Object.values(refusals).reduce((rate, count) => rate - count / seconds, offered);
 }
 
 /** The number of ops that failed, were lost or got no response. */

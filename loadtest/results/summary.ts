@@ -61,6 +61,6 @@ export function kneeOf({ found, rate }: Knee): string {
   );
   const head = '    offered    achieved       P50       P95       P99   errors';
   const knee =
-    rate === 0 ? 'the first step was not sustained' : `the knee: ${whole(rate)} ops/s were sustained`;
+    rate === 0 ? 'the first step was not sustained' : `the knee: ${whole(rate)} ops/s offered were sustained`;
   return [head, ...rows, knee].join('\n');
 }

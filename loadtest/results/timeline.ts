@@ -19,6 +19,8 @@ export interface Second {
   readonly sent: number;
   /** Expected responses received in this second. */
   readonly answered: number;
+  /** How many of them were rejections. Absent in the results of earlier versions. */
+  readonly rejected?: number;
   readonly errors: number;
   /**
    * Latencies of the responses received in this second, from the intended send time; 0 if there were none.
@@ -40,6 +42,7 @@ export function secondsEach(seconds: number): number {
 export class RunningSecond {
   private readonly histogram = newHistogram(DIGITS);
   sent = 0;
+  rejected = 0;
   errors = 0;
   private responses = 0;
 
@@ -51,11 +54,17 @@ export class RunningSecond {
 
   /** Returns the finished second and starts the next one. */
   end(atSeconds: number): Second {
-    const counts = { sent: this.sent, answered: this.responses, errors: this.errors };
+    const counts = {
+      sent: this.sent,
+      answered: this.responses,
+      rejected: this.rejected,
+      errors: this.errors,
+    };
     const second = secondOf(atSeconds, counts, this.histogram);
     this.histogram.reset();
     this.sent = 0;
     this.responses = 0;
+    this.rejected = 0;
     this.errors = 0;
     return second;
   }
@@ -63,12 +72,18 @@ export class RunningSecond {
 
 /** Merges concurrent or consecutive seconds into one entry that ends at `atSeconds`. */
 export function mergeSeconds(parts: readonly Second[], atSeconds: number): Second {
-  const sum = (of: 'sent' | 'answered' | 'errors'): number => parts.reduce((n, part) => n + part[of], 0);
+  const sum = (of: 'sent' | 'answered' | 'rejected' | 'errors'): number =>
+    parts.reduce((n, part) => n + (part[of] ?? 0), 0);
   const all = addUp(
     parts.map((part) => part.histogram),
     DIGITS,
   );
-  const counts = { sent: sum('sent'), answered: sum('answered'), errors: sum('errors') };
+  const counts = {
+    sent: sum('sent'),
+    answered: sum('answered'),
+    rejected: sum('rejected'),
+    errors: sum('errors'),
+  };
   return secondOf(atSeconds, counts, all);
 }
 
@@ -95,7 +110,7 @@ export function mergeSideBySide(parts: readonly Second[]): Second {
 
 function secondOf(
   atSeconds: number,
-  counts: Pick<Second, 'sent' | 'answered' | 'errors'>,
+  counts: Pick<Second, 'sent' | 'answered' | 'rejected' | 'errors'>,
   histogram: Histogram,
 ): Second {
   return {

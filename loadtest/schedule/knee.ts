@@ -66,10 +66,10 @@ export class Knee {
       this.seconds.map((second) => second.histogram),
       2,
     );
-    const sum = (of: 'sent' | 'answered' | 'errors'): number =>
-      this.seconds.reduce((n, second) => n + second[of], 0);
-    const achieved = sum('answered') / seconds;
-    const due = this.limits.isRejectable ? sum('sent') / seconds : rate;
+    const sum = (of: 'sent' | 'answered' | 'rejected' | 'errors'): number =>
+      this.seconds.reduce((n, second) => n + (second[of] ?? 0), 0);
+    const achieved = (sum('answered') - sum('rejected')) / seconds;
+    const due = this.limits.isRejectable ? (sum('sent') - sum('rejected')) / seconds : rate;
     const p95Ms = millisecondsAt(all, 95);
     return {
       rate,
@@ -78,7 +78,7 @@ export class Knee {
       p95Ms,
       p99Ms: millisecondsAt(all, 99),
       errors: sum('errors'),
-      held: achieved >= this.limits.achieved * due && p95Ms <= this.limits.p95Ms,
+      held: achieved > 0 && achieved >= this.limits.achieved * due && p95Ms <= this.limits.p95Ms,
     };
   }
 }

@@ -45,3 +45,12 @@ test('a run that is stopped during a step reports the earlier steps', () => {
   for (let at = 1; at <= 4; at++) knee.see(second(at, 100, 100, 5));
   expect(knee.found).toHaveLength(1);
 });
+
+test.each([
+  [20, { achieved: 40, held: true }],
+  [60, { achieved: 0, held: false }],
+])('%i expected rejections among 60 responses are not throughput', (rejected, step) => {
+  const knee = new Knee(STEPS, { ...LIMITS, isRejectable: true });
+  for (let at = 1; at <= 3; at++) knee.see({ ...second(at, 60, 60, 5), rejected });
+  expect(knee.found).toMatchObject([step]);
+});

@@ -146,7 +146,7 @@ test('a long run merges seconds without losing any', () => {
   expect(timeline.at(-1)!.atSeconds).toBe(7_300);
 });
 
-test('an expected rejection counts as a response, and by its code', () => {
+test('an expected rejection counts as a response and by its code, but not as throughput', () => {
   const one = recorder();
   one.start(0, 0, 2_000);
   one.offered(10, 1);
@@ -154,7 +154,23 @@ test('an expected rejection counts as a response, and by its code', () => {
   one.handedOff(100, 103);
   one.turn(2_000);
   const result = one.result(0, SAFE);
-  expect(result).toMatchObject({ answered: 1, refusals: { lock_held: 1 }, errors: {} });
+  expect(result).toMatchObject({
+    achieved: 0,
+    timeline: [{ rejected: 1 }, { rejected: 0 }],
+    answered: 1,
+    refusals: { lock_held: 1 },
+    errors: {},
+  });
   expect(result.handOff).toMatchObject({ count: 1 });
   expect(result.handOff.p50Ms).toBeCloseTo(3, 1);
+});
+
+test("the warm-up's backlog is not throughput, and neither are the releases that follow it", () => {
+  const one = recorder();
+  one.start(0, 1_000, 3_000);
+  record(one, 1, 500, 1_000, 100);
+  one.offered(500, 100);
+  one.responded(2, 1_500, 1_600, 100, 500);
+  record(one, 1, 2_000, 5, 10);
+  expect(one.result(0, SAFE)).toMatchObject({ offered: 5, achieved: 5, answered: 10 });
 });

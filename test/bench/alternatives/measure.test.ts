@@ -149,3 +149,10 @@ test('the open model reports ops without a response, and does not reuse a name t
   expect(result.failures).toEqual({ 'all names are still in flight': 10 });
   expect(result.opsPerSecond).toBe(0);
 });
+
+test("the open model does not count the warm-up's backlog", async () => {
+  const memory = new Memory(500);
+  setTimeout(() => (memory.delayMs = 1), 499);
+  const result = await virtual(openModel(memory, shape(1_000, 1), { warmupMs: 500, ms: 1_000 }, 200));
+  expect(result).toMatchObject({ offeredPerSecond: 200, opsPerSecond: 200 });
+});

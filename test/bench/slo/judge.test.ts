@@ -253,3 +253,11 @@ test('a profile misses its target if the audit trail was behind in one run, or w
   expect([isMet(900, 3_000, 900), isMet(900, 3_001, 900)]).toEqual([true, false]);
   expect(judge(newFound({ profile })).met).toBe(false);
 });
+
+test.each([
+  [300, true],
+  [290, false],
+])('expected rejections are left out of the achieved share: %i of 300 ops/s', (achieved, met) => {
+  const runs = [newRun({ offered: 500, seconds: 2, refusals: { lock_held: 400 }, achieved })];
+  expect(judge(newFound({ runs })).met).toBe(met);
+});

@@ -48,9 +48,9 @@ test('by default the gate checks the seven service levels', () => {
   expect(members).toBe(1);
   // Leave three of the ten minutes for starting servers and draining overloaded runs.
   const loads = profiles.map(
-    ({ seconds, warmupSeconds, ceiling }) => (seconds + warmupSeconds) * (ceiling ? 2 : 1),
+    ({ seconds, warmupSeconds, ceiling }) => (seconds + warmupSeconds) * (runs + (ceiling ? 1 : 0)),
   );
-  expect(runs * loads.reduce((sum, seconds) => sum + seconds)).toBeLessThanOrEqual(420);
+  expect(loads.reduce((sum, seconds) => sum + seconds)).toBeLessThanOrEqual(420);
 });
 
 test('--only accepts stretch profiles, and --stretch runs all profiles', () => {
