@@ -6,6 +6,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
+import { serverRuntime } from '../../../test/servers/runtime.ts';
 import type { Alternative, RunningAlternative } from '../alternative.ts';
 
 export const HELLO: Alternative = {
@@ -34,7 +35,8 @@ export const HELLO_FRAMES: Alternative = {
 async function start(): Promise<RunningAlternative> {
   const [port] = await freePorts(1);
   const path = fileURLToPath(new URL('../../../loadtest/hello.js', import.meta.url));
-  const child = fork(path, [String(port)], { stdio: ['ignore', 'pipe', 'inherit', 'ipc'] });
+  const { node: execPath } = await serverRuntime();
+  const child = fork(path, [String(port)], { execPath, stdio: ['ignore', 'pipe', 'inherit', 'ipc'] });
   await once(child.stdout!, 'data');
   return {
     pids: new Map([['hello', child.pid!]]),

@@ -17,7 +17,7 @@ function redlock(nodes: number, appendfsync: Appendfsync): Alternative {
     expiry: 'TTL of each lock',
     client: 'redlock',
     locksPerBlock: 1,
-    concurrencies: [1, 8, 64, 256],
+    concurrencies: [8, 64, 256, 1_024],
     target: 20,
     start: (folder) => startRedises(folder, nodes, appendfsync),
   };

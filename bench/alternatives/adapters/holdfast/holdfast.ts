@@ -69,7 +69,7 @@ export const HOLDFAST: readonly Alternative[] = [
     how: 'HTTP/1.1 keep-alive, one request at a time on each connection',
     client: 'holdfast-http',
     locksPerBlock: 1,
-    concurrencies: [1, 8, 64, 256],
+    concurrencies: [8, 64, 256, 1_024],
     start,
   },
 ];

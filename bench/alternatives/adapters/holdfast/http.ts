@@ -9,6 +9,8 @@ import type { LockClient, Shape } from '../../alternative.ts';
 const TTL_MS = 30_000;
 /** The minimum number of connections, which matters in the open model. */
 const CONNECTIONS_MIN = 8;
+/** Shared by all connections. A stream would allocate a buffer for each response. */
+const READ_BUFFER = Buffer.alloc(64 * 1024);
 
 interface Target {
   readonly url: string;
@@ -30,9 +32,12 @@ class HttpConnection {
 
   constructor(url: URL, onIdle: (connection: HttpConnection) => void) {
     this.onIdle = onIdle;
-    this.socket = connectTo({ host: url.hostname, port: Number(url.port), noDelay: true });
-    this.socket.setEncoding('latin1');
-    this.socket.on('data', (text: string) => this.data(text));
+    const callback = (length: number): boolean => {
+      this.data(READ_BUFFER.toString('latin1', 0, length));
+      return true;
+    };
+    const onread = { buffer: READ_BUFFER, callback };
+    this.socket = connectTo({ host: url.hostname, port: Number(url.port), noDelay: true, onread });
     this.socket.on('error', (error) => this.waiting?.reject(error));
     this.socket.on('close', () => this.waiting?.reject(new Error('the server closed the connection')));
   }
