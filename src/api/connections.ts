@@ -14,6 +14,7 @@ import type { Op } from '../platform/op.ts';
 import { ResponseBytes } from '../protocol/binary/response.ts';
 import type { Rejecter } from '../cluster/routing/rejecter.ts';
 import { GROUP_HEAD_BYTES } from '../worker/channel/messages.ts';
+import { ConnectionTable } from './connection-table.ts';
 import type { OpenRequest, Responder } from './multi-step/coordination.ts';
 
 export interface Connection {
@@ -49,8 +50,7 @@ export class Connections implements Rejecter {
   onError = (error: unknown): void => {
     throw error;
   };
-  private next = 1;
-  private readonly byNumber = new Map<number, Connection>();
+  private readonly byNumber = new ConnectionTable<Connection>();
   private unflushed: Connection[] = [];
   private readonly defer: (run: () => void) => void;
   private readonly flushAll = (): void => {
@@ -75,11 +75,7 @@ export class Connections implements Rejecter {
   }
 
   add(connection: Connection): number {
-    do {
-      this.next = (this.next + 1) >>> 0;
-    } while (this.byNumber.has(this.next));
-    this.byNumber.set(this.next, connection);
-    return this.next;
+    return this.byNumber.add(connection);
   }
 
   get(number: number): Connection | undefined {
