@@ -2,6 +2,8 @@
  * The clock and timers of Holdfast. All threads of a process share one monotonic
  * clock. The simulation replaces it with its own.
  */
+// The global `process` is a getter, which each reading of the clock would call.
+import process from 'node:process';
 
 export interface Timer {
   cancel(): void;

@@ -45,6 +45,8 @@ const PONG_BYTES = RESPONSE_HEAD_BYTES + 12;
 
 interface Group {
   term: string;
+  /** `term` as bytes. */
+  readonly termBytes: Buffer;
   readonly forwards: GrowingBytes;
 }
 
@@ -80,9 +82,8 @@ export class FrameWriter {
     if (wanted !== undefined) writeWanted(out.view, FRAME_HEAD_BYTES, wanted);
     let at = FRAME_HEAD_BYTES + wantedBytes;
     for (let i = 0; i < this.used; i++) {
-      const { term, forwards } = this.groups[i];
-      out.view.setUint32(at, Number.parseInt(term.slice(0, 8), 16));
-      out.view.setUint32(at + 4, Number.parseInt(term.slice(8), 16));
+      const { termBytes, forwards } = this.groups[i];
+      out.bytes.set(termBytes, at);
       out.view.setUint32(at + 8, forwards.length, true);
       out.bytes.set(forwards.bytes.subarray(0, forwards.length), at + GROUP_HEAD_BYTES);
       at += GROUP_HEAD_BYTES + forwards.length;
@@ -116,10 +117,12 @@ export class FrameWriter {
     const { groups } = this;
     let i = 0;
     while (i < this.used && groups[i].term !== term) i++;
-    if (i === groups.length) groups.push({ term, forwards: new GrowingBytes() });
-    if (i === this.used) {
+    if (i === groups.length)
+      groups.push({ term: '', termBytes: Buffer.alloc(8), forwards: new GrowingBytes() });
+    if (i === this.used) this.used++;
+    if (groups[i].term !== term) {
       groups[i].term = term;
-      this.used++;
+      groups[i].termBytes.write(term, 'hex');
     }
     this.current = groups[i];
     return groups[i];

@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
+import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { LIMITS } from '../../platform/limits.ts';
@@ -47,6 +48,7 @@ export const openWebSocket: OpenWire = (address, events, tls) => new WebSocketWi
 class WebSocketWire implements Wire {
   private readonly ws: WebSocket;
   private readonly copies = new Copies();
+  private socket: Socket | undefined;
   private isClosed = false;
   certificate: Uint8Array | undefined;
 
@@ -57,7 +59,6 @@ class WebSocketWire implements Wire {
       perMessageDeflate: false,
       maxPayload: FRAME_BYTES_MAX,
       handshakeTimeout: LIMITS.peerSilenceMs,
-      generateMask: (mask) => void mask.fill(0),
       skipUTF8Validation: true,
     });
     let fault = '';
@@ -67,6 +68,7 @@ class WebSocketWire implements Wire {
       events.closed(reason);
     };
     this.ws.on('upgrade', ({ socket }) => {
+      this.socket = socket;
       const shown = tls ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
       this.certificate = shown && createHash('sha256').update(shown.raw).digest();
     });
@@ -94,13 +96,31 @@ class WebSocketWire implements Wire {
   send(frame: Uint8Array): void {
     if (this.isClosed || this.ws.readyState !== WebSocket.OPEN) return;
     const copy = this.copies.take(frame);
-    this.ws.send(copy.bytes, { binary: true, compress: false }, copy.written);
+    // `ws.send` would write the header and the payload as two buffers, and allocate several objects.
+    this.socket!.write(copy.bytes, copy.written);
   }
 
   close(): void {
     this.isClosed = true;
     this.ws.terminate();
   }
+}
+
+const HEADER_BYTES_MAX = 14;
+const FINAL_BINARY = 0x82;
+const MASKED = 0x80;
+const LENGTH_16 = 126;
+const LENGTH_64 = 127;
+
+/** Writes the header of a binary message with a mask of zeros (RFC 6455, 5.2). Returns its end. */
+function writeHeader(bytes: Buffer, at: number, length: number): number {
+  const code = length < LENGTH_16 ? length : length <= 0xffff ? LENGTH_16 : LENGTH_64;
+  bytes[at] = FINAL_BINARY;
+  bytes[at + 1] = MASKED | code;
+  let maskAt = at + 2;
+  if (code === LENGTH_16) maskAt = bytes.writeUInt16BE(length, maskAt);
+  else if (code === LENGTH_64) maskAt = bytes.writeBigUInt64BE(BigInt(length), maskAt);
+  return bytes.writeUInt32BE(0, maskAt);
 }
 
 const CHUNK_BYTES = 512 * 1024;
@@ -118,13 +138,16 @@ class Copies {
   private current = newChunk();
   private spare: Chunk | undefined;
 
+  /** Returns the frame as a WebSocket message. */
   take(frame: Uint8Array): { bytes: Uint8Array; written: () => void } {
+    const bytesMax = HEADER_BYTES_MAX + frame.length;
     if (this.current.waiting === 0) this.current.used = 0;
-    if (this.current.used + frame.length > CHUNK_BYTES) this.nextChunk(frame.length);
+    if (this.current.used + bytesMax > CHUNK_BYTES) this.nextChunk(bytesMax);
     const { current } = this;
-    const bytes = current.bytes.subarray(current.used, current.used + frame.length);
-    bytes.set(frame);
-    current.used += frame.length;
+    const payloadAt = writeHeader(current.bytes, current.used, frame.length);
+    current.bytes.set(frame, payloadAt);
+    const bytes = current.bytes.subarray(current.used, payloadAt + frame.length);
+    current.used += bytes.length;
     current.waiting++;
     return { bytes, written: current.written };
   }

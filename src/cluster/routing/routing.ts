@@ -261,7 +261,9 @@ export class Routing {
 
   /** A forward for the slot completed or was abandoned. Not called for listings. */
   forwardDone(slot: number): void {
-    if (this.clients.forwardDone(slot)) this.sendWaiting(slot);
+    if (!this.clients.forwardDone(slot)) return;
+    // Usually nothing waits, and the slot still belongs to the other process.
+    if (this.clients.isBusy(slot) || this.ownership.workerOf(slot) !== NOBODY) this.sendWaiting(slot);
   }
 
   /**

@@ -156,6 +156,8 @@ test('a frame is copied, so its bytes can be reused at once', async () => {
   CLEAN_UP.push(() => wire.close());
   const frame = new Uint8Array(700_000);
   const sizes = Array.from({ length: 60 }, (_, i) => (i % 7 === 0 ? 700_000 : 1 + i * 3_000));
+  // The header has three forms, by the size of the frame.
+  sizes.push(1, 125, 126, 127, 65_535, 65_536);
   for (const [i, size] of sizes.entries()) {
     frame.fill(i + 1, 0, size);
     wire.send(frame.subarray(0, size));

@@ -14,6 +14,7 @@ export class OpenForwards {
   private readonly count: Uint32Array;
   /** By slot: 1 if the term rejected a forward. */
   private readonly returning: Uint8Array;
+  /** By slot: the term of the last forward. It outlasts the forward, so that it seldom has to be written. */
   private readonly term: (string | undefined)[];
   /** By slot: when ops may be sent to its owner again. */
   private readonly retryAt = new Map<number, number>();
@@ -38,7 +39,7 @@ export class OpenForwards {
   }
 
   begin(slot: number, term: string): void {
-    this.term[slot] = term;
+    if (this.term[slot] !== term) this.term[slot] = term;
     this.count[slot]++;
   }
 
@@ -48,7 +49,6 @@ export class OpenForwards {
     if (this.rejections.size > 0 && this.returning[slot] === 0) this.rejections.delete(slot);
     if (--this.count[slot] > 0) return false;
     this.returning[slot] = 0;
-    this.term[slot] = undefined;
     return true;
   }
 
@@ -62,7 +62,8 @@ export class OpenForwards {
   /** Slots with forwards in flight to `term`. */
   slotsTo(term: string): Set<number> {
     const slots = new Set<number>();
-    for (let slot = 0; slot < this.term.length; slot++) if (this.term[slot] === term) slots.add(slot);
+    for (let slot = 0; slot < this.term.length; slot++)
+      if (this.isOpen(slot) && this.term[slot] === term) slots.add(slot);
     return slots;
   }
 
