@@ -406,6 +406,8 @@ export const LIMITS = {
   txnOpsMax: 128,
   /** Size of one page of a range read. Responses over 4 MiB fail. */
   pageBytesMax: 1 * MiB,
+  /** Entries in a takeover's first page of a journal or of group checkpoints, before their size is known. */
+  takeoverFirstPageEntries: 8,
   /**
    * How often Holdfast checks whether to compact etcd's history. At least this much history is always kept.
    */

@@ -16,6 +16,8 @@ export class Placement {
   private changedAt = -Infinity;
   /** The target owner of each slot, computed on first use. */
   private readonly owners = new Map<number, string | undefined>();
+  /** A takeover asks for the successor of the same term once per slot. */
+  private readonly successors = new Map<string, string | undefined>();
 
   /**
    * Sets the terms that may own slots, at monotonic time `now`.
@@ -29,6 +31,7 @@ export class Placement {
     if (sorted.length === this.terms.length && sorted.every((term, i) => term === this.terms[i])) return;
     this.terms = sorted;
     this.changedAt = now;
+    this.successors.clear();
     this.owners.clear();
   }
 
@@ -54,7 +57,8 @@ export class Placement {
 
   /** Returns the one term that takes over all slots of a dead term. */
   successorOf(dead: string): string | undefined {
-    return successorOf(dead, this.terms);
+    if (!this.successors.has(dead)) this.successors.set(dead, successorOf(dead, this.terms));
+    return this.successors.get(dead);
   }
 }
 

@@ -38,9 +38,9 @@ export function shardOf(slot: number, shards: readonly Candidate[]): string {
   return lowestWeightedDraw(slot, shards);
 }
 
-/** The shard with the smallest draw / weight should hold the slot. */
+/** Returns −ln(u), with u uniform in (0, 1). The shard with the smallest draw / weight should hold the slot. */
 export function shardDraw(slot: number, shard: string): number {
-  return draw(slot, shard, SHARD_DRAW);
+  return 32 * LN2 - naturalLog(hashOf(slot, shard, SHARD_DRAW) + 0.5);
 }
 
 /**
@@ -57,15 +57,15 @@ export function successorOf(term: string, terms: readonly string[]): string | un
   return lowestDraw(hashBytes(scratch, 0, written, SUCCESSOR_DRAW), terms);
 }
 
-/** If two numbers are equal, the name that sorts first wins. */
+/** With equal weights, the highest hash is the lowest draw. In a tie, the name that sorts first wins. */
 function lowestDraw(number: number, names: readonly string[]): string | undefined {
   if (names.length === 1) return names[0];
   let winner: string | undefined;
-  let smallest = Infinity;
+  let highest = -1;
   for (const name of names) {
-    const cost = draw(number, name, WORKER_DRAW);
-    if (cost < smallest || (cost === smallest && name < winner!)) {
-      smallest = cost;
+    const hash = hashOf(number, name, WORKER_DRAW);
+    if (hash > highest || (hash === highest && name < winner!)) {
+      highest = hash;
       winner = name;
     }
   }
@@ -91,16 +91,15 @@ const scratch = new Uint8Array(4 + 3 * 64);
 const nameBytes = scratch.subarray(4);
 const encoder = new TextEncoder();
 
-/** Returns −ln(u), where u is uniform in (0, 1) and depends only on the slot (32 bits) and the name. */
-function draw(slot: number, name: string, key: HashKey): number {
+/** Returns 32 bits that depend only on the slot (32 bits) and the name. */
+function hashOf(slot: number, name: string, key: HashKey): number {
   if (name.length > 64) throw new RangeError('a candidate has a name of at most 64 characters');
   scratch[0] = slot;
   scratch[1] = slot >>> 8;
   scratch[2] = slot >>> 16;
   scratch[3] = slot >>> 24;
   const { written } = encoder.encodeInto(name, nameBytes);
-  const hash = hashBytes(scratch, 0, 4 + written, key);
-  return 32 * LN2 - naturalLog(hash + 0.5);
+  return hashBytes(scratch, 0, 4 + written, key);
 }
 
 const { LN2 } = Math;

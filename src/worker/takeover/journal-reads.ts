@@ -74,7 +74,7 @@ export async function eachEntryInPages(
   to: string,
   visit: (entry: KeyValue) => void,
 ): Promise<void> {
-  let next: Promise<Page> | undefined = readPage(store, from, to, 4);
+  let next: Promise<Page> | undefined = readPage(store, from, to, LIMITS.takeoverFirstPageEntries);
   while (next !== undefined) {
     const { entries, more }: Page = await next;
     const last = entries.at(-1);

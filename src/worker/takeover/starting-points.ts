@@ -4,8 +4,9 @@
  */
 import { JournalError } from '../../lock/journal/codec.ts';
 import { decodeGroup, type GroupCheckpoint, GROUPS } from '../../lock/journal/group-checkpoint.ts';
-import { groupCheckpointPrefix, type Segment } from '../../storage/slots/records.ts';
-import { prefixEnd, type Reader } from '../../storage/store.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { groupCheckpointKey, groupCheckpointPrefix, type Segment } from '../../storage/slots/records.ts';
+import type { KeyValue, Reader } from '../../storage/store.ts';
 import { eachEntryInPages, type SlotSegments } from './journal-reads.ts';
 import type { Claimed } from './takeover.ts';
 
@@ -51,16 +52,22 @@ export async function readStartingPoints(
   return points;
 }
 
+/** Reads the pages in parallel, because a round trip is slow while a takeover competes with the load. */
 async function readGroups(store: Reader, term: string, onDamaged?: OnDamaged): Promise<GroupCheckpoint[]> {
   const groups: GroupCheckpoint[] = [];
   const prefix = groupCheckpointPrefix(term);
-  await eachEntryInPages(store, prefix, prefixEnd(prefix), ({ key, value }) => {
+  const visit = ({ key, value }: KeyValue): void => {
     try {
       groups[Number(key.slice(prefix.length))] = decodeGroup(value);
     } catch (error) {
       if (!(error instanceof JournalError)) throw error;
       onDamaged?.(key, error);
     }
-  });
+  };
+  const step = LIMITS.takeoverFirstPageEntries;
+  const keyOf = (page: number): string => groupCheckpointKey(term, page * step);
+  const readPage = (page: number): Promise<void> =>
+    eachEntryInPages(store, keyOf(page), keyOf(page + 1), visit);
+  await Promise.all(Array.from({ length: Math.ceil(GROUPS / step) }, (_, page) => readPage(page)));
   return groups;
 }

@@ -92,6 +92,16 @@ it('ignores the state of a slot that has left the term and come back since', asy
   expect((await points).map(({ chunk }) => chunk !== undefined)).toEqual([true, false, false]);
 });
 
+it('reads all groups in one round trip', async () => {
+  const { rig, owner, successor } = await busyOwner();
+  const claims = [...owner.served].map((slot) => ({ slot, direct: false, record: rig.record(slot) }));
+  const range = vi.spyOn(successor.connection, 'range');
+  void readStartingPoints(newestReader(successor.connection), claims, successor.term);
+  const pages = Promise.all(range.mock.results.map(({ value }) => value));
+  await rig.run(SOON_MS);
+  expect((await pages).flatMap(({ entries }) => entries)).toHaveLength(GROUPS);
+});
+
 it('replays the journal instead of a damaged group checkpoint, and warns', async () => {
   const { rig, owner, successor, expectTakeover } = await busyOwner();
   const [slot] = owner.served;
