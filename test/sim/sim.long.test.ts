@@ -67,6 +67,12 @@ it('a frozen process is evicted in time while a shard is removed and added again
 it('the quota usage of an earlier process does not count on embedded shards', () =>
   expectSeedsPass(22, 1, 'slowEmbedded', ['codecs', 'quotas', 'shardOrder']));
 
+it('a restored shard that is alone in its place is served after the stated TTL', () =>
+  expectSeedsPass(103, 1, 'restores', ['codecs', 'keys', 'namespaces', 'places', 'shardOrder']));
+
+it('a lost shard is replaced in a cluster with places', () =>
+  expectSeedsPass(0, 1, 'lostStore', ['codecs', 'places']));
+
 it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd', NO_FEATURES));
 
 it('a wait that is sent again, or joins a session, may queue behind a herd', () =>

@@ -3,6 +3,7 @@ import { waitForLocks } from '../../../src/cluster/admin/lost-locks.ts';
 import { declareLost } from '../../../src/cluster/admin/lost-shard.ts';
 import { acceptRestored } from '../../../src/cluster/admin/restored-shard.ts';
 import { type Clock, sleep } from '../../../src/platform/clock.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { CLUSTER_KEY, decodeClusterRecord, HALTED_KEY } from '../../../src/storage/slots/records.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import type { Cluster, RestoredStore } from '../cluster.ts';
@@ -11,10 +12,10 @@ import type { ModelStore } from '../world/model-store.ts';
 import type { Random } from '../world/random.ts';
 import { Domain } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
+import { PIPED_TTL_MS_MAX } from './piper.ts';
 
 const AGAIN_MS = 200;
 
-/** The operator never states the clients' TTLs, because the other stores have recorded them. */
 interface Repair {
   isDone(): boolean;
   attempt(
@@ -35,7 +36,7 @@ export function declareStoreLost(cluster: Cluster, store: ModelStore, random: Ra
       const witnesses = siblings.length > 0 ? siblings : others;
       return declareLost(lost, cluster.placeOf(lost.name), witnesses, {
         ...options,
-        longestTtlMs: undefined,
+        longestTtlMs: statedTtlMs(siblings),
       });
     },
   });
@@ -48,11 +49,16 @@ export function acceptStore(cluster: Cluster, restored: RestoredStore, random: R
     attempt: async (store, all, options) => {
       const others = siblingsOf(cluster, store, all);
       if ((await store.get(HALTED_KEY)) === undefined) throw new Error(`${store.name} is not halted`);
-      const { waitMs } = await waitForLocks(store, others, undefined);
+      const { waitMs } = await waitForLocks(store, others, statedTtlMs(others));
       await acceptRestored(store, others, { ...options, waitMs });
       restored.isAccepted = true;
     },
   });
+}
+
+/** `--longest-ttl`. Only siblings record a store's TTLs, so a store that is alone in its place would wait a day. */
+function statedTtlMs(siblings: readonly ShardStore[]): number | undefined {
+  return siblings.length > 0 ? undefined : PIPED_TTL_MS_MAX + LIMITS.lockDelayMsMax;
 }
 
 function siblingsOf(cluster: Cluster, store: ShardStore, others: readonly ShardStore[]): ShardStore[] {

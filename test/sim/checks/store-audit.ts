@@ -36,7 +36,7 @@ import { readJournalEntry, type JournalEffect } from './journal-reader.ts';
 import { type Grant, JournalState } from './journal-state.ts';
 import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
 import { readTrail } from '../../../src/lock/journal/trail.ts';
-import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
+import { decodeClusterRecord, SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
 import type { Callers } from '../features/callers.ts';
 import { tokenHex } from '../actors/request.ts';
 import { checkWaits, type OwnersOf } from './waits-audit.ts';
@@ -198,7 +198,7 @@ class StoreAudit {
         (kind === 'term' && value !== undefined && this.halted.has(this.store))
       )
         this.violate('one owner', applied, `${key} was written while nobody may serve the store`);
-      if (kind !== 'cluster' || !Buffer.from(value!).includes('"born":true')) continue;
+      if (kind !== 'cluster' || !decodeClusterRecord(value!).born) continue;
       this.lost.delete(this.store);
       for (const slot of made) {
         const home = this.homes.get(slot);
