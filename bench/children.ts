@@ -8,7 +8,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../src/cli/dev/servers/children.ts';
 import type { ProfileName } from '../loadtest/schedule/profile.ts';
-import type { LoadResult, Protocol } from '../loadtest/results/result.ts';
+import {
+  hasErrorsBesidesOverload,
+  isSafe,
+  type LoadResult,
+  type Protocol,
+} from '../loadtest/results/result.ts';
 import type { CeilingResult, CeilingSettings } from './ceiling/main.ts';
 import { CpuSampler, type ProcessCpu } from '../loadtest/cpu.ts';
 import { stealFromNow } from './runner/steal.ts';
@@ -50,12 +55,14 @@ export interface LoadRun {
   readonly drainSeconds?: number;
   readonly isSpinning?: boolean;
   readonly usesSentOnce?: boolean;
+  /** The benchmark causes faults, so failed ops are a result. */
+  readonly expectsErrors?: boolean;
   /** A certificate authority to trust. */
   readonly caFile?: string | undefined;
 }
 
 /**
- * Runs the load driver.
+ * Runs the load driver. Unexpected errors, which the driver prints, make this process exit with 1.
  *
  * @param others pids, by label, of other processes whose CPU usage is measured
  * @param signal kills the driver; its reason is thrown
@@ -94,7 +101,10 @@ export async function runLoadDriver(
   if (run.isSpinning === true) args.push('--spin');
   if (run.usesSentOnce === false) args.push('--no-sent-once');
   const env = { ...process.env, ...(run.caFile !== undefined && { NODE_EXTRA_CA_CERTS: run.caFile }) };
-  return runProgram<LoadResult>(LOAD_DRIVER, args, others, signal, env);
+  const measured = await runProgram<LoadResult>(LOAD_DRIVER, args, others, signal, env);
+  const { result } = measured;
+  if (!isSafe(result) || (!run.expectsErrors && hasErrorsBesidesOverload(result))) process.exitCode = 1;
+  return measured;
 }
 
 /** Runs the ceiling. `others` and `signal` work as in `runLoadDriver`. */

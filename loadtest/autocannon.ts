@@ -6,11 +6,12 @@
  * latencies omit requests that a slow server delayed. `npm run load -- --protocol http` includes them.
  */
 import { fork } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import autocannon from 'autocannon';
 import { Command } from 'commander';
+import { apiKeyOption, withApiKey } from './api-key.ts';
+import { LockRequests } from './autocannon-locks.ts';
 import { CpuSampler } from './cpu.ts';
 import { freePorts } from '../src/cli/dev/servers/ports.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
@@ -18,6 +19,7 @@ import { aligned } from './report/text.ts';
 
 interface Options {
   readonly url?: string;
+  readonly apiKey?: string;
   readonly connections: number;
   readonly pipelining: number;
   readonly seconds: number;
@@ -28,21 +30,17 @@ interface Options {
 interface Row {
   readonly what: string;
   readonly pipelining: number;
+  /** Only successful requests count, here and in the latencies. */
   readonly requestsPerSecond: number;
   readonly p50Ms: number;
   readonly p97Ms: number;
   readonly p99Ms: number;
-  /** Connections that were closed or timed out. */
+  /** Requests whose connection was closed or timed out. */
   readonly errors: number;
   readonly not2xx: number;
   /** Cores used by the server; NaN for an external server. */
   readonly cores: number;
 }
-
-const NAMES = 65_536;
-const LOCKS = 'acquire and release';
-/** Below this share of the unpipelined rate, pipelining is reported as broken. */
-const HARDLY = 0.05;
 
 function readOptions(): Options {
   const options = new Command('load:http')
@@ -50,66 +48,87 @@ function readOptions(): Options {
       'Measures acquires and releases over HTTP with autocannon, compared with a bare uWebSockets.js server.',
     )
     .option('--url <url>', 'use this running server instead of starting one with the embedded store')
+    .addOption(apiKeyOption())
     .option('--connections <n>', 'keep-alive connections', Number, 64)
-    .option('--pipelining <n>', 'requests in flight per connection in the pipelined runs', Number, 8)
-    .option('--seconds <s>', 'duration of each of the four runs', Number, 10)
+    .option(
+      '--pipelining <n>',
+      'add pipelined runs, for a proxy: Holdfast closes such connections',
+      Number,
+      1,
+    )
+    .option('--seconds <s>', 'duration of each run', Number, 10)
     .option('--warmup <s>', 'warm-up before each run', Number, 2)
     .option('--json <file>', 'write the results to this file')
     .parse();
   return options.opts<Options>();
 }
 
-/** The requests that each connection alternates: acquire a lock with a new token, then release it. */
-function lockRequests(): autocannon.Request[] {
-  const run = `cannon-${randomUUID().slice(0, 8)}`;
-  let next = 0;
-  const acquire: autocannon.Request = {
-    method: 'POST',
-    setupRequest: (request, context) => {
-      const claim = context as { path: string; token: string };
-      claim.path = `/v1/locks/${run}-${next++ % NAMES}`;
-      claim.token = randomUUID();
-      const headers = { ...request.headers, 'content-type': 'application/json' };
-      return { ...request, path: claim.path, headers, body: JSON.stringify({ lockToken: claim.token }) };
+interface Target {
+  readonly what: string;
+  readonly url: string;
+  readonly pid: number | undefined;
+  readonly locks?: LockRequests;
+}
+
+function fail(message: string): void {
+  process.stderr.write(`load:http: ${message}\n`);
+  process.exitCode = 1;
+}
+
+/** Runs autocannon once, and releases the locks that it leaves, also after Ctrl-C. */
+async function fire(
+  cluster: Cluster,
+  { url, locks }: Target,
+  settings: Omit<autocannon.Options, 'url'>,
+): Promise<autocannon.Result> {
+  const requests = locks && { requests: locks.requests(settings.pipelining!) };
+  let cannon: autocannon.Instance;
+  const finished = new Promise<autocannon.Result>((resolve, reject) => {
+    cannon = autocannon({ url, excludeErrorStats: true, ...settings, ...requests }, (error, result) =>
+      error ? reject(error) : resolve(result),
+    );
+  }).finally(() =>
+    locks?.releaseAll().catch((error: Error) => fail(`locks may be left: ${error.cause ?? error.message}`)),
+  );
+  let isStopped = false;
+  cluster.stopLater({
+    stop: async () => {
+      isStopped = true;
+      cannon.stop();
+      await finished;
     },
-  };
-  const release: autocannon.Request = {
-    method: 'DELETE',
-    setupRequest: (request, context) => {
-      const { path, token } = context as { path: string; token: string };
-      return { ...request, path, headers: { ...request.headers, 'holdfast-lock-token': token } };
-    },
-  };
-  return [acquire, release];
+  });
+  const result = await finished;
+  if (isStopped) throw new Error('the run was interrupted');
+  return result;
 }
 
 async function measure(
-  what: string,
-  target: {
-    readonly url: string;
-    readonly pid: number | undefined;
-    readonly requests?: autocannon.Request[];
-  },
+  cluster: Cluster,
+  target: Target,
   pipelining: number,
   { connections, seconds, warmup }: Options,
 ): Promise<Row> {
-  const { url, requests, pid } = target;
+  const { what, pid } = target;
   process.stderr.write(`${what}, pipelining ${pipelining}, ${connections} connections, ${seconds} s\n`);
-  const common = { url, connections, pipelining, ...(requests === undefined ? {} : { requests }) };
-  if (warmup > 0) await autocannon({ ...common, duration: warmup });
+  if (warmup > 0) await fire(cluster, target, { connections, pipelining, duration: warmup });
   const sampler = new CpuSampler(pid === undefined ? new Map() : new Map([['server', pid]]));
-  const fromMs = Date.now();
-  const result = await autocannon({ ...common, duration: seconds });
+  const result = await fire(cluster, target, { connections, pipelining, duration: seconds });
   sampler.stop();
-  const cpu = sampler.between(fromMs, Date.now());
+  const cpu = sampler.between(result.start.getTime(), result.finish.getTime());
+  // autocannon reconnects silently when the server closes a connection.
+  const lost = result.requests.sent - result.requests.total - connections * pipelining;
+  const errors = Math.max(lost, result.errors);
+  if (errors + result.non2xx > 0 || result['2xx'] === 0)
+    fail(`${what} failed: ${errors} requests were lost; statuses: ${JSON.stringify(result.statusCodeStats)}`);
   return {
     what,
     pipelining,
-    requestsPerSecond: result.requests.total / result.duration,
+    requestsPerSecond: result['2xx'] / result.duration,
     p50Ms: result.latency.p50,
     p97Ms: result.latency.p97_5,
     p99Ms: result.latency.p99,
-    errors: result.errors + result.resets,
+    errors,
     not2xx: result.non2xx,
     cores: cpu.get('server')?.total ?? Number.NaN,
   };
@@ -137,29 +156,20 @@ function table(rows: readonly Row[]): string {
   return aligned([head, ...lines]);
 }
 
-/** Warns about implausible results. */
-function warnings(rows: readonly Row[]): string[] {
-  const locks = rows.filter(({ what }) => what === LOCKS);
-  const [plain, pipelined] = locks.map(({ requestsPerSecond }) => requestsPerSecond);
-  if (pipelined > plain * HARDLY) return [];
-  return ['Almost no pipelined request got a response: the server closes connections that pipeline.'];
-}
-
-const options = readOptions();
+const { apiKey, url, ...options } = readOptions();
 await runWithCluster('load-http', async (cluster) => {
   const hello = await startHello(cluster);
-  const server = options.url === undefined ? await cluster.startHoldfast() : undefined;
-  const rows: Row[] = [];
-  for (const pipelining of [1, options.pipelining]) {
-    rows.push(await measure('bare hello', hello, pipelining, options));
-    const locks = { url: options.url ?? server!.url, pid: server?.pid, requests: lockRequests() };
-    rows.push(await measure(LOCKS, locks, pipelining, options));
-  }
-  const lines = [
-    table(rows),
-    'autocannon is a closed loop and counts whole milliseconds.',
-    ...warnings(rows),
+  const server = url === undefined ? await cluster.startHoldfast() : undefined;
+  const locks = new LockRequests(server?.url ?? withApiKey(url!, apiKey));
+  const targets: Target[] = [
+    { what: 'bare hello', ...hello },
+    { what: 'acquire and release', url: locks.url, pid: server?.pid, locks },
   ];
-  process.stdout.write(`\n${lines.join('\n')}\n`);
-  if (options.json !== undefined) writeFileSync(options.json, JSON.stringify({ options, rows }, null, 2));
+  const rows: Row[] = [];
+  for (const pipelining of new Set([1, options.pipelining]))
+    for (const target of targets) rows.push(await measure(cluster, target, pipelining, options));
+  process.stdout.write(`\n${table(rows)}\nautocannon is a closed loop and counts whole milliseconds.\n`);
+  // The file must not contain the API key.
+  const results = { options: { ...options, url: url && locks.url }, rows };
+  if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(results, null, 2));
 });

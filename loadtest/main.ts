@@ -3,8 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { ConfigError, EXIT_CONFIG } from '../src/platform/config/error.ts';
 import { Knee } from './schedule/knee.ts';
 import { readOptions, type Options } from './options.ts';
-import { kneeOf, reportOf } from './results/summary.ts';
-import { isSafe } from './results/result.ts';
+import { failureOf, kneeOf, reportOf } from './results/summary.ts';
 import { CHILD, runAsChild, startRun } from './run.ts';
 import type { LoadSettings } from './settings.ts';
 import { progressLine } from './results/timeline.ts';
@@ -26,8 +25,9 @@ async function main({ settings, processes, json, limits }: Options): Promise<voi
   else process.stdout.write(`${reportOf(result)}\n`);
   if (knee !== undefined && json !== '-') process.stdout.write(`${kneeOf(knee)}\n`);
   if (json !== undefined && json !== '-') writeFileSync(json, JSON.stringify(result, null, 2));
-  if (!isSafe(result)) {
-    process.stderr.write(`load: safety violation: ${result.safety.examples.join('; ')}\n`);
+  const failure = failureOf(result);
+  if (failure !== undefined) {
+    process.stderr.write(`load: ${failure}\n`);
     process.exitCode = 1;
   }
 }

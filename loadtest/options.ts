@@ -1,6 +1,7 @@
 /** The load driver's command line. */
 import { Command, Option } from 'commander';
 import { ConfigError } from '../src/platform/config/error.ts';
+import { apiKeyOption, withApiKey } from './api-key.ts';
 import type { StepLimits } from './schedule/knee.ts';
 import { PROFILES, stretchesOf, type ProfileName } from './schedule/profile.ts';
 import { secondsOf } from './schedule/rate.ts';
@@ -29,6 +30,7 @@ const CLIENTS = 4_096;
 
 interface Flags {
   readonly url: string;
+  readonly apiKey?: string;
   readonly workload: string;
   readonly protocol?: Protocol;
   readonly profile?: ProfileName;
@@ -61,11 +63,11 @@ const EXAMPLES = `
 Examples:
   npm run load -- --url ws://127.0.0.1:7420
   npm run load -- --workload hot-names --rate 20000 --processes 2 --share-names
-  npm run load -- --workload mine.yaml --protocol http --pipelining 8
+  npm run load -- --workload mine.yaml --protocol http
   npm run load -- --profile step --from 50000 --to 1000000 --steps 20 --p95 25
 
-Exits with 1 if a lock had two holders or a fencing token did not rise. docs/reference/load.md
-explains the workload files, the profiles and the figures.`;
+Exits with 1 if an op failed, a lock had two holders or a fencing token did not rise.
+docs/reference/load.md explains the workload files, the profiles and the figures.`;
 
 function newProgram(): Command {
   const about = workloadNames().map((name) => `  ${name.padEnd(21)}${readWorkload(name).about}`);
@@ -81,6 +83,7 @@ function newProgram(): Command {
       'server URL, or several separated by commas; ws://:KEY@host:port sends an API key',
       'ws://127.0.0.1:7420',
     )
+    .addOption(apiKeyOption())
     .option('--workload <name|file>', 'a workload listed above, or a YAML file', 'acquire-release')
     .addOption(new Option('--protocol <p>', 'default: binary').choices(['binary', 'json', 'http']))
     .addOption(new Option('--profile <p>', 'rate over time, default: steady').choices([...PROFILES]))
@@ -109,7 +112,7 @@ function newProgram(): Command {
     .option('--pipelining <n>', 'HTTP: requests in flight per connection', number, 1)
     .option('--spin', 'busy-poll the clock: uses a whole core, but avoids up to 1 ms of send lag')
     .option('--no-sent-once', 'never say in a release that its acquire was sent only once')
-    .option('--drain <s>', 'how long to wait for outstanding responses at the end', number, 10)
+    .option('--drain <s>', 'at the end, how long to wait for a server that makes no progress', number, 10)
     .option('--processes <n>', 'driver processes', number, 1)
     .option('--p95 <ms>', 'step: maximum P95 for a step to count as sustained', number, 25)
     .option(
@@ -143,7 +146,10 @@ export function readOptions(args: readonly string[]): Options {
   const size = sizeOf(flags, workload, protocol);
   const settings: LoadSettings = {
     ...size,
-    url: flags.url,
+    url: flags.url
+      .split(',')
+      .map((url) => withApiKey(url, flags.apiKey))
+      .join(','),
     workload,
     protocol,
     profile,

@@ -39,7 +39,7 @@ export interface LoadSettings {
   readonly isSpinning: boolean;
   /** Whether a release says that its acquire was sent once, if that is true and the server accepts it. */
   readonly usesSentOnce: boolean;
-  /** How long to wait for responses after the last request. */
+  /** At the end, how long to wait for a server that makes no progress. */
   readonly drainSeconds: number;
   readonly process: number;
   readonly processes: number;

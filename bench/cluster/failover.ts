@@ -114,6 +114,7 @@ async function underLoad(
     rate,
     seconds: seconds + LOAD_AFTER_SECONDS,
     warmupSeconds: 0,
+    expectsErrors: true,
   };
   const [{ result }, ms] = await Promise.all([
     runLoadDriver(run, new Map()),

@@ -95,7 +95,8 @@ export class HoldfastService implements LockService {
     const grantedAt = performance.now();
     await hold(holdMs);
     const releasedAt = performance.now();
-    await socket.request({ op: 'release', name: NAME, lockToken: claim.lockToken }).response;
+    const released = await socket.request({ op: 'release', name: NAME, lockToken: claim.lockToken }).response;
+    if (released.status !== 204) throw new Error(`a release ended with ${JSON.stringify(released)}`);
     return { position, grantedAt, releasedAt };
   }
 }

@@ -115,6 +115,7 @@ function withoutJournal(store: ShardStore, commitMs: number): ShardStore {
 class Bed {
   worker!: WorkerLoop;
   owned = 0;
+  rejections = 0;
   private responses = 0;
   private feed!: Feed;
   private sent = 0;
@@ -158,7 +159,10 @@ class Bed {
     const view = new DataView(message.buffer);
     for (let at = 0; at < message.length;) {
       const end = at + 8 + view.getUint32(at + 4, true);
-      for (at += 8; at < end; at += view.getUint16(at, true)) this.responses++;
+      for (at += 8; at < end; at += view.getUint16(at, true)) {
+        this.responses++;
+        if (view.getUint16(at + 8, true) >= 400) this.rejections++;
+      }
     }
     this.onResponses();
   }
@@ -221,6 +225,7 @@ await runScenario(command, async ({ folder }) => {
   const next = kind === 'pairs' ? pairs : (i: number) => bed.send(one, i * OPS_PER_BATCH);
   await bed.run(kind === 'pairs' ? WARM_UP_S : 3, next);
   const { rate, cpuUs } = await bed.run(seconds, next);
+  if (bed.rejections > 0) throw new Error(`${bed.rejections} ops were rejected`);
   console.log(`${kind}: ${Math.round(rate)} ops/s, ${cpuUs.toFixed(2)} µs of CPU time per op`);
   bed.worker.kill();
   return { kind, rate, cpuUs };

@@ -8,11 +8,12 @@
  *              response▼  │due
  *                     holding
  *
- * An acquire whose outcome is unknown (a server error or no response) is followed by a release, so that the
- * next client finds the lock free.
+ * A call whose outcome is unknown (a server error or no response) is followed by a release of its lock or
+ * session, so that the next client finds the lock free.
  */
 import { MODE_NAMES } from '../../src/platform/op.ts';
 import { Clock, type EngineHooks } from '../schedule/clock.ts';
+import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS } from '../schedule/drain.ts';
 import { namesOf, ownersOf, type Names } from '../names.ts';
 import { Recorder } from '../results/recorder.ts';
 import type { LoadResult, Safety } from '../results/result.ts';
@@ -76,10 +77,13 @@ export class ClientsEngine {
   private free: Client[] = [];
   private firstFree = 0;
   private readonly holding = new Due<Client>();
+  /** The cleanup releases that wait for a retry, and the number of all that are unfinished. */
+  private readonly retries = new Due<OpenCall>();
+  private cleanups = 0;
   private claims = 0;
   private open = 0;
-  private isMeasuring = false;
-  /** The error code of a call that failed during setup or teardown. */
+  private isSettingUp = true;
+  /** The error code of a call that failed during the setup. */
   private failedBefore = '';
   private onFree: (client: Client) => void = (client) => this.free.push(client);
 
@@ -118,25 +122,22 @@ export class ClientsEngine {
   /** Connects, runs the setup, generates the load, and runs the teardown. */
   async run(hooks: EngineHooks): Promise<LoadResult> {
     await this.transport.open();
-    await this.everyClient((part) => part.before);
+    await this.everyClient((part) => part.before, SETUP_PATIENCE_SECONDS);
+    this.isSettingUp = false;
     if (this.failedBefore !== '') {
+      await this.tearDown();
       throw new Error(`the workload's setup failed: ${this.failedBefore}`);
     }
     const startAt = await hooks.ready();
     this.free = [...this.clients];
     this.firstFree = 0;
-    this.isMeasuring = true;
     await this.clock.run(startAt, {
       hasFree: () => this.firstFree < this.free.length,
       arrive: (dueAt) => this.arrive(dueAt),
       turn: (now) => this.turn(now),
     });
-    await this.drain();
-    this.isMeasuring = false;
-    const result = this.recorder.result(this.open, this.safety());
-    await this.everyClient((part) => part.after);
-    this.transport.end();
-    return result;
+    await this.tearDown();
+    return this.recorder.result(this.open, this.safety());
   }
 
   /** Ends the measured time now. */
@@ -166,43 +167,46 @@ export class ClientsEngine {
     this.start(client, client.part.cycle, dueAt);
   }
 
-  private turn(now: number): void {
-    while (this.holding.nextAt <= now) {
+  /** Sends the retries that are due, and the steps whose hold time ends by `until`. */
+  private turn(now: number, until = now): void {
+    while (this.retries.nextAt <= now) this.transport.send(this.retries.shift());
+    while (this.holding.size > 0 && this.holding.nextAt <= until) {
       const client = this.holding.shift();
+      client.dueAt = Math.min(client.dueAt, now);
       client.position++;
       this.go(client);
     }
     this.transport.flush();
   }
 
-  private async drain(): Promise<void> {
-    const until = performance.now() + this.settings.drainSeconds * 1000;
-    while (this.open + this.holding.size > 0 && performance.now() < until) {
-      await new Promise((resolve) => setTimeout(resolve, 5));
-      this.turn(performance.now());
-    }
+  /** Cuts the hold times short, so that no lock outlives the run. */
+  private async tearDown(): Promise<void> {
+    const { drainSeconds } = this.settings;
+    await drain(drainSeconds, (now) => {
+      this.turn(now, Infinity);
+      return this.open + this.cleanups;
+    });
+    await this.everyClient((part) => part.after, drainSeconds);
+    this.transport.end();
   }
 
   /** Runs the setup or teardown of all clients with limited concurrency. It is not measured. */
-  private async everyClient(stepsOf: (part: Part) => Part['cycle']): Promise<void> {
+  private async everyClient(stepsOf: (part: Part) => Part['cycle'], patienceSeconds: number): Promise<void> {
     const [part] = this.settings.workload.parts;
     const steps = stepsOf(part);
     if (steps.length === 0) return;
     const idle = this.clients.filter(({ pending }) => pending === 0);
-    let left = idle.length;
     let next = 0;
-    const timer = setInterval(() => this.turn(performance.now()), 5);
-    await new Promise<void>((resolve) => {
-      const more = (): void => {
-        if (next < idle.length) this.start(idle[next++], steps, performance.now());
-      };
-      this.onFree = () => {
-        if (--left === 0) resolve();
-        more();
-      };
-      for (let i = 0; i < QUIET_CLIENTS; i++) more();
+    let busy = 0;
+    this.onFree = () => void busy--;
+    await drain(patienceSeconds, (now) => {
+      while (busy < QUIET_CLIENTS && next < idle.length) {
+        busy++;
+        this.start(idle[next++], steps, now);
+      }
+      this.turn(now);
+      return idle.length - next + busy + this.cleanups;
     });
-    clearInterval(timer);
     this.onFree = (client) => this.free.push(client);
   }
 
@@ -280,10 +284,8 @@ export class ClientsEngine {
     if (step.call === 'session.end') {
       for (const one of [...client.held.values()]) this.letGo(client, one, sentAt);
     }
-    if (this.isMeasuring) {
-      this.recorder.offered(client.scheduledAt, 1);
-      this.open++;
-    }
+    this.recorder.offered(client.scheduledAt, 1);
+    this.open++;
     this.transport.send(call);
   }
 
@@ -335,13 +337,19 @@ export class ClientsEngine {
 
   private responded(call: OpenCall): void {
     const { client } = call;
-    // No client waits for a cleanup release.
-    if (client === undefined) return;
     const now = performance.now();
+    const isUnknown = call.status === 0 || call.status >= 500;
+    // No client waits for a cleanup release.
+    if (client === undefined) {
+      if (isUnknown) this.retries.add(now + RETRY_MS, call);
+      else this.cleanups--;
+      return;
+    }
+    if (isUnknown && call.kind !== 'get' && call.kind !== 'cached') this.cleanUp(call);
     const isGood = call.status === EXPECTED[call.kind];
     const wasPassedOn = this.recordClaim(client, call, isGood, now);
-    if (this.isMeasuring) this.record(call, isGood, wasPassedOn, now);
-    else if (!isGood) this.failedBefore = call.code;
+    this.record(call, isGood, wasPassedOn, now);
+    if (this.isSettingUp && !isGood) this.failedBefore = call.code;
     if (!isGood && call.kind.startsWith('session.')) client.hasFailed = true;
     if (--client.pending > 0) return;
     client.dueAt = now;
@@ -383,14 +391,15 @@ export class ClientsEngine {
       this.observer.granted(now, held.number, until, call.fencingToken);
     } else {
       this.observer.ended(now, held.number);
-      if (call.status === 0 || call.status >= 500) this.cleanUp(call);
     }
     return call.waitMs > 0 && this.handOffs.responded(held.name, call.sentAt, now, isGood);
   }
 
-  /** Releases an acquire whose outcome is unknown. */
+  /** Releases the lock or ends the session of a call whose outcome is unknown. */
   private cleanUp(call: OpenCall): void {
-    this.transport.send({ ...call, kind: 'release', client: undefined } as OpenCall);
+    const kind = call.held === undefined ? 'session.end' : 'release';
+    this.cleanups++;
+    this.transport.send({ ...call, kind, client: undefined } as OpenCall);
   }
 
   /** Forgets a failed session and all its locks. */

@@ -4,7 +4,7 @@
  *
  * A block (opsPerFrame names, always the same) is in one of these states:
  *   idle ─arrival─► open(step) ─response─► holding ─due─► open(next step) … ─► idle
- *   open ─connection cut─► recovering (its claims are released) ─► idle
+ *   open ─connection cut, or release failed─► recovering (its claims are released) ─► idle
  *
  * Each part of the workload's mix has its own blocks, over the same names.
  *
@@ -13,6 +13,7 @@
  * detect two clients that both believe they hold a lock.
  */
 import { Clock, type EngineHooks } from '../schedule/clock.ts';
+import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS } from '../schedule/drain.ts';
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { Kind, Mode } from '../../src/platform/op.ts';
 import { FINAL_STATUS_MIN, RESPONSE_HEAD_BYTES } from '../../src/protocol/binary/response.ts';
@@ -75,6 +76,8 @@ export class FramesEngine {
   private readonly scheduledAt: Float64Array;
   /** How many acquires of the frame in flight were rejected as overloaded, and so had no effect. */
   private readonly rejected: Int32Array;
+  /** 1 if a release of the frame in flight got a server error, so the lock may still be held. */
+  private readonly unreleased: Uint8Array;
   // ---- by name
   private readonly fence: Float64Array;
   /** 1 if the acquire failed or its outcome is unknown, so the release may find the lock not held. */
@@ -84,6 +87,8 @@ export class FramesEngine {
 
   /** By part. */
   private readonly idle: readonly Ring[];
+  /** The blocks that wait to release their locks again. */
+  private readonly retries: Ring;
   private nextPart = 0;
   private claims = 0;
   private open = 0;
@@ -109,6 +114,8 @@ export class FramesEngine {
     this.intendedAt = new Float64Array(this.blocks);
     this.scheduledAt = new Float64Array(this.blocks);
     this.rejected = new Int32Array(this.blocks);
+    this.unreleased = new Uint8Array(this.blocks);
+    this.retries = new Ring(this.blocks);
     this.fence = new Float64Array(this.blocks * this.ops);
     this.doubt = new Uint8Array(this.blocks * this.ops);
     this.granted = new Uint8Array(this.blocks * this.ops);
@@ -132,16 +139,15 @@ export class FramesEngine {
   async run(hooks: EngineHooks): Promise<LoadResult> {
     await this.sockets.open(this.settings.sockets);
     for (const [i, part] of this.parts.entries()) {
-      for (const step of part.before) await this.everyBlock(i, step);
+      for (const step of part.before) await this.everyBlock(i, step, SETUP_PATIENCE_SECONDS);
     }
     await this.measure(await hooks.ready());
-    await this.drain();
-    const result = this.recorder.result(this.open, this.safety());
+    await drain(this.settings.drainSeconds, (now) => this.finish(now));
     for (const [i, part] of this.parts.entries()) {
-      for (const step of part.after) await this.everyBlock(i, step);
+      for (const step of part.after) await this.everyBlock(i, step, this.settings.drainSeconds);
     }
     this.sockets.end();
-    return result;
+    return this.recorder.result(this.open, this.safety());
   }
 
   /** Ends the measured time now. */
@@ -193,6 +199,7 @@ export class FramesEngine {
     this.step[block] = step;
     this.pending[block] = this.ops;
     this.rejected[block] = 0;
+    this.unreleased[block] = 0;
     this.intendedAt[block] = intendedAt;
     this.open += this.ops;
     const part = this.partOf(block);
@@ -286,6 +293,7 @@ export class FramesEngine {
     status: number,
   ): boolean {
     const step = this.step[block];
+    if (status >= 500 && (step === Kind.release || step === RECOVER)) this.unreleased[block] = 1;
     if (step === RECOVER) return false;
     if (step === Kind.acquire) this.doubt[id] = 1;
     if (status === NOT_HELD_STATUS && this.doubt[id] === 1) return false;
@@ -296,7 +304,10 @@ export class FramesEngine {
   }
 
   private done(block: number, now: number): void {
-    if (this.step[block] === RECOVER) this.toIdle(block);
+    if (this.unreleased[block] === 1) {
+      this.intendedAt[block] = now + RETRY_MS;
+      this.retries.push(block);
+    } else if (this.step[block] === RECOVER && !this.quiet) this.toIdle(block);
     else this.onDone(block, now);
   }
 
@@ -324,16 +335,19 @@ export class FramesEngine {
     }
   }
 
-  private sendHeld(now: number): void {
+  /** Sends the retries that are due, and the steps whose hold time ends by `until`. */
+  private sendHeld(now: number, until = now): void {
+    while (this.retries.size > 0 && this.intendedAt[this.retries.peek()] <= now)
+      this.send(this.retries.shift(), RECOVER, now);
     for (const cycle of this.cycles) {
       for (const { kind, holdMs, holding } of cycle) {
         if (holdMs === 0) continue;
         for (let block = holding.peek(); block >= 0; block = holding.peek()) {
           const dueAt = this.intendedAt[block];
-          if (dueAt > now) break;
+          if (dueAt > until) break;
           holding.shift();
           this.recorder.offered(this.scheduledAt[block], this.ops);
-          this.send(block, kind, dueAt);
+          this.send(block, kind, Math.min(dueAt, now));
         }
       }
     }
@@ -359,15 +373,11 @@ export class FramesEngine {
     });
   }
 
-  private async drain(): Promise<void> {
-    const until = performance.now() + this.settings.drainSeconds * 1000;
-    const isHolding = (): boolean =>
-      this.cycles.some((cycle) => cycle.some(({ holding }) => holding.size > 0));
-    while ((this.open > 0 || isHolding()) && performance.now() < until) {
-      await new Promise((resolve) => setTimeout(resolve, 5));
-      this.sendHeld(performance.now());
-      this.sockets.flush();
-    }
+  /** Cuts the hold times short, so that no lock outlives the run. Returns the number of unfinished ops. */
+  private finish(now: number): number {
+    this.sendHeld(now, Infinity);
+    this.sockets.flush();
+    return this.open + this.retries.size * this.ops;
   }
 
   private safety(): Safety {
@@ -378,28 +388,21 @@ export class FramesEngine {
   }
 
   /** Runs one setup or teardown step on every block of a part, a few blocks at a time. It is not measured. */
-  private async everyBlock(part: number, step: CallStep): Promise<void> {
-    this.recorder.pause();
+  private async everyBlock(part: number, step: CallStep, patienceSeconds: number): Promise<void> {
     this.quiet = true;
     const first = part * this.blocksEach;
     const last = first + this.blocksEach;
     const kind = kindOf(step.call as FrameKind);
-    await new Promise<void>((resolve) => {
-      let next = first;
-      let left = this.pending.subarray(first, last).filter((pending) => pending === 0).length;
-      if (left === 0) return resolve();
-      const more = (): void => {
-        while (next < last && this.pending[next] > 0) next++;
-        if (next < last) this.send(next++, kind, 0);
-      };
-      this.onDone = () => {
-        more();
-        this.sockets.flush();
-        if (--left === 0) resolve();
-      };
-      for (let i = 0; i < QUIET_BLOCKS; i++) more();
+    let next = first;
+    this.onDone = () => {
+      while (next < last && this.pending[next] + this.unreleased[next] > 0) next++;
+      if (next === last) return;
+      this.scheduledAt[next] = 0;
+      this.send(next++, kind, 0);
       this.sockets.flush();
-    });
+    };
+    for (let i = 0; i < QUIET_BLOCKS; i++) this.onDone(first, 0);
+    await drain(patienceSeconds, (now) => this.finish(now) + (last - next) * this.ops);
     this.quiet = false;
     this.fillIdle();
   }

@@ -4,10 +4,10 @@
  *   k6 run loadtest/k6/http.js -e URL=http://127.0.0.1:7420 -e RATE=500 -e SECONDS=30
  *
  * An open model: RATE locks per second are acquired and released, regardless of the server's responses. The
- * test fails if a threshold is missed or a lock's fencing token does not rise.
+ * test fails if a request fails, a threshold is missed or a lock's fencing token does not rise.
  *
  *   URL      http://127.0.0.1:7420
- *   API_KEY  none
+ *   API_KEY  HOLDFAST_API_KEY, or none
  *   RATE     500 locks per second
  *   SECONDS  30
  *   HOLD_MS  0
@@ -31,6 +31,8 @@ const P95_MS = number('P95_MS', 60);
 const RUN = `k6-${Date.now().toString(36)}`;
 
 const failed = new Rate('holdfast_failed');
+/** The throughput. k6's own http_reqs and iterations include rejections. */
+const locks = new Counter('holdfast_locks');
 const fallingFences = new Counter('holdfast_falling_fences');
 
 export const options = {
@@ -42,12 +44,14 @@ export const options = {
       duration: `${number('SECONDS', 30)}s`,
       preAllocatedVUs: VUS,
       maxVUs: VUS * 10,
+      // k6 must not interrupt an iteration that holds a lock.
+      gracefulStop: `${HOLD_MS + 30000}ms`,
     },
   },
   thresholds: {
     'http_req_duration{op:acquire}': [`p(50)<${P50_MS}`, `p(95)<${P95_MS}`],
     'http_req_duration{op:release}': [`p(50)<${P50_MS}`, `p(95)<${P95_MS}`],
-    holdfast_failed: ['rate<0.001'],
+    holdfast_failed: ['rate==0'],
     holdfast_falling_fences: ['count==0'],
     // Iterations for which no VU was free: the rate was not offered.
     dropped_iterations: ['count<1'],
@@ -61,30 +65,38 @@ const highest = new Map();
 const NAMES_EACH = 8;
 
 function headers(more) {
-  const key = env('API_KEY', '');
+  const key = env('API_KEY', env('HOLDFAST_API_KEY', ''));
   return key === '' ? more : { ...more, Authorization: `Bearer ${key}` };
+}
+
+function release(path, lockToken, op) {
+  return http.del(path, null, {
+    headers: headers({ 'Holdfast-Lock-Token': lockToken }),
+    tags: { op, name: 'DELETE /v1/locks/{name}' },
+  });
 }
 
 export default function () {
   const name = `${env('RUN', RUN)}-${exec.vu.idInTest}-${exec.vu.iterationInInstance % NAMES_EACH}`;
   const path = `${URL}/v1/locks/${encodeURIComponent(name)}`;
   const json = headers({ 'Content-Type': 'application/json' });
-  const granted = http.post(path, JSON.stringify({ ttlMs: 30000 }), {
+  const lockToken = crypto.randomUUID();
+  const granted = http.post(path, JSON.stringify({ ttlMs: 30000 + HOLD_MS, lockToken }), {
     headers: json,
     tags: { op: 'acquire', name: 'POST /v1/locks/{name}' },
   });
   const isGranted = check(granted, { 'granted (201)': ({ status }) => status === 201 });
   failed.add(!isGranted);
+  // After a server error or a lost connection, the lock may be held.
+  if (granted.status === 0 || granted.status >= 500) release(path, lockToken, 'cleanup');
   if (!isGranted) return;
-  const { lockToken, fencingToken } = granted.json();
+  locks.add(1);
+  const { fencingToken } = granted.json();
   const isRising = fencingToken > (highest.get(name) ?? 0);
   check(isRising, { 'the fencing token rose': (rose) => rose });
   if (!isRising) fallingFences.add(1);
   highest.set(name, fencingToken);
   if (HOLD_MS > 0) sleep(HOLD_MS / 1000);
-  const released = http.del(path, null, {
-    headers: headers({ 'Holdfast-Lock-Token': lockToken }),
-    tags: { op: 'release', name: 'DELETE /v1/locks/{name}' },
-  });
+  const released = release(path, lockToken, 'release');
   failed.add(!check(released, { 'released (204)': ({ status }) => status === 204 }));
 }

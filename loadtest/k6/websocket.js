@@ -5,10 +5,10 @@
  *
  * SOCKETS clients, each with its own socket, together acquire RATE locks per second, regardless of the
  * server's responses. Latencies count from the intended send time. The test fails if a threshold is missed, a
- * request gets no response, or a lock's fencing token does not rise.
+ * request fails or gets no response, or a lock's fencing token does not rise.
  *
  *   URL      ws://127.0.0.1:7420
- *   API_KEY  none
+ *   API_KEY  HOLDFAST_API_KEY, or none
  *   SOCKETS  50
  *   RATE     1000 locks per second, over all sockets
  *   SECONDS  30
@@ -29,10 +29,10 @@ const SECONDS = number('SECONDS', 30);
 const HOLD_MS = number('HOLD_MS', 0);
 const P50_MS = number('P50_MS', 20);
 const P95_MS = number('P95_MS', 60);
-/** How long to wait for outstanding responses. */
-const DRAIN_MS = 10000;
+/** How long to wait for the last locks to be released. */
+const DRAIN_MS = HOLD_MS + 10000;
 /** Names per socket. A name that is still in use is skipped. */
-const NAMES_EACH = 256;
+const NAMES_EACH = 256 + Math.ceil((HOLD_MS * RATE) / SOCKETS / 1000);
 const EVERY_MS = (1000 * SOCKETS) / RATE;
 /** How often to check for due acquires. k6's timers can be a few milliseconds late. */
 const TICK_MS = Math.max(1, Math.min(EVERY_MS, 4));
@@ -56,7 +56,7 @@ export const options = {
   thresholds: {
     holdfast_acquire: [`p(50)<${P50_MS}`, `p(95)<${P95_MS}`],
     holdfast_release: [`p(50)<${P50_MS}`, `p(95)<${P95_MS}`],
-    holdfast_failed: ['rate<0.001'],
+    holdfast_failed: ['rate==0'],
     holdfast_unanswered: ['count==0'],
     holdfast_falling_fences: ['count==0'],
     holdfast_locks: [`count>${Math.floor(0.99 * RATE * SECONDS)}`],
@@ -69,13 +69,14 @@ export function setup() {
 }
 
 export default function ({ run }) {
-  const key = env('API_KEY', '');
+  const key = env('API_KEY', env('HOLDFAST_API_KEY', ''));
   const headers = key === '' ? {} : { Authorization: `Bearer ${key}` };
   const socket = new WebSocket(URL, 'holdfast.v1.json', { headers });
   socket.addEventListener('open', () => new Client(socket, `${run}-${exec.vu.idInTest}`).start());
   socket.addEventListener('error', (event) => {
     failed.add(true);
-    exec.test.abort(`the socket failed: ${event.error}`);
+    // Aborting the test would keep the other sockets from releasing their locks.
+    console.error(`the socket failed: ${event.error}`);
   });
 }
 
@@ -89,6 +90,7 @@ class Client {
     this.highest = new Map();
     this.nextId = 1;
     this.nextName = 0;
+    this.isFinished = false;
   }
 
   start() {
@@ -96,6 +98,9 @@ class Client {
     socket.addEventListener('message', ({ data }) => {
       const parsed = JSON.parse(data);
       for (const response of Array.isArray(parsed) ? parsed : [parsed]) this.responded(response);
+    });
+    socket.addEventListener('close', () => {
+      if (!this.isFinished) failed.add(true);
     });
     // Spread the sockets' start times evenly.
     this.dueAt = Date.now() + EVERY_MS * Math.random();
@@ -112,16 +117,17 @@ class Client {
 
   finish(until) {
     const timer = setInterval(() => {
-      if (this.open.size > 0 && Date.now() < until) return;
+      if (this.busy.size > 0 && Date.now() < until) return;
       clearInterval(timer);
-      withoutResponse.add(this.open.size);
+      withoutResponse.add(this.busy.size);
+      this.isFinished = true;
       this.socket.close();
     }, 20);
   }
 
   send(op, name, dueAt, more) {
     const id = this.nextId++;
-    this.open.set(id, { op, name, dueAt });
+    this.open.set(id, { op, name, dueAt, lockToken: more.lockToken });
     this.socket.send(JSON.stringify({ id, op, name, ...more }));
   }
 
@@ -130,7 +136,7 @@ class Client {
       const name = `${this.prefix}-${this.nextName++ % NAMES_EACH}`;
       if (this.busy.has(name)) continue;
       this.busy.add(name);
-      this.send('acquire', name, dueAt, { ttlMs: 30000 });
+      this.send('acquire', name, dueAt, { ttlMs: 30000 + HOLD_MS, lockToken: crypto.randomUUID() });
       return;
     }
     failed.add(true);
@@ -141,12 +147,14 @@ class Client {
     if (request === undefined || response.event !== undefined) return;
     this.open.delete(response.id);
     const now = Date.now();
-    const { op, name, dueAt } = request;
+    const { op, name, dueAt, lockToken } = request;
     const isGood = response.status === (op === 'acquire' ? 201 : 204);
     failed.add(!isGood);
     if (isGood && op === 'acquire') this.granted(response, name, now - dueAt);
     else if (isGood) release.add(now - dueAt);
-    if (!isGood || op === 'release') this.busy.delete(name);
+    // After a server error, the lock may be held.
+    if (response.status >= 500 && op === 'acquire') this.send('release', name, now, { lockToken });
+    else if (!isGood || op === 'release') this.busy.delete(name);
   }
 
   granted({ fencingToken, lockToken }, name, latencyMs) {

@@ -82,12 +82,6 @@ export class Recorder {
     this.turn(this.to);
   }
 
-  /** Stops measuring, for setup and teardown. */
-  pause(): void {
-    this.isRunning = false;
-    this.from = Infinity;
-  }
-
   /** Closes the seconds that have passed. Call it frequently. */
   turn(now: number): void {
     if (this.cpuAtStart === undefined && now >= this.from) this.cpuAtStart = process.cpuUsage();
@@ -147,7 +141,7 @@ export class Recorder {
   }
 
   cut(scheduledAt: number, ops: number): void {
-    if (scheduledAt >= this.from) this.totalCut += ops;
+    this.totalCut += ops;
     if (this.isMeasured(scheduledAt)) this.measuredErrors += ops;
   }
 

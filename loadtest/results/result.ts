@@ -123,6 +123,11 @@ export function errorsOf({ errors, withoutResponse, cut, unsent }: LoadResult): 
   return Object.values(errors).reduce((sum, count) => sum + count, withoutResponse + cut + unsent);
 }
 
+/** Whether ops failed for another reason than that more were offered than the server can complete. */
+export function hasErrorsBesidesOverload(result: LoadResult): boolean {
+  return errorsOf(result) > (result.errors['overloaded'] ?? 0) + result.unsent;
+}
+
 /** Like `errorsOf`, but only for the ops that were due in the measured time. */
 export function measuredErrorsOf(result: LoadResult): number {
   return errorsOf(result) - (result.unmeasuredErrors ?? 0);

@@ -1,6 +1,6 @@
 /** The text that a load run prints at its end. */
 import type { Knee } from '../schedule/knee.ts';
-import { isSafe, type LoadResult } from './result.ts';
+import { errorsOf, hasErrorsBesidesOverload, isSafe, type LoadResult } from './result.ts';
 
 const ms = (value: number): string => value.toFixed(2);
 const whole = (value: number): string => value.toFixed(0);
@@ -32,6 +32,18 @@ export function reportOf(result: LoadResult): string {
   lines.push(`driver's CPU: ${(result.cpuSeconds / result.seconds).toFixed(2)} cores`);
   if (!isSafe(result)) lines.push('NOT SAFE:', ...safety.examples.map((example) => `  ${example}`));
   return lines.join('\n');
+}
+
+/** Why the run counts as failed, if it does. */
+export function failureOf(result: LoadResult): string | undefined {
+  if (!isSafe(result)) return `safety violation: ${result.safety.examples.join('; ')}`;
+  const { errors, withoutResponse, cut, unsent, knee } = result;
+  const failed = errorsOf(result);
+  // The step profile overloads the server on purpose.
+  if (failed === 0 || (knee && !hasErrorsBesidesOverload(result))) return undefined;
+  const counts = { ...errors, 'no response': withoutResponse, 'connection lost': cut, unsent };
+  const causes = Object.entries(counts).flatMap(([cause, count]) => (count > 0 ? `${cause} ${count}` : []));
+  return `${failed} ops failed: ${causes.join(', ')}`;
 }
 
 function opsText({ opsPerFrame, protocol }: LoadResult): string {

@@ -105,8 +105,8 @@ export class Connection {
       .digest('base64');
     this.restEnd = 0;
     const onread = { buffer: CHUNK, callback: (length: number) => this.read(length) };
-    const options = { host: hostname, port: Number(port), onread };
-    const isSecure = this.url.protocol === 'wss:';
+    const isSecure = ['wss:', 'https:'].includes(this.url.protocol);
+    const options = { host: hostname, port: Number(port || (isSecure ? 443 : 80)), onread };
     const socket = isSecure ? connectWithTls(options as object) : connect(options);
     // tls.connect ignores the option `noDelay`.
     this.socket = socket.setNoDelay(true);

@@ -25,9 +25,9 @@ async function load(...args: string[]): Promise<LoadResult & { progress: string 
   return { ...(JSON.parse(await readFile(json, 'utf8')) as LoadResult), progress: stderr };
 }
 
-// These run concurrently, because they mostly wait for the clock.
+// These run concurrently, because they mostly wait for the clock. Each op has a name, so none stays unsent.
 test.concurrent.each([
-  ['mixed-80-20', ['--rate', '4000', '--names', '1024', '--processes', '2'], 'binary'],
+  ['mixed-80-20', ['--rate', '4000', '--names', '8192', '--processes', '2'], 'binary'],
   ['waiters', ['--rate', '400', '--processes', '2', '--share-names', '--names', '4'], 'binary'],
   ['hot-names', ['--rate', '400', '--names', '10', '--protocol', 'json'], 'json'],
   ['sessions', ['--rate', '400', '--hold', '10', '--protocol', 'http'], 'http'],
@@ -44,7 +44,7 @@ test.concurrent.each([
 
 test.concurrent('the step profile raises the rate in steps', async () => {
   const steps = ['--profile', 'step', '--from', '500', '--to', '1000', '--steps', '2', '--seconds', '4'];
-  const result = await load('--names', '1024', '--p95', '10000', '--achieved', '0.1', ...steps);
+  const result = await load('--names', '8192', '--p95', '10000', '--achieved', '0.1', ...steps);
   expect(result.steps!.map(({ rate }) => rate)).toEqual([500, 1000]);
   expect(result.knee).toBe(1000);
 });

@@ -1,11 +1,13 @@
 /** Checks the requests that the load driver sends, with a server that records them. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { ClientsEngine } from '../../loadtest/clients/engine.ts';
 import { FramesEngine } from '../../loadtest/frames/engine.ts';
 import { readOptions } from '../../loadtest/options.ts';
+import { failureOf } from '../../loadtest/results/summary.ts';
 import { Writer } from '../../src/client/protocol/bytes.ts';
 import { writeCall } from '../../src/client/protocol/codec.ts';
 import { Call } from '../../src/client/transport/call.ts';
@@ -29,11 +31,14 @@ function response(request: Buffer, status: number, fencingToken = 0): Buffer {
   return bytes;
 }
 
-/** Every acquire gets a `queued` event first, and every third one has an unknown outcome. */
-async function record(
-  Engine: typeof FramesEngine | typeof ClientsEngine,
-  newest: string,
-  ...flags: string[]
+type Engine = FramesEngine | ClientsEngine;
+type EngineClass = typeof FramesEngine | typeof ClientsEngine;
+
+async function run(
+  Engine: EngineClass,
+  flags: string[],
+  respond: (request: Buffer, engine: Engine) => Buffer | Promise<Buffer>,
+  newest = 'holdfast.v1.bin',
 ) {
   const handleProtocols = (offered: Set<string>): string =>
     offered.has(newest) ? newest : 'holdfast.v1.bin';
@@ -41,10 +46,21 @@ async function record(
   await once(server, 'listening');
   const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const engine = new Engine(readOptions(['--url', url, ...LOAD.split(' '), ...flags]).settings, () => {});
+  server.on('connection', (socket) =>
+    socket.on('message', async (frame: Buffer) => {
+      for (let at = 0; at < frame.length;)
+        socket.send(await respond(frame.subarray(at, (at += frame.readUInt16LE(at))), engine));
+    }),
+  );
+  return engine.run({ ready: async () => performance.now() }).finally(() => server.close());
+}
+
+/** Every acquire gets a `queued` event first, and every third one has an unknown outcome. */
+async function record(Engine: EngineClass, newest: string, ...flags: string[]) {
   const acquires: Buffer[] = [];
   const releases: Buffer[] = [];
   const granted = new Set<string>();
-  const respond = (request: Buffer): Buffer => {
+  const respond = (request: Buffer, engine: Engine): Buffer => {
     if (request[2] === Kind.release) {
       if (releases.push(request) === 24) engine.stop();
       return response(request, 204);
@@ -53,13 +69,7 @@ async function record(
     if (isGranted) granted.add(tokenOf(request));
     return Buffer.concat([response(request, 100), response(request, isGranted ? 201 : 504, acquires.length)]);
   };
-  server.on('connection', (socket) =>
-    socket.on('message', (frame: Buffer) => {
-      for (let at = 0; at < frame.length;)
-        socket.send(respond(frame.subarray(at, (at += frame.readUInt16LE(at)))));
-    }),
-  );
-  const result = await engine.run({ ready: async () => performance.now() }).finally(() => server.close());
+  const result = await run(Engine, flags, respond, newest);
   expect(Object.keys(result.errors)).toEqual(['outcome_unknown']);
   return { acquires, releases, granted };
 }
@@ -79,6 +89,35 @@ describe.each([FramesEngine, ClientsEngine])('$name', (Engine) => {
     expect(flags).toEqual(releases.map((request) => (granted.has(tokenOf(request)) ? SENT_ONCE : 0)));
     expect(new Set(flags).size).toBe(2);
   });
+
+  test("does not measure the releases of the warm-up's backlog", async () => {
+    let stall: Promise<void> | undefined;
+    const flags = '--rate 400 --warmup 0.5 --seconds 0.5 --names 256'.split(' ');
+    const result = await run(Engine, flags, async (request) => {
+      await (stall ??= pause(600));
+      return response(request, request[2] === Kind.release ? 204 : 201, 1);
+    });
+    expect(Math.abs(result.offered - 400)).toBeLessThanOrEqual(16);
+    expect(result.achieved).toBeLessThanOrEqual(result.offered);
+  });
+
+  test.each(['client-example', 'renew'])(
+    '%s retries its failed releases, and reports them',
+    async (workload) => {
+      // By lock token: the releases that it needs. Only the last of them succeeds.
+      const held = new Map<string, number>();
+      const result = await run(Engine, ['--workload', workload, '--rate', '16'], (request) => {
+        const token = request.subarray(-16).toString('hex');
+        if (request[2] === Kind.renew) return response(request, 200, 1);
+        const isAcquire = request[2] === Kind.acquire;
+        const left = isAcquire ? 3 : held.get(token)! - 1;
+        held.set(token, left);
+        return response(request, isAcquire ? 201 : left > 0 ? 504 : 204, 1);
+      });
+      expect(new Set(held.values())).toEqual(new Set([0]));
+      expect(failureOf(result)).toBe('8 ops failed: outcome_unknown 8');
+    },
+  );
 
   test.each([
     ['an older server', 'holdfast.v1.bin', []],

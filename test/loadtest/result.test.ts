@@ -7,6 +7,8 @@ import {
   mergeResults,
   newHistogram,
 } from '../../loadtest/results/result.ts';
+import { failureOf } from '../../loadtest/results/summary.ts';
+import { newResult } from '../bench/slo/found.ts';
 import type { Second } from '../../loadtest/results/timeline.ts';
 
 const SAFE = { twoHolders: 0, fallingFences: 0, examples: [] };
@@ -173,4 +175,14 @@ test("the warm-up's backlog is not throughput, and neither are the releases that
   one.responded(2, 1_500, 1_600, 100, 500);
   record(one, 1, 2_000, 5, 10);
   expect(one.result(0, SAFE)).toMatchObject({ offered: 5, achieved: 5, answered: 10 });
+});
+
+test.each([
+  [{ refusals: { lock_held: 1 } }, undefined],
+  [{ cut: 1, withoutResponse: 2 }, '3 ops failed: no response 2, connection lost 1'],
+  [{ knee: 500, errors: { overloaded: 2 }, unsent: 1 }, undefined],
+  [{ knee: 0, errors: { overloaded: 2 } }, '2 ops failed: overloaded 2'],
+  [{ knee: 500, errors: { forbidden: 2 } }, '2 ops failed: forbidden 2'],
+])('failed ops fail a run, except for the overload beyond a knee: %j', (given, failure) => {
+  expect(failureOf(newResult(given))).toBe(failure);
 });
