@@ -1,11 +1,12 @@
 /**
- * `npm run bench:clients`: locks per second of the Python, Go and Java clients, beside redis-py's Lock, redsync
+ * `npm run bench:clients`: locks per second of the four clients, beside redis-py's Lock, redsync
  * and Redisson. In one process, each caller acquires and releases a lock of its own as fast as it can. Both
  * services sync to disk before they respond. The runs are interleaved, and each Redis library runs with several
  * pool sizes.
  */
 import { execFile } from 'node:child_process';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Option } from 'commander';
 import { mustRun } from '../../src/cli/dev/programs/provide.ts';
@@ -13,6 +14,7 @@ import { ROOT } from '../../test/servers/holdfast.ts';
 import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../test/servers/programs/java.ts';
 import { provideGo, provideVirtualEnvironment, WEBSOCKETS } from '../../test/servers/programs/languages.ts';
 import { startDurableRedis } from '../../test/servers/redis.ts';
+import { serverRuntime } from '../../test/servers/runtime.ts';
 import { compare, type Compared } from '../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { startSystem } from '../runner/system.ts';
@@ -21,16 +23,20 @@ interface Options {
   readonly only?: string;
   readonly callers: number;
   readonly pools: string;
+  readonly redis: boolean;
   readonly warmupSeconds?: number;
   readonly seconds: number;
   readonly runs: number;
 }
 
 const command = scenarioCommand('clients')
-  .addOption(new Option('--only <language>', 'measure one language').choices(['Python', 'Go', 'Java']))
+  .addOption(
+    new Option('--only <language>', 'measure one language').choices(['TypeScript', 'Python', 'Go', 'Java']),
+  )
   .option('--callers <n>', 'concurrent callers, each holding one lock at a time', number, 1_000)
   .option('--pools <n,n>', 'sizes of the Redis connection pool to try', '100,1000')
-  .option('--warmup-seconds <s>', 'unmeasured time of each run (default: 2, and 10 for Java)', number)
+  .option('--no-redis', 'measure only the clients of Holdfast')
+  .option('--warmup-seconds <s>', 'unmeasured time of each run (default: 2; TypeScript and Java: 10)', number)
   .option('--seconds <s>', 'measured time of each run', number, 5)
   .option('--runs <n>', 'runs of each client', number, 3)
   .parse();
@@ -38,6 +44,10 @@ const options = command.opts<Options>();
 
 const HERE = join(ROOT, 'bench/clients');
 const GO_LOAD = join(ROOT, 'build/clients/go-load');
+
+async function buildTypeScript(): Promise<string[]> {
+  return [(await serverRuntime()).node, fileURLToPath(new URL('./load.js', import.meta.url))];
+}
 
 async function buildPython(): Promise<string[]> {
   const python = await provideVirtualEnvironment([WEBSOCKETS, 'redis[hiredis]==8.2.1']);
@@ -55,6 +65,7 @@ async function buildJava(): Promise<string[]> {
 }
 
 const COMPARISONS = [
+  { title: 'TypeScript', build: buildTypeScript, ours: 'holdfast', theirs: '' },
   { title: 'Python, asyncio', build: buildPython, ours: 'holdfast-asyncio', theirs: 'redis-asyncio' },
   { title: 'Python, threads', build: buildPython, ours: 'holdfast-threads', theirs: 'redis-threads' },
   { title: 'Go', build: buildGo, ours: 'holdfast', theirs: 'redsync' },
@@ -62,8 +73,8 @@ const COMPARISONS = [
 ].filter(({ title }) => title.startsWith(options.only ?? ''));
 
 async function measure(load: readonly string[], client: string, url: string, pool: string): Promise<number> {
-  // A JVM reaches its speed only after it has compiled the hot code.
-  const { callers, warmupSeconds = load[0] === 'java' ? 10 : 2, seconds } = options;
+  // V8 and the JVM reach their speed only after they have compiled the hot code.
+  const { callers, warmupSeconds = ['java', 'node'].includes(basename(load[0])) ? 10 : 2, seconds } = options;
   const [program, ...args] = [...load, client, url, callers, pool, warmupSeconds, seconds].map(String);
   const env = { ...process.env, PYTHONPATH: join(ROOT, 'clients/python/src') };
   return Number((await promisify(execFile)(program, args, { env })).stdout);
@@ -76,7 +87,7 @@ await runScenario(command, async (cluster) => {
   for (const { title, build, ours, theirs } of COMPARISONS) {
     const load = await build();
     const variants = new Map([[`${title}: Holdfast`, () => measure(load, ours, url, '1')]]);
-    for (const pool of options.pools.split(',')) {
+    for (const pool of options.redis && theirs ? options.pools.split(',') : []) {
       const name = `${title}: ${theirs}, ${pool} connections`;
       variants.set(name, () => measure(load, theirs, `redis://127.0.0.1:${redis.port}`, pool));
     }

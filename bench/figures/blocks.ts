@@ -1,12 +1,14 @@
 /** The generated blocks of the docs. Each lies between `<!-- figures:NAME -->` and `<!-- /figures -->`. */
-import { digits, markdownTable, whole } from '../../loadtest/report/text.ts';
+import { digits, whole } from '../../loadtest/report/text.ts';
 import { auditNeeds, publishedPerSecond } from '../../src/cli/capacity/audit.ts';
 import { holdfastCores } from '../runner/load.ts';
 import { median, sum } from '../runner/statistics.ts';
 import { check, errorsOf } from '../scale/fit.ts';
 import { modelPoints } from '../scale/measure/observe.ts';
-import { type Context, readAuditResults, readResult } from './parts.ts';
+import { headline, levels } from './levels.ts';
+import { type PartName, PARTS, readAuditResults, readResult } from './parts.ts';
 import { refit, roughly } from './refit.ts';
+import { machineText, percent, source, table, times, verdict, withRange } from './text.ts';
 
 export const PAGES = [
   'README.md',
@@ -15,111 +17,91 @@ export const PAGES = [
   'docs/operating/capacity.md',
 ];
 
-const PROFILES: Readonly<Record<string, string>> = {
-  steady: 'the requests of the example above',
-  production: 'with TLS, keys, quotas and audit',
-  cluster: 'on three processes',
-  peak: 'acquires without options',
-};
-const MODES: Readonly<Record<string, string>> = {
-  off: 'default settings',
-  'no-sent-once': "clients that don't send `sentOnce`",
-  secured: 'TLS, keys, a rate limit and quotas',
-  audit: '`--audit`',
-  quorum: 'three etcd members',
-};
-
-const times = (...ms: number[]): string => ms.map(digits).join(' / ');
-const range = (values: number[]): string => `${whole(Math.min(...values))}–${whole(Math.max(...values))}`;
-const percent = (share: number): string => `${whole(100 * share)} %`;
-const runsText = (runs: number): string => (runs === 1 ? 'A single run' : `Medians of ${runs} runs`);
-const table = (head: string, rows: string[][]): string => markdownTable([head.split(' | '), ...rows]);
-
-function source({ runs, host, steal, command }: Context): string {
-  const stolen = steal === undefined ? '' : `, with ${percent(steal)} steal time`;
-  return `${runsText(runs)} on ${host}${stolen}: \`${command}\``;
+function machine(): string[] {
+  return [machineText((Object.keys(PARTS) as PartName[]).map(readResult))];
 }
 
-function headline(): string[] {
-  const [gate, quorum, caller] = [readResult('gate'), readResult('quorum'), readResult('caller')];
-  const row = (label: string, { rate, achieved, p50Ms, p95Ms }: (typeof gate.rows)[number]): string[] => [
-    label,
-    whole(rate),
-    whole(achieved),
-    times(p50Ms, p95Ms),
-  ];
-  const named = (name: string, { rows } = gate) => {
-    const found = rows.find((one) => one.name === name);
-    if (found === undefined) throw new Error(`the stored results lack the profile ${name}`);
-    return found;
-  };
-  const { achieved, p50Ms, p95Ms } = caller.rows[0].median;
+function cases(): string[] {
+  const [caller, queue, held] = [readResult('caller'), readResult('waiters'), readResult('held')];
+  const [regions, clients] = [readResult('regions'), readResult('clients')];
+  const alone = caller.rows[0].median;
+  const latency = ({ p50Ms, p95Ms }: Partial<Record<'p50Ms' | 'p95Ms', number>>): string =>
+    `P50 / P95 ${times(p50Ms!, p95Ms!)} ms`;
+  const rates = clients.rows.map(
+    ({ name, median: of }) => `${name.replaceAll(/,|: Holdfast/g, '')} ${whole(of['locksPerSecond'])}`,
+  );
+  const roundTrips = Object.values(regions.roundTrips).map(whole).join(', ');
   return [
-    `${runsText(Math.min(gate.runs, quorum.runs, caller.runs))} on ${gate.host}:`,
-    table('workload | target ops/s | completed ops/s | P50 / P95 ms', [
-      ...Object.entries(PROFILES).map(([name, about]) => row(`\`${name}\`: ${about}`, named(name))),
-      row('`steady` on a quorum of three etcd members', named('steady', quorum)),
-      ['one caller, without batches', '', whole(achieved), times(p50Ms, p95Ms)],
-    ]),
+    [
+      `- **One caller**, whose ops each wait for a commit: ${whole(alone['achieved'])} ops/s, ${latency(alone)}. ${source(caller)}`,
+      `- **Each client**, in locks/s of one process with 1,000 callers: ${rates.join('; ')}. ${source(clients)}`,
+      `- **A contended lock**, which ${whole(queue.clients)} waiters hold for ${queue.hold} ms each: ` +
+        `${whole(queue.handOffsPerSecond)} handoffs/s, ${latency(queue)} from release to grant. ${source(queue)}`,
+      `- **${whole(held.held)} held locks** use ${digits(held.bytes / 1e9)} GB, and ${digits(held.etcdBytes / 1e9)} GB in two etcd shards. ` +
+        `Beside them, \`steady\` completes ${whole(held.achieved)} ops/s at ${latency(held)}. ` +
+        `A takeover of all lasts ${digits(held.allMs / 1_000)} s. ${source(held)}`,
+      `- **Three simulated regions**, with round trips of ${roundTrips} ms. ${source(regions)}`,
+      ...regions.figures.map(({ what, value, max }) => `  - ${what}: ${against(whole(value), value, max)}`),
+    ].join('\n'),
   ];
 }
 
-function levels(): string[] {
-  const parts = [readResult('gate'), readResult('quorum')];
-  const rows = parts
-    .flatMap((part) => part.rows)
-    .map(({ name, members, ceiling, ...row }) => [
-      ...[`\`${name}\``, String(members), whole(row.achieved), times(row.p50Ms, row.p95Ms, row.p99Ms)],
-      ceiling ? times(ceiling.p50Ms, ceiling.p95Ms, ceiling.p99Ms) : '',
-      ...[digits(row.cores), row.met ? 'met' : 'missed'],
-    ]);
-  const head = 'profile | etcd members | ops/s | P50 / P95 / P99 ms | ceiling ms | cores | objective';
-  return [table(head, rows), ...parts.map(source)];
-}
-
-function caller(result = readResult('caller')): string[] {
-  const { achieved, p50Ms, p95Ms } = result.rows[0].median;
-  const row = [whole(achieved / 2), whole(achieved), times(p50Ms, p95Ms)];
-  return [table('locks/s | ops/s | P50 / P95 ms per op', [row]), source(result)];
+function against(shown: string, ms: number, maxMs: number): string {
+  return `${shown} ms; objective ${whole(maxMs)}, ${verdict(ms <= maxMs)}`;
 }
 
 function saturation(result = readResult('saturation')): string[] {
-  const rows = result.rows.map(({ name, median: { achieved }, runs }) => [
-    ...[MODES[name] ?? name, whole(achieved), range(runs.map((run) => run['achieved']))],
-    digits(achieved / result.rows[0].median['achieved']),
-  ]);
-  return [table('setup | completed ops/s | range | ratio', rows), source(result)];
+  const [plain, secured] = result.rows.map((row) =>
+    withRange(
+      row.median['achieved'],
+      row.runs.map((run) => run['achieved']),
+    ),
+  );
+  return [
+    `One process saturates at **${plain} ops/s**. TLS, keys, a rate limit and quotas leave ${secured}. ${source(result)}`,
+  ];
 }
 
-function failover(result = readResult('failover')): string[] {
-  const rows = result.rows.map(({ name, times: ms }) => [name, whole(median(ms)), range(ms)]);
-  return [table('fault in one of three processes | pause, ms | range', rows), source(result)];
+function failover(): string[] {
+  const parts = [readResult('failover'), readResult('loaded')];
+  const lines = parts
+    .flatMap(({ rows }) => rows)
+    .map(
+      ({ name, times: ms, target }) => `- ${name}: ${against(withRange(median(ms), ms), median(ms), target)}`,
+    );
+  return [lines.join('\n'), source(...parts)];
 }
 
+/** Held locks have their own figure among the cases. */
 function scaling(result = readResult('model')): string[] {
-  const rows = result.samples.map(({ point, achieved, p50Ms, p95Ms, cores, memory }) => [
-    ...[point.series, whole(achieved), times(p50Ms, p95Ms)],
-    ...[digits(holdfastCores(cores)), digits(cores.etcd), whole(memory.holdfast / 1e6)],
-  ]);
+  const rows = result.samples
+    .filter(({ point }) => !point.held)
+    .map(({ point, achieved, p50Ms, p95Ms, cores, memory }) => [
+      ...[point.series, whole(achieved), times(p50Ms, p95Ms)],
+      ...[digits(holdfastCores(cores)), digits(cores.etcd), whole(memory.holdfast / 1e6)],
+    ]);
   return [table('setup | ops/s | P50 / P95 ms | cores | etcd cores | MB', rows), source(result)];
 }
 
 function alternatives(result = readResult('alternatives')): string[] {
-  const rows = result.rows.map((row) => [
-    ...[row.name, whole(row.opsPerSecond), range([row.slowest, row.fastest]), digits(row.ratio!)],
+  const rows = result.rows.map(({ name, failed, ratio, target, ...row }) => [
+    name + (failed > 0 ? ` (**${whole(failed)} requests failed**)` : ''),
+    withRange(row.opsPerSecond, [row.slowest, row.fastest]),
+    digits(ratio!) + (target === undefined ? '' : `; objective ${target}, ${verdict(ratio! >= target)}`),
     times(row.pacedP50Ms, row.pacedP95Ms),
   ]);
   return [
-    table('service | ops/s | range | first row ÷ this | P50 / P95 ms at 500 ops/s', rows),
-    source(result),
+    table('service | ops/s | first row ÷ this | P50 / P95 ms at 500 ops/s', rows),
+    `${machineText([result])} ${source(result)}`,
   ];
 }
 
 function lead({ rows } = readResult('alternatives')): string[] {
   const rate = (key: string): number => rows.find((row) => row.key === key)!.opsPerSecond;
   const ratio = (key: string): number => Number((rate(key) / rate('etcd-lock')).toPrecision(2));
+  const { achieved } = readResult('saturation').rows[0].median;
   return [
-    `At saturation, Holdfast completes ${ratio('holdfast')} times the operations of etcd's own lock service, ` +
+    `One process saturates at ${whole(achieved)} ops/s. In a closed loop, it completes ${ratio('holdfast')} times the operations of etcd's own lock service, ` +
       `${ratio('holdfast-1')} times with one operation per frame, and ${ratio('holdfast-http')} times over HTTP.`,
   ];
 }
@@ -130,7 +112,9 @@ function audited(results = readAuditResults()): string[] {
   const [one, three] = results.publishers.rows.map(({ median: of }) => digits(of['cpuUsPerEvent']));
   const needs = (ops: number): string[] => {
     const { processes, partitions, sinks, postgresCores } = auditNeeds(rates, ops);
-    return [ops, processes, partitions, sinks, postgresCores].map(whole);
+    return [ops, processes, partitions, sinks, postgresCores].map((n) =>
+      n === Infinity ? 'several clusters' : whole(n),
+    );
   };
   return [
     table('stage | events/s', [
@@ -142,11 +126,8 @@ function audited(results = readAuditResults()): string[] {
       ['one sink, from the broker into PostgreSQL', whole(rates.sinkEventsPerSecond)],
     ]),
     table('ops/s | processes | partitions | sinks | cores of PostgreSQL', [66_667, 600_000].map(needs)),
-    [
-      `- The log. ${source(results.trail)}`,
-      `- Publishing costs ${one} µs per event in one process, and ${three} µs in three together. ${source(results.publishers)}`,
-      `- The sink. ${source(results.sink)}`,
-    ].join('\n'),
+    `Publishing costs ${one} µs per event in one process, and ${three} µs in three together. ` +
+      `${machineText([readResult('model'), ...Object.values(results)])} ${source(...Object.values(results))}`,
   ];
 }
 
@@ -172,7 +153,9 @@ function costs(model = readResult('model')): string[] {
 
 /** Each returns its paragraphs. */
 const BLOCKS: Readonly<Record<string, () => string[]>> = {
-  ...{ headline, levels, caller, saturation, failover, scaling, alternatives, lead, audited, costs },
+  ...{ cases, saturation, failover, scaling, alternatives, audited, costs },
+  headline: () => [...machine(), ...headline(), ...lead()],
+  levels: () => [...machine(), ...levels()],
   pauses: () => failover().slice(0, 1),
 };
 

@@ -5,36 +5,59 @@ import { processors } from '../../loadtest/report/machine.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import type { Figures } from '../alternatives/table.ts';
 import type { Figure } from '../cluster/failover.ts';
+import type { Report } from '../regions/report.ts';
 import type { Compared } from '../runner/interleave.ts';
-import { median } from '../runner/statistics.ts';
+import { median, mediansOf } from '../runner/statistics.ts';
 import { medians } from '../scale/medians.ts';
 import { isLoadSample } from '../scale/point.ts';
 import type { Measured } from '../scale/report.ts';
 import { coresOf } from '../slo/cores.ts';
+import { serverNodeVersion } from '../slo/facts.ts';
 import type { Outcome } from '../slo/outcome.ts';
 import { isMeasured } from '../slo/records.ts';
+import type { ServiceResult } from '../waiters/turns.ts';
 
 const ALTERNATIVES = 'holdfast,holdfast-1,holdfast-http,etcd-lock,redis-always,redlock-always,postgres-rows';
 
-/** `args` are for `npm run bench`. `keep` selects from the scenario's results, and throws if they are unusable. */
+/**
+ * `args` are for `npm run bench`. `keep` selects from the scenario's results, and throws if they are unusable.
+ * Every run lasts at least ten seconds. Only the headline figures have three runs, so all parts fit in half an hour.
+ */
 export const PARTS = {
-  gate: { args: 'slo --only steady,production,cluster,peak', keep: (of: Outcome) => profiles(of, 1) },
-  quorum: { args: 'slo --only steady --members 3', keep: (of: Outcome) => profiles(of, 3) },
-  caller: { args: 'caller', keep: compared },
-  saturation: { args: 'audit 1200000 4 3 off,no-sent-once,secured,audit,quorum', keep: compared },
-  model: { args: 'scale --only model --runs 3 --seconds 2 --warmup 1', keep: points },
-  trail: { args: 'trail 6 --runs 3', keep: compared },
-  publishers: { args: 'publishers', keep: compared },
-  sink: { args: 'sink 1000000 10', keep: moved },
-  failover: { args: 'faults --only kill,freeze,loaded --runs 3', keep: pauses },
+  gate: { args: 'slo --only steady,production,peak --warmup 8', keep: profiles },
+  cluster: { args: 'slo --only cluster', keep: profiles },
+  quorum: {
+    args: 'slo --only steady --members 3 --runs 1 --warmup 8',
+    keep: (of: Outcome) => profiles(of, 3),
+  },
+  stretch: { args: 'slo --only kafka,sockets,rollout --runs 1', keep: profiles },
+  caller: { args: 'caller --runs 1 --seconds 10', keep: compared },
+  waiters: { args: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4', keep: handOffs },
+  held: { args: 'held --locks 10000000 --load-seconds 10 --no-restart', keep: heldLocks },
+  regions: { args: 'regions --only latency', keep: distances },
+  clients: { args: 'clients --no-redis --runs 1 --seconds 10', keep: compared },
+  saturation: { args: 'audit 1800000 10 3 off,secured --warmup 7', keep: compared },
+  model: { args: 'scale --only model --seconds 10 --warmup 1.5', keep: points },
+  trail: { args: 'trail 63', keep: compared },
+  publishers: { args: 'publishers 66667 10 --runs 1 --warmup 12', keep: compared },
+  sink: { args: 'sink 2500000 10', keep: moved },
+  failover: { args: 'faults --only kill,freeze --runs 3', keep: pauses },
+  loaded: { args: 'faults --only loaded --runs 1', keep: pauses },
   alternatives: {
-    args: `peers --only ${ALTERNATIVES} --seconds 2 --sweep-seconds 0.5 --rate-seconds 1 --warmup-seconds 1.5`,
+    args: `peers --only ${ALTERNATIVES} --runs 1 --sweep-seconds 0.5 --rate-seconds 10 --warmup-seconds 1.5`,
     keep: services,
   },
 };
 
 export type PartName = keyof typeof PARTS;
-export type Context = { command: string; at: string; host: string; steal?: number; runs: number };
+export type Context = {
+  command: string;
+  at: string;
+  host: string;
+  node: string;
+  steal?: number;
+  runs: number;
+};
 export type Result<N extends PartName> = Context & ReturnType<(typeof PARTS)[N]['keep']>;
 
 function compared({ rows }: { rows: Compared[] }) {
@@ -46,19 +69,48 @@ function moved({ perSecond, cores, lag }: { perSecond: number; cores: Record<str
   return { runs: 1, perSecond, cores };
 }
 
-function profiles(outcome: Outcome, members: number) {
+/** A run dies if a rollout causes an eviction, for example. Its profile is stored as missed. */
+function profiles(outcome: Outcome, members = 1) {
   if (outcome.isInterrupted || outcome.isQuick || outcome.members !== members)
     throw new Error(`these are not the results of a complete run with --members ${members}`);
-  const rows = outcome.verdicts.map(
-    ({ profile: name, figures, ceiling, met, errorRate, died, unsafe }, i) => {
-      if (died.length + unsafe > 0) throw new Error(`${name} was unsafe or died: ${died.join('; ')}`);
-      const { profile, runs } = outcome.profiles[i];
-      const used = runs.filter(isMeasured).map(coresOf);
-      const cores = median(used.map(({ main, worker, otherThreads }) => main + worker + otherThreads));
-      return { name, members, rate: profile.rate, ...figures!, ceiling, cores, errorRate, met };
-    },
-  );
+  if (outcome.verdicts.every(({ figures }) => figures === undefined))
+    throw new Error(`every run died: ${outcome.verdicts.flatMap(({ died }) => died).join('; ')}`);
+  const rows = outcome.verdicts.map(({ profile: name, figures, ceiling, checks, died, unsafe }, i) => {
+    if (unsafe > 0) throw new Error(`${name} was unsafe`);
+    const { profile, runs } = outcome.profiles[i];
+    const used = runs.filter(isMeasured).map(coresOf);
+    const cores = median(used.map(({ main, worker, otherThreads }) => main + worker + otherThreads));
+    return { name, members, rate: profile.rate, figures, ceiling, cores, checks, died: died.length };
+  });
   return { runs: outcome.runs, versions: outcome.versions, rows };
+}
+
+function handOffs({
+  options,
+  results,
+}: {
+  options: Record<'runs' | 'clients' | 'hold', number>;
+  results: ServiceResult[];
+}) {
+  const { runs, clients, hold } = options;
+  if (results.some(({ served, overlaps, inOrder }) => served !== clients || overlaps > 0 || !inOrder))
+    throw new Error('the waiters were not served one by one and in order');
+  const { handOffsPerSecond, p50Ms, p95Ms } = mediansOf(results);
+  return { runs, clients, hold, handOffsPerSecond, p50Ms, p95Ms };
+}
+
+type HeldLocks = Record<'held' | 'bytes' | 'etcdBytes' | 'allMs', number> & {
+  load?: Record<'achieved' | 'p50Ms' | 'p95Ms', number>;
+};
+
+function heldLocks({ held, bytes, etcdBytes, allMs, load }: HeldLocks) {
+  if (load === undefined) throw new Error('the run had no --load-seconds');
+  return { runs: 1, held, bytes, etcdBytes, allMs, ...load };
+}
+
+function distances({ runs, roundTrips, figures, failures }: Report) {
+  if (failures.length > 0) throw new Error(failures.join('; '));
+  return { runs, roundTrips, figures };
 }
 
 function points({ runs, cores, samples }: Measured) {
@@ -67,13 +119,15 @@ function points({ runs, cores, samples }: Measured) {
 }
 
 function pauses({ options, figures }: { options: { runs: number }; figures: Figure[] }) {
-  const rows = figures.flatMap(({ fault, times }) => (fault && times ? [{ name: fault, times }] : []));
+  const rows = figures.flatMap(({ fault, times, target }) =>
+    fault && times ? [{ name: fault, times, target }] : [],
+  );
   return { runs: options.runs, rows };
 }
 
 function services({ rows }: { rows: Figures[] }) {
-  const bad = rows.find(({ missing, failed }) => missing !== undefined || failed > 0);
-  if (bad) throw new Error(`${bad.name}: ${bad.missing ?? `${bad.failed} requests failed`}`);
+  const bad = rows.find(({ missing }) => missing !== undefined);
+  if (bad) throw new Error(`${bad.name}: ${bad.missing}`);
   return { runs: rows[0].runs, rows };
 }
 
@@ -96,10 +150,18 @@ export function rounded(_: string, value: unknown): unknown {
 }
 
 /** Stores the results of `npm run bench -- ARGS`, one row per line. */
-export function store(name: PartName, args: readonly string[], results: Partial<Context>): void {
+export async function store(
+  name: PartName,
+  args: readonly string[],
+  results: Partial<Context>,
+): Promise<void> {
   const { at, host = processors(), steal } = results;
+  const node = await serverNodeVersion();
   // Output paths belong to one machine.
   const command = `npm run bench -- ${args.join(' ')}`.replaceAll(/ --(json|out|from)[ =]\S+/g, '');
-  const json = JSON.stringify({ command, at, host, steal, ...PARTS[name].keep(results as never) }, rounded);
+  const json = JSON.stringify(
+    { command, at, host, node, steal, ...PARTS[name].keep(results as never) },
+    rounded,
+  );
   writeFileSync(resultPath(name), `${json.replaceAll(/\{"(name|key|dimension)"/g, '\n$&')}\n`);
 }

@@ -29,8 +29,9 @@ export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResul
     return (1e6 * (one.cores[part] - coresOf(costs, setting, one.commitsPerSecond)[part])) / one.achieved;
   };
   const extra = (one: LoadSample): ExtraCosts => {
+    const plain = sample(one.point.x === sample('baseline').point.x ? 'baseline' : 'a high rate');
     const us = (part: keyof ExtraCosts): number =>
-      Math.max(0, unexplainedUs(one, part) - unexplainedUs(sample('baseline'), part));
+      Math.max(0, unexplainedUs(one, part) - unexplainedUs(plain, part));
     return { front: us('front'), lanes: us('lanes'), other: us('other'), etcd: us('etcd') };
   };
   const [few, many] = [sample('100,000 held locks'), sample('1,000,000 held locks')];

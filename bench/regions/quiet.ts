@@ -12,6 +12,7 @@ import { median, quantile } from '../runner/statistics.ts';
 
 const AWAY: readonly Region[] = ['us-west', 'eu-west'];
 const SAMPLE_MS = 6_000;
+const LATENCY_SAMPLE_MS = 10_000;
 
 async function agree(service: RegionalService): Promise<Figure[]> {
   const clients = REGIONS.map((region) => service.client(region));
@@ -69,11 +70,16 @@ async function latency(service: RegionalService): Promise<Figure[]> {
   const figures: Figure[] = [];
   const measure = async (region: Region, callers: number, share: number, max: number): Promise<void> => {
     const client = service.client(region);
-    const times = await acquireTimes(client, { prefix: fresh('far'), callers, ms: SAMPLE_MS });
+    const times = await acquireTimes(client, { prefix: fresh('far'), callers, ms: LATENCY_SAMPLE_MS });
     await client.close();
     const what = `global acquire in ${region}, ${callers} at once, P${100 * share}`;
     figures.push({ what, value: quantile(times, share), unit: 'ms', max });
   };
+  const warmUp = async (region: Region): Promise<void> => {
+    await using client = service.client(region);
+    await acquireTimes(client, { prefix: fresh('warm'), callers: 200, ms: SAMPLE_MS });
+  };
+  await Promise.all(REGIONS.map(warmUp));
   await measure(HOME, 1, 0.5, 80);
   for (const region of AWAY) await measure(region, 1, 0.5, 160);
   await measure(HOME, 60, 0.95, 250);

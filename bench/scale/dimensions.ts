@@ -249,7 +249,8 @@ export const MODEL_POINTS = {
   'a low rate': { load: { rate: 10_000 } },
   'a high rate': { load: { rate: HIGH_RATE } },
   'one op per frame': { load: { rate: 20_000, opsPerFrame: 1 } },
-  'TLS, keys and quotas': { system: { secured: true } },
+  // At the rate of the baseline, their cost is smaller than the noise.
+  'TLS, keys and quotas': { system: { secured: true }, load: { rate: HIGH_RATE } },
   'audit log': { system: { audit: true } },
   'two shards': { system: { shards: 2 } },
   'two processes': { system: { processes: 2 } },

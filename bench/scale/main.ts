@@ -158,7 +158,7 @@ async function main(cluster: Cluster, options: Options): Promise<object> {
   const sections = sectionsOf(measured, dimensions);
   process.stdout.write(`\n${printed(sections, options.markdown ?? false)}\n`);
   say(`report: ${writeReport(measured, sections, options.out)}`);
-  if (options.keepReference === true) store('model', ['scale', ...process.argv.slice(2)], measured);
+  if (options.keepReference === true) await store('model', ['scale', ...process.argv.slice(2)], measured);
   const failed = measured.samples.some((sample) => 'failed' in sample && sample.failed > 0);
   if (measured.failures.length > 0 || failed) process.exitCode = 1;
   return measured;

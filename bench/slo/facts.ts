@@ -16,8 +16,11 @@ export interface Versions {
 /** @param root the folder that contains package.json */
 export async function versionsOf(root: string, etcd: string): Promise<Versions> {
   const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
-  const { stdout: node } = await promisify(execFile)((await serverRuntime()).node, ['--version']);
-  return { holdfast: version, commit: await commitOf(root), node: node.trim(), etcd };
+  return { holdfast: version, commit: await commitOf(root), node: await serverNodeVersion(), etcd };
+}
+
+export async function serverNodeVersion(): Promise<string> {
+  return (await promisify(execFile)((await serverRuntime()).node, ['--version'])).stdout.trim();
 }
 
 async function commitOf(root: string): Promise<string> {

@@ -12,11 +12,14 @@ import { HoldfastService } from './holdfast.ts';
 import { RedlockService } from './redlock.ts';
 import { interleave } from '../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { sum } from '../runner/statistics.ts';
 
 interface Options {
   readonly clients: number;
   readonly hold: number;
   readonly runs: number;
+  readonly seconds: number;
+  readonly warmup: number;
   readonly only: readonly string[];
 }
 
@@ -24,6 +27,8 @@ const command = scenarioCommand('waiters')
   .option('--clients <n>', 'waiting clients', number, 1_000)
   .option('--hold <ms>', 'how long each client holds the lock', number, 1)
   .option('--runs <n>', 'runs of each service, interleaved', number, 3)
+  .option('--seconds <s>', 'repeat the queue until its handoffs have taken this long', number, 0)
+  .option('--warmup <s>', 'the same before each run, not measured', number, 0)
   .option('--only <service,…>', 'holdfast, holdfast-alone, etcd, redlock', (text) => text.split(','), [
     'holdfast',
     'holdfast-alone',
@@ -41,16 +46,28 @@ async function start(name: string, cluster: Cluster): Promise<LockService> {
   return new HoldfastService(places.map(({ wsUrl }) => wsUrl));
 }
 
+async function queues(
+  service: LockService,
+  { clients, hold }: Options,
+  seconds: number,
+): Promise<ServiceResult[]> {
+  const results: ServiceResult[] = [];
+  do results.push(judge(service, await service.run(clients, hold)));
+  while (sum(results.map((result) => result.seconds)) < seconds);
+  return results;
+}
+
 async function measure(options: Options, all: Cluster): Promise<ServiceResult[]> {
   const results = await interleave(options.only, options.runs, async (name, run) => {
     const cluster = await all.startAnother(`${name}-${run}`);
     const service = await start(name, cluster);
     say(`${service.name}: run ${run + 1} of ${options.runs}`);
-    const result = judge(service, await service.run(options.clients, options.hold));
+    if (options.warmup > 0) await queues(service, options, options.warmup);
+    const result = await queues(service, options, options.seconds);
     await cluster.stop();
     return result;
   });
-  return results.flat();
+  return results.flat(2);
 }
 
 const options = command.opts<Options>();

@@ -4,6 +4,7 @@
  * the locks after a `kill -9`. With --release it measures the released version.
  */
 import { mebibytes } from '../../loadtest/report/text.ts';
+import { reportOf } from '../../loadtest/results/summary.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { pause, spawnHoldfast, type HoldfastServer } from '../../test/servers/holdfast.ts';
 import { provideRelease } from '../../test/servers/release.ts';
@@ -11,11 +12,14 @@ import { folderBytes, runLoadDriver } from '../children.ts';
 import { residentBytes } from '../../loadtest/cpu.ts';
 import { scrapeSum } from '../scrape.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { sum } from '../runner/statistics.ts';
 
 interface Options {
   readonly locks: number;
   readonly shards: number;
   readonly readSeconds: number;
+  readonly loadSeconds: number;
+  readonly restart: boolean;
   readonly release: boolean;
 }
 
@@ -23,7 +27,8 @@ const SLOTS = 4_096;
 const POLL_MS = 100;
 const TAKEOVER_MS_MAX = 180_000;
 
-async function run({ locks, shards, readSeconds, release }: Options, cluster: Cluster): Promise<object> {
+async function run(options: Options, cluster: Cluster): Promise<object> {
+  const { locks, shards, readSeconds, loadSeconds, release } = options;
   await cluster.startShards(shards);
   const version = release ? { program: (await provideRelease()).path } : {};
   const first = await cluster.startHoldfast(version);
@@ -46,6 +51,8 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   console.log(`held: ${heldNow} by holdfast_held; Holdfast ${mebibytes(bytes)}, etcd ${etcdMemory(cluster)}`);
   for (const [i] of cluster.shards.entries())
     console.log(`etcd s${i} on disk: ${mebibytes(folderBytes(cluster.dataFolder(i)))}`);
+  const etcdBytes = sum(cluster.etcdPids.map(([, pid]) => residentBytes(pid)));
+  const load = loadSeconds > 0 ? await steadyLoad(first, loadSeconds) : undefined;
   const { folder, endpoints } = cluster;
   const standby = cluster.stopLater(await spawnHoldfast({ ...version, folder, etcd: endpoints }));
   await standby.listening();
@@ -60,12 +67,21 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   console.log(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
   console.log(takeovers(standby));
   await standby.kill();
+  const results = { held: heldNow, bytes, etcdBytes, load, requestedMs, halfMs, allMs, kept };
+  if (!options.restart) return results;
   const againAt = performance.now();
   const again = await cluster.startHoldfast(version);
   const restartMs = await owns(again, SLOTS, againAt);
   console.log(`killed again, and a new process started: all slots served after ${restartMs} ms`);
   console.log(takeovers(again));
-  return { held: heldNow, bytes, requestedMs, halfMs, allMs, kept, restartMs };
+  return { ...results, restartMs };
+}
+
+async function steadyLoad({ wsUrl: url }: HoldfastServer, seconds: number): Promise<object> {
+  const load = { url, workload: 'client-example', rate: 66_667, seconds, warmupSeconds: seconds / 2 };
+  const { result } = await runLoadDriver(load, new Map());
+  console.log(reportOf(result));
+  return { achieved: result.achieved, p50Ms: result.latency.p50Ms, p95Ms: result.latency.p95Ms };
 }
 
 /** How long after `since` the server serves one requested lock, half of the slots, and all slots. */
@@ -119,6 +135,8 @@ const command = scenarioCommand('held')
   .option('--shards <n>', 'etcd shards', number, 2)
   .option('--release', 'measure the released version', false)
   .option('--read-seconds <s>', 'reads of them before the kill', number, 3)
+  .option('--load-seconds <s>', 'then the load of the profile steady, on other locks', number, 0)
+  .option('--no-restart', 'skip the second kill')
   .parse();
 const options = command.opts<Options>();
 await runScenario(command, (cluster) => run(options, cluster));

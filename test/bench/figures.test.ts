@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { PAGES, withFigures } from '../../bench/figures/blocks.ts';
+import { judged } from '../../bench/figures/levels.ts';
 import { PARTS, readAuditResults, readResult, rounded } from '../../bench/figures/parts.ts';
 import { refit } from '../../bench/figures/refit.ts';
 import { settingOf } from '../../bench/scale/measure/observe.ts';
@@ -9,7 +10,7 @@ import { type Circumstances, outcomeOf } from '../../bench/slo/outcome.ts';
 import { FITTED } from '../../src/cli/capacity/fitted.ts';
 import { predict, withExtraCosts } from '../../src/cli/capacity/model.ts';
 import { COSTS } from '../cli/capacity/known-costs.ts';
-import { newFound } from './slo/found.ts';
+import { latencies, newFound, newRun } from './slo/found.ts';
 
 const [model, trail] = [readResult('model'), readAuditResults()];
 const unpadded = (text: string): string => text.replaceAll(/([ -])\1+/g, '$1');
@@ -59,4 +60,19 @@ test.each([
 ])('unusable results of the gate are not stored: case %#', (change, message) => {
   const outcome = outcomeOf({ members: 1, profiles: [newFound()], ...change } as unknown as Circumstances);
   expect(() => PARTS.gate.keep(outcome)).toThrow(message);
+});
+
+test('a missed objective and a run that died are stored, and shown as missed', () => {
+  const profiles = [
+    newRun(),
+    newRun({ latency: latencies(2, 7, 15), achieved: 400 }),
+    { run: 1, startedAt: '', failure: 'p1 evicted a process' },
+  ].map((run) => newFound({ runs: [run] }));
+  const { rows } = PARTS.stretch.keep(outcomeOf({ members: 1, profiles } as unknown as Circumstances));
+  const objective = '500/s, P50 ≤ 2.5, P95 ≤ 6, P99 ≤ 20 ms';
+  expect(JSON.parse(JSON.stringify(rows, rounded)).map(judged)).toEqual([
+    [objective, 'met'],
+    [objective, '**missed**: achieved 80 %, P95'],
+    [objective, '**missed**: a run failed'],
+  ]);
 });

@@ -1,0 +1,69 @@
+/** The blocks that show the profiles of loadtest/slo.yaml beside their objectives. */
+import { digits, whole } from '../../loadtest/report/text.ts';
+import { targetName, targetText, valueText } from '../slo/words.ts';
+import { readResult, type Result } from './parts.ts';
+import { source, table, times, verdict } from './text.ts';
+
+type Row = Result<'gate'>['rows'][number];
+
+const HEADLINES: Readonly<Record<string, string>> = {
+  steady: 'the example above',
+  production: 'TLS, keys, quotas, audit',
+  peak: 'acquires without options',
+  cluster: 'three processes',
+};
+
+/** The objective and the verdict. A missed target has its value, which the table may not show. */
+export function judged({ rate, checks, died }: Row): string[] {
+  const bounds = checks.filter(({ target }) => target.endsWith('Ms')).map(targetText);
+  const missed = checks
+    .filter(({ met, measured }) => !met && measured !== undefined)
+    .map(
+      ({ target, measured }) =>
+        targetName(target) + (/^p\d/.test(target) ? '' : ` ${valueText(target, measured)}`),
+    );
+  const causes = [...(died > 0 ? ['a run failed'] : []), ...missed].join(', ');
+  return [
+    [`${whole(rate)}/s`, ...bounds].join(', ').replaceAll(' ms,', ','),
+    verdict(died === 0 && checks.every(({ met }) => met)) + (causes && `: ${causes}`),
+  ];
+}
+
+export function headline(): string[] {
+  const parts = [readResult('gate'), readResult('cluster')];
+  const cells = (row: Row, { figures: of, name } = row): string[] => [
+    `\`${name}\`: ${HEADLINES[name]}`,
+    ...(of ? [whole(of.achieved), times(of.p50Ms, of.p95Ms)] : ['', '']),
+    ...judged(row),
+  ];
+  const runs = Math.min(...parts.map((part) => part.runs));
+  const head = `${runs === 1 ? 'one run' : `median of ${runs} runs`} | ops/s | P50 / P95 ms | objective | verdict`;
+  return [
+    table(
+      head,
+      parts.flatMap(({ rows }) => rows.map((row) => cells(row))),
+    ),
+  ];
+}
+
+export function levels(): string[] {
+  const parts = (['gate', 'cluster', 'quorum', 'stretch'] as const).map((name) => readResult(name));
+  const rows = parts.flatMap((part) => part.rows);
+  const label = ({ name, members }: Row): string =>
+    `\`${name}\`${members > 1 ? ` on ${members} members` : ''}`;
+  const cells = (row: Row, of = row.figures): string[] => [
+    label(row),
+    ...(of ? [whole(of.achieved), times(of.p50Ms, of.p95Ms, of.p99Ms), digits(row.cores)] : ['', '', '']),
+    ...judged(row),
+  ];
+  const ceilings = rows.flatMap((row) =>
+    row.ceiling ? `${times(row.ceiling.p50Ms, row.ceiling.p95Ms)} ms for ${label(row)}` : [],
+  );
+  return [
+    table(
+      'profile | ops/s | P50 / P95 / P99 ms | cores | objective | verdict',
+      rows.map((row) => cells(row)),
+    ),
+    `${source(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,
+  ];
+}

@@ -1,0 +1,31 @@
+/** The phrases and tables that the generated blocks share. */
+import { digits, markdownTable, whole } from '../../loadtest/report/text.ts';
+import type { Context } from './parts.ts';
+
+export const times = (...ms: number[]): string => ms.map(digits).join(' / ');
+export const percent = (share: number): string => `${whole(100 * share)} %`;
+export const table = (head: string, rows: string[][]): string => markdownTable([head.split(' | '), ...rows]);
+export const verdict = (isMet: boolean): string => (isMet ? 'met' : '**missed**');
+
+/** "1,506 (1,300–1,985)", or only the value if there was one run. */
+export function withRange(value: number, runs: readonly number[]): string {
+  const [least, most] = [Math.min(...runs), Math.max(...runs)];
+  return whole(value) + (least === most ? '' : ` (${whole(least)}–${whole(most)})`);
+}
+
+/** The number of runs and the command of each result. */
+export function source(...results: Context[]): string {
+  const commands = results.map(({ runs, command }, i) => {
+    const count = runs === 1 ? 'One run: ' : `Median of ${runs}: `;
+    const shown = i === 0 ? command : command.replace('npm run bench -- ', '');
+    return `${runs === results[i - 1]?.runs ? '' : count}\`${shown}\`${runs === results[i + 1]?.runs ? ',' : '.'}`;
+  });
+  return commands.join(' ');
+}
+
+/** Names every machine and version among the results, so that a mixture shows. */
+export function machineText(results: readonly Context[]): string {
+  const all = (of: 'host' | 'node'): string => [...new Set(results.map((result) => result[of]))].join(' or ');
+  const steal = percent(Math.ceil(100 * Math.max(...results.map((result) => result.steal ?? 0))) / 100);
+  return `Servers (Node ${all('node')}, fsync on) and load shared ${all('host')}; steal time ≤ ${steal}.`;
+}
