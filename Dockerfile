@@ -4,6 +4,8 @@
 FROM node:24-trixie-slim AS build
 WORKDIR /holdfast
 COPY . .
+# The context has no .git, so pass the output of `git rev-parse HEAD` for /v1/cluster and doctor to show.
+ARG HOLDFAST_BUILD_COMMIT=
 RUN npm ci --ignore-scripts && npm run build && npm prune --omit=dev --ignore-scripts
 # The URL of an official release of uWebSockets.js as a tarball. It replaces the third party's copy from npm.
 ARG UWS_TARBALL=
@@ -19,7 +21,7 @@ RUN if [ -n "$UWS_TARBALL" ]; then \
 FROM debian:trixie-slim
 LABEL org.opencontainers.image.title="Holdfast" \
     org.opencontainers.image.description="A lock service with fencing tokens over HTTP and WebSocket" \
-    org.opencontainers.image.version="0.3.0" \
+    org.opencontainers.image.version="0.4.0" \
     org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /holdfast/package.json /holdfast/package.json

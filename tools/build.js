@@ -4,7 +4,7 @@
  * last good output.
  *
  *   node tools/build.js [--if-possible]     do nothing if TypeScript is not installed
- *                       [--if-changed]      do nothing if dist/ was built from the same files
+ *                       [--if-changed]      only record the commit if dist/ was built from the same files
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -22,6 +22,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { bundleProgram } from './bundle.js';
+import { commitOf } from './commit.js';
 import { licensesOf } from './licenses.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -78,13 +79,33 @@ function hashOfSources() {
   return hash.digest('hex');
 }
 
+const commit = commitOf(root);
+
+/**
+ * Records the commit for src/platform/version.ts.
+ *
+ * @param {string} folder
+ */
+function stamp(folder) {
+  const file = join(folder, 'commit.txt');
+  if (commit === undefined) {
+    console.error('holdfast: the commit of this build is unknown; set HOLDFAST_BUILD_COMMIT to record it');
+    rmSync(file, { force: true });
+  } else if (!existsSync(file) || readFileSync(file, 'utf8') !== `${commit}\n`) {
+    writeFileSync(file, `${commit}\n`);
+  }
+}
+
 const fresh = join(root, `dist.${process.pid}`);
 const dist = join(root, 'dist');
 /** Records which sources dist/ was built from. The file is outside dist/, because dist/ is published. */
 const builtFrom = join(root, 'build', 'dist.sha256');
 const sources = hashOfSources();
 if (process.argv.includes('--if-changed') && existsSync(dist) && existsSync(builtFrom)) {
-  if (readFileSync(builtFrom, 'utf8') === sources) process.exit(0);
+  if (readFileSync(builtFrom, 'utf8') === sources) {
+    stamp(dist);
+    process.exit(0);
+  }
 }
 try {
   const args = [compiler, '-p', join(root, 'tsconfig.build.json'), '--outDir', fresh];
@@ -94,6 +115,7 @@ try {
   } else {
     await buildConsole(join(root, 'src', 'console'), join(fresh, 'console'));
     await bundleProgram(root, fresh);
+    stamp(fresh);
     chmodSync(join(fresh, 'cli', 'main.js'), 0o755);
     rmSync(builtFrom, { force: true });
     rmSync(dist, { recursive: true, force: true });

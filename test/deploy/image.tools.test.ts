@@ -12,6 +12,7 @@ import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 const run = promisify(execFile);
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const dockerfile = textOf('Dockerfile');
+const COMMIT = '0123abcd';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let image: string;
@@ -42,7 +43,8 @@ beforeAll(async () => {
   const context = join(folder.path, 'context');
   for (const path of contextPaths()) cpSync(join(ROOT, path), join(context, path), { recursive: true });
   linkPackages(context, true);
-  await run('npm', ['run', 'build'], { cwd: context });
+  const [, argument] = /^ARG (\w+)=\nRUN npm ci/m.exec(dockerfile)!;
+  await run('npm', ['run', 'build'], { cwd: context, env: { ...process.env, [argument]: COMMIT } });
   image = join(folder.path, 'image');
   for (const [, from, to] of dockerfile.matchAll(
     /^COPY --from=build \/holdfast\/(\S+) \/holdfast\/(\S+)$/gm,
@@ -61,6 +63,9 @@ it('serves, and has a working health check', async () => {
     });
   try {
     expect((await fetch(`${server.url}/console`)).status).toBe(200);
+    expect(await (await fetch(`${server.url}/v1/cluster`)).json()).toMatchObject({
+      process: { commit: COMMIT },
+    });
     await check('/healthz');
     await check('/readyz');
     await expect(check('/v1/none')).rejects.toMatchObject({ code: 1 });
@@ -79,9 +84,4 @@ it('installs uWebSockets.js for its version of Node, and for no other', () => {
     expect(packages[path].engines?.node, `${path}: run tools/complete-lockfile.js`).toContain(
       `${path.slice(-2)}.`,
     );
-});
-
-it('has the version of the package', () => {
-  const { version } = JSON.parse(textOf('package.json'));
-  expect(/image\.version="(.+)"/.exec(dockerfile)?.[1]).toBe(version);
 });

@@ -141,9 +141,9 @@ export class ClusterView {
         owners,
       };
     });
-    const { id, address, version } = this.identity;
+    const { id, address, version, commit } = this.identity;
     return JSON.stringify({
-      process: { id, address, version, lanes: this.workers },
+      process: { id, address, version, commit, lanes: this.workers },
       processes: this.processes(),
       slots: this.routing.slots,
       shards,
@@ -169,9 +169,9 @@ export class ClusterView {
 
   /** All processes with a living term. This process is always included, and comes first. */
   private processes(): object[] {
-    const { id, address, version } = this.identity;
+    const { id, address, version, commit } = this.identity;
     const links = this.links();
-    const processes = new Map<string, object>([[id, { id, address, version, self: true }]]);
+    const processes = new Map<string, object>([[id, { id, address, version, commit, self: true }]]);
     for (const { info } of this.routing.map.living()) {
       if (processes.has(info.process)) continue;
       const link = links.find(({ process }) => process === info.process);
@@ -179,6 +179,7 @@ export class ClusterView {
         id: info.process,
         address: info.address,
         version: info.version,
+        commit: info.commit,
         self: false,
         link: link?.state ?? 'none',
         linkDetail: link === undefined || link.detail === '' ? undefined : link.detail,

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { Settings } from '../../platform/config/settings.ts';
 import { isWildcard } from '../../platform/config/urls/address.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { VERSION } from '../../platform/version.ts';
+import { COMMIT, VERSION } from '../../platform/version.ts';
 import type { ProcessIdentity } from '../../worker/channel/messages.ts';
 
 /**
@@ -19,6 +19,7 @@ export function newProcessIdentity(
     address: advertise ?? hostAndPort(reachableHost(host), port),
     tls: tls !== undefined,
     version: VERSION,
+    ...(COMMIT !== undefined && { commit: COMMIT }),
     ...(region !== undefined && { region }),
     ...(failureTimeoutMs !== LIMITS.failureTimeoutMsDefault && { failureTimeoutMs }),
   };

@@ -224,6 +224,8 @@ export interface TermRecord {
   readonly process: string;
   readonly address: string;
   readonly version: string;
+  /** The Git commit of the build. Missing if it is unknown, and before 0.4.0. */
+  readonly commit?: string;
   /** The number of the worker in its process. The name is part of the stored format. */
   readonly lane: number;
   /** The store's revision just before the term began. It orders terms by age. */

@@ -54,6 +54,7 @@ export interface ProcessIdentity {
   /** Whether the process uses TLS at its address. */
   readonly tls?: boolean;
   readonly version: string;
+  readonly commit?: string;
   /** Where the process runs, if the cluster has places. */
   readonly region?: string;
   /** The process's failure timeout, unless it is the default. */
@@ -218,6 +219,7 @@ export interface TermInfo {
   /** Whether the process uses TLS at that address. */
   readonly tls?: boolean;
   readonly version: string;
+  readonly commit?: string;
   /** Where the process runs, if the cluster has places. */
   readonly region?: string;
   /** The process's failure timeout, unless it is the default. */

@@ -22,7 +22,17 @@ export class OwnerMapPublisher {
   publishTerms(living: ReadonlyMap<string, TermRecord>): void {
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
-      const { process, address, tls, version, region, failureTimeoutMs, lane: worker, state } = record;
+      const {
+        process,
+        address,
+        tls,
+        version,
+        commit,
+        region,
+        failureTimeoutMs,
+        lane: worker,
+        state,
+      } = record;
       const { moves, forwards, claims } = writableFormats([record]);
       const knows = {
         supportsMoves: moves > 0,
@@ -31,6 +41,7 @@ export class OwnerMapPublisher {
       };
       const own = {
         ...(tls && { tls }),
+        ...(commit !== undefined && { commit }),
         ...(region !== undefined && { region }),
         ...(failureTimeoutMs !== undefined && { failureTimeoutMs }),
       };

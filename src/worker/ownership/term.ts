@@ -150,6 +150,7 @@ export class Term {
       process: process.id,
       address: process.address,
       version: process.version,
+      ...(process.commit !== undefined && { commit: process.commit }),
       lane: worker,
       born,
       formats: READABLE_FORMATS,

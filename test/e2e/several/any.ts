@@ -128,6 +128,9 @@ export const anyProcess = (several: Several): void => {
               .toSorted(),
           );
           expect(others.map(({ link }: { link: string }) => link)).toEqual(others.map(() => 'up'));
+          const { commit } = body.process;
+          expect(commit).toMatch(/^[0-9a-f]{40}/);
+          for (const one of body.processes) expect(one.commit).toBe(commit);
           const counts = body.shards.map(({ slots }: { slots: number }) => slots);
           expect(counts[0] + counts[1]).toBe(4096);
           for (const shard of body.shards) expect(shard.owners).toHaveLength(several.places.length);
