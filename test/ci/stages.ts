@@ -88,6 +88,7 @@ export const STAGES: readonly Stage[] = [
       'observe/rules.tools',
       'deploy/machine.tools',
       'durability.tools',
+      'tools/commit.long',
     ],
     workers: WAITING_WORKERS,
   },
@@ -224,6 +225,13 @@ export const STAGES: readonly Stage[] = [
     }),
   },
   { name: 'mutations', level: 'full', purpose: 'deliberate bugs must be caught', script: 'test:mutations' },
+  {
+    name: 'release',
+    level: 'full',
+    purpose: 'the packages of a release, installed and used',
+    script: 'release',
+    isCheck: true,
+  },
   { name: 'image', level: 'full', purpose: 'the image; needs Linux and root', script: 'test:image' },
   {
     name: 'workflows',

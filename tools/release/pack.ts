@@ -1,0 +1,66 @@
+/** Builds the files of a release. Each function works in an empty folder, and writes its files to `out`. */
+import { createHash } from 'node:crypto';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ROOT } from '../../test/servers/holdfast.ts';
+import { copyJavaSources } from '../../test/servers/programs/java.ts';
+import { maven, run } from './run.ts';
+
+export const VERSION: string = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).version;
+
+export const FILES = {
+  server: `holdfast-${VERSION}.tgz`,
+  client: `holdfast-client-${VERSION}.tgz`,
+  wheel: `holdfast-${VERSION}-py3-none-any.whl`,
+  parentPom: `holdfast-parent-${VERSION}.pom`,
+  clientJar: `holdfast-client-${VERSION}.jar`,
+  shedlockJar: `holdfast-shedlock-${VERSION}.jar`,
+  // Helm's own name for it is that of the server's tarball.
+  chart: `holdfast-chart-${VERSION}.tgz`,
+} as const;
+
+/** Adds the lockfile, which npm never packs, so that `npm ci` installs the dependencies that were tested. */
+export async function packServer(folder: string, out: string): Promise<void> {
+  await run(ROOT, 'npm', 'pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', folder);
+  await run(folder, 'tar', '-xzpf', FILES.server);
+  for (const path of ['CHANGELOG.md', 'package-lock.json', 'tools/prune-binaries.js'])
+    cpSync(join(ROOT, path), join(folder, 'package', path));
+  const path = join(folder, 'package/package.json');
+  const manifest = JSON.parse(readFileSync(path, 'utf8')) as { scripts: Record<string, string> };
+  // The other scripts need the sources.
+  const { start, up } = manifest.scripts;
+  manifest.scripts = { prepare: 'node tools/prune-binaries.js', start, up };
+  writeFileSync(path, `${JSON.stringify(manifest, undefined, 2)}\n`);
+  await run(folder, 'tar', '-czf', join(out, FILES.server), 'package');
+}
+
+export async function packClient(folder: string, out: string): Promise<void> {
+  await run(folder, process.execPath, join(ROOT, 'tools/pack-client.js'), out);
+}
+
+export async function packWheel(folder: string, out: string, python: string): Promise<void> {
+  await run(folder, python, '-m', 'pip', 'wheel', '--no-deps', '-w', out, join(ROOT, 'clients/python'));
+}
+
+export async function packJars(folder: string, out: string): Promise<void> {
+  await copyJavaSources(folder);
+  const java = join(folder, 'clients/java');
+  await maven(java, '-DskipTests', 'package');
+  cpSync(join(java, 'pom.xml'), join(out, FILES.parentPom));
+  cpSync(join(java, 'holdfast-client/target', FILES.clientJar), join(out, FILES.clientJar));
+  cpSync(join(java, 'holdfast-shedlock/target', FILES.shedlockJar), join(out, FILES.shedlockJar));
+}
+
+export async function packChart(folder: string, out: string, helm: string): Promise<void> {
+  await run(folder, helm, 'package', join(ROOT, 'deploy/helm'));
+  cpSync(join(folder, `holdfast-${VERSION}.tgz`), join(out, FILES.chart));
+}
+
+/** Returns the text that `sha256sum --check` reads. */
+export function checksumsOf(out: string): string {
+  const lines = Object.values(FILES).map((name) => {
+    const hash = createHash('sha256').update(readFileSync(join(out, name)));
+    return `${hash.digest('hex')}  ${name}\n`;
+  });
+  return lines.join('');
+}

@@ -1,0 +1,66 @@
+/** Installs the files in `out` as users do, each in an empty folder, and takes a lock with them. */
+import { deepStrictEqual, match, ok } from 'node:assert';
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type HoldfastServer, ROOT, startHoldfast } from '../../test/servers/holdfast.ts';
+import { FILES, VERSION } from './pack.ts';
+import { maven, run } from './run.ts';
+
+const NPM_FLAGS = ['--prefer-offline', '--no-audit', '--no-fund'];
+/** Each program prints the fencing token of its lock. */
+const TOKEN = /^[1-9]\d*$/;
+
+/** Follows docs/operating/upgrading.md. */
+export async function installServer(folder: string, out: string): Promise<HoldfastServer> {
+  await run(folder, 'tar', '-xzf', join(out, FILES.server), '--strip-components', '1');
+  await run(folder, 'npm', 'ci', '--omit=dev', ...NPM_FLAGS);
+  const server = await startHoldfast({ folder, program: folder });
+  await run(folder, './dist/cli/main.js', 'run', '--url', server.url, 'command', '--', 'true');
+  return server;
+}
+
+/** Returns the commit that the server reports. */
+export async function verifyBuild(url: string): Promise<string | undefined> {
+  const stamp = join(ROOT, 'dist/commit.txt');
+  const built = existsSync(stamp) ? readFileSync(stamp, 'utf8').trim() : undefined;
+  const response = await fetch(`${url}/v1/cluster`);
+  const { version, commit } = ((await response.json()) as { process: Record<string, string> }).process;
+  deepStrictEqual({ version, commit }, { version: VERSION, commit: built });
+  return commit;
+}
+
+export async function verifyNpm(folder: string, tarball: string, entry: string, url: string): Promise<void> {
+  writeFileSync(join(folder, 'package.json'), '{"private":true}');
+  await run(folder, 'npm', 'install', ...NPM_FLAGS, tarball);
+  const program = `import { Holdfast } from '${entry}';
+    await new Holdfast({ url: '${url}' }).using('npm', {}, (lock) => console.log(String(lock.fencingToken)));`;
+  match(await run(folder, process.execPath, '--input-type=module', '--eval', program), TOKEN);
+}
+
+export async function verifyWheel(folder: string, out: string, python: string, url: string): Promise<void> {
+  await run(folder, python, '-m', 'venv', '.');
+  await run(folder, 'bin/python', '-m', 'pip', 'install', join(out, FILES.wheel));
+  const program = `from holdfast import Holdfast\nwith Holdfast("${url}").lock("wheel") as lock: print(lock.fencing_token)`;
+  match(await run(folder, 'bin/python', '-I', '-c', program), TOKEN);
+}
+
+/** Uses an empty Maven repository, so that no earlier install can stand in for a missing file. */
+export async function verifyJars(folder: string, out: string, url: string): Promise<void> {
+  cpSync(join(ROOT, 'tools/release/java'), folder, { recursive: true });
+  const flags = [`-Dmaven.repo.local=${join(folder, 'repository')}`, `-Dholdfast.version=${VERSION}`];
+  const install = (name: string, ...more: string[]): Promise<string> =>
+    maven(folder, ...flags, 'install:install-file', `-Dfile=${join(out, name)}`, ...more);
+  await install(FILES.parentPom, `-DpomFile=${join(out, FILES.parentPom)}`);
+  await install(FILES.clientJar);
+  await install(FILES.shedlockJar);
+  await maven(folder, ...flags, 'dependency:copy-dependencies');
+  match(await run(folder, 'java', '-cp', 'target/dependency/*', 'TakeLocks.java', url), TOKEN);
+}
+
+/** Only renders the chart, because its pods need a cluster and an image. */
+export async function verifyChart(folder: string, out: string, helm: string): Promise<void> {
+  const chart = [join(out, FILES.chart), '--kube-version', '1.30.0'];
+  await run(folder, helm, 'lint', '--strict', ...chart);
+  const manifests = await run(folder, helm, 'template', ...chart);
+  ok(manifests.includes(`/holdfast:${VERSION}\n`), `the chart does not use the image of ${VERSION}`);
+}
