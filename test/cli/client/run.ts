@@ -350,11 +350,7 @@ describe('when the server is killed', () => {
     const long = start('long', '--ttl', '60s', '--', 'sh', '-c', 'echo ready; read line; echo $line');
     const short = start(
       'short',
-      // A pause of the guard or the shell must not use up the time between SIGTERM and SIGKILL.
-      '--ttl',
-      '9s',
-      '--grace',
-      '3s',
+      ...SHORT_TTL,
       '--',
       'sh',
       '-c',

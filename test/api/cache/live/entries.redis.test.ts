@@ -11,9 +11,6 @@ import { onRedis, startRedis } from '../../../servers/redis.ts';
 import { until } from '../../../patience.ts';
 import { useFolder } from '../../../folder.ts';
 
-/** The lifetime of entries is multiplied by this, so that none expires during a pause of a busy machine. */
-const SCALE = 100;
-
 interface Write {
   readonly revision: number;
   /** 0 stands for a change that an owner reports. */
@@ -29,7 +26,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
   beforeAll(async () => {
     server = await startRedis(folder, ['--requirepass', 'p@ss/word']);
     const url = `redis://:${encodeURIComponent('p@ss/word')}@127.0.0.1:${server.port}`;
-    link = connectRedis(parseRedisUrl(url)!, LIMITS.cachedAgeMsMax * SCALE);
+    link = connectRedis(parseRedisUrl(url)!, LIMITS.cachedAgeMsMax);
     await until(async () => (await link.probe('probe').catch(() => '')) === 'OK');
   });
 
@@ -81,7 +78,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
     await write(key, { revision: 1, since: 1 });
     const leftMs = await onRedis(server.port, (redis) => redis.pttl(key), 'p@ss/word');
     expect(leftMs).toBeGreaterThan(0);
-    expect(leftMs).toBeLessThanOrEqual(900 * SCALE);
+    expect(leftMs).toBeLessThanOrEqual(900);
   });
 
   test('a call with a wrong password fails, and the reason has no password', async () => {
