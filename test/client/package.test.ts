@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { recipeSources } from '../cli/client/recipe-sources.ts';
 import { ROOT } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);
@@ -62,22 +63,26 @@ export async function work(signal: AbortSignal): Promise<number> {
 `;
 
 test.each([
-  ['nodenext', ['--module', 'nodenext', '--types', 'node'], 'ES2023,ESNext.Disposable'],
+  ['nodenext', ['--module', 'nodenext', '--types', 'node'], 'ES2023,ESNext.Disposable', recipeSources()],
   [
     'bundler',
     ['--module', 'esnext', '--moduleResolution', 'bundler', '--types', ''],
     'ES2023,ESNext.Disposable,DOM',
+    {},
   ],
-])('its types resolve under %s', async (name, flags, lib) => {
+])('its types resolve under %s', async (name, flags, lib, recipes) => {
   const project = join(folder, name);
   await mkdir(project, { recursive: true });
   await writeFile(join(project, 'package.json'), '{"type":"module"}');
-  await writeFile(join(project, 'program.ts'), PROGRAM);
+  const sources = { 'program.ts': PROGRAM, ...recipes };
+  for (const [file, text] of Object.entries(sources)) await writeFile(join(project, file), text);
   const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
   const strict = ['--strict', '--noEmit', '--target', 'es2022', '--exactOptionalPropertyTypes', '--lib', lib];
   const roots = ['--typeRoots', join(ROOT, 'node_modules/@types')];
-  const args = [compiler, '--ignoreConfig', ...strict, ...flags, ...roots, join(project, 'program.ts')];
-  const result = await run(process.execPath, args).catch((error: { stdout: string }) => error);
+  const args = [compiler, '--ignoreConfig', ...strict, ...flags, ...roots, ...Object.keys(sources)];
+  const result = await run(process.execPath, args, { cwd: project }).catch(
+    (error: { stdout: string }) => error,
+  );
   expect(result.stdout).toBe('');
 });
 

@@ -1,86 +1,36 @@
-/** Runs the code of docs/guides/recipes.md exactly as it is printed there. */
-import { execFile } from 'node:child_process';
+/** Runs the code of docs/guides/recipes.md. test/client/package.test.ts checks its types. */
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { transform } from 'esbuild';
 import { beforeAll, expect, it } from 'vitest';
 import { useServer } from '../../client/live/server.ts';
 import { useFolder } from '../../folder.ts';
 import { ROOT } from '../../servers/holdfast.ts';
+import { recipe, recipeSources } from './recipe-sources.ts';
 import { MAIN, Started } from './started.ts';
 import { until } from '../../patience.ts';
 
-const LINES_MAX = 10;
 const live = useServer();
-const page = readFileSync(join(ROOT, 'docs', 'guides', 'recipes.md'), 'utf8');
 const folder = useFolder();
 
 const file = (name: string): string => join(folder, name);
 const linesOf = (name: string): string[] => readFileSync(file(name), 'utf8').trimEnd().split('\n');
-
-/** Returns the program under a heading. */
-function recipe(heading: string): string {
-  const [, code] = /```\w+\n(.*?)```/s.exec(page.split(`## ${heading}\n`)[1])!;
-  expect(code.trimEnd().split('\n').length).toBeLessThanOrEqual(LINES_MAX);
-  return code.replaceAll('http://127.0.0.1:7420', live.server.url);
-}
-
-/** The modules that the recipes import. Each one logs what it does. */
-const OWN = {
-  'log.ts': `import { appendFileSync } from 'node:fs';
-import { setTimeout } from 'node:timers/promises';
-export const log = (line: string): void => appendFileSync('log', line + '\\n');
-export const pause = (ms: number, signal?: AbortSignal): Promise<void> => setTimeout(ms, undefined, { signal });`,
-  'jobs.ts': `import { existsSync, readdirSync, rmSync } from 'node:fs';
-import { log, pause } from './log.js';
-export const openJobs = async (): Promise<string[]> => readdirSync('jobs');
-export const isOpen = async (job: string): Promise<boolean> => existsSync('jobs/' + job);
-export async function work(job: string, signal: AbortSignal): Promise<void> {
-  signal.throwIfAborted();
-  log('begin ' + job);
-  await pause(job.startsWith('slow') ? 600_000 : 50, signal);
-  rmSync('jobs/' + job);
-}`,
-  'lead.ts': `import { log, pause } from './log.js';
-export function lead(signal: AbortSignal): Promise<void> {
-  log('leader ' + process.pid);
-  return pause(600_000, signal);
-}`,
-  'post.ts': `import { log, pause } from './log.js';
-export async function post(mail: string, signal: AbortSignal): Promise<void> {
-  signal.throwIfAborted();
-  log('begin');
-  await pause(100);
-  log('end');
-}`,
-  'mails.ts': `import { send } from './send.js';
-await Promise.all(Array.from({ length: 8 }, (_, i) => send('mail ' + i)));`,
-};
+const local = (code: string): string => code.replaceAll('http://127.0.0.1:7420', live.server.url);
 
 beforeAll(async () => {
   mkdirSync(file('jobs'));
   mkdirSync(file('node_modules'));
   symlinkSync(ROOT, file('node_modules/holdfast'));
-  symlinkSync(join(ROOT, 'node_modules/@types'), file('node_modules/@types'));
   symlinkSync(MAIN, file('holdfast'));
-  const sources = {
-    ...OWN,
-    'worker.ts': recipe('A queue worker'),
-    'election.ts': recipe('Leader election'),
-    'send.ts': recipe('Limited access to an API'),
-  };
-  for (const [name, text] of Object.entries(sources)) writeFileSync(file(name), text);
+  for (const [name, text] of Object.entries(recipeSources())) {
+    const { code } = await transform(local(text), { loader: 'ts', target: 'es2022' });
+    writeFileSync(file(name.replace(/ts$/, 'js')), code);
+  }
   writeFileSync(file('package.json'), '{"type":"module"}');
-  const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
-  const flags =
-    '--strict --target es2022 --lib es2023,esnext.disposable --module nodenext --types node --skipLibCheck';
-  await promisify(execFile)(process.execPath, [compiler, ...flags.split(' '), ...Object.keys(sources)], {
-    cwd: folder,
-  }).catch((error: { stdout: string }) => expect(error.stdout).toBe(''));
 });
 
 function shell(heading: string): Started {
-  const script = `cd '${folder}'; PATH="$PWD:$PATH"; ${recipe(heading)}`;
+  const script = `cd '${folder}'; PATH="$PWD:$PATH"; ${local(recipe(heading))}`;
   return new Started(live.server.url, ['-c', script], 'sh');
 }
 
