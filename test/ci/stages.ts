@@ -136,6 +136,7 @@ export const STAGES: readonly Stage[] = [
       'live/balancer.etcd',
       'dev/up.etcd',
       'e2e/regions.etcd',
+      'deploy/key-rotation.etcd',
       'moving-shards.etcd',
       'shards/changing-shards.',
       'dev/up-processes.etcd',
