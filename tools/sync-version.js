@@ -27,6 +27,7 @@ const COPIES = {
   'deploy/kubernetes/outside-etcd/kustomization.yaml': IMAGE_TAG,
   'deploy/kubernetes/with-etcd/kustomization.yaml': IMAGE_TAG,
   'docs/guides/java.md': MAVEN,
+  'docs/operating/deploy.md': ARTIFACT,
   'docs/operating/kubernetes.md': ARTIFACT,
   'docs/operating/upgrading.md': ARTIFACT,
   'package-lock.json': /"name": "holdfast",\s*"version": "/,

@@ -1,6 +1,5 @@
 # Enables TLS for clients, probes and peers. Create the secret holdfast-tls with cert-manager, or with `kubectl
 # create secret tls holdfast-tls --cert cert.pem --key key.pem`.
-# To load a new certificate, run `kubectl rollout restart deployment holdfast`.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

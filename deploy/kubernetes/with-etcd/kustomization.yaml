@@ -1,4 +1,5 @@
-# Holdfast, and two etcd clusters of three members for its locks.
+# Holdfast, and two etcd clusters of three members for its locks. This etcd has no TLS: for production, use the
+# Helm chart or ../outside-etcd.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holdfast
