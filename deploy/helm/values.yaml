@@ -52,6 +52,11 @@ tls:
 etcd:
   enabled: true
   shards: 2
+  # Mutual TLS between the members, and for Holdfast. Changing `enabled` after the install takes a restore.
+  tls:
+    enabled: false
+    # Has ca.crt, tls.crt and tls.key. The certificate is for servers and clients, and names every member.
+    existingSecret: holdfast-etcd-tls
   image:
     repository: gcr.io/etcd-development/etcd
     tag: v3.6.16

@@ -3,6 +3,7 @@
  * real kube-apiserver.
  */
 import { execFile } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { rootCertificates } from 'node:tls';
@@ -379,8 +380,14 @@ describe.skipIf(programs === undefined)('the chart', () => {
     }
   });
 
-  it.skipIf(etcdMissing)('has commands that replace a member, make a backup and restore it', () =>
-    rehearseRecovery(render, dirname(write('', 'recovery/log'))),
+  it.skipIf(etcdMissing).each(['http', 'https'] as const)(
+    'has commands that replace a member, make a backup and restore it, from %s to TLS',
+    async (scheme) => {
+      const place = dirname(write('', `recovery-${scheme}/log`));
+      const [certificates] = /^openssl.*\$NAMES$/ms.exec(blocksOf('Install with Helm', 'sh')[0])!;
+      await shell(`cd '${place}'; NAMES=IP:127.0.0.1\n${certificates}`);
+      await rehearseRecovery(render, place, scheme === 'https');
+    },
   );
 
   it.each([
@@ -446,6 +453,23 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
     expect(namesOf(podsOf(manifests))).toEqual(['holdfast', 'holdfast-etcd-s0']);
     const keys = write(atob(find(manifests, 'Secret', 'holdfast').data['keys.yaml']));
     expect(() => readKeysFile(keys)).not.toThrow();
+    const certificate = new X509Certificate(
+      atob(find(manifests, 'Secret', 'holdfast-etcd-tls').data['tls.crt']),
+    );
+    const [{ endpoints }] = parse(
+      find(await stored('configmaps'), 'ConfigMap', 'holdfast-shards').data['shards.yaml'],
+    ).shards;
+    expect(
+      certificate.subjectAltName!.split(', ').map((name) => `${name.replace('DNS:', 'https://')}:2379`),
+    ).toEqual(endpoints);
+  });
+
+  it("rejects a change of etcd's TLS, except in a restore", async () => {
+    const upgrade = `${blocksOf('Configure', 'sh')[0].trim()} --dry-run=server --set etcd.tls.enabled=false`;
+    await expect(shell(upgrade)).rejects.toMatchObject({
+      stderr: expect.stringContaining('only during a restore'),
+    });
+    await shell(`${upgrade} --set restore.enabled=true`);
   });
 
   it("accepts the page's values as upgrades, and the pods under the strictest security standard", async () => {
@@ -453,7 +477,7 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
       write(examples.join(''), 'my-values.yaml');
       await shell(blocksOf('Configure', 'sh').join(''));
     };
-    await upgrade(OTHER_EXAMPLES);
+    await upgrade([...OTHER_EXAMPLES, 'etcd: { tls: { enabled: true } }']);
     expect(namesOf(await stored('podmonitors,prometheusrules'))).toEqual([
       'holdfast',
       'holdfast-etcd',
@@ -462,7 +486,7 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
     ]);
     const pods = podsOf(await stored('deployments,statefulsets')).map(({ metadata: { name }, spec }) => {
       const claims = namesOf(spec.volumeClaimTemplates ?? []).map((claim) => ({ name: claim, emptyDir: {} }));
-      const pod = { volumes: claims, ...spec.template.spec };
+      const pod = { ...spec.template.spec, volumes: [...claims, ...spec.template.spec.volumes] };
       return { apiVersion: 'v1', kind: 'Pod', metadata: { ...spec.template.metadata, name }, spec: pod };
     });
     await shell(`kubectl label namespace holdfast pod-security.kubernetes.io/enforce=restricted

@@ -4,8 +4,18 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { isAbsolute, join } from 'node:path';
+import { Agent, fetch } from 'undici';
 import { expect, onTestFinished } from 'vitest';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
@@ -17,6 +27,7 @@ import { until } from '../patience.ts';
 
 const SHARD = 'holdfast-etcd-s0';
 const MEMBERS = [0, 1, 2].map((i) => `${SHARD}-${i}`);
+const TLS_FILES = ['ca.crt', 'tls.crt', 'tls.key'];
 
 const etcdPodOf = (manifests: readonly any[]): any =>
   find(manifests, 'StatefulSet', SHARD).spec.template.spec;
@@ -32,8 +43,16 @@ class LocalPods {
     this.ports = ports;
   }
 
-  urlOf(pod: string, port = 2379): string {
-    return `http://127.0.0.1:${this.ports[2 * MEMBERS.indexOf(pod) + port - 2379]}`;
+  addressOf(pod: string, port: number): string {
+    return `127.0.0.1:${this.ports[3 * MEMBERS.indexOf(pod) + port - 2379]}`;
+  }
+
+  /** Sends the readiness probe, without a certificate, as the kubelet does. */
+  async isReady(pod: string): Promise<boolean> {
+    const [{ ports, readinessProbe }] = etcdPodOf(this.manifests).containers;
+    const { port, path } = readinessProbe.httpGet;
+    const { containerPort } = ports.find(({ name }: any) => name === port);
+    return (await fetch(`http://${this.addressOf(pod, containerPort)}${path}`)).ok;
   }
 
   /** Resolves with the exit code and the output. */
@@ -49,12 +68,14 @@ class LocalPods {
       text
         .replaceAll(/\$\((\w+)\)/g, (_, name: string) => variables[name])
         .replaceAll('0.0.0.0', `${pod}.${SHARD}`)
-        .replaceAll(/http:\/\/([\w-]+)\.[\w-]+:(\d+)/g, (_, name: string, port: string) =>
-          this.urlOf(name, Number(port)),
+        .replaceAll(/(?<=:\/\/)([\w-]+)\.[\w-]+:(\d+)/g, (_, name: string, port: string) =>
+          this.addressOf(name, Number(port)),
         )
         .replaceAll(/(?<![\w/])\/(data|snapshot|backups|etc)\b/g, (path) => join(this.folder, pod, path));
     for (const { name, mountPath } of container.volumeMounts) {
       mkdirSync(local(mountPath), { recursive: true });
+      if (name === 'etcd')
+        for (const file of TLS_FILES) cpSync(join(this.folder, file), local(`${mountPath}/${file}`));
       if (name === 'shards')
         writeFileSync(
           local(`${mountPath}/shards.yaml`),
@@ -84,16 +105,18 @@ class LocalPods {
   async startMember(pod: string): Promise<void> {
     const { initContainers = [], containers } = etcdPodOf(this.manifests);
     for (const container of initContainers) expect(await this.run(pod, container)).toMatch(/^0 /);
-    const isReady = async (): Promise<void> => {
-      expect((await fetch(`${this.urlOf(pod)}/readyz`)).ok).toBe(true);
-    };
-    expect(await Promise.race([this.run(pod, containers[0]), until(isReady)])).toBeUndefined();
+    expect(await Promise.race([this.run(pod, containers[0]), until(() => this.isReady(pod))])).toBe(true);
   }
 }
 
+/**
+ * @param folder has the entries of etcd's TLS secret
+ * @param startsWithTls otherwise the restore turns TLS on
+ */
 export async function rehearseRecovery(
   render: (values: string[]) => Promise<any[]>,
   folder: string,
+  startsWithTls: boolean,
 ): Promise<void> {
   const programs = {
     etcd: (await provideProgram('etcd')).path,
@@ -102,15 +125,17 @@ export async function rehearseRecovery(
   };
   for (const [name, path] of Object.entries(programs))
     if (isAbsolute(path)) symlinkSync(path, join(folder, name));
-  const pods = new LocalPods(folder, await freePorts(6));
+  const pods = new LocalPods(folder, await freePorts(9));
   onTestFinished(() => pods.kill());
-  const upgrade = async (values: string): Promise<any[]> =>
-    (pods.manifests = await render(['{ etcd: { shards: 1 }, backup: { enabled: true, keep: 2 } }', values]));
+  const common = `{ etcd: { shards: 1, tls: { enabled: ${startsWithTls} } }, backup: { enabled: true, keep: 2 } }`;
+  const upgrade = async (values: string): Promise<any[]> => (pods.manifests = await render([common, values]));
   const serve = async (name: string) => {
-    mkdirSync(join(folder, name));
+    // Only writes the volumes of the server's pod.
+    const [container] = find(pods.manifests, 'Deployment', 'holdfast').spec.template.spec.containers;
+    await pods.run(name, { volumeMounts: container.volumeMounts, command: ['true'] });
     const server = await startHoldfast({
       folder: join(folder, name),
-      etcd: [MEMBERS.map((pod) => pods.urlOf(pod))],
+      args: ['--shards', join(folder, name, 'etc/holdfast/shards/shards.yaml')],
     });
     onTestFinished(() => server.kill());
     return { server, http: new HttpClient(server.url) };
@@ -126,9 +151,9 @@ export async function rehearseRecovery(
 
   // A changed pod would restart the healthy members.
   expect(etcdPodOf(await upgrade('etcd: { initialClusterState: existing }'))).toEqual(etcdPodOf(installed));
-  await replaceMember(pods);
+  await replaceMember(pods, startsWithTls ? 'https' : 'http');
 
-  await upgrade('restore: { enabled: true }');
+  await upgrade('{ restore: { enabled: true }, etcd: { tls: { enabled: true } } }');
   await restore(pods, backup);
   const { http } = await serve('after');
   expect((await http.get('saved')).body.held).toBe(true);
@@ -150,11 +175,14 @@ async function makeBackup(pods: LocalPods): Promise<string> {
   return names[2];
 }
 
-async function replaceMember(pods: LocalPods): Promise<void> {
+async function replaceMember(pods: LocalPods, scheme: string): Promise<void> {
   const [healthy, , lost] = MEMBERS;
+  const [ca, cert, key] = TLS_FILES.map((file) => readFileSync(join(pods.folder, file)));
+  const dispatcher = new Agent({ connect: { ca, cert, key } });
   const member = (verb: string, body: object): Promise<any> =>
     until(async () => {
-      const response = await fetch(`${pods.urlOf(healthy)}/v3/cluster/member/${verb}`, {
+      const response = await fetch(`${scheme}://${pods.addressOf(healthy, 2379)}/v3/cluster/member/${verb}`, {
+        dispatcher,
         method: 'POST',
         body: JSON.stringify(body),
       });
@@ -164,12 +192,12 @@ async function replaceMember(pods: LocalPods): Promise<void> {
   const { ID } = (await member('list', {})).members.find(({ name }: any) => name === lost);
   await pods.kill([lost]);
   // etcd never responds to a change that it has forwarded to a dead leader.
-  await until(async () => (await fetch(`${pods.urlOf(healthy)}/readyz`)).ok);
+  await until(() => pods.isReady(healthy));
   await member('remove', { ID });
   rmSync(join(pods.folder, lost), { recursive: true });
   // The new pod may start before it has been added.
   expect(await pods.run(lost, etcdPodOf(pods.manifests).containers[0])).toMatch(/^1 /);
-  await member('add', { peerURLs: [pods.urlOf(lost, 2380)] });
+  await member('add', { peerURLs: [`${scheme}://${pods.addressOf(lost, 2380)}`] });
   await pods.startMember(lost);
 }
 

@@ -11,9 +11,7 @@
 {{- include "holdfast.mount" (list $pod "data" "/data" (dict "emptyDir" (dict "sizeLimit" "64Mi"))) -}}
 {{- include "holdfast.mount" (list $pod "shards" "/etc/holdfast/shards" (dict "configMap" (dict "name" (printf "%s-shards" $name)))) -}}
 {{- include "holdfast.env" (list (first $pod.containers) "HOLDFAST_SHARDS" "/etc/holdfast/shards/shards.yaml") -}}
-{{- with $root.Values.externalEtcd.existingSecret -}}
-  {{- include "holdfast.mount" (list $pod "etcd" "/etc/holdfast/etcd" (dict "secret" (dict "secretName" .))) -}}
-{{- end -}}
+{{- include "holdfast.mountEtcdSecret" (list $root $pod) -}}
 {{- include "holdfast.finishPod" (list $root $template $values) -}}
 {{- toYaml $template -}}
 {{- end -}}

@@ -100,16 +100,20 @@ Arguments: root context, metadata, labels, annotations.
 {{/* The shards file. */}}
 {{- define "holdfast.shards" -}}
 {{- $shards := list -}}
+{{- $scheme := include "holdfast.etcdScheme" . -}}
 {{- range $i := until (ternary (int .Values.etcd.shards) 0 .Values.etcd.enabled) -}}
   {{- $name := printf "%s-etcd-s%d" (include "holdfast.fullname" $) $i -}}
   {{- $endpoints := list -}}
-  {{- range until 3 }}{{ $endpoints = append $endpoints (printf "http://%s-%d.%s:2379" $name . $name) }}{{ end -}}
-  {{- $shards = append $shards (dict "name" (printf "s%d" $i) "engine" "etcd" "endpoints" $endpoints) -}}
+  {{- range until 3 }}{{ $endpoints = append $endpoints (printf "%s://%s-%d.%s:2379" $scheme $name . $name) }}{{ end -}}
+  {{- $shard := dict "name" (printf "s%d" $i) "endpoints" $endpoints -}}
+  {{- if eq $scheme "https" }}{{ $_ := set $shard "tls" (dict "ca" "ca.crt" "cert" "tls.crt" "key" "tls.key") }}{{ end -}}
+  {{- $shards = append $shards $shard -}}
 {{- end -}}
-{{- range $shard := deepCopy .Values.externalEtcd.shards -}}
+{{- range deepCopy .Values.externalEtcd.shards }}{{ $shards = append $shards . }}{{ end -}}
+{{- range $shard := $shards -}}
   {{- range $field, $file := $shard.tls }}{{ $_ := set $shard.tls $field (printf "/etc/holdfast/etcd/%s" $file) }}{{ end -}}
   {{- with $shard.auth }}{{ $_ := set . "passwordFile" (printf "/etc/holdfast/etcd/%s" .passwordFile) }}{{ end -}}
-  {{- $shards = append $shards (set $shard "engine" "etcd") -}}
+  {{- $_ := set $shard "engine" "etcd" -}}
 {{- end -}}
 {{- toYaml (dict "slots" 4096 "shards" $shards) -}}
 {{- end -}}

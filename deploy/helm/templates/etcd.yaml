@@ -22,14 +22,19 @@
   {{- $_ = set $names "values" (append $names.values "holdfast-backup") -}}
 {{- end -}}
 
+{{- include "holdfast.checkEtcdScheme" (list $ $name) -}}
+{{- if ($values.tls).enabled }}{{ include "holdfast.secureEtcd" (list $ $pod) }}{{ end -}}
+
 {{- $command := list -}}
 {{- range $container.command -}}
   {{- $command = append $command (regexReplaceAll "^(--quota-backend-bytes)=.*" . (printf "${1}=%d" (int64 $values.quotaBytes))) -}}
 {{- end -}}
 {{- /* Metrics get their own port, because access to the client port controls every lock. */ -}}
-{{- if $.Values.monitoring.monitors.enabled -}}
+{{- if or $.Values.monitoring.monitors.enabled ($values.tls).enabled -}}
   {{- $command = append $command "--listen-metrics-urls=http://0.0.0.0:2381" -}}
   {{- $_ = set $container "ports" (append $container.ports (dict "name" "metrics" "containerPort" 2381)) -}}
+{{- end -}}
+{{- if $.Values.monitoring.monitors.enabled -}}
   {{- $clients := (include "holdfast.load" (list $ "network.yaml" $name) | fromYaml).NetworkPolicy.spec.ingress | first -}}
   {{- $rule := dict "from" $clients.from "ports" (list (dict "port" "metrics")) -}}
   {{- $_ = set $base.NetworkPolicy.spec "ingress" (append $base.NetworkPolicy.spec.ingress $rule) -}}

@@ -42,9 +42,7 @@
   {{- end -}}
 {{- end -}}
 
-{{- with $values.externalEtcd.existingSecret -}}
-  {{- include "holdfast.mount" (list $pod "etcd" "/etc/holdfast/etcd" (dict "secret" (dict "secretName" .))) -}}
-{{- end -}}
+{{- include "holdfast.mountEtcdSecret" (list . $pod) -}}
 
 {{- with $values.redis.url }}{{ include "holdfast.env" (list $container "HOLDFAST_REDIS" .) }}{{ end -}}
 {{- with $values.redis.existingSecret -}}
