@@ -86,7 +86,8 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   onResponseError(): void {
     this.call.status = 0;
     this.call.code = 'cut';
-    this.onResponse(this.call);
+    // undici throws if it gets a new request while it fails those of a refused connection.
+    queueMicrotask(() => this.onResponse(this.call));
   }
 }
 

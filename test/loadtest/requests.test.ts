@@ -1,5 +1,6 @@
 /** Checks the requests that the load driver sends, with a server that records them. */
 import { once } from 'node:events';
+import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
@@ -115,7 +116,7 @@ describe.each([FramesEngine, ClientsEngine])('$name', (Engine) => {
         return response(request, isAcquire ? 201 : left > 0 ? 504 : 204, 1);
       });
       expect(new Set(held.values())).toEqual(new Set([0]));
-      expect(failureOf(result)).toBe('8 ops failed: outcome_unknown 8');
+      expect(failureOf(result)).toMatch(/ops failed: outcome_unknown 8(, unsent \d+)?$/);
     },
   );
 
@@ -126,4 +127,16 @@ describe.each([FramesEngine, ClientsEngine])('$name', (Engine) => {
     const { releases } = await record(Engine, newest, ...flags);
     expect(new Set(releases.map((request) => request[3]))).toEqual(new Set([0]));
   });
+});
+
+test('an HTTP run whose server goes away ends, and reports the lost requests', async () => {
+  const server = createServer((_, reply) => {
+    server.close();
+    reply.setHeader('connection', 'close').end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { settings } = readOptions(`${LOAD} --url ${url} --protocol http --rate 20 --drain 1`.split(' '));
+  const result = await new ClientsEngine(settings, () => {}).run({ ready: async () => performance.now() });
+  expect(failureOf(result)).toContain('connection lost');
 });
