@@ -68,6 +68,9 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   );
   const version = await run('npx', ['--no', '--', 'holdfast', '--version'], { cwd });
   expect(version.stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
+  const head = await run('git', ['rev-parse', 'HEAD'], { cwd: join(cwd, 'repository') });
+  const doctor = await run('npx', ['--no', '--', 'holdfast', 'doctor', '--offline'], { cwd });
+  expect(doctor.stdout).toContain(`build: Holdfast ${version.stdout.trim()}, commit ${head.stdout}`);
 
   await writeFile(join(cwd, 'program.ts'), PROGRAM);
   const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');

@@ -8,6 +8,7 @@
 import { redact } from '../../platform/config/redact.ts';
 import type { Flags } from '../../platform/config/settings.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
+import { COMMIT, VERSION } from '../../platform/version.ts';
 import { isSharedShard } from '../../storage/engines.ts';
 import { findShortages } from '../../storage/process-limits.ts';
 import { exitWith, writeJson } from '../client/output.ts';
@@ -31,12 +32,14 @@ const EXIT_PROBLEMS = 1;
 
 /** Prints the findings and ends the process, even if a library still waits for a server. */
 export async function runDoctor(flags: Flags, { offline, strict, json }: Switches): Promise<void> {
-  const checks: Finding[] = [];
+  const build = new Check('build').ok(`Holdfast ${VERSION}, commit ${COMMIT ?? 'unknown'}`);
+  // JSON has fields for the build instead.
+  const checks: Finding[] = json ? [] : [build];
   for await (const findings of examine(flags, offline === true)) checks.push(...findings.map(withoutSecrets));
   const count = (status: Finding['status']): number => checks.filter((one) => one.status === status).length;
   const [failures, warnings] = [count('fail'), count('warn')];
   const ok = failures === 0 && !(strict && warnings > 0);
-  if (json) writeJson({ ok, failures, warnings, checks });
+  if (json) writeJson({ version: VERSION, commit: COMMIT, ok, failures, warnings, checks });
   else
     process.stdout.write(
       `${checks.map(lineOf).join('')}\n${count('ok')} ok, ${warnings} warn, ${failures} fail\n`,
