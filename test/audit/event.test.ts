@@ -17,10 +17,9 @@ const EVENT = {
   fencingToken: 3,
 };
 
-it('has only members that docs/reference/audit-events.md describes', () => {
-  const { properties } = eventSchema() as { properties: object };
-  const [, section] = PAGE.split('## Schema');
-  for (const member of Object.keys(properties)) expect(section).toContain(`\`${member}\``);
+it('has the schema that docs/reference/audit-events.md shows', () => {
+  const [, block] = /```json\n(.*?)```/s.exec(PAGE)!;
+  expect(JSON.parse(block)).toEqual(eventSchema());
 });
 
 it('explains every event on that page', () => {
