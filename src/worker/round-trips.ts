@@ -218,7 +218,8 @@ export class RoundTrips implements PipelineOwner<SentRound> {
 
   /** Fails responses that were due at or before `before`, if the oldest round trip has stalled. */
   failExpired(before: number, now: number): void {
-    if (this.inFlightMs(now) > this.stallMs) {
+    // Not the longer limit of a shard over several regions: the front and the peers don't wait that long.
+    if (this.inFlightMs(now) > LIMITS.stallMs) {
       for (const { round } of this.pipeline!.trips)
         this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, before, now);
       this.host.delivery.fail(this.open, CODES.shard_unavailable.wire, false, before, now);
