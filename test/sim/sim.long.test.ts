@@ -73,6 +73,12 @@ it('a restored shard that is alone in its place is served after the stated TTL',
 it('a lost shard is replaced in a cluster with places', () =>
   expectSeedsPass(0, 1, 'lostStore', ['codecs', 'places']));
 
+it('the name of a shard is free after its removal timed out and was applied again', () =>
+  expectSeedsPass(731_001, 1, 'slowEtcd', ['codecs', 'namespaces', 'shardOrder', 'shardChanges']));
+
+it('requests time out on time when a shard over several regions stalls twice', () =>
+  expectSeedsPass(731_024, 1, 'leases', ['codecs', 'keys', 'places', 'audit', 'shardOrder', 'shardChanges']));
+
 it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd', NO_FEATURES));
 
 it('a wait that is sent again, or joins a session, may queue behind a herd', () =>

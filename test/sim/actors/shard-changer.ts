@@ -5,7 +5,7 @@ import { whyPublishersNeed } from '../../../src/cluster/admin/unpublished-trail.
 import { sleep } from '../../../src/platform/clock.ts';
 import type { ShardSettings } from '../../../src/platform/config/shards.ts';
 import { ClusterUnreachable, raiseFormat } from '../../../src/storage/slots/bootstrap.ts';
-import { type ShardsPlan, withRemovals } from '../../../src/storage/slots/shards-plan.ts';
+import { hasShard, type ShardsPlan, withRemovals } from '../../../src/storage/slots/shards-plan.ts';
 import { ShardError, type ShardStore } from '../../../src/storage/store.ts';
 import type { Cluster } from '../cluster.ts';
 import { CALM, type Host, ModelConnection } from '../world/model-connection.ts';
@@ -79,12 +79,18 @@ export class ShardChanger {
     return (await whyPublishersNeed(store, others, this.host.clock.wallMs())) !== undefined;
   }
 
-  /** There is no other operator, so a version that is already taken is the result of an earlier attempt. */
+  /**
+   * There is no other operator, so a version that is already taken is the result of an attempt that timed out.
+   * Only the deciding store has that version. Like a second `apply`, this stores the same shards as the next one.
+   */
   private async decide(stores: readonly ShardStore[], plan: ShardsPlan, next: ShardsPlan): Promise<void> {
     for (;;) {
       try {
-        await decidePlan(stores, plan, next);
-        return this.cluster.setPlan(next);
+        const isDecided = await decidePlan(stores, plan, next);
+        this.cluster.setPlan(next);
+        if (isDecided) return;
+        const kept = stores.filter(({ name }) => hasShard(next, name));
+        return await this.decide(kept, next, { ...next, version: next.version + 1 });
       } catch (error) {
         this.noteOutage(error);
         await sleep(this.host.clock, AGAIN_MS);
