@@ -11,6 +11,7 @@ export const SCENARIOS = {
   caller: [new URL('../api/caller.js', import.meta.url), 'one caller that takes one lock at a time'],
   client: [new URL('../api/client.js', import.meta.url), 'the TypeScript client with many callers'],
   clients: [new URL('../clients/main.js', import.meta.url), 'the four clients, and Redis libraries'],
+  sessions: [new URL('../api/sessions.js', import.meta.url), 'the CPU time of locks in sessions'],
   scale: [new URL('../scale/main.js', import.meta.url), 'latency and CPU time as one setting grows'],
   processes: [new URL('../cluster/processes.js', import.meta.url), 'the cost of forwarding'],
   faults: [new URL('../cluster/faults.js', import.meta.url), 'pauses when processes and etcd members fail'],
