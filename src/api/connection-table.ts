@@ -4,7 +4,7 @@
  * Each HTTP request is an entry, so a Map would be rehashed constantly. Its discarded tables would also keep
  * finished requests alive until the next full garbage collection.
  */
-import { IntMap } from '../platform/int-map.ts';
+import { IntMap } from '../platform/tables/int-map.ts';
 
 export class ConnectionTable<Value> {
   private lastNumber = 1;

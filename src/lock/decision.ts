@@ -5,7 +5,7 @@
  */
 import { OpFlag } from '../platform/op.ts';
 import type { EffectWriter } from './journal/effects.ts';
-import { latin1 } from './table/latin1.ts';
+import { latin1 } from './latin1.ts';
 import { RowFlag } from './table/row-kinds.ts';
 import type { Slot } from './slot.ts';
 import type { Waiter } from './waiter.ts';

@@ -3,13 +3,15 @@
  * represents the session or batch. The slot creates the stub with the first claim
  * or waiter that is bound to it.
  */
+import { copyWords, viewOf } from '../platform/byte-ranges.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { BATCH_KEY, type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
 import type { Outcome } from './outcome.ts';
-import { KEY_BYTES_MAX } from './journal/records.ts';
+import { beginStubKey, STUB_KEY_BYTES_MAX } from './keys.ts';
 import { ClaimSource } from './table/row-fields.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
+import { boundCount } from './table/stubs.ts';
 import { openStub } from './transitions.ts';
 import type { Decision } from './decision.ts';
 
@@ -50,7 +52,7 @@ function closeIfExpired(decision: Decision, stub: number): boolean {
  * stubs `createBindings` has to create. Returns false if the op is rejected.
  */
 export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
-  const { claims, extras } = decision.slot;
+  const { claims, arena } = decision.slot;
   bindings.needsStub = false;
   bindings.needsBatch = false;
   if (op.sessionLength > 0) {
@@ -61,7 +63,7 @@ export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
     const isOwnStub =
       bindings.stub !== 0 && claims.hasPrincipal(bindings.stub, op.bytes, op.principalAt, op.principalLength);
     if (!isOwnStub && !bindings.needsStub) out.reject('session_ended');
-    else if (isOwnStub && extras.boundRows.get(bindings.stub)!.size >= LIMITS.sessionLocksMax)
+    else if (isOwnStub && boundCount(arena, bindings.stub) >= LIMITS.sessionLocksMax)
       out.reject('quota_exceeded');
   }
   if (op.batchLength > 0 && out.code === 0) {
@@ -128,27 +130,18 @@ function wasClosed({ slot, now }: Decision, op: Op, mark: number): boolean {
   return slot.hasEndedStub(source.bytes, 0, source.keyLength, now);
 }
 
-const source = new ClaimSource(
-  new Uint8Array(KEY_BYTES_MAX + 1 + LIMITS.tokenBytesMax + LIMITS.principalBytesMax),
-);
+const source = new ClaimSource(new Uint8Array(STUB_KEY_BYTES_MAX + LIMITS.principalBytesMax));
+const sourceView = new DataView(source.bytes.buffer);
 
 /**
  * Builds the key of a stub: the op's namespace, the mark of a stub, and the id at
  * `at` in the op's bytes. The op's principal follows, as in all rows.
  */
 export function stubKey(op: Op, mark: number, at: number, length: number): ClaimSource {
-  const { bytes } = source;
-  let to = 0;
-  // A zero byte ends the namespace. Names never contain one.
-  const separator = op.bytes.indexOf(0, op.keyAt);
-  if (separator >= 0 && separator < op.keyAt + op.keyLength) {
-    bytes.set(op.bytes.subarray(op.keyAt, separator + 1));
-    to = separator + 1 - op.keyAt;
-  }
-  bytes[to++] = mark;
-  bytes.set(op.bytes.subarray(at, at + length), to);
-  source.keyLength = to + length;
-  bytes.set(op.bytes.subarray(op.principalAt, op.principalAt + op.principalLength), source.keyLength);
+  const view = viewOf(op.bytes);
+  const idAt = beginStubKey(view, op.keyAt, op.keyLength, mark, sourceView);
+  source.keyLength = copyWords(view, at, length, sourceView, idAt);
+  copyWords(view, op.principalAt, op.principalLength, sourceView, source.keyLength);
   source.principalAt = source.keyLength;
   source.principalLength = op.principalLength;
   return source;

@@ -16,6 +16,7 @@ import { renewRow } from './claim-ops.ts';
 import { hasLostPrincipal } from './journal/session-labels.ts';
 import { type Outcome, SessionSlot } from './outcome.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
+import { boundCount } from './table/stubs.ts';
 import { confirmBatch, openStub, setSessionSlot } from './transitions.ts';
 import type { Decision } from './decision.ts';
 
@@ -110,7 +111,7 @@ function confirm(decision: Decision, row: number, op: Op, out: Outcome): void {
   const { slot, effects, observer } = decision;
   const { claims } = slot;
   if (row === 0) return out.reject('not_held');
-  if (slot.extras.boundRows.get(row)!.size !== op.fencingToken) {
+  if (boundCount(slot.arena, row) !== op.fencingToken) {
     closeWithClaims(decision, row, EndReason.released);
     return out.reject('not_held');
   }

@@ -12,10 +12,11 @@ import type { Arena } from './table/arena.ts';
 import { ClaimTable } from './table/claim-table.ts';
 import type { ContendedLock } from './table/contended-lock.ts';
 import { EndedTokens } from './table/ended-tokens.ts';
-import { latin1 } from './table/latin1.ts';
+import { latin1 } from './latin1.ts';
 import type { SessionSlot } from './outcome.ts';
 import { RowFlag } from './table/row-kinds.ts';
 import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
+import { findStub } from './table/stubs.ts';
 import type { Waiter } from './waiter.ts';
 
 /**
@@ -63,9 +64,6 @@ class WatchedKeys extends Map<string, unknown> {
 class Extras {
   /** Every row of a contended lock → its ContendedLock. */
   readonly contendedLocks = new Map<number, ContendedLock>();
-  /** Key (latin1) of each stub → its row. */
-  readonly stubs = new Map<string, number>();
-  readonly boundRows = new Map<number, Set<number>>();
   /** Row of a session → the slots that it has locks in. */
   readonly sessionSlots = new Map<number, Map<number, SessionSlot>>();
   /** The tokens of ended claims that were acquired with an Idempotency-Key. */
@@ -207,8 +205,16 @@ export class Slot extends ClaimTable {
 
   /** The row of the stub with this key, 0 = none. */
   findStub(bytes: Uint8Array, keyAt: number, keyLength: number): number {
-    if (this.maybeExtras === undefined) return 0;
-    return this.maybeExtras.stubs.get(latin1(bytes, keyAt, keyLength)) ?? 0;
+    return findStub(this.arena, this.tableIndex, viewOf(bytes), keyAt, keyLength);
+  }
+
+  /** The stubs of sessions and atomic batches, oldest first. */
+  stubs(): number[] {
+    return this.sortByNumber(this.arena.rowsOf(this.arena.stubRegionOf(this.tableIndex)));
+  }
+
+  sortByNumber(rows: number[]): number[] {
+    return rows.length < 2 ? rows : rows.sort((a, b) => this.fencingToken(a) - this.fencingToken(b));
   }
 
   override dispose(): void {

@@ -6,7 +6,7 @@
 import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../platform/op.ts';
 import type { ClaimSource } from './table/row-fields.ts';
 import { ContendedLock } from './table/contended-lock.ts';
-import { latin1 } from './table/latin1.ts';
+import { addStub, bindRow, boundRows, removeStub, unbindRow } from './table/stubs.ts';
 import { type SessionSlot } from './outcome.ts';
 import { EndReason, MODE_UNIT, RowFlag, RowKind } from './table/row-kinds.ts';
 import type { Slot } from './slot.ts';
@@ -47,8 +47,8 @@ export function addRow(
   if (contendedLock !== undefined) addToContended(slot, contendedLock, added);
   else if (row.kind === RowKind.waiter) addToContended(slot, new ContendedLock(added), added);
   if (from.lockDelayMs > 0) slot.hadLockDelay = true;
-  if (stub !== 0) slot.extras.boundRows.get(stub)!.add(added);
-  if (batch !== 0) slot.extras.boundRows.get(batch)!.add(added);
+  if (stub !== 0) bindRow(slot.arena, stub, added);
+  if (batch !== 0) bindRow(slot.arena, batch, added);
   if (row.kind === RowKind.waiter) claims.waiting++;
   else if (batch === 0) claims.held++;
   return added;
@@ -160,17 +160,13 @@ export function openStub(
     return session;
   }
   const row = claims.insert(from, number, ttlMs, kind | RowFlag.byNumber);
-  slot.extras.stubs.set(latin1(from.bytes, from.keyAt, from.keyLength), row);
-  slot.extras.boundRows.set(row, new Set());
+  addStub(slot.arena, slot.tableIndex, row);
   return row;
 }
 
 /** The rows that are bound to a stub, ordered by their numbers. */
 export function boundRowsOf(slot: Slot, stub: number): number[] {
-  const { claims } = slot;
-  return [...slot.extras.boundRows.get(stub)!].sort(
-    (a, b) => claims.fencingToken(a) - claims.fencingToken(b),
-  );
+  return slot.sortByNumber(boundRows(slot.arena, stub));
 }
 
 /**
@@ -212,10 +208,7 @@ export function setSessionSlot(slot: Slot, session: number, of: number, state: S
 
 function dropStub(slot: Slot, stub: number): void {
   const { claims } = slot;
-  if (claims.kind(stub) !== RowKind.session) {
-    slot.extras.stubs.delete(latin1(claims.bytes, claims.keyAt(stub), claims.keyLength(stub)));
-    slot.extras.boundRows.delete(stub);
-  }
+  if (claims.kind(stub) !== RowKind.session) removeStub(slot.arena, slot.tableIndex, stub);
   claims.remove(stub);
 }
 
@@ -310,6 +303,6 @@ function unbindFromStubs(slot: Slot, row: number): void {
   const { claims } = slot;
   if (claims.hasOwnTime(row)) return;
   const [stub, batch] = [claims.stub(row), claims.batch(row)];
-  if (stub !== 0) slot.extras.boundRows.get(stub)!.delete(row);
-  if (batch !== 0) slot.extras.boundRows.get(batch)!.delete(row);
+  if (stub !== 0) unbindRow(slot.arena, stub, row);
+  if (batch !== 0) unbindRow(slot.arena, batch, row);
 }

@@ -17,7 +17,13 @@ export const LAYERS: readonly string[] = [
 ];
 
 /** These modules do no I/O and read no clock, so pure code may import them. */
-const PURE_PLATFORM = ['platform/byte-ranges', 'platform/errors', 'platform/limits', 'platform/op'];
+const PURE_PLATFORM = [
+  'platform/byte-ranges',
+  'platform/errors',
+  'platform/limits',
+  'platform/op',
+  'platform/tables/table-hash',
+];
 
 /**
  * Narrows LAYERS: what each module of src/ may import besides its own files. A module is a folder or a

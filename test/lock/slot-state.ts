@@ -1,4 +1,5 @@
 /** Converts the content of a slot to plain objects. */
+import { boundRowsOf } from '../../src/lock/transitions.ts';
 import type { EndedTokens } from '../../src/lock/table/ended-tokens.ts';
 import { RowKind } from '../../src/lock/table/row-kinds.ts';
 import type { Slot } from '../../src/lock/slot.ts';
@@ -101,9 +102,9 @@ export function durableState(slot: Slot): unknown {
     slots: [...slots],
   }));
   sessions.sort((a, b) => a.number - b.number);
-  const onStubs = [...slot.extras.boundRows]
-    .map(([stub, on]) => [claims.fencingToken(stub), numbers(on).sort((a, b) => a - b)] as const)
-    .sort((a, b) => a[0] - b[0]);
+  const onStubs = slot
+    .stubs()
+    .map((stub) => [claims.fencingToken(stub), numbers(boundRowsOf(slot, stub))] as const);
   const wordsOf = (tokens: EndedTokens, table: number) => {
     const words: string[] = [];
     tokens.each(table, (low, high) => words.push(`${high}:${low}`));

@@ -85,6 +85,28 @@ function withRenewal(op: SlotOp): SlotOp[] {
   return [op, { ...op, ...noOptions, kind: 'renew', ttlMs: 1_500, metadata: '' }];
 }
 
+/** Uses a lock in a session, whose stub may be missing, new, renewed, expired, ended or somebody else's. */
+function inSession(epoch: number): fc.Arbitrary<SlotOp[]> {
+  return fc
+    .record({
+      op: anOp(epoch).filter(({ kind }) => kind === 'acquire'),
+      session: rarely(`uuid:s${epoch >> 1}`, `text-${epoch >> 1}`, 's'.repeat(LIMITS.tokenBytesMax)),
+      mayCreateStub: fc.constantFrom(true, false, false),
+      hasOwnLock: fc.boolean(),
+      number: fc.nat(999),
+      kinds: fc.subarray(['stubRenew', 'get', 'verify', 'renew', 'release'] as const),
+      ending: rarely<'stubEnd'[]>([], ['stubEnd']),
+    })
+    .map(({ op, session, mayCreateStub, hasOwnLock, number, kinds, ending }) => {
+      const name = hasOwnLock ? `${op.name.slice(0, 20)}/${number}` : op.name;
+      const first = { ...op, name, session, token: `in-session-${number}` };
+      return [
+        mayCreateStub ? { ...first, flags: [...op.flags!, 'newStub'] } : first,
+        ...[...kinds, ...ending].map((kind) => ({ ...withRenewal(first)[1], kind })),
+      ];
+    });
+}
+
 interface Step {
   readonly ops: readonly SlotOp[];
   /** How long ago the front received the ops. */
@@ -93,24 +115,33 @@ interface Step {
   readonly thenMs: number;
 }
 
-const aHistory = fc.tuple(
-  ...Array.from({ length: 24 }, (_, i) =>
-    fc.record<Step>({
-      ops: fc
-        .array(fc.oneof({ weight: 9, arbitrary: fc.tuple(anOp(i >> 2)) }, anOp(i >> 2).map(withRenewal)), {
-          maxLength: 16,
-          size: 'max',
-        })
-        .map((ops) => ops.flat()),
-      ageMs: rarely(0, 30, 9_000),
-      thenMs: fc.constantFrom(0, 0, 0.3, 1, 5, 40, 1_005, 1_100),
-    }),
-  ),
-);
+const aHistory = (hasSessions = false): fc.Arbitrary<Step[]> =>
+  fc.tuple(
+    ...Array.from({ length: 24 }, (_, i) =>
+      fc.record<Step>({
+        ops: fc
+          .array(
+            fc.oneof(
+              { weight: 9, arbitrary: fc.tuple(anOp(i >> 2)) },
+              anOp(i >> 2).map(withRenewal),
+              ...(hasSessions ? [{ weight: 5, arbitrary: inSession(i >> 2) }] : []),
+            ),
+            {
+              maxLength: 16,
+              size: 'max',
+            },
+          )
+          .map((ops) => ops.flat()),
+        ageMs: rarely(0, 30, 9_000),
+        thenMs: fc.constantFrom(0, 0, 0.3, 1, 5, 40, 1_005, 1_100),
+      }),
+    ),
+  );
 
 interface Setup {
   readonly name: string;
   readonly hasTrail: boolean;
+  readonly hasSessions?: boolean;
   readonly trailsRenewals?: boolean;
   /** Every op has this principal, unless it has one of its own. */
   readonly principal?: string;
@@ -134,6 +165,7 @@ function observeFastPath({ worker }: RigWorker, decided: Map<string, number> | u
     const op = new Op();
     readRecord(current, record, op);
     const cases: string[] = [KIND_NAMES[op.kind], MODE_NAMES[op.mode]];
+    if (op.sessionLength > 0) cases.push(`${cases[0]} in a session`);
     if (op.waitMs > 0) cases.push('waitMs');
     if (op.lockDelayMs > 0) cases.push('lockDelayMs');
     if (op.flags & OpFlag.sentOnce) cases.push('sentOnce');
@@ -207,13 +239,22 @@ const SETUPS: readonly Setup[] = [
     ],
   },
   { name: 'with an arena that runs out of space', hasTrail: false, limits: { arenaBytesMax: 1_200 } },
+  { name: 'with sessions that fill up', hasTrail: false, hasSessions: true, limits: { sessionLocksMax: 3 } },
+  {
+    name: 'with sessions, an audit trail, quotas and frequent checkpoints',
+    hasTrail: true,
+    hasSessions: true,
+    principal: 'ci',
+    quotas: [{ scope: 'principals', name: 'ci', locks: 12, waiters: 9, sessions: 0, sockets: 0 }],
+    limits: { journalBytesMax: 2_000 },
+  },
 ];
 
 describe('the fast path gives the same results as the general path', () => {
   it.each(SETUPS)('$name', async (setup) => {
     setLimits(setup.limits ?? {});
     const decided = new Map<string, number>();
-    const property = fc.asyncProperty(aHistory, async (history) => {
+    const property = fc.asyncProperty(aHistory(setup.hasSessions), async (history) => {
       expect(await run(history, setup, decided)).toEqual(await run(history, setup));
     });
     await fc.assert(property, {
@@ -225,5 +266,7 @@ describe('the fast path gives the same results as the general path', () => {
       expect(decided.get(kind), `${kind} on the fast path`).toBeGreaterThanOrEqual(5);
     for (const option of ['shared', 'semaphore', 'waitMs', 'lockDelayMs', 'sentOnce'])
       expect(decided.get(option), `${option} on the fast path`).toBeGreaterThan(0);
+    for (const kind of setup.hasSessions ? ['acquire', 'release'] : [])
+      expect(decided.get(`${kind} in a session`), `${kind} in a session`).toBeGreaterThan(20);
   });
 });

@@ -2,7 +2,7 @@
  * Waits and watches that another process forwarded over one socket, by id. Each stops counting as an open
  * request after its first response, and stays here until its final response.
  */
-import { IntMap } from '../../platform/int-map.ts';
+import { IntMap } from '../../platform/tables/int-map.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Event, FINAL_STATUS_MIN } from '../../protocol/binary/response.ts';
 

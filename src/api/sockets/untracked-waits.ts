@@ -1,5 +1,5 @@
 /** The waits of one socket that have no Responder yet (Waits in coordination.ts), by their op's id. */
-import { IntMap } from '../../platform/int-map.ts';
+import { IntMap } from '../../platform/tables/int-map.ts';
 import type { Op } from '../../platform/op.ts';
 import { RESPONSE_ID_AT, type ResponseBytes } from '../../protocol/binary/response.ts';
 import type { Waits } from '../multi-step/coordination.ts';

@@ -114,7 +114,7 @@ export function encodeCheckpoint(
   let claims = 0;
   const extras = slot.hasExtras ? slot.extras : undefined;
   for (const row of extras?.sessionSlots.keys() ?? []) putStub(chunks, slot, row, handOverAt);
-  for (const row of extras?.stubs.values() ?? []) putStub(chunks, slot, row, handOverAt);
+  for (const row of slot.stubs()) putStub(chunks, slot, row, handOverAt);
   for (const row of slot.claims.rows()) claims += putLock(chunks, slot, row, handOverAt);
   putEnded(chunks, RecordKind.ended, slot.ended, slot.tableIndex);
   if (extras !== undefined) putEnded(chunks, RecordKind.keyed, extras.endedKeyed, 0);

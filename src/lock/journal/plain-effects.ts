@@ -8,8 +8,9 @@
  */
 import { copyWords } from '../../platform/byte-ranges.ts';
 import type { Arena } from '../table/arena.ts';
-import { EndReason } from '../table/row-kinds.ts';
-import { limitAt, lockDelayAt, modeAt } from '../table/row-options.ts';
+import { EndReason, RowFlag } from '../table/row-kinds.ts';
+import { limitAt, lockDelayAt, modeAt, stubAt } from '../table/row-options.ts';
+import { sessionIdAt, sessionIdLength } from '../table/stubs.ts';
 import { putVarint } from './codec.ts';
 import { EffectKind, type EffectWriter } from './effects.ts';
 import { ClaimFlag, MoreFlag, UUID_BYTES } from './records.ts';
@@ -19,6 +20,8 @@ import { GRANT_UNKNOWN, JUST_GRANTED, TrailFlag, TrailKind, TrailMore } from './
 const GRANTED_HEAD = EffectKind.granted;
 const RELEASED_HEAD = EffectKind.ended | (EndReason.released << 4);
 const { uuid: HAS_UUID, owner: HAS_OWNER, metadata: HAS_METADATA, more: HAS_MORE } = ClaimFlag;
+/** Testing these before a call keeps rare fields out of V8's budget for inlining. */
+const { options: HAS_LIMIT, lockDelay: HAS_LOCK_DELAY, bound: BOUND } = RowFlag;
 
 export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, at: number): void {
   const { view } = arena;
@@ -29,10 +32,13 @@ export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, 
   const tokenLength = arena.tokenLength(at);
   const principalLength = arena.principalLength(at);
   const isUuid = tokenLength === UUID_BYTES;
-  const limit = limitAt(arena, at);
-  const lockDelayMs = lockDelayAt(arena, at);
+  const rowFlags = arena.flags(at);
+  const limit = rowFlags & HAS_LIMIT ? limitAt(arena, at) : 0;
+  const lockDelayMs = rowFlags & HAS_LOCK_DELAY ? lockDelayAt(arena, at) : 0;
+  const stub = rowFlags & BOUND ? stubAt(arena, at) : 0;
   const more =
     modeAt(arena, at) |
+    (stub !== 0 ? MoreFlag.stub : 0) |
     (lockDelayMs > 0 ? MoreFlag.lockDelay : 0) |
     (principalLength > 0 ? MoreFlag.principal : 0);
   const flags =
@@ -51,6 +57,7 @@ export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, 
   if (limit > 0) to = putVarint(out, to, limit);
   if (lockDelayMs > 0) to = putVarint(out, to, lockDelayMs);
   if (principalLength > 0) to = putVarint(out, to, principalLength);
+  if (stub !== 0) to = putVarint(out, to, arena.fencingToken(at) - arena.fencingToken(stub - arena.base));
   const length = keyLength + tokenLength + ownerLength;
   to = copyWords(view, arena.keyAt(at), length, out, to);
   if (metadataLength > 0) to = copyWords(view, arena.metadataAt(at), metadataLength, out, to);
@@ -126,6 +133,8 @@ export function writeTrailRecord(
   const ownerLength = arena.ownerLength(at);
   const principalLength = arena.principalLength(at);
   const flags = (ownerLength > 0 ? TrailFlag.owner : 0) | (principalLength > 0 ? TrailFlag.principal : 0);
+  const stub = stubAt(arena, at);
+  const sessionLength = sessionIdLength(arena, stub);
   let value = arena.ttlMs(at);
   // A row stores its grant time in the trail's unit.
   if (kind === TrailKind.released)
@@ -133,7 +142,10 @@ export function writeTrailRecord(
       arena.fencingToken(at) <= event.servedFrom ? GRANT_UNKNOWN : arena.grantedUnits(at) || JUST_GRANTED;
   out.setUint8(writer.at, kind | flags);
   let to = putVarint(out, putVarint(out, writer.at + 1, event.slot), number);
-  out.setUint8(to, modeAt(arena, at) | (addressLength > 0 ? TrailMore.address : 0));
+  out.setUint8(
+    to,
+    modeAt(arena, at) | (addressLength > 0 ? TrailMore.address : 0) | (stub !== 0 ? TrailMore.session : 0),
+  );
   to = putVarint(
     out,
     putVarint(out, putVarint(out, to + 1, number - arena.fencingToken(at)), value),
@@ -143,12 +155,14 @@ export function writeTrailRecord(
   if (principalLength > 0) out.setUint8(to++, principalLength);
   const limit = limitAt(arena, at);
   if (limit > 0) to = putVarint(out, to, limit);
+  if (stub !== 0) out.setUint8(to++, sessionLength);
   if (addressLength > 0) out.setUint8(to++, addressLength);
   to = copyWords(view, arena.keyAt(at), keyLength, out, to);
   if (flags !== 0) {
     const ownerAt = arena.keyAt(at) + keyLength + arena.tokenLength(at);
     to = copyWords(view, ownerAt, ownerLength + principalLength, out, to);
   }
+  if (stub !== 0) to = copyWords(view, sessionIdAt(arena, stub), sessionLength, out, to);
   writer.at = addressLength > 0 ? copyWords(request, event.addressAt, addressLength, out, to) : to;
   trail.sealIfFull();
 }

@@ -9,6 +9,7 @@ import { holdersOf } from '../lock-view.ts';
 import { beginsLikeId, hasLostPrincipal } from './session-labels.ts';
 import type { Slot } from '../slot.ts';
 import { EndReason, RowKind, WithdrawReason } from '../table/row-kinds.ts';
+import { sessionIdAt, sessionIdLength } from '../table/stubs.ts';
 import { boundRowsOf } from '../transitions.ts';
 import {
   GRANT_UNKNOWN,
@@ -30,9 +31,6 @@ const RECORD_BYTES_MAX =
   2 * LIMITS.principalBytesMax +
   LIMITS.tokenBytesMax +
   LIMITS.reasonBytesMax;
-
-/** The highest marker byte that precedes a session id. Every byte of a namespace is higher. */
-const MARK_MAX = 0x03;
 
 const WITHDRAWN = {
   [WithdrawReason.released]: TrailWhy.released,
@@ -265,8 +263,7 @@ export class TrailWriter {
     const { claims } = slot;
     const { out } = this;
     const session = claims.stub(row);
-    const id = session === 0 ? 0 : idOffset(slot, session);
-    const idLength = session === 0 ? 0 : claims.keyLength(session) - id;
+    const idLength = sessionIdLength(slot.arena, session);
     if (claims.mode(row) === Mode.semaphore) out.varint(claims.limit(row));
     if (more & TrailMore.permits) out.varint(claims.permits(row));
     if (more & TrailMore.why) out.u8(why);
@@ -280,7 +277,8 @@ export class TrailWriter {
       claims.ownerAt(row),
       claims.ownerLength(row) + shownPrincipalLength(slot, row),
     );
-    if (more & TrailMore.session) out.copyWords(claims.arena.view, claims.keyAt(session) + id, idLength);
+    if (more & TrailMore.session)
+      out.copyWords(claims.arena.view, sessionIdAt(slot.arena, session), idLength);
     if (more & TrailMore.reason) out.copy(op!.bytes, op!.metadataAt, op!.metadataLength);
     if (more & TrailMore.by) out.copy(op!.bytes, op!.principalAt, op!.principalLength);
     if (more & TrailMore.address) out.copy(this.op!.addressBytes, this.op!.addressAt, this.op!.addressLength);
@@ -314,12 +312,4 @@ function grantedAt({ claims, servedFrom }: Slot, row: number): number {
   if (claims.fencingToken(row) <= servedFrom) return GRANT_UNKNOWN;
   const at = claims.grantedAt(row);
   return at === 0 ? JUST_GRANTED : at / TRAIL_CLOCK_MS;
-}
-
-/** Where the id of a session begins in the key of its stub: after the namespace and the mark. */
-function idOffset({ claims }: Slot, stub: number): number {
-  const from = claims.keyAt(stub);
-  let at = from;
-  while (claims.bytes[at] > MARK_MAX) at++;
-  return at - from + (claims.bytes[at] === 0 ? 2 : 1);
 }

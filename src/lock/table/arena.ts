@@ -46,6 +46,7 @@ const SPARE_UNITS_MIN = 32;
 /** Ids have 31 bits. When `base` reaches this value, arenas are no longer released. */
 const BASE_MAX = 2 ** 30;
 const WORDS_PER_CACHE_LINE = 16;
+const SHORT_ROW_WORDS = 28;
 
 const NO_ARENA = new ArrayBuffer(RESERVED_UNITS * 8);
 const NO_BYTES = new Uint8Array(NO_ARENA);
@@ -75,7 +76,6 @@ export class Arena extends RowHeads {
   private listenerTable: Listeners | undefined;
   /** Number of tables created in this arena. */
   private tables = 0;
-  private readonly tablesMax: number;
   /** Number of row blocks in use. */
   private rows = 0;
   /** Units in use from the start of the arena, free blocks included. */
@@ -88,7 +88,6 @@ export class Arena extends RowHeads {
 
   constructor(tablesMax = SLOTS_PER_ARENA) {
     super(tablesMax);
-    this.tablesMax = tablesMax;
   }
 
   /** Adds a table and returns its index. The index of a disposed table is not used again. */
@@ -129,10 +128,14 @@ export class Arena extends RowHeads {
     this.f64[row - this.base + TIMER] = at;
   }
 
-  /** Loads the row's first two cache lines. Store the result, because unused loads are optimized away. */
+  /** Loads the row's head and a short key and token. Store the result, because unused loads are optimized away. */
   prefetch(row: number): number {
     const word = 2 * (row - this.base);
-    return this.cells[word] ^ this.cells[word + WORDS_PER_CACHE_LINE];
+    // The id may be stale, and one load outside the array would make V8 compile slower code.
+    if (word < 0 || word + SHORT_ROW_WORDS > this.cells.length) return 0;
+    return (
+      this.cells[word] ^ this.cells[word + WORDS_PER_CACHE_LINE] ^ this.cells[word + SHORT_ROW_WORDS - 1]
+    );
   }
 
   /** Allocates the block of a row that has `bytes` after its head. */

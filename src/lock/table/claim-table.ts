@@ -206,6 +206,7 @@ export class ClaimTable extends RowFields {
   dispose(): void {
     for (const row of this.rows()) this.freeRow(row);
     this.arena.dropRegion(this.tableIndex);
+    this.arena.dropRegion(this.arena.stubRegionOf(this.tableIndex));
     this.held = 0;
     this.waiting = 0;
   }

@@ -6,7 +6,7 @@
  * the order of the queue.
  */
 import type { ClaimTable } from './claim-table.ts';
-import { latin1 } from './latin1.ts';
+import { latin1 } from '../latin1.ts';
 import { RowKind } from './row-kinds.ts';
 
 /** With more rows than this, a Map finds the tokens instead of a linear search. */

@@ -1,12 +1,12 @@
 /** The fields of a row, by the row's id. row-layout.ts describes the head, which all rows have. */
 import type { Mode } from '../../platform/op.ts';
 import { Arena } from './arena.ts';
-import { RowFlag, RowKind } from './row-kinds.ts';
-import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
-import { batchAt, limitAt, lockDelayAt, modeAt, permitsAt, stubAt } from './row-options.ts';
+import { RowFlag, type RowKind } from './row-kinds.ts';
+import { RowBits, RowField } from './row-layout.ts';
+import { batchAt, limitAt, lockDelayAt, modeAt, permitsAt, stubAt, timesAt } from './row-options.ts';
 import { hasNumber, hasOwnTime } from './rows.ts';
 
-const { MORE, GRANTED } = RowField;
+const { MORE } = RowField;
 const { NOT_PLAIN } = RowBits;
 
 /** The source of a new row: an `Op`, an effect that is replayed, or an instance of this class. */
@@ -74,7 +74,7 @@ export abstract class RowFields {
   }
   /** For a claim that is never armed, because it has the times of its stub. */
   setGrantedAt(row: number, at: number): void {
-    this.arena.u32[2 * (row - this.arena.base) + GRANTED] = at / GRANTED_UNIT_MS;
+    this.arena.setGrantedAt(row - this.arena.base, at);
   }
   /**
    * Monotonic ms at which the owner frees the row, by its own times or those of its
@@ -207,7 +207,6 @@ export abstract class RowFields {
 
   /** Returns the row that stores the times of `row`: the row itself, or its stub. */
   timeRow(row: number): number {
-    if (this.hasOwnTime(row) || this.kind(row) === RowKind.waiter) return row;
-    return this.batch(row) || this.stub(row);
+    return this.arena.base + timesAt(this.arena, row - this.arena.base);
   }
 }

@@ -37,10 +37,17 @@ export function homeOf(value: number, mask: number): number {
 export abstract class RowIndex {
   /** A view of the arena's memory. A cell is a pair of row id (0 = free) and search value. */
   abstract cells: Int32Array;
+  readonly tablesMax: number;
   private readonly regions: Int32Array;
 
   constructor(tables: number) {
-    this.regions = new Int32Array(REGION_WORDS * tables);
+    this.regions = new Int32Array(2 * REGION_WORDS * tables);
+    this.tablesMax = tables;
+  }
+
+  /** Each table has a second region, which finds its stubs by key. Pass its number in place of `table`. */
+  stubRegionOf(table: number): number {
+    return this.tablesMax + table;
   }
 
   /** The position of the table's region in `cells`. */
@@ -60,6 +67,13 @@ export abstract class RowIndex {
   /** The row in the cell at this position, 0 = none. */
   rowIn(cell: number): number {
     return this.cells[cell];
+  }
+
+  /** For prefetching: the row with this search value in this cell or the next, 0 = none. It may be no row at all. */
+  likelyRow(cell: number, value: number): number {
+    const { cells } = this;
+    if (cells[cell + 1] === value) return cells[cell];
+    return cell + 3 < cells.length && cells[cell + 3] === value ? cells[cell + 2] : 0;
   }
 
   /** May replace the views of the arena, unless a row of this table was just taken out of the index. */

@@ -55,10 +55,10 @@ export const MODE_UNIT = 0x0008;
 
 /** The flags that a plain row doesn't have. */
 export const NOT_PLAIN_FLAGS = 0xffff & ~(RowFlag.listener | RowFlag.resent);
-/** The flags that a simple claim doesn't have: the only row of its lock, without a stub or an Idempotency-Key. */
+/** The flags that a simple claim doesn't have: the only row of its lock, without a batch or an Idempotency-Key. */
 export const NOT_SIMPLE_FLAGS =
   NOT_PLAIN_FLAGS &
-  ~(RowFlag.principal | RowFlag.mode | RowFlag.options | RowFlag.lockDelay | RowFlag.extras);
+  ~(RowFlag.principal | RowFlag.mode | RowFlag.options | RowFlag.lockDelay | RowFlag.extras | RowFlag.bound);
 
 /** Why a claim, session or stub ended. Sessions and stubs use only the first two reasons. */
 export const EndReason = { released: 1, expired: 2, forced: 3, sessionEnded: 4 } as const;

@@ -100,6 +100,9 @@ export abstract class RowHeads extends RowIndex {
   grantedAt(at: number): number {
     return this.u32[2 * at + GRANTED] * GRANTED_UNIT_MS;
   }
+  setGrantedAt(at: number, ms: number): void {
+    this.u32[2 * at + GRANTED] = ms / GRANTED_UNIT_MS;
+  }
   /** `grantedAt` in units of GRANTED_UNIT_MS. */
   grantedUnits(at: number): number {
     return this.u32[2 * at + GRANTED];

@@ -4,7 +4,7 @@
  */
 import type { Mode } from '../../platform/op.ts';
 import type { Arena } from './arena.ts';
-import { MODE_UNIT, RowFlag } from './row-kinds.ts';
+import { MODE_UNIT, RowFlag, RowKind } from './row-kinds.ts';
 import { RowBits, RowField } from './row-layout.ts';
 
 const { LENGTHS, TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
@@ -16,9 +16,13 @@ const STUB = 0;
 const BATCH = 4;
 /** The limit (16 bits), then the permits (16 bits, 0 for a single permit). */
 const LIMIT = 8;
-/** Only rows with a lock delay have this word. */
+/** A row ends after the last word that it needs, here or later. */
 const LOCK_DELAY = 12;
+/** The words of the lists in stubs.ts. Only stubs have COUNT. PREVIOUS and NEXT are offsets in the links. */
+export const ListWord = { COUNT: STUB, SESSION_LINKS: 16, BATCH_LINKS: 24, PREVIOUS: 0, NEXT: 4 } as const;
+const LINKS_BYTES = 8;
 const PADDING_BYTES_MAX = 3;
+const MAY_HAVE_WORDS = RowFlag.kind | BOUND | PENDING | HAS_LIMIT | HAS_LOCK_DELAY;
 
 /** The flags of a row with these options. */
 export function optionFlagsOf(limit: number, lockDelayMs: number): number {
@@ -27,8 +31,13 @@ export function optionFlagsOf(limit: number, lockDelayMs: number): number {
 
 /** The bytes that a row with these flags needs after its strings. */
 export function extraBytesOf(flags: number): number {
+  if ((flags & MAY_HAVE_WORDS) === 0) return 0;
+  const kind = flags & RowFlag.kind;
+  if (flags & PENDING || kind === RowKind.batch)
+    return PADDING_BYTES_MAX + ListWord.BATCH_LINKS + LINKS_BYTES;
+  if (flags & BOUND || kind === RowKind.stub) return PADDING_BYTES_MAX + ListWord.SESSION_LINKS + LINKS_BYTES;
   if (flags & HAS_LOCK_DELAY) return PADDING_BYTES_MAX + LOCK_DELAY + 4;
-  return flags & (BOUND | PENDING | HAS_LIMIT) ? PADDING_BYTES_MAX + LIMIT + 4 : 0;
+  return flags & HAS_LIMIT ? PADDING_BYTES_MAX + LIMIT + 4 : 0;
 }
 
 /** For a new row that has extra words. */
@@ -75,13 +84,20 @@ export function batchAt(arena: Arena, at: number): number {
   return wordOf(arena, at, PENDING, BATCH);
 }
 
+/** The position of the row that stores the times of this row: the row itself, or a claim's stub. */
+export function timesAt(arena: Arena, at: number): number {
+  const flags = arena.flags(at);
+  if ((flags & (BOUND | PENDING)) === 0 || (flags & RowFlag.kind) === RowKind.waiter) return at;
+  return (batchAt(arena, at) || stubAt(arena, at)) - arena.base;
+}
+
 /** Returns 0 unless the row has `flag`. */
 function wordOf(arena: Arena, at: number, flag: number, word: number): number {
   return arena.flags(at) & flag ? arena.view.getUint32(wordsAt(arena, at) + word, true) : 0;
 }
 
 /** The offset of the first extra word in `view`. */
-function wordsAt({ u32, view }: Arena, at: number): number {
+export function wordsAt({ u32, view }: Arena, at: number): number {
   const lengths = u32[2 * at + LENGTHS];
   const strings =
     (lengths & KEY_LENGTH_MASK) +

@@ -2,9 +2,7 @@
  * Counts the locks, waiters and sessions of each principal and namespace in the slots of a
  * worker, for its quotas. Without quotas nothing is counted.
  */
-import { skipWordsWithout } from '../../platform/byte-ranges.ts';
-import { LIMITS } from '../../platform/limits.ts';
-import { BATCH_KEY } from '../../platform/op.ts';
+import { prefixLength } from '../keys.ts';
 import { RowKind } from './row-kinds.ts';
 import { type Counts, UsageTable } from './usage-table.ts';
 
@@ -37,7 +35,7 @@ export class Usage {
     principalLength: number,
   ): void {
     this.principals.select(view, principalAt, principalLength);
-    this.namespaces.select(view, keyAt, namespaceLength(view, keyAt, keyLength));
+    this.namespaces.select(view, keyAt, Math.max(0, prefixLength(view, keyAt, keyLength) - 1));
   }
 
   get isAtLockLimit(): boolean {
@@ -49,14 +47,4 @@ export class Usage {
     this.principals.add(kind, by);
     this.namespaces.add(kind, by);
   }
-}
-
-/** The length of the key before its zero byte; 0 for the default namespace, which has no prefix in keys. */
-function namespaceLength(view: DataView, keyAt: number, keyLength: number): number {
-  // A session of the default namespace, whose id may contain a zero byte.
-  if (view.getUint8(keyAt) <= BATCH_KEY) return 0;
-  const end = keyAt + Math.min(keyLength, LIMITS.namespaceBytesMax + 1);
-  for (let at = skipWordsWithout(0, view, keyAt, end); at < end; at++)
-    if (view.getUint8(at) === 0) return at - keyAt;
-  return 0;
 }

@@ -11,7 +11,7 @@
  * one, which happens to about one pair in several hundred million.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { latin1 } from '../../lock/table/latin1.ts';
+import { latin1 } from '../../lock/latin1.ts';
 
 /** The kinds of events that are counted per lock. */
 export const Event = { wait: 0, grant: 1 } as const;

@@ -1,7 +1,7 @@
 /** Which ops and rows the fast path handles. Each function returns the reason against it, or NO_REASON. */
 import type { Arena } from '../../lock/table/arena.ts';
 import { NOT_SIMPLE_FLAGS, RowFlag } from '../../lock/table/row-kinds.ts';
-import { permitsAt } from '../../lock/table/row-options.ts';
+import { permitsAt, timesAt } from '../../lock/table/row-options.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
 import { Kind, OpFlag } from '../../platform/op.ts';
 import { ContextField } from '../../protocol/binary/optional-fields.ts';
@@ -10,7 +10,8 @@ import { optionalFieldsAt, RecordField } from '../channel/op-record.ts';
 
 const { FLAGS } = RecordField;
 const NOT_SIMPLE = NOT_SIMPLE_FLAGS;
-const { SESSION_LENGTH, BATCH_LENGTH } = ContextField;
+const { options: HAS_LIMIT, bound: BOUND } = RowFlag;
+const { BATCH_LENGTH } = ContextField;
 const { release: RELEASE, verify: VERIFY } = Kind;
 const PLAIN_FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.forwarded | OpFlag.events;
 const RELEASE_FLAGS = PLAIN_FLAGS | OpFlag.sentOnce;
@@ -21,7 +22,6 @@ export function reasonOfOp(view: DataView, record: number, kind: number): MaybeR
   const optional = optionalFieldsAt(view, record);
   if (optional !== 0) {
     if (view.getUint8(optional + OPTIONS_BYTES_MAX + BATCH_LENGTH) !== 0) return Reason.atomic_batch;
-    if (view.getUint8(optional + OPTIONS_BYTES_MAX + SESSION_LENGTH) !== 0) return Reason.session;
     if (hasExtension(view, optional)) return Reason.permits;
   }
   const flags = view.getUint8(record + FLAGS) & ~(kind === RELEASE ? RELEASE_FLAGS : PLAIN_FLAGS);
@@ -30,10 +30,11 @@ export function reasonOfOp(view: DataView, record: number, kind: number): MaybeR
 
 /** `at` is the position of the lock's first row in the arena. */
 export function reasonOfRow(arena: Arena, at: number, now: number): MaybeReason {
-  const flags = arena.flags(at) & NOT_SIMPLE;
-  if (flags !== 0) return reasonOfRowFlags(flags);
-  if (permitsAt(arena, at) !== 1) return Reason.permits;
-  return arena.freeAt(at) <= now ? Reason.expired : NO_REASON;
+  const flags = arena.flags(at);
+  if (flags & NOT_SIMPLE) return reasonOfRowFlags(flags);
+  if (flags & HAS_LIMIT && permitsAt(arena, at) !== 1) return Reason.permits;
+  const times = flags & BOUND ? timesAt(arena, at) : at;
+  return arena.freeAt(times) <= now ? Reason.expired : NO_REASON;
 }
 
 function reasonOfKind(kind: number): Reason {
@@ -43,6 +44,7 @@ function reasonOfKind(kind: number): Reason {
 
 function reasonOfFlags(kind: number, flags: number): Reason {
   if (kind !== Kind.acquire) return Reason.other_op;
+  if (flags & OpFlag.newStub) return Reason.session;
   return flags & OpFlag.keyed ? Reason.idempotency_key : Reason.retry;
 }
 

@@ -9,10 +9,11 @@
  *   get        free                         the holder
  *   verify     not current                  current or not
  *
- * A simple claim is the only row of its lock, in any mode, and has no session, atomic batch,
- * Idempotency-Key or second permit. Every other case is declined before anything has changed, and
- * the general path (worker/responses/decide.ts, lock/machine.ts) decides it. So no rule exists only
- * here: test/worker/fast-path.test.ts checks that both paths produce the same bytes.
+ * A simple claim is the only row of its lock, in any mode, and has no atomic batch, Idempotency-Key or
+ * second permit. It may be bound to a session that already has a stub in the slot, and is then not renewed.
+ * Every other case is declined before anything has changed, and the general path
+ * (worker/responses/decide.ts, lock/machine.ts) decides it. So no rule exists only here:
+ * test/worker/fast-path.test.ts checks that both paths produce the same bytes.
  */
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -28,9 +29,10 @@ import {
 import { TrailKind } from '../../lock/journal/trail.ts';
 import { sizeBytesBound } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
-import { RowKind } from '../../lock/table/row-kinds.ts';
-import { lockDelayAt, modeAt } from '../../lock/table/row-options.ts';
+import { RowFlag, RowKind } from '../../lock/table/row-kinds.ts';
+import { lockDelayAt, modeAt, stubAt } from '../../lock/table/row-options.ts';
 import { disarm, findRow, mustRememberToken, removeRow, setListener } from '../../lock/table/rows.ts';
+import { unbindRow } from '../../lock/table/stubs.ts';
 import type { Usage } from '../../lock/table/usage.ts';
 import { SummaryField, SummaryFlag } from '../../lock/table/slot-summary.ts';
 import {
@@ -45,21 +47,34 @@ import type { RoundTrips } from '../round-trips.ts';
 import type { WorkerHost } from '../worker-host.ts';
 import { reasonOfOp, reasonOfRow } from './eligibility.ts';
 import { writeClaim, writeLockHeld, writeNoContent, writeState, writeVerdict } from './plain-responses.ts';
-import { hasToken, insertClaim, isHolder, selectCaller, textBytesOf } from './record-rows.ts';
+import {
+  hasToken,
+  insertClaim,
+  isHolder,
+  selectCaller,
+  sessionLengthOf,
+  textBytesOf,
+  usableStub,
+} from './record-rows.ts';
 import type { ServedSlots } from './served-slots.ts';
 
 const { SIZE, KIND, FLAGS, ID, CONNECTION, HASH, RECEIVED_AT, FENCING_TOKEN, TTL, ORIGIN, SLOT } =
   RecordField;
 const { KEY_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, KEY } = RecordField;
-const { HAS_ADDRESS, KIND_BITS } = RecordBits;
+const { HAS_MORE, HAS_ADDRESS, KIND_BITS } = RecordBits;
 const { COUNTER, CHANGED_IN, SERVED_FROM, TEXT_BYTES, COUNT, HELD, TABLE, SUMMARY_BYTES } = SummaryField;
 const { FLAGS: SLOT_FLAGS } = SummaryField;
 const { EXTRAS, CLEAN } = SummaryFlag;
 const { acquire: ACQUIRE, renew: RENEW, release: RELEASE, get: GET } = Kind;
 const { events: EVENTS, forwarded: FORWARDED, madeToken: MADE_TOKEN } = OpFlag;
-const { hasEffect: HAS_EFFECT, hasTimes: HAS_TIMES, hasToken: HAS_TOKEN } = ResponseFlag;
+const {
+  hasEffect: HAS_EFFECT,
+  hasTimes: HAS_TIMES,
+  hasToken: HAS_TOKEN,
+  startsTtl: STARTS_TTL,
+} = ResponseFlag;
 
-const CLAIM_RESPONSE = HAS_EFFECT | HAS_TIMES | ResponseFlag.promisesClaim | ResponseFlag.startsTtl;
+const CLAIM_RESPONSE = HAS_EFFECT | HAS_TIMES | ResponseFlag.promisesClaim;
 
 /** What the fast path needs from the round trips of its shard. */
 type Rounds = Pick<RoundTrips, 'openRoundNumber' | 'slotChanged'>;
@@ -191,16 +206,21 @@ export class FastPath {
     const rows = summaries.getInt32(summary + COUNT, true);
     const sizeBytes = sizeBytesBound(rows, summaries.getFloat64(summary + TEXT_BYTES, true));
     if (sizeBytes >= LIMITS.slotBytesMax || arena.isOutOfSpace) return this.decline(Reason.low_space);
-    const granted = insertClaim(view, record, arena, table);
+    const hasOptional = (view.getUint8(record + KIND) & HAS_MORE) !== 0;
+    const hasSession = hasOptional && sessionLengthOf(view, record) !== 0;
+    const stub = hasSession ? usableStub(view, record, arena, table, now) : 0;
+    if (hasSession && stub === 0) return this.decline(Reason.session);
+    const granted = insertClaim(view, record, arena, table, stub);
+    if (hasSession) arena.setGrantedAt(granted, now);
     arena.setFencingToken(granted, this.nextNumber(slot));
     this.countRows(slot, 1, textBytesOf(view, record));
     usage?.add(RowKind.claim, 1);
-    if (lockDelayAt(arena, granted) > 0) this.host.ttls.sawLockDelay();
+    if (hasOptional && lockDelayAt(arena, granted) > 0) this.host.ttls.sawLockDelay();
     writeGranted(this.round.effects, slot, arena, granted);
     if (this.round.effects.trail !== undefined) this.audit(TrailKind.granted, record, slot, arena, granted);
     const weight = this.notifications.activity.sampleGrant();
     if (weight !== 0) this.notifications.activity.countGrants(this.opAt(record), weight);
-    this.respondWithClaim(record, 201, arena, granted);
+    this.respondWithClaim(record, 201, arena, granted, hasSession ? stub - arena.base : granted);
     return true;
   }
 
@@ -222,6 +242,7 @@ export class FastPath {
     const { view } = this;
     const { effects } = this.round;
     if (!isHolder(view, record, arena, at)) return this.decline(Reason.not_held);
+    if (stubAt(arena, at) !== 0) return this.decline(Reason.session);
     if (view.getUint16(record + METADATA_LENGTH, true) > 0) return this.decline(Reason.metadata);
     const ttlMs = view.getUint32(record + TTL, true) || arena.ttlMs(at);
     if (ttlMs !== arena.ttlMs(at) || effects.hasAllRenewals) {
@@ -229,7 +250,7 @@ export class FastPath {
       writeRenewed(effects, slot, this.nextNumber(slot), arena, at);
       if (effects.trail !== undefined) this.audit(TrailKind.renewed, record, slot, arena, at);
     }
-    this.respondWithClaim(record, 200, arena, at);
+    this.respondWithClaim(record, 200, arena, at, at);
     return true;
   }
 
@@ -249,6 +270,7 @@ export class FastPath {
       selectCaller(view, record, usage);
       usage.add(RowKind.claim, -1);
     }
+    if (arena.flags(at) & RowFlag.bound) unbindRow(arena, stubAt(arena, at), arena.base + at);
     this.countRows(slot, -1, -removeRow(arena, table, at, hash));
     this.addResponse(
       record,
@@ -331,19 +353,24 @@ export class FastPath {
 
   // ---- responding
 
-  /** Responds to a grant or renewal. The claim can't expire until delivery starts its TTL. */
-  private respondWithClaim(record: number, status: number, arena: Arena, at: number): void {
+  /**
+   * Responds to a grant or renewal. A claim with its own TTL can't expire until delivery starts it.
+   *
+   * @param times the position of the row with the claim's times: `at`, or its stub
+   */
+  private respondWithClaim(record: number, status: number, arena: Arena, at: number, times: number): void {
     const { view, round } = this;
     const flags = view.getUint8(record + FLAGS);
-    disarm(arena, at);
+    if (times === at) disarm(arena, at);
     if (flags & EVENTS) {
       const peer = flags & FORWARDED ? view.getUint32(record + CONNECTION, true) : 0;
       setListener(arena, at, peer, view.getUint32(record + ORIGIN, true));
     }
     const start = writeClaim(round.responses, view.getInt32(record + ID, true), status, flags, arena, at);
     const slot = view.getUint16(record + SLOT, true);
-    const i = this.addResponse(record, slot, 0, CLAIM_RESPONSE | (flags & MADE_TOKEN ? HAS_TOKEN : 0), start);
-    round.setClaim(i, arena.base + at, arena.fencingToken(at), arena.ttlMs(at), arena.promisedUntil(at));
+    const state = CLAIM_RESPONSE | (times === at ? STARTS_TTL : 0) | (flags & MADE_TOKEN ? HAS_TOKEN : 0);
+    const i = this.addResponse(record, slot, 0, state, start);
+    round.setClaim(i, arena.base + at, arena.fencingToken(at), arena.ttlMs(at), arena.promisedUntil(times));
   }
 
   private addResponse(record: number, slot: number, code: number, flags: number, start: number): number {

@@ -10,7 +10,8 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { OpFlag } from '../../platform/op.ts';
 import type { Arena } from '../../lock/table/arena.ts';
-import { limitAt, modeAt } from '../../lock/table/row-options.ts';
+import { limitAt, modeAt, stubAt } from '../../lock/table/row-options.ts';
+import { sessionIdAt, sessionIdLength } from '../../lock/table/stubs.ts';
 import { RESPONSE_HEAD_BYTES, Section } from '../../protocol/binary/response.ts';
 import { type GrowingBytes, writeU64 } from '../../protocol/bytes.ts';
 
@@ -49,8 +50,7 @@ export function writeClaim(
     view.setUint16(to + 1, limitAt(arena, at), true);
     view.setUint16(to + 3, arena.ownerLength(at), true);
     to = copyOwner(arena, at, view, to + 5);
-    // The claim has no session.
-    view.setUint8(to++, 0);
+    to = writeSessionId(view, to, arena, stubAt(arena, at));
   }
   return finish(out, id, status, 0, sections, to);
 }
@@ -114,6 +114,12 @@ function writeHolder(view: DataView, to: number, arena: Arena, at: number): numb
   view.setUint8(to + 12, modeAt(arena, at));
   view.setUint16(to + 13, arena.ownerLength(at), true);
   return to + 15;
+}
+
+function writeSessionId(view: DataView, to: number, arena: Arena, stub: number): number {
+  const length = sessionIdLength(arena, stub);
+  view.setUint8(to, length);
+  return stub === 0 ? to + 1 : copyWords(arena.view, sessionIdAt(arena, stub), length, view, to + 1);
 }
 
 function tokenAt(arena: Arena, at: number): number {

@@ -59,6 +59,12 @@ export class ServedSlots {
     return this.summaries.getInt32(slot * SUMMARY_BYTES + ANNOUNCEMENT, true) > seen ? NOT_SERVED : shard;
   }
 
+  /** Loads both ends of the slot's summary, which spans two cache lines. Store the result. */
+  prefetch(slot: number): number {
+    const at = slot * SUMMARY_BYTES;
+    return this.summaries.getInt32(at, true) ^ this.summaries.getInt32(at + ANNOUNCEMENT, true);
+  }
+
   /** The index of a served slot's table in its arena. */
   tableOf(slot: number): number {
     return this.summaries.getInt32(slot * SUMMARY_BYTES + TABLE, true);

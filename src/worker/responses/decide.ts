@@ -8,6 +8,7 @@ import { findLock } from '../../lock/lock-view.ts';
 import { apply } from '../../lock/machine.ts';
 import { Outcome } from '../../lock/outcome.ts';
 import type { Slot } from '../../lock/slot.ts';
+import { boundCount } from '../../lock/table/stubs.ts';
 import { Kind, Mode, type Op, OpFlag } from '../../platform/op.ts';
 import {
   OpResponse,
@@ -183,7 +184,7 @@ function describeSession(slot: Slot, op: Op): number {
   if (op.kind === Kind.stubRenew) {
     // The number of locks that the session has in this slot.
     response.sections |= Section.queue;
-    response.queueLength = slot.extras.boundRows.get(outcome.row)?.size ?? 0;
+    response.queueLength = boundCount(slot.arena, outcome.row);
     response.retryAfterMs = 0;
   }
   if (op.kind === Kind.sessionJoin) {

@@ -13,6 +13,7 @@
 import { CODES, codeOfWire } from '../../platform/errors.ts';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
 import type { Arena } from '../../lock/table/arena.ts';
+import { timesAt } from '../../lock/table/row-options.ts';
 import { arm, hasNumber, hasOwnTime } from '../../lock/table/rows.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
 import {
@@ -27,6 +28,7 @@ import {
 } from '../../protocol/binary/response.ts';
 import { ResponseRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
 import { GROUP_HEAD_BYTES } from '../channel/messages.ts';
+import { prefetchTickets } from '../fast-path/prefetch.ts';
 import type { ResponseMessages } from './response-messages.ts';
 import { ResponseFlag, type Round, TicketField } from './round.ts';
 import type { Expiry } from '../expiry.ts';
@@ -77,7 +79,8 @@ export class Delivery {
     }
     const { words, count } = round;
     const { hasFrozenSlots } = this.slots;
-    for (let i = 0; i < count; i++) {
+    for (let i = 0, prefetched = 0; i < count; i++) {
+      if (i === prefetched) prefetched = prefetchTickets(this.slots.served, round, i);
       if (words[i * TICKET_WORDS + STATE] & (STARTS_TTL | HAS_TIMES))
         this.settle(round, i, times, hasFrozenSlots);
     }
@@ -131,8 +134,7 @@ export class Delivery {
     ) {
       if (state & STARTS_TTL) this.startTtl(arena, row, ttlMs, times);
       const at = row - arena.base;
-      if (hasOwnTime(arena, at)) until = arena.promisedUntil(at);
-      else until = slots.slotOf(slot, times.shard)!.promisedUntil(row);
+      until = arena.promisedUntil(hasOwnTime(arena, at) ? at : timesAt(arena, at));
     } else if (state & PROMISES_CLAIM) until = promiseOf(round, i, times);
     if ((state & SENT) === 0)
       this.fillTimes(round, i, Math.floor(Math.max(0, until - times.returnedAt)), times);

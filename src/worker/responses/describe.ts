@@ -13,6 +13,8 @@ import {
   queueLength,
 } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
+import { sessionIdAt, sessionIdLength } from '../../lock/table/stubs.ts';
+import { prefixLength } from '../../lock/keys.ts';
 import { MODE_NAMES, type Op, OpFlag } from '../../platform/op.ts';
 import { addAge } from '../../protocol/binary/aged-response.ts';
 import {
@@ -33,8 +35,6 @@ import { ResponseFlag, type HolderTime, type Round } from './round.ts';
 
 const encoder = new TextEncoder();
 const aged = new OpResponse();
-const NAMESPACE_END = 0;
-const CONTROL_END = 0x20;
 
 /**
  * Describes the claim in `row` to its holder; `opFlags` selects the optional sections. Returns
@@ -80,13 +80,10 @@ function describeOwner(response: OpResponse, { claims }: Slot, row: number): voi
 /** Adds the id of the claim's session, which is in the key of the session's stub, after STUB_KEY. */
 function describeSession(response: OpResponse, { claims }: Slot, row: number): void {
   const stub = claims.stub(row);
-  response.sessionLength = 0;
+  response.sessionLength = sessionIdLength(claims.arena, stub);
   if (stub === 0) return;
-  const at = claims.keyAt(stub);
-  const end = at + claims.keyLength(stub);
   response.sessionBytes = claims.bytes;
-  response.sessionAt = nameAt(claims.bytes, at, end) + 1;
-  response.sessionLength = end - response.sessionAt;
+  response.sessionAt = sessionIdAt(claims.arena, stub);
 }
 
 /**
@@ -123,18 +120,8 @@ export function describeName(response: OpResponse, { claims }: Slot, row: number
   const end = at + claims.keyLength(row);
   response.sections |= Section.detail;
   response.detailBytes = claims.bytes;
-  response.detailAt = nameAt(claims.bytes, at, end);
+  response.detailAt = at + prefixLength(claims.arena.view, at, end - at);
   response.detailLength = end - response.detailAt;
-}
-
-/**
- * Offset where the name begins in a key. Keys of sessions and stubs begin with a control
- * character, and their ids may have any byte.
- */
-function nameAt(bytes: Uint8Array, at: number, end: number): number {
-  if (bytes[at] < CONTROL_END) return at;
-  for (let i = at; i < end; i++) if (bytes[i] === NAMESPACE_END) return i + 1;
-  return at;
 }
 
 /** Describes the lock of `row` (0: no holder and no waiter), without the individual holders. */

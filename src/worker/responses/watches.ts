@@ -11,7 +11,7 @@
  * The watcher with attempt 0 is the cache (cached-names.ts).
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { latin1 } from '../../lock/table/latin1.ts';
+import { latin1 } from '../../lock/latin1.ts';
 import { findLock } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
 import { Kind, type Op } from '../../platform/op.ts';

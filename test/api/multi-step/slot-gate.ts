@@ -2,9 +2,10 @@
  * Stands in for routing between coordinators and the production worker, in virtual time. The ops of a
  * slot reach the worker in order, each after a delay, unless `fate` says otherwise.
  */
+import { boundRowsOf } from '../../../src/lock/transitions.ts';
 import { SessionSlot } from '../../../src/lock/outcome.ts';
 import type { Slot } from '../../../src/lock/slot.ts';
-import { latin1 } from '../../../src/lock/table/latin1.ts';
+import { latin1 } from '../../../src/lock/latin1.ts';
 import { RowKind } from '../../../src/lock/table/row-kinds.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { Op } from '../../../src/platform/op.ts';
@@ -208,7 +209,7 @@ function rowOf(slot: Slot, row: number): Row | undefined {
     fencingToken: slot.fencingToken(row),
     promisedUntil: slot.promisedUntil(row),
     isPending: slot.isPending(row),
-    claims: () => [...slot.extras.boundRows.get(row)!].map((claim) => rowOf(slot, claim)!),
+    claims: () => boundRowsOf(slot, row).map((claim) => rowOf(slot, claim)!),
     slots: () =>
       new Map(
         [...slot.extras.sessionSlots.get(row)!].map(([of, state]) => [of, state === SessionSlot.active]),

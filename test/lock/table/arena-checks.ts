@@ -25,7 +25,7 @@ const FREED_ROW = 0x80;
  * The methods of RowFields that don't use RowHeads, and two that nearly every use of a row begins with. Checking
  * all of them would check most accesses twice.
  */
-const WITH_TABLE_CHECK = ['isPlain', 'setFlags', 'setGrantedAt', 'fencingToken', 'keyAt'];
+const WITH_TABLE_CHECK = ['isPlain', 'setFlags', 'fencingToken', 'keyAt'];
 
 /** Every message begins with this string. */
 export const FAILED_CHECK = 'arena check failed';
@@ -181,7 +181,7 @@ function checkBlocks(): void {
   };
   // The search for a row that is not in the table's index would never end.
   arenas.unindexRow = function (table, value, row) {
-    expectRowOf(this, table, row, 'unindexRow');
+    expectRowOf(this, table % this.tablesMax, row, 'unindexRow');
     unindexRow.call(this, table, value, row);
   };
   arenas.setTimerAt = function (row, at) {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { IntMap } from '../../src/platform/int-map.ts';
+import { IntMap } from '../../../src/platform/tables/int-map.ts';
 
 test('behaves like a Map while it grows, empties and grows again', () => {
   const map = new IntMap();
