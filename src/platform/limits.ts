@@ -192,7 +192,7 @@ export const LIMITS = {
    * of calls.
    */
   fanOutMax: 512,
-  /** (session, slot) pairs that the front caches: about 10 MiB. */
+  /** Pairs of a session and a run of 32 slots that the front caches: about 10 MiB. */
   knownSessionSlotsMax: 131_072,
   /** Size at which a batch is sealed before the event-loop turn ends. */
   batchSealBytes: 128 * KiB,

@@ -77,7 +77,8 @@ export function copyBytes(
  */
 export function copyOf(bytes: Uint8Array, at: number, end: number): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(end - at);
-  copy.set(bytes.subarray(at, end));
+  if (copy.length <= SHORT_BYTES_MAX) copyBytes(bytes, at, copy.length, copy, 0);
+  else copy.set(bytes.subarray(at, end));
   return copy;
 }
 

@@ -42,10 +42,24 @@ export interface Coordinator {
   submit(op: Op, responder: Responder): OpenRequest | undefined;
 }
 
+export interface SessionCoordinator extends Coordinator {
+  /** Whether `op` is an acquire in a slot that its session has joined. `Waits.begin` then accepts it. */
+  isSingleStep(op: Op): boolean;
+}
+
+/** An acquire in a session that was sent by `Waits.begin`, and now needs tracking. Call one method, once. */
+export interface AdoptedAcquire extends OpenRequest {
+  /** For an acquire with `waitMs`. Returns the responder for `wait`. */
+  adoptWait(client: Responder, wait: OpenRequest): Responder;
+  /** For an acquire without `waitMs`, whose attempt continues as an internal call. */
+  adoptAttempt(client: Responder, attempt: number): void;
+}
+
 /**
  * Most waits find their lock free, so a wait starts without a Responder, as an open request of its
  * connection. If its first response is final, the connection receives that like any other response.
- * Otherwise the wait becomes tracked: see Connection.trackWait.
+ * Otherwise the wait becomes tracked: see Connection.trackWait. An acquire in a session may start in the
+ * same way, even without `waitMs`.
  */
 export interface Waits extends Coordinator {
   /**

@@ -6,7 +6,7 @@ import { isSessionKind } from '../../protocol/field-checks.ts';
 import { Atomic } from './atomic.ts';
 import { InternalCalls } from './internal-calls.ts';
 import type { Connections } from '../connections.ts';
-import type { AtomicBatches, Coordinator, Waits } from './coordination.ts';
+import type { AtomicBatches, Coordinator, SessionCoordinator, Waits } from './coordination.ts';
 import { KnownSessions } from './known-sessions.ts';
 import { Orphans } from '../orphans.ts';
 import { Sessions } from './sessions.ts';
@@ -15,7 +15,7 @@ import { WaitsAndWatches } from './waits-and-watches.ts';
 /** The coordinators of a process. */
 export interface Coordinators {
   readonly waits: Waits;
-  readonly sessions: Coordinator;
+  readonly sessions: SessionCoordinator;
   readonly atomic: AtomicBatches;
   readonly orphans: Orphans;
 }
@@ -46,9 +46,14 @@ export function createCoordinators(
     slotOfKey: locator.slotOfKey.bind(locator),
     submitAt: routing.submitAt.bind(routing),
   };
+  // Created first, so that sweeps and shutdown reach it before the calls that adopt its first attempts.
+  const waits: WaitsAndWatches = new WaitsAndWatches(settings, {
+    adopt: (op) => sessions.adopt(op),
+    responses: (source, at, end) => calls.responses(source, at, end),
+    reject: (id, code) => calls.reject(id, code),
+  });
   const calls = new InternalCalls({ connections, slots, clock, requestTimeoutMs });
   const known = new KnownSessions();
-  const waits = new WaitsAndWatches(settings);
   const sessions = new Sessions({ calls, known, waits });
   const orphans = new Orphans(calls, connections);
   return { waits, sessions, atomic: new Atomic({ calls, known }), orphans };

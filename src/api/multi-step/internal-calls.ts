@@ -31,13 +31,14 @@
  */
 import type { Clock, Timer } from '../../platform/clock.ts';
 import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
-import { type BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
 import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 import type { Connection, Connections } from '../connections.ts';
+import { FIRST_ATTEMPT_MIN } from './first-attempts.ts';
+import { KeptOps } from './kept-ops.ts';
 
 /** The part of routing that calls need. */
 export interface Slots {
@@ -94,7 +95,7 @@ class CurrentReply implements Reply {
 }
 
 interface Call {
-  readonly record: BatchBytes;
+  readonly record: string;
   readonly slot: number;
   readonly retryOn: RetryOn;
   readonly done: Done;
@@ -122,6 +123,7 @@ export class InternalCalls implements Connection {
   private readonly underWay = new Map<number, Call>();
   private readonly waiting = new Set<Call>();
   private later: (() => void)[] = [];
+  private readonly kept = new KeptOps();
   private readonly op = new Op();
   private readonly reply = new CurrentReply();
   private readonly faults = new ResponseBytes(new ArrayBuffer(256));
@@ -161,9 +163,18 @@ export class InternalCalls implements Connection {
 
   /** Sends `op` to the given slot. */
   callAt(slot: number, op: Op, retryOn: RetryOn, done: Done): void {
-    const record = recordOf(op);
-    const call: Call = {
-      record,
+    this.send(this.open(slot, op, retryOn, done));
+  }
+
+  /** Continues a first attempt (first-attempts.ts) as a call. Its sender must pass its response on. */
+  adopt(attempt: number, op: Op, retryOn: RetryOn, done: Done): void {
+    this.underWay.set(attempt, this.open(op.slot, op, retryOn, done));
+  }
+
+  private open(slot: number, op: Op, retryOn: RetryOn, done: Done): Call {
+    this.connections.open++;
+    return {
+      record: this.kept.keep(op),
       slot,
       retryOn,
       done,
@@ -172,8 +183,6 @@ export class InternalCalls implements Connection {
       mayHaveApplied: false,
       timer: undefined,
     };
-    this.connections.open++;
-    this.send(call);
   }
 
   /**
@@ -230,13 +239,13 @@ export class InternalCalls implements Connection {
 
   private send(call: Call): void {
     do {
-      this.nextId = (this.nextId + 1) >>> 0;
+      this.nextId = (this.nextId + 1) % FIRST_ATTEMPT_MIN;
     } while (this.underWay.has(this.nextId));
     const id = this.nextId;
     this.underWay.set(id, call);
     if (this.closed) return this.reject(id, 'draining');
     const { op } = this;
-    readRecord(call.record, 0, op);
+    this.kept.read(call.record, op);
     op.id = id;
     op.connection = this.number;
     this.slots.submitAt(op, call.slot);

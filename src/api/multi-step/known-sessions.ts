@@ -16,19 +16,25 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { SessionName } from './session-name.ts';
 
 interface Known {
-  readonly active: Set<number>;
+  /** A sparse bit set of slots: `slot >> 5` → the bits of 32 slots. */
+  readonly active: Map<number, number>;
   promisedUntil: number;
   full: boolean;
+}
+
+function bitOf(slot: number): number {
+  return 1 << (slot & 31);
 }
 
 export class KnownSessions {
   private readonly slotsMax: number;
   /** Ordered by last use, oldest first. */
   private readonly sessions = new Map<string, Known>();
-  /** Number of sessions plus number of their slots. */
+  /** Number of sessions plus number of entries in their sets of slots. */
   private count = 0;
-  /** The last entry of `sessions`. An acquire uses its session three times, and reordering a Map is slow. */
+  /** The last entry of `sessions`. Consecutive acquires share a session, and reordering a Map is slow. */
   private newest: Known | undefined;
+  private newestName: SessionName | undefined;
 
   constructor(slotsMax: number = LIMITS.knownSessionSlotsMax) {
     this.slotsMax = slotsMax;
@@ -39,7 +45,7 @@ export class KnownSessions {
   }
 
   isActive(name: SessionName, slot: number): boolean {
-    return this.use(name)?.active.has(slot) ?? false;
+    return ((this.use(name)?.active.get(slot >> 5) ?? 0) & bitOf(slot)) !== 0;
   }
 
   isFull(name: SessionName): boolean {
@@ -53,9 +59,9 @@ export class KnownSessions {
 
   activated(name: SessionName, slot: number): void {
     const { active } = this.make(name);
-    if (active.has(slot)) return;
-    active.add(slot);
-    this.count++;
+    const bits = active.get(slot >> 5);
+    if (bits === undefined) this.count++;
+    active.set(slot >> 5, (bits ?? 0) | bitOf(slot));
     this.evict();
   }
 
@@ -74,7 +80,8 @@ export class KnownSessions {
   }
 
   forgetSlot(name: SessionName, slot: number): void {
-    if (this.sessions.get(name.text)?.active.delete(slot)) this.count--;
+    const active = this.sessions.get(name.text)?.active;
+    if (active?.has(slot >> 5)) active.set(slot >> 5, active.get(slot >> 5)! & ~bitOf(slot));
   }
 
   forget(name: SessionName): void {
@@ -82,8 +89,10 @@ export class KnownSessions {
   }
 
   private use(name: SessionName): Known | undefined {
+    if (name === this.newestName) return this.newest;
     const known = this.sessions.get(name.text);
-    if (known === undefined || known === this.newest) return known;
+    if (known === undefined) return undefined;
+    this.newestName = name;
     this.newest = known;
     this.sessions.delete(name.text);
     this.sessions.set(name.text, known);
@@ -93,24 +102,23 @@ export class KnownSessions {
   private make(name: SessionName): Known {
     let known = this.use(name);
     if (known === undefined) {
-      known = { active: new Set(), promisedUntil: 0, full: false };
+      known = { active: new Map(), promisedUntil: 0, full: false };
       this.sessions.set(name.text, known);
       this.newest = known;
+      this.newestName = name;
       this.count++;
     }
     return known;
   }
 
   private evict(): void {
-    for (const text of this.sessions.keys()) {
-      if (this.count <= this.slotsMax) return;
-      this.drop(text);
-    }
+    while (this.count > this.slotsMax) this.drop(this.sessions.keys().next().value!);
   }
 
   private drop(text: string): void {
     const known = this.sessions.get(text);
     if (known === undefined) return;
+    if (known === this.newest) this.newestName = undefined;
     this.sessions.delete(text);
     this.count -= 1 + known.active.size;
   }

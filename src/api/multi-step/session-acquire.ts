@@ -10,6 +10,9 @@
  *   activating  sends sessionActivate to the home. The claim is reported only after this,
  *               so that a session never outlives a claim that was reported to a client
  *
+ * On a binary socket, an acquire in an active slot begins without this object, as a first attempt
+ * (first-attempts.ts). It is adopted in the state `acquiring` only if that attempt doesn't decide it.
+ *
  * The points at which it can fail, and the result of each:
  *
  *   the home rejects the join with            nothing was acquired
@@ -31,14 +34,14 @@
  *                                             TTL of its stub, which nobody renews
  */
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
-import { type BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { Kind, Op, OpFlag } from '../../platform/op.ts';
 import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
-import { copyOf } from '../../protocol/bytes.ts';
+import { copyBytes, copyOf } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
-import type { OpenRequest, Coordinator, Responder } from './coordination.ts';
+import type { AdoptedAcquire, OpenRequest, Coordinator, Responder } from './coordination.ts';
 import { fanOut } from './fan-out.ts';
+import { KeptOps } from './kept-ops.ts';
 import type { KnownSessions } from './known-sessions.ts';
 import { promisedUntil, writeTimes } from './claim-times.ts';
 import { SessionName } from './session-name.ts';
@@ -59,15 +62,16 @@ export const STUB_ENDED =
 
 const op = new Op();
 const response = new OpResponse();
-const faults = new ResponseBytes(new ArrayBuffer(256));
+const kept = new KeptOps();
+const out = new ResponseBytes(new ArrayBuffer(256));
 const NO_TOKEN = new Uint8Array(0);
 
-export class SessionAcquire implements OpenRequest {
+export class SessionAcquire implements AdoptedAcquire {
   private readonly calls: InternalCalls;
   private readonly known: KnownSessions;
   private readonly waits: Coordinator;
   private readonly name: SessionName;
-  private readonly record: BatchBytes;
+  private readonly record: string;
   private readonly namespaceLength: number;
   private readonly receivedAt: number;
   private readonly waitMs: number;
@@ -82,14 +86,13 @@ export class SessionAcquire implements OpenRequest {
   private isNew = false;
   private ttlMs = 0;
 
-  constructor({ calls, known, waits }: SessionAcquireSettings, request: Op, responder: Responder) {
+  constructor({ calls, known, waits }: SessionAcquireSettings, request: Op) {
     const { bytes, keyAt, keyLength, namespaceLength, tokenAt, tokenLength, flags } = request;
     this.calls = calls;
     this.known = known;
     this.waits = waits;
-    this.responder = responder;
     this.name = SessionName.ofClaim(request);
-    this.record = recordOf(request);
+    this.record = kept.keep(request);
     this.namespaceLength = namespaceLength;
     this.receivedAt = request.receivedAt;
     this.waitMs = request.waitMs;
@@ -98,12 +101,27 @@ export class SessionAcquire implements OpenRequest {
   }
 
   /** Returns undefined if there are too many waits. */
-  start(): OpenRequest | undefined {
+  start(responder: Responder): OpenRequest | undefined {
     const { known, name, slot } = this;
+    this.responder = responder;
     if (known.isFull(name)) this.calls.defer(() => this.fault('quota_exceeded'));
     else if (!known.isActive(name, slot)) this.join();
     else if (!this.acquire()) return undefined;
     return this;
+  }
+
+  adoptWait(responder: Responder, wait: OpenRequest): Responder {
+    this.responder = responder;
+    this.state = 'acquiring';
+    this.wait = wait;
+    return this.waitResponder();
+  }
+
+  adoptAttempt(responder: Responder, attempt: number): void {
+    this.responder = responder;
+    this.state = 'acquiring';
+    kept.read(this.record, op);
+    this.calls.adopt(attempt, op, RetryOn.unserved, ({ source, at, end }) => this.acquired(source, at, end));
   }
 
   cancel(): void {
@@ -139,7 +157,7 @@ export class SessionAcquire implements OpenRequest {
 
   /** Returns false, without sending anything, if there are too many waits. */
   private acquire(): boolean {
-    readRecord(this.record, 0, op);
+    kept.read(this.record, op);
     op.namespaceLength = this.namespaceLength;
     op.flags &= ~OpFlag.newStub;
     if (this.isNew) op.flags |= OpFlag.newStub;
@@ -151,12 +169,16 @@ export class SessionAcquire implements OpenRequest {
       );
       return true;
     }
-    this.wait = this.waits.submit(op, {
+    this.wait = this.waits.submit(op, this.waitResponder());
+    return this.wait !== undefined;
+  }
+
+  private waitResponder(): Responder {
+    return {
       interim: (source, at, end) => this.responder?.interim(source, at, end),
       final: (source, at, end) => this.acquired(source, at, end),
       rejected: (code) => this.fault(code),
-    });
-    return this.wait !== undefined;
+    };
   }
 
   private acquired(source: ResponseBytes, at: number, end: number): void {
@@ -174,12 +196,11 @@ export class SessionAcquire implements OpenRequest {
       if (response.code === 0) known.activated(name, slot);
       return this.respond(source, at, end);
     }
-    const grant = new ResponseBytes(copyOf(source.bytes, at, end).buffer, end - at);
-    this.activate(grant, promisedUntil(response, this.receivedAt));
+    this.activate(copyOf(source.bytes, at, end), promisedUntil(response, this.receivedAt));
   }
 
   /** @param grant the response with the claim, to be sent when the slot is active */
-  private activate(grant: ResponseBytes, until: number): void {
+  private activate(grant: Uint8Array, until: number): void {
     const { calls, name } = this;
     this.state = 'activating';
     name.atHome(op, Kind.sessionActivate, this.lastStepsFrom(), this.slot);
@@ -187,9 +208,12 @@ export class SessionAcquire implements OpenRequest {
       if (code === CODES.session_ended.wire) return this.endStub();
       if (code !== 0) return this.fault('outcome_unknown');
       this.known.activated(name, this.slot);
-      if (!writeTimes(grant, 0, until, this.receivedAt, calls.clock.now()))
+      out.reset();
+      out.ensure(grant.length);
+      out.length = copyBytes(grant, 0, grant.length, out.bytes, 0);
+      if (!writeTimes(out, 0, until, this.receivedAt, calls.clock.now()))
         return this.fault('outcome_unknown');
-      this.respond(grant, 0, grant.length);
+      this.respond(out, 0, out.length);
     });
   }
 
@@ -219,9 +243,9 @@ export class SessionAcquire implements OpenRequest {
   }
 
   private fault(code: ErrorCode, detail = ''): void {
-    faults.reset();
-    writeRejection(faults, 0, code, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN, detail);
-    this.respond(faults, 0, faults.length);
+    out.reset();
+    writeRejection(out, 0, code, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN, detail);
+    this.respond(out, 0, out.length);
   }
 
   private respond(source: ResponseBytes, at: number, end: number): void {

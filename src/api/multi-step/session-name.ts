@@ -5,45 +5,60 @@
  *   home key := [namespace 00] SESSION_KEY id
  *   stub key := [namespace 00] STUB_KEY id
  */
+import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { type Op, SESSION_KEY, STUB_KEY } from '../../platform/op.ts';
-import { copyBytes } from '../../protocol/bytes.ts';
 
-/** Holds both keys and the principal, one after another. */
+/** text := idLength:u8 key principal */
+const KEY_AT = 1;
+/** The text of the name that was used last. Consecutive ops usually belong to one session. */
+const scratch = Buffer.alloc(
+  KEY_AT + LIMITS.namespaceBytesMax + 2 + LIMITS.tokenBytesMax + LIMITS.principalBytesMax,
+);
+const scratchView = viewOf(scratch);
+
+/** An op that a name has filled is valid until any name is used again. */
 export class SessionName {
+  private static loaded: SessionName | undefined;
   /** Identifies the session: namespace, id and principal in one string. */
   readonly text: string;
-  readonly idLength: number;
-  private readonly bytes: Buffer;
   private readonly namespaceLength: number;
-  private readonly keyLength: number;
+  private readonly principalAt: number;
+
+  private constructor(op: Op, idAt: number, idLength: number) {
+    const view = viewOf(op.bytes);
+    const markAt = copyWords(view, op.keyAt, op.namespaceLength, scratchView, KEY_AT);
+    scratch[0] = idLength;
+    scratch[markAt] = SESSION_KEY;
+    this.namespaceLength = op.namespaceLength;
+    this.principalAt = copyWords(view, idAt, idLength, scratchView, markAt + 1);
+    const end = copyWords(view, op.principalAt, op.principalLength, scratchView, this.principalAt);
+    this.text = scratch.toString('latin1', 0, end);
+  }
 
   /** The session's id is op.bytes[idAt, +idLength). Runs for every acquire in a session. */
-  private constructor(op: Op, idAt: number, idLength: number) {
-    const { bytes: from, keyAt, namespaceLength, principalAt, principalLength } = op;
-    const keyLength = namespaceLength + 1 + idLength;
-    const bytes = Buffer.allocUnsafe(2 * keyLength + principalLength);
-    copyBytes(from, keyAt, namespaceLength, bytes, 0);
-    copyBytes(from, idAt, idLength, bytes, namespaceLength + 1);
-    copyBytes(bytes, 0, keyLength, bytes, keyLength);
-    bytes[namespaceLength] = SESSION_KEY;
-    bytes[keyLength + namespaceLength] = STUB_KEY;
-    copyBytes(from, principalAt, principalLength, bytes, 2 * keyLength);
-    this.bytes = bytes;
-    this.namespaceLength = namespaceLength;
-    this.idLength = idLength;
-    this.keyLength = keyLength;
-    this.text = `${idLength} ${bytes.toString('latin1', keyLength)}`;
+  private static of(op: Op, idAt: number, idLength: number): SessionName {
+    const { loaded } = SessionName;
+    const view = viewOf(op.bytes);
+    const isLoaded =
+      loaded?.namespaceLength === op.namespaceLength &&
+      scratch[0] === idLength &&
+      loaded.text.length === loaded.principalAt + op.principalLength &&
+      equalWords(view, idAt, scratchView, loaded.principalAt - idLength, idLength) &&
+      equalWords(view, op.keyAt, scratchView, KEY_AT, op.namespaceLength) &&
+      equalWords(view, op.principalAt, scratchView, loaded.principalAt, op.principalLength);
+    return isLoaded ? loaded : (SessionName.loaded = new SessionName(op, idAt, idLength));
   }
 
   /** The session of an op whose key is a session key. */
   static ofKey(op: Op): SessionName {
     const before = op.namespaceLength + 1;
-    return new SessionName(op, op.keyAt + before, op.keyLength - before);
+    return SessionName.of(op, op.keyAt + before, op.keyLength - before);
   }
 
   /** The session that an acquire names. */
   static ofClaim(op: Op): SessionName {
-    return new SessionName(op, op.sessionAt, op.sessionLength);
+    return SessionName.of(op, op.sessionAt, op.sessionLength);
   }
 
   /**
@@ -51,25 +66,27 @@ export class SessionName {
    * or sessionActivate is about.
    */
   atHome(op: Op, kind: number, receivedAt: number, slot = 0): void {
-    this.fill(op, kind, receivedAt);
-    op.keyAt = 0;
+    this.fill(op, kind, receivedAt, SESSION_KEY);
     op.fencingToken = slot;
   }
 
   /** Fills `op` with an op for the stub in some slot. */
   atStub(op: Op, kind: number, receivedAt: number): void {
-    this.fill(op, kind, receivedAt);
-    op.keyAt = this.keyLength;
+    this.fill(op, kind, receivedAt, STUB_KEY);
   }
 
-  private fill(op: Op, kind: number, receivedAt: number): void {
-    const { bytes, keyLength } = this;
+  private fill(op: Op, kind: number, receivedAt: number, mark: number): void {
+    const { text, namespaceLength, principalAt } = this;
+    if (SessionName.loaded !== this) scratch.write(text, 'latin1');
+    SessionName.loaded = this;
+    scratch[KEY_AT + namespaceLength] = mark;
     clearOp(op, kind, receivedAt);
-    op.bytes = bytes;
-    op.keyLength = keyLength;
-    op.namespaceLength = this.namespaceLength;
-    op.principalAt = 2 * keyLength;
-    op.principalLength = bytes.length - 2 * keyLength;
+    op.setBytes(scratch);
+    op.keyAt = KEY_AT;
+    op.keyLength = principalAt - KEY_AT;
+    op.namespaceLength = namespaceLength;
+    op.principalAt = principalAt;
+    op.principalLength = text.length - principalAt;
   }
 }
 

@@ -31,7 +31,13 @@ import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
-import type { OpenRequest, Coordinator, Responder } from './coordination.ts';
+import type {
+  AdoptedAcquire,
+  OpenRequest,
+  Coordinator,
+  Responder,
+  SessionCoordinator,
+} from './coordination.ts';
 import { fanOut } from './fan-out.ts';
 import type { KnownSessions } from './known-sessions.ts';
 import { promisedUntil, writeTimes } from './claim-times.ts';
@@ -70,18 +76,39 @@ export function readSessionSlots({
 
 const op = new Op();
 
-export class Sessions implements Coordinator {
+export class Sessions implements SessionCoordinator {
   private readonly settings: SessionsSettings;
 
   constructor(settings: SessionsSettings) {
     this.settings = settings;
   }
 
+  isSingleStep(request: Op): boolean {
+    if (request.sessionLength === 0) return false;
+    const { calls, known } = this.settings;
+    const name = SessionName.ofClaim(request);
+    const slot = calls.slots.slotOfKey(
+      request.bytes,
+      request.keyAt,
+      request.keyLength,
+      request.namespaceLength,
+    );
+    return known.isActive(name, slot) && !known.isFull(name);
+  }
+
+  /** Creates the state of an acquire that began as a first attempt. */
+  adopt(request: Op): AdoptedAcquire {
+    // A stored op has lost this length. Lock names have no zero byte.
+    request.namespaceLength =
+      request.bytes.subarray(request.keyAt, request.keyAt + request.keyLength).indexOf(0) + 1;
+    return new SessionAcquire(this.settings, request);
+  }
+
   /** Accepts sessionOpen, sessionRenew, sessionEnd, sessionGet, and acquires in a session. */
   submit(request: Op, responder: Responder): OpenRequest | undefined {
     const { calls } = this.settings;
     if (calls.full(1)) return undefined;
-    if (request.kind === Kind.acquire) return new SessionAcquire(this.settings, request, responder).start();
+    if (request.kind === Kind.acquire) return new SessionAcquire(this.settings, request).start(responder);
     const run = new SessionRequest(this.settings, request, responder);
     switch (request.kind) {
       case Kind.sessionOpen:

@@ -3,10 +3,10 @@
  * (waits-and-watches.ts).
  */
 import type { ErrorCode } from '../../platform/errors.ts';
-import { BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../../platform/op.ts';
 import type { OpenRequest, Responder } from './coordination.ts';
+import { KeptOps } from './kept-ops.ts';
 
 /** Why a wait or watch must end early. */
 export type Ending = 'cancelled' | 'draining' | 'gone';
@@ -24,7 +24,7 @@ export const TEMPORARY: ReadonlySet<ErrorCode> = new Set([
   'draining',
 ]);
 
-const NO_RECORD = new BatchBytes(new ArrayBuffer(0));
+const kept = new KeptOps();
 
 export class WaitOrWatch implements OpenRequest {
   /**
@@ -65,7 +65,7 @@ export class WaitOrWatch implements OpenRequest {
 
   private readonly owner: Owner;
   private readonly madeToken: boolean;
-  private record = NO_RECORD;
+  private record = '';
   private revision = -1;
 
   constructor(owner: Owner, op: Op, requestTimeoutMs: number) {
@@ -101,12 +101,12 @@ export class WaitOrWatch implements OpenRequest {
 
   /** Stores the op, with slot and hash, so that it can be sent again. */
   keep(op: Op): void {
-    this.record = recordOf(op);
+    this.record = kept.keep(op);
   }
 
-  /** Reads the stored op into `op`. */
+  /** Reads the stored op into `op`. Its strings are valid until any wait or watch is stored or read. */
   read(op: Op): void {
-    readRecord(this.record, 0, op);
+    kept.read(this.record, op);
   }
 
   /** Called when a worker has queued the wait or registered the watch. */

@@ -38,7 +38,7 @@ import {
 } from '../../protocol/binary/response.ts';
 import { RESPONSE_CODE_AT, isClaim, stateRevision } from '../../protocol/binary/response-peek.ts';
 import type { Connection, Connections } from '../connections.ts';
-import type { OpenRequest, Responder, Waits } from './coordination.ts';
+import type { AdoptedAcquire, OpenRequest, Responder, Waits } from './coordination.ts';
 import { FIRST_ATTEMPT_MIN, FirstAttempts } from './first-attempts.ts';
 import { type Ending, TEMPORARY, WaitOrWatch } from './wait-or-watch.ts';
 
@@ -49,11 +49,17 @@ export interface WaitsContext {
   readonly requestTimeoutMs: number;
 }
 
+/** Continues the first attempts of acquires in sessions. It ignores responses to attempts that it doesn't have. */
+export interface SessionAdopter extends Pick<Connection, 'responses' | 'reject'> {
+  adopt(op: Op): AdoptedAcquire;
+}
+
 /** Never the id of an attempt. */
 const NONE = 0;
 
 export class WaitsAndWatches implements Connection, Waits {
   private readonly context: WaitsContext;
+  private readonly sessions: SessionAdopter;
   private readonly number: number;
   private readonly firstAttempts = new FirstAttempts((attempt) => this.track(attempt));
   /** The final responses to first attempts, by their clients' connections. */
@@ -76,8 +82,9 @@ export class WaitsAndWatches implements Connection, Waits {
     connections.deliver(connection, source, at, end);
   };
 
-  constructor(context: WaitsContext) {
+  constructor(context: WaitsContext, sessions: SessionAdopter) {
     this.context = context;
+    this.sessions = sessions;
     this.number = context.connections.add(this);
   }
 
@@ -98,7 +105,7 @@ export class WaitsAndWatches implements Connection, Waits {
   }
 
   begin(op: Op): number {
-    if (this.size >= LIMITS.standingMax) return NONE;
+    if (op.waitMs > 0 && this.size >= LIMITS.standingMax) return NONE;
     const attempt = this.firstAttempts.add(op);
     this.address(op, attempt);
     this.sendFirst(op);
@@ -110,9 +117,14 @@ export class WaitsAndWatches implements Connection, Waits {
     const { firstAttempts, trackedOp: op } = this;
     if (!firstAttempts.remove(attempt)) return;
     firstAttempts.readRemoved(op);
-    const request = this.add(op);
     // A connection has its waits tracked before it closes.
-    request.responder = this.context.connections.get(op.connection)!.trackWait!(op, request);
+    const client = this.context.connections.get(op.connection)!;
+    const inSession = op.sessionLength === 0 ? undefined : this.sessions.adopt(op);
+    if (inSession !== undefined && op.waitMs === 0)
+      return inSession.adoptAttempt(client.trackWait!(op, inSession), attempt);
+    const request = this.add(op);
+    const responder = client.trackWait!(op, inSession ?? request);
+    request.responder = inSession?.adoptWait(responder, request) ?? responder;
     this.beginAttempt(request, op, op.receivedAt, attempt);
     request.keep(op);
   }
@@ -145,6 +157,8 @@ export class WaitsAndWatches implements Connection, Waits {
     const wire = view.getUint8(at + RESPONSE_CODE_AT);
     if (view.getUint16(at + RESPONSE_STATUS_AT, true) < FINAL_STATUS_MIN) return false;
     if (wire !== 0 && TEMPORARY.has(codeOfWire(wire) ?? 'internal')) return false;
+    // The session may only have lost its stub in this slot.
+    if (wire === CODES.session_ended.wire) return false;
     if (!firstAttempts.remove(view.getInt32(at + RESPONSE_ID_AT, true))) return false;
     view.setUint32(at + RESPONSE_ID_AT, firstAttempts.removedId, true);
     this.groups.add(firstAttempts.removedConnection, at, end);
@@ -169,6 +183,7 @@ export class WaitsAndWatches implements Connection, Waits {
       const request = this.attempts.get(id);
       if (request !== undefined && code === 'draining') this.conclude(request, code);
       else if (request !== undefined) this.failed(request, code);
+      else if (id >= FIRST_ATTEMPT_MIN) this.sessions.reject(id, code);
       else this.cancelCompleted(id, code);
     }
   }
@@ -209,7 +224,8 @@ export class WaitsAndWatches implements Connection, Waits {
     const code = wire === 0 ? undefined : (codeOfWire(wire) ?? 'internal');
     this.track(id);
     const request = this.attempts.get(id);
-    if (request === undefined) this.cancelCompleted(id, code);
+    if (request === undefined && id >= FIRST_ATTEMPT_MIN) this.sessions.responses(source, at, end);
+    else if (request === undefined) this.cancelCompleted(id, code);
     else if (status < FINAL_STATUS_MIN) this.registered(request, source, at, end, status);
     else if (code !== undefined && request.mayTryAgainAfter(code)) this.failed(request, code);
     else this.decided(request, source, at, end);
@@ -267,7 +283,7 @@ export class WaitsAndWatches implements Connection, Waits {
   private address(op: Op, attempt: number): void {
     op.connection = this.number;
     op.id = attempt;
-    op.attempt = attempt;
+    op.attempt = op.isWaitOrWatch ? attempt : NONE;
   }
 
   /** Makes `op` the request's open attempt. */

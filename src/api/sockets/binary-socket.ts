@@ -80,7 +80,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   readonly freshness: Freshness;
   /** Number of open single-op requests. */
   private open = 0;
-  /** The waits among the single-op requests. */
+  /** The waits and the acquires in sessions among the single-op requests. */
   private readonly untracked: UntrackedWaits;
   /** Open multi-op requests by client id. `open` does not include them. */
   private readonly coordinated = new Map<number, BinaryRequest>();
@@ -340,7 +340,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
         if (spans !== undefined) spans.begin(op.id, op);
         const coordinator = coordinatorOf(op, coordinators);
         if (coordinator === undefined && op.waitMs === 0) routing.submit(op);
-        else if (!this.coordinate(coordinator)) done++;
+        else if (!this.coordinate(coordinators.sessions.isSingleStep(op) ? undefined : coordinator)) done++;
       }
     }
     this.countResponded(done);
@@ -370,7 +370,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     return true;
   }
 
-  /** Passes `op` to its coordinator, or else begins its wait. Returns whether it still counts in `open`. */
+  /** Passes `op` to its coordinator, or else begins it untracked. Returns whether it still counts in `open`. */
   private coordinate(coordinator: Coordinator | undefined): boolean {
     const { id } = op;
     const { coordinated, untracked } = this;

@@ -4,7 +4,7 @@
  * processes die. Each response is compared with the worker's state when it arrives, and so is what
  * remains at the end.
  */
-import { latin1 } from '../../../src/lock/table/latin1.ts';
+import { latin1 } from '../../../src/lock/latin1.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
 import { Random } from '../../sim/world/random.ts';

@@ -152,6 +152,7 @@ export interface Request {
   name?: string | Uint8Array;
   token?: Uint8Array | string;
   owner?: string;
+  session?: string;
   metadata?: string;
   ttlMs?: number;
   fencingToken?: number;
@@ -167,9 +168,13 @@ export function frameOf(...requests: Request[]): Buffer {
 }
 
 function opOf(request: Request): Op {
-  const texts = [request.name ?? '', request.token ?? '', request.owner ?? '', request.metadata ?? ''].map(
-    (text) => Buffer.from(text as string),
-  );
+  const texts = [
+    request.name ?? '',
+    request.token ?? '',
+    request.owner ?? '',
+    request.metadata ?? '',
+    request.session ?? '',
+  ].map((text) => Buffer.from(text as string));
   const op = new OpCursor();
   op.kind = request.kind ?? Kind.acquire;
   op.id = request.id ?? 1;
@@ -178,14 +183,12 @@ function opOf(request: Request): Op {
   op.fencingToken = request.fencingToken ?? 0;
   op.waitMs = request.waitMs ?? 0;
   op.bytes = Buffer.concat(texts);
-  [op.keyLength, op.tokenLength, op.ownerLength, op.metadataLength] = texts.map(({ length }) => length) as [
-    number,
-    number,
-    number,
-    number,
-  ];
+  [op.keyLength, op.tokenLength, op.ownerLength, op.metadataLength, op.sessionLength] = texts.map(
+    ({ length }) => length,
+  );
   op.tokenAt = op.keyLength;
   op.ownerAt = op.tokenAt + op.tokenLength;
   op.metadataAt = op.ownerAt + op.ownerLength;
+  op.sessionAt = op.metadataAt + op.metadataLength;
   return op;
 }

@@ -80,21 +80,30 @@ export class StandingRig {
 
   constructor() {
     const take = (op: Op): void => this.take(op);
-    this.waits = new WaitsAndWatches({
-      connections: this.connections,
-      routing: {
-        submit: (op) => {
-          op.slot = 7;
-          take(op);
+    this.waits = new WaitsAndWatches(
+      {
+        connections: this.connections,
+        routing: {
+          submit: (op) => {
+            op.slot = 7;
+            take(op);
+          },
+          submitAt: (op, slot) => {
+            op.slot = slot;
+            take(op);
+          },
         },
-        submitAt: (op, slot) => {
-          op.slot = slot;
-          take(op);
-        },
+        clock: this.clock,
+        requestTimeoutMs: TIMEOUT_MS,
       },
-      clock: this.clock,
-      requestTimeoutMs: TIMEOUT_MS,
-    });
+      {
+        adopt: () => {
+          throw new Error('these waits have no sessions');
+        },
+        responses() {},
+        reject() {},
+      },
+    );
   }
 
   wait(waitMs: number, fields: Partial<Op> = {}): RecordingClient {

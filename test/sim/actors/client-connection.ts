@@ -126,7 +126,10 @@ export class ClientConnection implements Connection {
       const text = `${request.op} ${request.name || request.session} ${request.token}`;
       const taker = coordinatorOf(op, this.core.coordinators);
       const longer = { receivedAt, longerMs: this.longerMs(request), text, reply };
-      if (taker !== undefined) this.coordinate(op, frame, index, longer, taker);
+      // As on a binary socket. The ops without events take the path of HTTP requests.
+      if (op.flags & OpFlag.events && this.core.coordinators.sessions.isSingleStep(op))
+        this.beginWait(op, frame, index, longer);
+      else if (taker !== undefined) this.coordinate(op, frame, index, longer, taker);
       else if (op.waitMs > 0) this.beginWait(op, frame, index, longer);
       else {
         this.open(op, { ...longer, longerMs: 0 });

@@ -1,6 +1,6 @@
 /** Checks that no fault has left the counts of the quotas too high or too low. */
 import type { ClaimTable } from '../../../src/lock/table/claim-table.ts';
-import { latin1 } from '../../../src/lock/table/latin1.ts';
+import { latin1 } from '../../../src/lock/latin1.ts';
 import { RowKind } from '../../../src/lock/table/row-kinds.ts';
 import { type Scope, SCOPES } from '../../../src/lock/table/usage.ts';
 import type { Quota } from '../../../src/platform/config/access/allowances.ts';
