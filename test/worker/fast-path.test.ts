@@ -269,4 +269,32 @@ describe('the fast path gives the same results as the general path', () => {
     for (const kind of setup.hasSessions ? ['acquire', 'release'] : [])
       expect(decided.get(`${kind} in a session`), `${kind} in a session`).toBeGreaterThan(20);
   });
+
+  it('with a stub that is foreign, full, or expired before its timer fires', async () => {
+    setLimits({ sessionLocksMax: 3 });
+    const lock = (name: string, more: Partial<SlotOp> = {}): SlotOp => ({
+      kind: 'acquire',
+      slot: 0,
+      name,
+      token: name,
+      session: 's',
+      ttlMs: 1_000,
+      ...more,
+    });
+    const first = [
+      lock('a', { flags: ['newStub'] }),
+      lock('a', { kind: 'renew' }),
+      lock('foreign', { principal: 'cd' }),
+      ...['b', 'c', 'too many'].map((name) => lock(name)),
+      lock('c', { kind: 'release' }),
+    ];
+    const history: Step[] = [{ ops: first, ageMs: 0, thenMs: 1_000 }];
+    for (let i = 0; i < 120; i++)
+      history.push({
+        ops: [lock(`late-${i}`), lock(`late-${i}`, { kind: 'release' })],
+        ageMs: 0,
+        thenMs: 0.5,
+      });
+    expect(await run(history, SETUPS[1], new Map())).toEqual(await run(history, SETUPS[1]));
+  });
 });
