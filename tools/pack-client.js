@@ -14,13 +14,22 @@
  * however its modules load the package.
  */
 import { execFileSync, execSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
+const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
 const source = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
 /** For each entry point, its module in src/client/. */
@@ -40,7 +49,6 @@ const LIBS = ['es2022', 'esnext.disposable'].map((lib) => `/// <reference lib="$
  * @param {string[]} flags
  */
 function compile(folder, ...flags) {
-  const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   const args = [compiler, '-p', join(root, 'tools', 'client-package'), '--outDir', folder, ...flags];
   execFileSync(process.execPath, args, { stdio: 'inherit' });
 }
@@ -55,6 +63,22 @@ function renameImports(folder) {
     if (!name.endsWith('.d.ts')) continue;
     const text = readFileSync(join(folder, name), 'utf8');
     writeFileSync(join(folder, name), text.replaceAll(/(['"]\.\.?\/[\w./-]+)\.ts(['"])/g, '$1.js$2'));
+  }
+}
+
+/**
+ * Deletes the declarations that no entry point's types lead to. Users can't import those modules.
+ *
+ * @param {string} folder
+ */
+function dropInternalTypes(folder) {
+  const entries = Object.values(ENTRIES).map((module) => join(folder, `${module}.d.ts`));
+  const args = [compiler, '--ignoreConfig', '--listFilesOnly', '--noLib', ...entries];
+  const listed = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim().split(/\r?\n/);
+  const used = new Set(listed.map((path) => realpathSync(path)));
+  for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
+    const path = realpathSync(join(folder, name));
+    if (path.endsWith('.d.ts') && !used.has(path)) rmSync(path);
   }
 }
 
@@ -135,6 +159,7 @@ try {
   compile(join(folder, 'cjs'), '--module', 'commonjs', '--declaration');
   compile(join(folder, 'esm'), '--module', 'es2022', '--noCheck', '--removeComments');
   renameImports(join(folder, 'cjs'));
+  dropInternalTypes(join(folder, 'cjs'));
   writeManifest(folder, manifest());
   // Bundlers read these fields from the package.json that is nearest to a file.
   writeManifest(join(folder, 'esm'), { type: 'module', browser: browserField('.'), sideEffects: false });
