@@ -37,6 +37,13 @@ function holders(): string[] {
 }
 
 describe('a wait', () => {
+  it('is found by its token, also in a long queue', () => {
+    take('h');
+    for (let i = 1; i <= 30; i++) wait(i);
+    for (let i = 1; i <= 30; i++) wait(i);
+    expect(rig.slot.claims.waiting).toBe(30);
+  });
+
   it('is queued with a position, and granted in order of arrival together with the release', () => {
     take('h');
     expect([wait(1), wait(2), wait(3)].map((result) => result.queued)).toEqual([1, 2, 3]);

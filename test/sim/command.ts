@@ -13,12 +13,16 @@
  * Use a single thread: when every core runs seeds, Node's extra threads for garbage
  * collection and compiling cost more than they save.
  */
-import { argv, stdout } from 'node:process';
+import process, { argv, stdout } from 'node:process';
 import { parseFeatures } from './features/features.ts';
 import type { ProfileName } from './profiles.ts';
 import { run } from './run.ts';
 
 const [, , from = '0', count = '10', profile = 'all', failuresMax = '1', features] = argv;
+
+/** Errors of the current seed that would have ended a real process. */
+const unhandled: unknown[] = [];
+process.on('unhandledRejection', (error) => unhandled.push(error));
 
 let failures = 0;
 let seeds = 0;
@@ -35,8 +39,10 @@ async function failureOf(
   seed: number,
   name?: ProfileName,
 ): Promise<{ rules: string[]; text: string } | undefined> {
+  unhandled.length = 0;
   try {
     const { violations } = await run(seed, name, parseFeatures(features));
+    if (unhandled.length > 0) throw unhandled[0];
     if (violations.length === 0) return undefined;
     const rules = [...new Set(violations.map(({ rule }) => rule))];
     return { rules, text: violations[0].text };

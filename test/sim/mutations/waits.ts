@@ -297,8 +297,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/table/contended-lock.ts',
     find: 'this.byToken?.set(tokenOf(claims, row), row);',
     replace: '',
-    profile: 'herd',
-    seeds: 10,
+    tests: 'test/lock/waits.test.ts',
   },
   {
     name: 'grants overflow their entry',

@@ -1,5 +1,6 @@
 /** Tests mutations in a copy of the source tree in a temporary folder, by running seeds or tests there. */
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -120,11 +121,13 @@ export class Workshop {
 
   /** Uses the titles of failed tests as the names of the rules. */
   private async runTests(file: string): Promise<Finding> {
-    const command = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--reporter', 'json', file];
-    const { stdout } = await execute(execPath, command, { cwd: join(this.folder, 'tree') }).catch(
-      (error: { stdout?: string }) => ({ stdout: error.stdout ?? '' }),
-    );
-    const report = JSON.parse(stdout.slice(stdout.indexOf('{'))) as TestReport;
+    const output = join(this.folder, 'report.json');
+    const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs');
+    const command = [vitest, 'run', '--reporter', 'json', '--outputFile', output, file];
+    await rm(output, { force: true });
+    const cwd = join(this.folder, 'tree');
+    await once(spawn(execPath, command, { cwd, stdio: ['ignore', 'ignore', 'inherit'] }), 'exit');
+    const report = JSON.parse(await readFile(output, 'utf8')) as TestReport;
     const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults);
     const failed = tests.filter(({ status }) => status === 'failed').map(({ title }) => `"${title}"`);
     return { rules: failed, after: `${tests.length} tests of ${file}` };
