@@ -14,7 +14,7 @@ import {
 import { type GrowingBytes, readU64 } from '../../src/protocol/bytes.ts';
 import { writeRequest } from '../../src/protocol/binary/request.ts';
 import { FLAGS_AT, SENT_ONCE } from '../frames/frames.ts';
-import { BINARY } from '../transport/masked.ts';
+import { BINARY } from '../../src/protocol/masked-header.ts';
 import type { Call as CallKind } from '../workload.ts';
 import type { Call } from './call.ts';
 import type { Codec, OnDone } from './web-socket.ts';

@@ -1,7 +1,7 @@
 /** Encodes calls and decodes responses in holdfast.v1.json. */
 import { MODE_NAMES } from '../../src/platform/op.ts';
 import type { GrowingBytes } from '../../src/protocol/bytes.ts';
-import { TEXT } from '../transport/masked.ts';
+import { TEXT } from '../../src/protocol/masked-header.ts';
 import { tokenText, type Call } from './call.ts';
 import type { Codec, OnDone } from './web-socket.ts';
 

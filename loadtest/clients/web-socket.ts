@@ -5,7 +5,7 @@
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import type { LoadSettings } from '../settings.ts';
 import type { Subprotocol } from '../transport/connection.ts';
-import { maskedHeaderBytes, writeMaskedHeader } from '../transport/masked.ts';
+import { maskedHeaderBytes, writeMaskedHeader } from '../../src/protocol/masked-header.ts';
 import { Sockets } from '../transport/sockets.ts';
 import type { Call, OnResponse, Transport } from './call.ts';
 

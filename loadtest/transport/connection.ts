@@ -9,7 +9,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { connect as connectWithTls } from 'node:tls';
-import { BINARY, TEXT } from './masked.ts';
+import { BINARY, TEXT } from '../../src/protocol/masked-header.ts';
 
 const READ_BYTES = 256 * 1024;
 /**

@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { LIMITS } from '../../platform/limits.ts';
+import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../../protocol/masked-header.ts';
 
 /** One connection to a peer. It is never reused after it breaks. */
 export interface Wire {
@@ -106,23 +107,6 @@ class WebSocketWire implements Wire {
   }
 }
 
-const HEADER_BYTES_MAX = 14;
-const FINAL_BINARY = 0x82;
-const MASKED = 0x80;
-const LENGTH_16 = 126;
-const LENGTH_64 = 127;
-
-/** Writes the header of a binary message with a mask of zeros (RFC 6455, 5.2). Returns its end. */
-function writeHeader(bytes: Buffer, at: number, length: number): number {
-  const code = length < LENGTH_16 ? length : length <= 0xffff ? LENGTH_16 : LENGTH_64;
-  bytes[at] = FINAL_BINARY;
-  bytes[at + 1] = MASKED | code;
-  let maskAt = at + 2;
-  if (code === LENGTH_16) maskAt = bytes.writeUInt16BE(length, maskAt);
-  else if (code === LENGTH_64) maskAt = bytes.writeBigUInt64BE(BigInt(length), maskAt);
-  return bytes.writeUInt32BE(0, maskAt);
-}
-
 const CHUNK_BYTES = 512 * 1024;
 
 interface Chunk {
@@ -140,14 +124,15 @@ class Copies {
 
   /** Returns the frame as a WebSocket message. */
   take(frame: Uint8Array): { bytes: Uint8Array; written: () => void } {
-    const bytesMax = HEADER_BYTES_MAX + frame.length;
+    const headerBytes = maskedHeaderBytes(frame.length);
+    const length = headerBytes + frame.length;
     if (this.current.waiting === 0) this.current.used = 0;
-    if (this.current.used + bytesMax > CHUNK_BYTES) this.nextChunk(bytesMax);
+    if (this.current.used + length > CHUNK_BYTES) this.nextChunk(length);
     const { current } = this;
-    const payloadAt = writeHeader(current.bytes, current.used, frame.length);
-    current.bytes.set(frame, payloadAt);
-    const bytes = current.bytes.subarray(current.used, payloadAt + frame.length);
-    current.used += bytes.length;
+    const bytes = current.bytes.subarray(current.used, current.used + length);
+    writeMaskedHeader(bytes, frame.length, BINARY);
+    bytes.set(frame, headerBytes);
+    current.used += length;
     current.waiting++;
     return { bytes, written: current.written };
   }

@@ -6,7 +6,7 @@
  *   [{"id":1000000,"status":201,"name":"…","lockToken":"…","fencingToken":7,…},…]
  */
 import { randomUUID } from 'node:crypto';
-import { maskedHeaderBytes, TEXT, writeMaskedHeader } from '../../../../loadtest/transport/masked.ts';
+import { maskedHeaderBytes, TEXT, writeMaskedHeader } from '../../../../src/protocol/masked-header.ts';
 import { NAME_BYTES, type LockClient, type Shape } from '../../alternative.ts';
 import { SocketClient, TTL_MS, type Codec, type OnResponse } from './socket.ts';
 

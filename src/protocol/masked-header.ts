@@ -1,6 +1,6 @@
 /**
  * Headers of a client's WebSocket frames. A client must mask its frames (RFC 6455 §5.3). The mask here is
- * zero, which is valid: the server still pays for unmasking, and the driver pays nothing.
+ * zero, which is valid: the server still pays for unmasking, and the sender pays nothing.
  */
 
 /** Opcodes. */
