@@ -360,6 +360,8 @@ export const LIMITS = {
    * etcd loads all remaining ones for each page, which delays commits.
    */
   recordPollWatchedMs: 60_000,
+  /** How long `shards apply` has to copy a plan to all shards before the workers do it. */
+  planRepairAfterMs: 1_000,
   /** How often a process reads the live terms of a shard that only other regions serve. */
   followMs: 2_000,
   /**

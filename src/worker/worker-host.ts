@@ -2,6 +2,7 @@
 import type { Clock } from '../platform/clock.ts';
 import type { EvictionCause, WorkerCounters } from '../platform/metrics/counters.ts';
 import { HomePlan } from '../storage/slots/home-plan.ts';
+import type { ShardsPlan } from '../storage/slots/shards-plan.ts';
 import { Activity } from './activity/activity.ts';
 import { BouncedOps } from './bounced-ops.ts';
 import { Buffers } from './channel/buffers.ts';
@@ -35,6 +36,8 @@ export class WorkerHost {
   readonly bounced: BouncedOps;
   readonly activity: Activity;
   readonly homes = new HomePlan();
+  /** The newest plan that any shard has shown to this worker. */
+  newestPlan: { readonly plan: ShardsPlan; readonly seenAt: number } | undefined;
   readonly ttls: WorkerTtls;
   /** Requests that were rejected with `lock_held`; undefined: there is no audit trail. */
   readonly rejected: Rejected | undefined;

@@ -1,15 +1,15 @@
 /** Reads and writes the shards plan, of which every shard has a copy. */
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import { getMany, ShardError, type ShardStore } from '../../storage/store.ts';
+import { ShardError, type ShardStore } from '../../storage/store.ts';
 import { respondsSoon } from '../../storage/slots/bootstrap.ts';
 import { newestPlan } from '../../storage/slots/membership.ts';
 import { PLAN_KEY } from '../../storage/slots/records.ts';
 import {
   decidingShard,
   decodePlan,
-  encodePlan,
   isPredecessor,
   type ShardsPlan,
+  storePlan,
 } from '../../storage/slots/shards-plan.ts';
 
 /** Returns the newest plan in the shards that respond, or undefined if no plan has been applied yet. */
@@ -52,20 +52,7 @@ export async function decidePlan(
   const name = decidingShard(before);
   const store = stores.find((one) => one.name === name);
   if (store === undefined) throw new ShardError('rejected', `shard ${name} is not open`);
-  if (!(await replace(store, next))) return false;
-  await Promise.allSettled(stores.filter((one) => one !== store).map((one) => replace(one, next)));
+  if (!(await storePlan(store, next))) return false;
+  await Promise.allSettled(stores.filter((one) => one !== store).map((one) => storePlan(one, next)));
   return true;
-}
-
-/** Replaces the shard's copy if it is older than `plan`. Returns whether it did. */
-async function replace(store: ShardStore, plan: ShardsPlan): Promise<boolean> {
-  for (;;) {
-    const [copy] = await getMany(store, [PLAN_KEY]);
-    if (copy !== undefined && decodePlan(copy.value).version >= plan.version) return false;
-    const { succeeded } = await store.txn({
-      compares: [{ key: PLAN_KEY, modRevision: copy?.modRevision ?? 0 }],
-      changes: [{ put: PLAN_KEY, value: encodePlan(plan) }],
-    });
-    if (succeeded) return true;
-  }
 }

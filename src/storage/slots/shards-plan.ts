@@ -9,8 +9,9 @@
 import { Buffer } from 'node:buffer';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { getMany, type ShardStore } from '../store.ts';
 import type { HomeShard, HomeTargets } from './home-plan.ts';
-import type { ClusterRecord } from './records.ts';
+import { type ClusterRecord, PLAN_KEY } from './records.ts';
 import type { Candidate } from './rendezvous.ts';
 
 export interface ShardsPlan {
@@ -82,6 +83,19 @@ export function encodePlan(plan: ShardsPlan): Uint8Array {
 
 export function decodePlan(value: Uint8Array): ShardsPlan {
   return JSON.parse(Buffer.from(value).toString('utf8')) as ShardsPlan;
+}
+
+/** Replaces the shard's copy if it is older than `plan`. Returns whether it did. */
+export async function storePlan(store: ShardStore, plan: ShardsPlan): Promise<boolean> {
+  for (;;) {
+    const [copy] = await getMany(store, [PLAN_KEY]);
+    if (copy !== undefined && decodePlan(copy.value).version >= plan.version) return false;
+    const { succeeded } = await store.txn({
+      compares: [{ key: PLAN_KEY, modRevision: copy?.modRevision ?? 0 }],
+      changes: [{ put: PLAN_KEY, value: encodePlan(plan) }],
+    });
+    if (succeeded) return true;
+  }
 }
 
 /** Returns the target assignment of slots to shards under this plan. */

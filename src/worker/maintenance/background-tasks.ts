@@ -7,6 +7,7 @@ import type { WorkerHost } from '../worker-host.ts';
 import { Compactor } from './compactor.ts';
 import { sweep } from './janitor.ts';
 import { LeaderRegion, regionOfOwners } from './leader-region.ts';
+import type { PlanRepair } from './plan-repair.ts';
 import type { BackgroundTask } from './scheduler.ts';
 import type { ShardTtls } from './shard-ttls.ts';
 import type { StorageSpace } from './storage-space.ts';
@@ -18,6 +19,7 @@ export interface TaskInputs {
   readonly view: SlotView;
   readonly space: StorageSpace;
   readonly ttls: ShardTtls;
+  readonly planRepair: PlanRepair;
   /** Whether this worker has the oldest term, and so does the work that is needed only once per shard. */
   readonly isOldest: () => boolean;
 }
@@ -57,6 +59,12 @@ export const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)
     name: 'moves',
     effect: 'moves of slots to other shards are not finished',
     run: () => new MoveFinisher(shard.store, view, host).finish(isOldest()),
+  }),
+  ({ planRepair }) => ({
+    name: 'plan_repair',
+    effect: 'the shard lacks the last change of the shards, so a restarted process may miss it',
+    isActive: () => planRepair.isNeeded,
+    run: () => planRepair.run(),
   }),
   ({ ttls }) => ({
     name: 'ttl_records',

@@ -4,7 +4,7 @@
  */
 import { READABLE_FORMATS, writableFormats } from '../../storage/slots/formats.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
-import { decodePlan } from '../../storage/slots/shards-plan.ts';
+import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { type WorkerMessage, NO_TERM, type TermInfo } from '../channel/messages.ts';
 import type { SlotView } from './slot-view.ts';
 
@@ -54,8 +54,8 @@ export class OwnerMapPublisher {
   }
 
   /** Passes on a plan that an operator has applied. */
-  publishPlan(value: Uint8Array): void {
-    this.emit({ kind: 'plan', plan: decodePlan(value) });
+  publishPlan(plan: ShardsPlan): void {
+    this.emit({ kind: 'plan', plan });
   }
 
   publishOwners(slots: readonly number[], view: SlotView): void {

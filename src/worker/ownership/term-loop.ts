@@ -21,7 +21,9 @@ import {
   type TermRecord,
   type TermState,
 } from '../../storage/slots/records.ts';
+import { decodePlan } from '../../storage/slots/shards-plan.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
+import { PlanRepair } from '../maintenance/plan-repair.ts';
 import { StorageSpace } from '../maintenance/storage-space.ts';
 import { ShardTtls } from '../maintenance/shard-ttls.ts';
 import { endAbandonedTerms } from './abandoned-terms.ts';
@@ -59,6 +61,7 @@ export class TermLoop {
   private readonly view: SlotView;
   private readonly olderCopy: OlderCopyDetector;
   private readonly ttls: ShardTtls;
+  private readonly planRepair: PlanRepair;
   private readonly planner: SlotPlanner;
   private readonly claimer: SlotClaimer;
   private readonly takeover: TaskHealth;
@@ -99,14 +102,15 @@ export class TermLoop {
     });
     this.olderCopy = new OlderCopyDetector(shard.store, this.view, host.clock, host.dependencies.positions);
     this.ttls = new ShardTtls(shard, host);
+    this.planRepair = new PlanRepair(shard.store, host);
     this.planner = new SlotPlanner(shard, host.process.id, this.view, host.requestTimeoutMs);
     this.claimer = new SlotClaimer(shard, host, this.view);
     this.queries = new Queries(shard, host);
     this.evictor = new Evictor(shard, host);
     this.defence = new EvictionDefence(shard, host);
-    const { view, space, ttls } = this;
+    const { view, space, ttls, planRepair } = this;
     const tasks = BACKGROUND_TASKS.map((create) =>
-      create({ shard, host, view, space, ttls, isOldest: () => this.isOldest }),
+      create({ shard, host, view, space, ttls, planRepair, isOldest: () => this.isOldest }),
     );
     this.tasks = new Scheduler(tasks, host.clock, shard.report);
     this.takeover = new TaskHealth('takeover', TAKEOVER_EFFECT, host.clock, shard.report);
@@ -390,7 +394,11 @@ export class TermLoop {
   }
 
   private keyWritten(key: string, value: Uint8Array): void {
-    if (key === PLAN_KEY) return this.shard.publisher?.publishPlan(value);
+    if (key === PLAN_KEY) {
+      const plan = decodePlan(value);
+      this.planRepair.sawCopy(plan);
+      return this.shard.publisher?.publishPlan(plan);
+    }
     if (this.stopped) return;
     this.defence.keyWritten(key, value);
     this.evictor.keyWritten(key, value);
