@@ -35,13 +35,17 @@ export const NO_FEATURES: Features = [];
 /** The parts of a profile that rule some features out. */
 interface Constraints {
   readonly embedded?: boolean;
+  readonly places?: object;
   readonly olderShare?: number;
   readonly faults: { readonly lose?: number; readonly restore?: number };
 }
 
 export function drawFeatures(seed: number, profile: Constraints): Features {
   const random = new Random(seed, 'features');
-  return FEATURES.filter((name) => random.fork(name).chance(CHANCES[name]) && fits(name, profile));
+  const drawn = FEATURES.filter((name) => random.fork(name).chance(CHANCES[name]) && fits(name, profile));
+  // A plan can't describe a profile's places unless they have their own slots, as they do in the product.
+  const needsPlaces = profile.places !== undefined && drawn.includes('shardChanges');
+  return FEATURES.filter((name) => drawn.includes(name) || (name === 'places' && needsPlaces));
 }
 
 function fits(feature: Feature, { embedded, olderShare, faults }: Constraints): boolean {
