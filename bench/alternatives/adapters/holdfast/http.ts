@@ -110,7 +110,8 @@ class HttpClient implements LockClient {
     const request = `${method} ${path} HTTP/1.1\r\nHost: ${this.host}\r\n${rest}`;
     return new Promise((resolve, reject) => {
       const waiting = { request, expected: this.status ?? expected, resolve, reject };
-      const connection = this.idle.pop();
+      // The connections take turns, because the server closes one that stays idle.
+      const connection = this.idle.shift();
       if (connection === undefined) this.queue.push(waiting);
       else connection.send(waiting);
     });
