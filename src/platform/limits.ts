@@ -434,6 +434,9 @@ export const LIMITS = {
   statusEveryMs: 5_000,
   /** How often a worker deletes what ended terms left in the store. */
   sweepEveryMs: 30_000,
+  /** A dead term's journal is deleted in steps with pauses, because etcd commits nothing during a deletion. */
+  sweepStepEntries: 256,
+  sweepPauseMs: 20,
   /**
    * A background task is reported after this many consecutive failures spanning this time. An etcd election
    * is over sooner.

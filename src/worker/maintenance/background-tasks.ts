@@ -35,14 +35,14 @@ export const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)
       run: () => compactor.compact(),
     };
   },
-  ({ shard, space, isOldest }) => ({
+  ({ shard, host, space, isOldest }) => ({
     name: 'cleanup',
     effect: 'old journals and checkpoints are not deleted, so the store grows',
     isActive: isOldest,
     isDue: (sinceMs, hasFailed) =>
       shard.inheritedLeft === 0 &&
       sinceMs > (hasFailed || space.state !== 'enough' ? LIMITS.statusEveryMs : LIMITS.sweepEveryMs),
-    run: () => sweep(shard.store),
+    run: () => sweep(shard.store, host.clock),
   }),
   ({ shard, space }) => ({
     name: 'size_check',

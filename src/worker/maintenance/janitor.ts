@@ -1,4 +1,6 @@
 /** Deletes the journals and checkpoints of dead terms that no slot record names. */
+import { type Clock, sleep } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { eachEntry, prefixEnd, type ShardStore } from '../../storage/store.ts';
 import {
   CHECKPOINT_PREFIX,
@@ -9,12 +11,22 @@ import {
   GROUP_CHECKPOINT_PREFIX,
   HOMES_PREFIX,
   JOURNAL_PREFIX,
+  journalKey,
   MOVED_PREFIX,
+  seqOfJournalKey,
   SLOT_PREFIX,
   termKey,
 } from '../../storage/slots/records.ts';
 import { ownerToLookUp } from '../../storage/slots/longest-ttl.ts';
 import { readTerms } from '../takeover/takeover.ts';
+
+/** The journal of a term, or its group checkpoints. */
+interface TermKeys {
+  readonly prefix: string;
+  readonly first: string;
+  /** Too many for one transaction. Only a journal can be. */
+  readonly isLong: boolean;
+}
 
 /**
  * Deletes journals and checkpoints that are no longer needed. The order of the reads matters: first
@@ -22,10 +34,10 @@ import { readTerms } from '../takeover/takeover.ts';
  * name. A term that has a journal and is not living stays dead, so no record can start to name it
  * later.
  */
-export async function sweep(store: ShardStore): Promise<void> {
+export async function sweep(store: ShardStore, clock: Clock): Promise<void> {
   const journals = [
-    ...(await termPrefixes(store, GROUP_CHECKPOINT_PREFIX)),
-    ...(await termPrefixes(store, JOURNAL_PREFIX)),
+    ...(await keysByTerm(store, GROUP_CHECKPOINT_PREFIX)),
+    ...(await keysByTerm(store, JOURNAL_PREFIX)),
   ];
   const prefixes = await checkpointPrefixes(store);
   const { living } = await readTerms(store);
@@ -33,16 +45,35 @@ export async function sweep(store: ShardStore): Promise<void> {
   const deadCheckpoints = [...prefixes].filter((prefix) => !living.has(termOfCheckpoint(prefix)));
   if (deadTerms.length === 0 && deadCheckpoints.length === 0) return;
   const named = await readNamedInRecords(store);
-  for (const [term, prefix] of deadTerms) if (!named.terms.has(term)) await deleteOf(store, term, prefix);
+  for (const [term, { prefix, first, isLong }] of deadTerms) {
+    if (named.terms.has(term)) continue;
+    if (isLong) await trimJournal(store, clock, term, seqOfJournalKey(first));
+    await deleteOf(store, term, prefix);
+  }
   for (const prefix of deadCheckpoints)
     if (!named.checkpoints.has(prefix)) await deleteOf(store, termOfCheckpoint(prefix), prefix);
 }
 
-/** Deletes the keys with this prefix, unless `term` is living. */
-async function deleteOf(store: ShardStore, term: string, prefix: string): Promise<void> {
+/** Deletes a journal step by step. The reads are of short ranges, because etcd counts all keys of a range. */
+async function trimJournal(store: ShardStore, clock: Clock, term: string, first: number): Promise<void> {
+  for (let seq = first; ; seq += LIMITS.sweepStepEntries) {
+    const [from, to] = [journalKey(term, seq), journalKey(term, seq + LIMITS.sweepStepEntries)];
+    if ((await store.range(from, to, { limit: 1, keysOnly: true })).entries.length === 0) return;
+    await deleteOf(store, term, from, to);
+    await sleep(clock, LIMITS.sweepPauseMs);
+  }
+}
+
+/** Deletes a range of keys, by default those with the prefix `from`, unless `term` is living. */
+async function deleteOf(
+  store: ShardStore,
+  term: string,
+  from: string,
+  upTo: string = prefixEnd(from),
+): Promise<void> {
   await store.txn({
     compares: [{ key: termKey(term), modRevision: 0 }],
-    changes: [{ delete: prefix, upTo: prefixEnd(prefix) }],
+    changes: [{ delete: from, upTo }],
   });
 }
 
@@ -75,15 +106,17 @@ async function readNamedInRecords(
   return { terms, checkpoints };
 }
 
-/** Finds the terms that have keys under `parent`, and their prefixes, with one small read for each. */
-async function termPrefixes(store: ShardStore, parent: string): Promise<Map<string, string>> {
-  const prefixes = new Map<string, string>();
+/** Finds the terms that have keys under `parent`, with one read for each. */
+async function keysByTerm(store: ShardStore, parent: string): Promise<Map<string, TermKeys>> {
+  const terms = new Map<string, TermKeys>();
+  const limit = LIMITS.sweepStepEntries + 1;
   for (let from = parent; ;) {
-    const page = await store.range(from, prefixEnd(parent), { limit: 1, keysOnly: true });
-    if (page.entries.length === 0) return prefixes;
-    const { key } = page.entries[0];
-    const prefix = key.slice(0, key.lastIndexOf('/') + 1);
-    prefixes.set(prefix.slice(parent.length, -1), prefix);
+    const { entries } = await store.range(from, prefixEnd(parent), { limit, keysOnly: true });
+    if (entries.length === 0) return terms;
+    const first = entries[0].key;
+    const prefix = first.slice(0, first.lastIndexOf('/') + 1);
+    const isLong = entries.at(limit - 1)?.key.startsWith(prefix) === true;
+    terms.set(prefix.slice(parent.length, -1), { prefix, first, isLong });
     from = prefixEnd(prefix);
   }
 }

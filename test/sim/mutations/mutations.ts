@@ -177,8 +177,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'journals are deleted while slot records name them',
     file: 'src/worker/maintenance/janitor.ts',
-    find: 'if (!named.terms.has(term)) await',
-    replace: 'await',
+    find: 'if (named.terms.has(term)) continue;',
+    replace: '',
     profile: 'kills',
     seeds: 100,
   },
