@@ -21,7 +21,7 @@ const ALTERNATIVES = 'holdfast,holdfast-1,holdfast-http,etcd-lock,redis-always,r
 
 /**
  * `args` are for `npm run bench`. `keep` selects from the scenario's results, and throws if they are unusable.
- * Every run lasts at least ten seconds. Only the headline figures have three runs, so all parts fit in half an hour.
+ * Every run lasts at least ten seconds. Only headline and noisy figures have three runs, so all parts take 40 minutes.
  */
 export const PARTS = {
   gate: { args: 'slo --only steady,production,peak --warmup 8', keep: profiles },
@@ -42,7 +42,7 @@ export const PARTS = {
   publishers: { args: 'publishers 66667 10 --runs 1 --warmup 12', keep: compared },
   sink: { args: 'sink 2500000 10', keep: moved },
   failover: { args: 'faults --only kill,freeze --runs 3', keep: pauses },
-  loaded: { args: 'faults --only loaded --runs 1', keep: pauses },
+  loaded: { args: 'faults --only loaded --runs 3', keep: pauses },
   alternatives: {
     args: `peers --only ${ALTERNATIVES} --runs 1 --sweep-seconds 0.5 --rate-seconds 10 --warmup-seconds 1.5`,
     keep: services,

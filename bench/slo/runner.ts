@@ -1,7 +1,7 @@
 /**
  * Measures the profiles. A run that dies is recorded as failed, and the remaining runs continue.
  *
- *   for each run ─► for each profile ─► (ceiling) ─► new Holdfast ─► load ─► stop
+ *   for each run ─► for each profile ─► (ceiling) ─► new etcd and Holdfast ─► load ─► stop
  */
 import { runCeilingProgram, runLoadDriver } from '../children.ts';
 import type { Target } from '../security.ts';
@@ -66,6 +66,7 @@ export class Runner {
     this.say(`run ${run} of ${this.plan.runs}: ${profile.name}, ${what} at ${profile.rate} ops/s`);
     const startedAt = new Date().toISOString();
     try {
+      await this.servers.beginRun();
       const measured = await measure.call(this, profile, run);
       const { p50Ms, p95Ms, p99Ms } = measured.result.latency;
       this.say(
@@ -77,7 +78,6 @@ export class Runner {
       const failure = error instanceof Error ? error.message : String(error);
       this.say(`  DIED: ${failure}`);
       kept.get(profile)!.push({ run, startedAt, failure });
-      await this.servers.restartEtcd().catch((cause: unknown) => this.say(`  etcd: ${String(cause)}`));
     }
   }
 

@@ -25,28 +25,38 @@ import type { Counters, Footprint } from './records.ts';
 import { startTargets, totalsOf } from '../runner/system.ts';
 
 export class Servers {
-  private readonly cluster: Cluster;
-  private readonly etcd: EtcdCluster;
+  /** Has the servers that all runs share. */
+  private readonly parent: Cluster;
+  /** Has etcd and Holdfast of the current run. */
+  private cluster: Cluster;
+  private readonly members: Members;
+  private runs = 0;
   private readonly nodeArgs: readonly string[];
   private redis: RedisServer | undefined;
   private kafka: TestKafka | undefined;
 
-  private constructor(cluster: Cluster, nodeArgs: readonly string[]) {
+  private constructor(parent: Cluster, cluster: Cluster, members: Members, nodeArgs: readonly string[]) {
+    this.parent = parent;
     this.cluster = cluster;
-    this.etcd = cluster.shards[0];
+    this.members = members;
     this.nodeArgs = nodeArgs;
   }
 
-  /** Starts etcd. Stopping `cluster` stops all servers. */
+  /** Starts etcd. Stopping `parent` stops all servers. */
   static async start(
-    cluster: Cluster,
+    parent: Cluster,
     members: Members,
     nodeArgs: readonly string[],
     say: (line: string) => void,
   ): Promise<Servers> {
+    const cluster = await parent.startAnother('run-1');
     await cluster.startShards(1, { members, say });
-    say(`etcd ${cluster.shards[0].binary.version}, fsync on, its data in ${cluster.folder}`);
-    return new Servers(cluster, nodeArgs);
+    say(`etcd ${cluster.shards[0].binary.version}, fsync on, its data in ${parent.folder}`);
+    return new Servers(parent, cluster, members, nodeArgs);
+  }
+
+  private get etcd(): EtcdCluster {
+    return this.cluster.shards[0];
   }
 
   get etcdVersion(): string {
@@ -80,9 +90,12 @@ export class Servers {
     return Rollout.start(this.cluster, servers, { args, nodeArgs: this.nodeArgs });
   }
 
-  /** Restarts members that died, so that one bad run does not fail all later runs. */
-  async restartEtcd(): Promise<void> {
-    await Promise.all(this.etcd.members.map((member) => member.start()));
+  /** Gives each run an empty etcd. Otherwise it would measure the cleanup after the run before it. */
+  async beginRun(): Promise<void> {
+    if (++this.runs === 1) return;
+    await this.cluster.kill();
+    this.cluster = await this.parent.startAnother(`run-${this.runs}`);
+    await this.cluster.startShards(1, { members: this.members });
   }
 
   /** The report takes its counters and memory usage from the first process. */
@@ -95,14 +108,14 @@ export class Servers {
 
   /** One Redis serves all runs. */
   private async redisUrl(): Promise<string> {
-    this.redis ??= this.cluster.stopLater(await startRedis(this.cluster.folder));
+    this.redis ??= this.parent.stopLater(await startRedis(this.parent.folder));
     return `redis://127.0.0.1:${this.redis.port}`;
   }
 
   /** One broker serves all runs. */
   private async kafkaAddress(): Promise<string> {
     if (this.kafka === undefined) {
-      this.kafka = this.cluster.stopLater(await TestKafka.start());
+      this.kafka = this.parent.stopLater(await TestKafka.start());
       await createAuditTopic(this.kafka);
     }
     return this.kafka.address;
