@@ -12,6 +12,7 @@ import {
   HOMES_PREFIX,
   JOURNAL_PREFIX,
   journalKey,
+  journalPrefix,
   MOVED_PREFIX,
   seqOfJournalKey,
   SLOT_PREFIX,
@@ -19,14 +20,6 @@ import {
 } from '../../storage/slots/records.ts';
 import { ownerToLookUp } from '../../storage/slots/longest-ttl.ts';
 import { readTerms } from '../takeover/takeover.ts';
-
-/** The journal of a term, or its group checkpoints. */
-interface TermKeys {
-  readonly prefix: string;
-  readonly first: string;
-  /** Too many for one transaction. Only a journal can be. */
-  readonly isLong: boolean;
-}
 
 /**
  * Deletes journals and checkpoints that are no longer needed. The order of the reads matters: first
@@ -36,8 +29,8 @@ interface TermKeys {
  */
 export async function sweep(store: ShardStore, clock: Clock): Promise<void> {
   const journals = [
-    ...(await keysByTerm(store, GROUP_CHECKPOINT_PREFIX)),
-    ...(await keysByTerm(store, JOURNAL_PREFIX)),
+    ...(await prefixesByTerm(store, GROUP_CHECKPOINT_PREFIX)),
+    ...(await prefixesByTerm(store, JOURNAL_PREFIX)),
   ];
   const prefixes = await checkpointPrefixes(store);
   const { living } = await readTerms(store);
@@ -45,9 +38,9 @@ export async function sweep(store: ShardStore, clock: Clock): Promise<void> {
   const deadCheckpoints = [...prefixes].filter((prefix) => !living.has(termOfCheckpoint(prefix)));
   if (deadTerms.length === 0 && deadCheckpoints.length === 0) return;
   const named = await readNamedInRecords(store);
-  for (const [term, { prefix, first, isLong }] of deadTerms) {
+  for (const [term, prefix] of deadTerms) {
     if (named.terms.has(term)) continue;
-    if (isLong) await trimJournal(store, clock, term, seqOfJournalKey(first));
+    if (prefix === journalPrefix(term)) await trimJournal(store, clock, term);
     await deleteOf(store, term, prefix);
   }
   for (const prefix of deadCheckpoints)
@@ -55,13 +48,22 @@ export async function sweep(store: ShardStore, clock: Clock): Promise<void> {
 }
 
 /** Deletes a journal step by step. The reads are of short ranges, because etcd counts all keys of a range. */
-async function trimJournal(store: ShardStore, clock: Clock, term: string, first: number): Promise<void> {
-  for (let seq = first; ; seq += LIMITS.sweepStepEntries) {
+async function trimJournal(store: ShardStore, clock: Clock, term: string): Promise<void> {
+  const prefix = journalPrefix(term);
+  // Truncation leaves a gap between the TTL marker, which is entry 0, and the other entries.
+  const first = await firstKey(store, journalKey(term, 1), prefixEnd(prefix));
+  if (first === undefined) return;
+  await deleteOf(store, term, prefix, first);
+  for (let seq = seqOfJournalKey(first); ; seq += LIMITS.sweepStepEntries) {
     const [from, to] = [journalKey(term, seq), journalKey(term, seq + LIMITS.sweepStepEntries)];
-    if ((await store.range(from, to, { limit: 1, keysOnly: true })).entries.length === 0) return;
+    if ((await firstKey(store, from, to)) === undefined) return;
     await deleteOf(store, term, from, to);
     await sleep(clock, LIMITS.sweepPauseMs);
   }
+}
+
+async function firstKey(store: ShardStore, from: string, to: string): Promise<string | undefined> {
+  return (await store.range(from, to, { limit: 1, keysOnly: true })).entries.at(0)?.key;
 }
 
 /** Deletes a range of keys, by default those with the prefix `from`, unless `term` is living. */
@@ -107,16 +109,13 @@ async function readNamedInRecords(
 }
 
 /** Finds the terms that have keys under `parent`, with one read for each. */
-async function keysByTerm(store: ShardStore, parent: string): Promise<Map<string, TermKeys>> {
-  const terms = new Map<string, TermKeys>();
-  const limit = LIMITS.sweepStepEntries + 1;
+async function prefixesByTerm(store: ShardStore, parent: string): Promise<Map<string, string>> {
+  const prefixes = new Map<string, string>();
   for (let from = parent; ;) {
-    const { entries } = await store.range(from, prefixEnd(parent), { limit, keysOnly: true });
-    if (entries.length === 0) return terms;
-    const first = entries[0].key;
-    const prefix = first.slice(0, first.lastIndexOf('/') + 1);
-    const isLong = entries.at(limit - 1)?.key.startsWith(prefix) === true;
-    terms.set(prefix.slice(parent.length, -1), { prefix, first, isLong });
+    const key = await firstKey(store, from, prefixEnd(parent));
+    if (key === undefined) return prefixes;
+    const prefix = key.slice(0, key.lastIndexOf('/') + 1);
+    prefixes.set(prefix.slice(parent.length, -1), prefix);
     from = prefixEnd(prefix);
   }
 }

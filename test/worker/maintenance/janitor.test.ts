@@ -1,18 +1,25 @@
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { putTtlMarker } from '../../../src/storage/slots/longest-ttl.ts';
 import { journalKey, journalPrefix } from '../../../src/storage/slots/records.ts';
 import { alone } from '../attached-clients-rig.ts';
 
 const STEP = LIMITS.sweepStepEntries;
 
-it.each([1, STEP, STEP + 1, 3 * STEP, 3 * STEP + 7])(
+it.each([0, 1, STEP, STEP + 1, 3 * STEP, 3 * STEP + 7])(
   'deletes dead journals of %i entries in small transactions, oldest entries first',
   async (entries) => {
     const { rig } = await alone();
-    const terms = ['dead1', 'dead2'];
-    const keys = terms.flatMap((term) =>
-      Array.from({ length: entries }, (_, i) => journalKey(term, 900 + i)),
-    );
+    const terms = ['complete', 'truncated', 'unmarked'];
+    const journal = (term: string, first: number) =>
+      Array.from({ length: entries }, (_, i) => journalKey(term, first + i));
+    const keys = [
+      putTtlMarker('complete').put,
+      ...journal('complete', 1),
+      putTtlMarker('truncated').put,
+      ...journal('truncated', 900),
+      ...journal('unmarked', 900),
+    ];
     for (const put of keys)
       rig.store.txn({ compares: [], changes: [{ put, value: Uint8Array.of(1) }] }, 'test');
     const written = rig.store.log.length;
