@@ -51,9 +51,11 @@ export function levels(): string[] {
   const rows = parts.flatMap((part) => part.rows);
   const label = ({ name, members }: Row): string =>
     `\`${name}\`${members > 1 ? ` on ${members} members` : ''}`;
+  // The CPU time of the processes that restart isn't measured.
+  const cores = (row: Row): string => (row.name === 'rollout' ? '' : digits(row.cores));
   const cells = (row: Row, of = row.figures): string[] => [
     label(row),
-    ...(of ? [whole(of.achieved), times(of.p50Ms, of.p95Ms, of.p99Ms), digits(row.cores)] : ['', '', '']),
+    ...(of ? [whole(of.achieved), times(of.p50Ms, of.p95Ms, of.p99Ms), cores(row)] : ['', '', '']),
     ...judged(row),
   ];
   const ceilings = rows.flatMap((row) =>
