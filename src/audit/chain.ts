@@ -7,30 +7,12 @@
  *
  * The conversion is deterministic: every reader produces identical events from the same records.
  */
-import type { Buffer } from 'node:buffer';
 import { JournalError } from '../lock/journal/codec.ts';
 import { readTrail, TRAIL_VERSION, TrailKind, type TrailRecord } from '../lock/journal/trail.ts';
 import { viewOf } from '../platform/byte-ranges.ts';
-import { TextWriter } from '../platform/text-writer.ts';
 import { HASH_CHARACTERS, writeHashOfEvent } from './event.ts';
 import { type CurrentEvent, EventWriter } from './event-writer.ts';
 import { type Head, Heads, SLOTS } from './heads.ts';
-
-/** A serialized event. */
-export interface ChainedEvent {
-  readonly slot: number;
-  /** The event's JSON is `bytes[from, to)`. */
-  readonly bytes: Buffer;
-  readonly from: number;
-  readonly to: number;
-  /**
-   * The lock key (namespace, NUL, name) is `entry[keyAt, keyAt + keyLength)`. The length is 0 if the event
-   * has no lock.
-   */
-  readonly entry: Uint8Array;
-  readonly keyAt: number;
-  readonly keyLength: number;
-}
 
 export interface ChainIdentity {
   /** Id of the cluster. */
@@ -44,9 +26,6 @@ export interface EventConsumer {
   append(event: CurrentEvent): void;
 }
 
-/** A full buffer is never written again, so events can refer to it. */
-const CHUNK_BYTES = 1024 * 1024;
-
 /** When the entry was committed, by its writer's clock. Undefined if it is malformed. */
 export function timeOf(entry: Uint8Array): number | undefined {
   if (entry.length < 9 || entry[0] !== TRAIL_VERSION) return undefined;
@@ -57,7 +36,6 @@ export function timeOf(entry: Uint8Array): number | undefined {
 export class Chain {
   private readonly heads: Heads;
   private readonly event: EventWriter;
-  private readonly copies = new TextWriter(CHUNK_BYTES);
   /** By slot: the last call of `earlySlots` that saw a record of it. */
   private readonly seenIn = new Float64Array(SLOTS);
   private checks = 0;
@@ -113,21 +91,6 @@ export class Chain {
     readTrail(entry, (record) => {
       if (this.share[record.slot] === 1) this.addRecord(record, shard, revision, consumer);
     });
-  }
-
-  /** Like `stream`, but appends a copy of each event to `events`, which it returns. */
-  add(shard: string, entry: Uint8Array, events: ChainedEvent[] = []): ChainedEvent[] {
-    const { copies } = this;
-    this.stream(shard, entry, {
-      append({ slot, json, keyAt, keyLength }) {
-        copies.ensureCapacity(json.length);
-        const { bytes, at: from } = copies;
-        bytes.set(json, from);
-        copies.at += json.length;
-        events.push({ slot, bytes, from, to: copies.at, entry, keyAt, keyLength });
-      },
-    });
-    return events;
   }
 
   private addRecord(record: TrailRecord, shard: string, revision: number, consumer: EventConsumer): void {

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { readArchived } from '../../src/audit/archive/postgres/rows.ts';
-import { Chain } from '../../src/audit/chain.ts';
+import { CopyingChain } from './copying-chain.ts';
 import { textOf } from '../servers/audit-events.ts';
 import { WALL } from './entries.ts';
 import { randomTrail } from './random-trail.ts';
 
-const chain = new Chain({ cluster: '0123456789abcdef', secret: '00ff' }, new Map());
+const chain = new CopyingChain({ cluster: '0123456789abcdef', secret: '00ff' }, new Map());
 const TEXTS = randomTrail(1, WALL, true).flatMap(([shard, entry]) => chain.add(shard, entry).map(textOf));
 
 /** With a leading space, only `JSON.parse` can read it. */

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Chain } from '../../src/audit/chain.ts';
+import { CopyingChain } from './copying-chain.ts';
 import type { Head } from '../../src/audit/heads.ts';
 import { type AuditEvent, parseEvent } from '../../src/audit/event.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
@@ -13,8 +13,8 @@ import { Entries } from './entries.ts';
 const IDENTITY = { cluster: 'c', secret: '00ff' };
 const RUNS = Math.ceil(Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 1_500) / 10);
 
-function newChain(heads = new Map<number, Head>()): Chain {
-  return new Chain(IDENTITY, heads);
+function newChain(heads = new Map<number, Head>()): CopyingChain {
+  return new CopyingChain(IDENTITY, heads);
 }
 
 describe('a chain of events', () => {

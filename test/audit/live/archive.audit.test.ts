@@ -6,7 +6,7 @@ import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Database } from '../../../src/audit/archive/postgres/database.ts';
 import { verifySpan } from '../../../src/audit/archive/s3/heads.ts';
-import { Chain, type ChainedEvent } from '../../../src/audit/chain.ts';
+import { CopyingChain, type ChainedEvent } from '../copying-chain.ts';
 import { type AuditEvent, parseEvent } from '../../../src/audit/event.ts';
 import { KafkaProducer } from '../../../src/audit/kafka/producer.ts';
 import { readSignedHeads, type SignedHeads, signHeads } from '../../../src/audit/signed-heads.ts';
@@ -198,7 +198,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
 
   it('finds events that were edited, removed, reordered or cut off, by the signed heads in S3', async () => {
     const identity = { cluster: 'signed', secret: 'only for tests' };
-    const chain = new Chain(identity, new Map());
+    const chain = new CopyingChain(identity, new Map());
     const entries = new Entries();
     const sign = async (ago: number): Promise<SignedHeads> => {
       const text = signHeads(identity, chain.takeChanged(), Date.now() - ago * LIMITS.headsSettleMs);

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, it, vi } from 'vitest';
-import type { ChainedEvent } from '../../../src/audit/chain.ts';
+import type { ChainedEvent } from '../copying-chain.ts';
 import type { Timer } from '../../../src/platform/clock.ts';
 import { textOf } from '../../servers/audit-events.ts';
 import { provideRelease } from '../../servers/release.ts';

@@ -9,7 +9,7 @@ import { eventsOfCluster, spansOfClusters } from '../../../src/audit/archive/pos
 import { SinkHealth } from '../../../src/audit/archive/retries.ts';
 import { Objects } from '../../../src/audit/archive/s3/objects.ts';
 import { restoreDay } from '../../../src/audit/archive/s3/restore.ts';
-import { Chain, type ChainedEvent } from '../../../src/audit/chain.ts';
+import { CopyingChain, type ChainedEvent } from '../copying-chain.ts';
 import { AuditLog } from '../../../src/audit/log/log.ts';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
@@ -87,14 +87,14 @@ describe.each(RELEASES)(
 
     function eventsOf(
       entries: typeof trail,
-      chain: Chain = new old.Chain(IDENTITY, new Map()),
+      chain: CopyingChain = new old.Chain(IDENTITY, new Map()),
     ): ChainedEvent[] {
       return entries.flatMap(([shard, entry]) => chain.add(shard, entry));
     }
 
     it.each([2, 3, 4])('has the same events and hashes (seed %i)', (seed) => {
       const entries = randomTrail(seed, Date.parse(OLD_DAY), hasPermits);
-      const [actual, expected] = [Chain, old.Chain].map((Version: typeof Chain) => {
+      const [actual, expected] = [CopyingChain, old.Chain].map((Version: typeof CopyingChain) => {
         const chain = new Version(IDENTITY, new Map());
         return { events: eventsOf(entries, chain).map(textOf), heads: chain.takeChanged() };
       });
@@ -118,7 +118,7 @@ describe.each(RELEASES)(
       };
       await writeAsRelease(trail.slice(0, 100));
       const upgraded = AuditLog.open(path, IDENTITY.cluster, RETENTION);
-      const chain = new Chain(IDENTITY, upgraded.heads());
+      const chain = new CopyingChain(IDENTITY, upgraded.heads());
       // No time passes between the groups, so the log counts as busy from the third on.
       for (let from = 100; from < 200; from += 20) {
         for (const [shard, entry] of trail.slice(from, from + 20)) chain.stream(shard, entry, upgraded);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { ConfigResourceTypes, deleteRecordsV2 } from '@platformatic/kafka';
 import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ChainedEvent } from '../../../src/audit/chain.ts';
+import type { ChainedEvent } from '../copying-chain.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';

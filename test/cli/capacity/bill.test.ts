@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Chain } from '../../../src/audit/chain.ts';
+import { CopyingChain } from '../../audit/copying-chain.ts';
 import { auditNeeds, publishedPerSecond } from '../../../src/cli/capacity/audit.ts';
 import { billFor } from '../../../src/cli/capacity/bill.ts';
 import { AUDIT_RATES, COSTS, EVENT_BYTES } from '../../../src/cli/capacity/measured.ts';
@@ -22,7 +22,10 @@ afterAll(() => folder.remove());
 describe('the measurements', () => {
   it('have the size of a real audit event', () => {
     const entries = new Entries();
-    const chain = new Chain({ cluster: '6e1f0c7e-7a0e-4c29-9f3d-0c5b5a1e8a11', secret: '00ff' }, new Map());
+    const chain = new CopyingChain(
+      { cluster: '6e1f0c7e-7a0e-4c29-9f3d-0c5b5a1e8a11', secret: '00ff' },
+      new Map(),
+    );
     const name = 'load/0000000000012345';
     const events = Array.from({ length: 20 }, (_, i) => `uuid:${i}`).flatMap((token) =>
       [entries.run({ kind: 'acquire', name, token }), entries.run({ kind: 'release', name, token })].flatMap(
