@@ -15,17 +15,25 @@ export async function whyPublishersNeed(
   others: readonly ShardStore[],
   wallMs: number,
 ): Promise<string | undefined> {
+  const stores = [removed, ...others];
   const records = await Promise.all(
-    [removed, ...others].map(async (store) => (await readReaders(store)).get(KAFKA_READER)),
+    stores.map(async (store) => (await readReaders(store)).get(KAFKA_READER)),
   );
-  if (!records.some((record) => record !== undefined && wallMs - record.at < LIMITS.trailReaderMs))
-    return undefined;
+  const times = records.flatMap((record) => record?.at ?? []);
+  const isPublishing =
+    times.length > 0 ? wallMs - Math.max(...times) < LIMITS.trailReaderMs : await hasHadLeader(stores);
+  if (!isPublishing) return undefined;
   if (await hasEntriesAfter(removed, passedIn(await readHistory(removed), records[0])))
     return `shard ${removed.name} has audit events that are not in Kafka yet: try again when they are published`;
   const record = (await readPublishers(removed)).record?.value;
   // A running publisher of an older version moves its record only after the removal.
   if (record === undefined || (record.process !== '' && sharingOf(record) === undefined)) return undefined;
   return `shard ${removed.name} has the progress of publishing the audit trail to Kafka: give it weight 0 and apply that, while a process with --kafka runs`;
+}
+
+/** The first leader writes its own record before any position, and may die in between. */
+async function hasHadLeader(stores: readonly ShardStore[]): Promise<boolean> {
+  return (await Promise.all(stores.map(readPublishers))).some(({ record }) => record !== undefined);
 }
 
 async function hasEntriesAfter(store: ShardStore, revision: number): Promise<boolean> {
