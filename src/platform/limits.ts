@@ -856,6 +856,8 @@ export const LIMITS = {
   restoredLeasesMs: 15_000,
   /** The highest floor of fencing tokens after a restore: the year 2223 in µs, which leaves 10^15 below 2^53. */
   tokenFloorMax: 8e15,
+  /** Workers disturb a recovery by finishing old moves into the shard, but each move is finished only once. */
+  recoveryAttempts: 4,
 
   // ---- settings files
   /** People write these files by hand, so a larger one is a mistake. */

@@ -41,8 +41,6 @@ import { ShardChanged } from './packed-writer.ts';
  * below this.
  */
 const RESTORES_ALONE = 1_024;
-/** Workers may cause conflicts by finishing old moves into the shard, but each move is finished only once. */
-const ATTEMPTS = 4;
 
 /** The shard can't be declared lost. */
 export class NotLost extends Error {
@@ -91,19 +89,8 @@ export async function declareLost(
   const born: Change[] = [{ put: CLUSTER_KEY, value: encodeRecord({ ...record, born: true }) }];
   const plan = await readPlan(others);
   if (plan !== undefined) born.push({ put: PLAN_KEY, value: encodePlan(plan) });
-  for (let attempt = 1; ; attempt++) {
-    try {
-      const slots = await acceptRestored(
-        store,
-        others,
-        { ...options, ...wait, restoresForgotten, isLost: true },
-        born,
-      );
-      return { slots, ...wait };
-    } catch (error) {
-      if (!(error instanceof ShardChanged) || attempt === ATTEMPTS) throw error;
-    }
-  }
+  const lost = { ...options, ...wait, restoresForgotten, isLost: true };
+  return { slots: await acceptRestored(store, others, lost, born), ...wait };
 }
 
 /** Checks that the other shards can support the recovery, and returns their cluster records. */

@@ -15,7 +15,7 @@ import { describeDamaged, type OnDamaged } from '../../worker/takeover/starting-
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
-import { type Change, eachEntry, prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { type Change, eachEntry, type KeyValue, prefixEnd, type ShardStore } from '../../storage/store.ts';
 import {
   checkpointKey,
   checkpointPrefix,
@@ -83,9 +83,28 @@ export async function acceptRestored(
   options: RestoreOptions,
   last: readonly Change[] = [],
 ): Promise<number> {
-  const { isLost = false, waitMs } = options;
   const halted = await store.get(HALTED_KEY);
   if (halted === undefined) throw new ShardChanged(`shard ${store.name} is not halted any more`);
+  for (let attempt = 1; ; attempt++) {
+    try {
+      // An attempt deletes the checkpoints of the one before, so its own need other keys.
+      return await acceptOnce(store, others, { ...options, id: `${options.id}${attempt}` }, halted, last);
+    } catch (error) {
+      if (!(error instanceof ShardChanged) || attempt === LIMITS.recoveryAttempts) throw error;
+      if ((await store.get(HALTED_KEY))?.modRevision !== halted.modRevision) throw error;
+      options.warn?.(`${error.message}; starting again`);
+    }
+  }
+}
+
+async function acceptOnce(
+  store: ShardStore,
+  others: readonly ShardStore[],
+  options: RestoreOptions,
+  halted: KeyValue,
+  last: readonly Change[],
+): Promise<number> {
+  const { isLost = false, waitMs } = options;
   const { floor } = await markRestore([store, ...others], options);
   const writer = new PackedWriter(store, { key: HALTED_KEY, modRevision: halted.modRevision });
   const slots = await raiseShard(store, others, floor, options, writer);

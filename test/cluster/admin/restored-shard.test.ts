@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Term, type TermObserver } from '../../../src/worker/ownership/term.ts';
 import { acceptRestored, hasData } from '../../../src/cluster/admin/restored-shard.ts';
+import { haltShard } from '../../../src/storage/slots/halt.ts';
 import type { Change, ShardStore } from '../../../src/storage/store.ts';
 import {
   CLUSTER_KEY,
@@ -191,6 +192,27 @@ it('takes back a half-finished move that the copy has forgotten, but no move of 
     's0',
     's1',
   ]);
+});
+
+it('starts again if a move arrives after some slots were raised, and keeps their locks', async () => {
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  await take(workers, 0, 'kept');
+  const last = slotKey(SLOTS - 1);
+  const arrival = { put: last, value: rig.store.get(last)!.value };
+  void haltShard(rig.connect('halter', new Domain('halter')).connection, 'test');
+  await rig.run(HALTED_MS);
+  const watcher = (): void => {
+    if (rig.record(0).owner !== null) return;
+    rig.store.watchers.delete(watcher);
+    rig.store.txn({ compares: [], changes: [arrival] }, 'mover');
+  };
+  rig.store.watchers.add(watcher);
+  expect(await accept(rig, [], 0)).toBe(SLOTS);
+  await rig.run(HALTED_MS + SERVED_MS);
+  const other = acquire(0, 'somebody-else-0123456789', { name: 'kept' });
+  expect((await ownerOf(workers, 0).ask(other)).status).toBe(409);
+  for (const slot of [0, SLOTS - 1]) expect(await take(workers, slot, 'new')).toBe(2 * RAISE + 1);
+  end(rig);
 });
 
 it('writes nothing if another writer changes the shard in the meantime', async () => {
