@@ -11,11 +11,12 @@ import type { ProcessIdentity } from '../../worker/channel/messages.ts';
  * @param port the port that the process listens on
  */
 export function newProcessIdentity(
-  { host, advertise, tls, region, failureTimeoutMs }: Settings,
+  { role, host, advertise, tls, region, failureTimeoutMs }: Settings,
   port: number,
 ): ProcessIdentity {
   return {
     id: randomUUID(),
+    ...(role === 'gateway' && { isGateway: true }),
     address: advertise ?? hostAndPort(reachableHost(host), port),
     tls: tls !== undefined,
     version: VERSION,

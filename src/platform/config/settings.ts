@@ -50,6 +50,8 @@ export interface Settings extends FoundTraces {
   readonly front: 'auto' | 'uws' | 'node';
   /** Absolute path of the shards file. Without one, embedded shards under `data` are used. */
   readonly shards: string | undefined;
+  /** A gateway owns no slots, and forwards every op to an owner. */
+  readonly role: 'owner' | 'gateway';
   /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */
   readonly clusterId: string | undefined;
   /** Where this process runs, if the shards file has places. */
@@ -235,6 +237,13 @@ const TABLE: readonly Setting[] = [
     'shards file (YAML) that lists where locks are stored',
     'embedded shards under data',
     { isPath: true },
+  ),
+  setting(
+    'role',
+    '<role>',
+    z.enum(['owner', 'gateway'], 'owner or gateway'),
+    'owner (serves clients and holds locks) or gateway (serves clients and forwards to owners; needs etcd shards)',
+    'owner',
   ),
   setting(
     'region',
@@ -504,6 +513,7 @@ export function readSettings(
     host: withoutBrackets(value('host', HOST)),
     front: value<Settings['front']>('front', 'auto'),
     shards: value<string | undefined>('shards', undefined),
+    role: value<Settings['role']>('role', 'owner'),
     clusterId: value<string | undefined>('cluster-id', undefined),
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),

@@ -50,6 +50,8 @@ export interface WorkerStart {
 
 export interface ProcessIdentity {
   readonly id: string;
+  /** A gateway begins no terms, so it owns no slots and has no vote. */
+  readonly isGateway?: boolean;
   readonly address: string;
   /** Whether the process uses TLS at its address. */
   readonly tls?: boolean;
