@@ -5,7 +5,9 @@
 import type { Clock } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { ShardStore } from '../storage/store.ts';
-import { findTerms, passEntries, type TrailTerms } from '../storage/trail/entries.ts';
+import { TRAIL_PREFIX } from '../storage/slots/records.ts';
+import { type FoundTerms, TermFinder } from '../storage/term-finder.ts';
+import { passEntries } from '../storage/trail/entries.ts';
 import { passedIn, readHistory, readReaders } from '../storage/trail/readers.ts';
 import { Outbox } from './outbox.ts';
 
@@ -29,6 +31,7 @@ export interface Trimmed {
 export class Backlog {
   readonly store: ShardStore;
   private readonly clock: Clock;
+  private readonly finder: TermFinder;
   private history = '';
   private revision = 0;
   /** A revision of the shard and when it was seen, to time how long the readers take to pass it. */
@@ -43,6 +46,7 @@ export class Backlog {
   constructor(store: ShardStore, clock: Clock) {
     this.store = store;
     this.clock = clock;
+    this.finder = new TermFinder(store, TRAIL_PREFIX);
   }
 
   /**
@@ -50,7 +54,7 @@ export class Backlog {
    * @throws ShardError
    */
   async trim(expected: readonly string[]): Promise<Trimmed> {
-    const found = await findTerms(this.store);
+    const found = await this.finder.find();
     if (found.terms.size === 0) {
       this.probe = { revision: found.revision, at: this.clock.now() };
       this.isLagging = false;
@@ -60,7 +64,8 @@ export class Backlog {
     const readers = await this.findReaders(expected, found.revision);
     const needed = readers.size === 0 ? 0 : Math.min(found.revision, ...readers.values());
     await this.deleteUpTo(needed, found);
-    const gone = Math.max(needed, Math.min(...found.terms.values()) - 1);
+    const oldest = Math.min(...Array.from(found.terms.values(), ({ modRevision }) => modRevision));
+    const gone = Math.max(needed, oldest - 1);
     this.timeReaders(gone, found.revision);
     const { bytes, bytesMax } = await this.measure(gone);
     let droppedBytes = 0;
@@ -97,11 +102,15 @@ export class Backlog {
   }
 
   /** One transaction per page, so that its size depends neither on the terms nor on the backlog. */
-  private async deleteUpTo(revision: number, { terms }: TrailTerms): Promise<void> {
-    for (const [prefix, oldest] of terms) {
-      if (oldest > revision) continue;
-      for await (const upTo of passEntries(this.store, prefix, revision))
-        await this.store.txn({ compares: [], changes: [{ delete: prefix, upTo, unwatched: true }] });
+  private async deleteUpTo(revision: number, { terms }: FoundTerms): Promise<void> {
+    for (const oldest of terms.values()) {
+      if (oldest.modRevision > revision) continue;
+      // etcd also walks deleted keys until they are compacted, so each deletion begins where the last one ended.
+      let from = oldest.key;
+      for await (const upTo of passEntries(this.store, oldest.key, revision)) {
+        await this.store.txn({ compares: [], changes: [{ delete: from, upTo, unwatched: true }] });
+        from = upTo;
+      }
     }
   }
 
@@ -133,10 +142,11 @@ export class Backlog {
     await scout.refresh();
     do {
       for (const { modRevision: revision, value } of await scout.next()) {
+        const bytes = value.length + LIMITS.keyOverheadBytes;
         const last = this.parts.at(-1);
         if (last === undefined || last.bytes >= bytesMax / LIMITS.trailMarksMax)
-          this.parts.push({ revision, bytes: value.length });
-        else Object.assign(last, { revision, bytes: last.bytes + value.length });
+          this.parts.push({ revision, bytes });
+        else Object.assign(last, { revision, bytes: last.bytes + bytes });
       }
     } while (scout.complete < scout.seen);
   }

@@ -5,13 +5,17 @@
  *   terms ─► a page of each ─► merged by revision, up to where all of them were read
  */
 import { LIMITS } from '../platform/limits.ts';
-import { type KeyValue, type Page, prefixEnd, type ShardStore } from '../storage/store.ts';
-import { findTerms, passEntries } from '../storage/trail/entries.ts';
+import type { Pager } from '../storage/pager.ts';
+import { TRAIL_PREFIX } from '../storage/slots/records.ts';
+import { type KeyValue, type Page, pagerOf, prefixEnd, type ShardStore } from '../storage/store.ts';
+import { TermFinder } from '../storage/term-finder.ts';
+import { passEntries } from '../storage/trail/entries.ts';
 import { type Position, readHistory } from '../storage/trail/readers.ts';
 
 interface Stream {
-  /** The next key to read. */
+  /** The first key to read. */
   from: string;
+  pager?: Pager<Page>;
   /** The term has entries from before the position, which are skipped first. */
   mustSeek: boolean;
   /** Read, but not returned yet. */
@@ -32,23 +36,25 @@ export class Outbox {
   /** The shard's revision at the last call of `refresh`. */
   seen = 0;
   private readonly streams = new Map<string, Stream>();
+  private readonly finder: TermFinder;
 
   constructor(store: ShardStore, position: Position) {
     this.store = store;
     this.position = position;
+    this.finder = new TermFinder(store, TRAIL_PREFIX);
   }
 
   /** Lets `next` return all entries that have been committed by now. @throws ShardError */
   async refresh(): Promise<void> {
-    const { terms, revision } = await findTerms(this.store);
+    const { terms, revision } = await this.finder.find();
     // The shard was restored, and no operator has accepted that yet.
     if (revision < Math.max(this.seen, this.position.revision)) this.startOver(this.position.history);
     for (const [prefix, { entries }] of this.streams)
       if (entries.length === 0 && !terms.has(prefix)) this.streams.delete(prefix);
     for (const [prefix, oldest] of terms) {
       if (this.streams.has(prefix)) continue;
-      const mustSeek = oldest <= this.position.revision;
-      this.streams.set(prefix, { from: prefix, mustSeek, entries: [], complete: 0, ahead: undefined });
+      const mustSeek = oldest.modRevision <= this.position.revision;
+      this.streams.set(prefix, { from: oldest.key, mustSeek, entries: [], complete: 0, ahead: undefined });
     }
     this.seen = revision;
   }
@@ -89,17 +95,16 @@ export class Outbox {
   private async read(prefix: string, stream: Stream): Promise<void> {
     const { revision } = this.position;
     if (stream.mustSeek)
-      for await (const from of passEntries(this.store, prefix, revision)) stream.from = from;
+      for await (const from of passEntries(this.store, stream.from, revision)) stream.from = from;
     stream.mustSeek = false;
-    const request = (): Promise<Page> =>
-      this.store.range(stream.from, prefixEnd(prefix), { limit: LIMITS.trailPageEntries });
+    const pager = (stream.pager ??= pagerOf(this.store, stream.from, prefixEnd(prefix)));
+    const request = (): Promise<Page> => pager.next(LIMITS.trailPageEntries);
     const pending = stream.ahead ?? request();
     stream.ahead = undefined;
     const page = await pending;
     const last = page.entries.at(-1);
     stream.entries = page.entries.filter(({ modRevision }) => modRevision > revision);
     stream.complete = page.more && last !== undefined ? last.modRevision : page.revision;
-    if (last !== undefined) stream.from = `${last.key}\0`;
     if (!page.more || stream.complete >= this.seen) return;
     stream.ahead = request();
     // The call that needs the page reports its failure.

@@ -21,7 +21,7 @@ import {
 import { FolderLockError, lockFolder } from '../storage/embedded/folder-lock.ts';
 import { isSharedShard } from '../storage/engines.ts';
 import { openStore } from '../storage/open.ts';
-import { prefixEnd, ShardError, type KeyValue, type ShardStore } from '../storage/store.ts';
+import { pagerOf, prefixEnd, ShardError, type KeyValue, type ShardStore } from '../storage/store.ts';
 import {
   CHECKPOINT_PREFIX,
   checkpointsOfSlot,
@@ -152,13 +152,11 @@ async function dumpStore(store: ShardStore, options: DumpOptions, write: Write):
 }
 
 async function* keysOf(store: ShardStore, prefix: string): AsyncGenerator<KeyValue> {
-  const end = prefixEnd(prefix);
-  for (let from = prefix; ;) {
-    const page = await store.range(from, end, { limit: PAGE_KEYS });
-    yield* page.entries;
-    const last = page.entries.at(-1);
-    if (!page.more || last === undefined) return;
-    from = `${last.key}\0`;
+  const pager = pagerOf(store, prefix, prefixEnd(prefix));
+  for (;;) {
+    const { entries, more } = await pager.next(PAGE_KEYS);
+    yield* entries;
+    if (!more) return;
   }
 }
 

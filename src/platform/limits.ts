@@ -410,6 +410,8 @@ export const LIMITS = {
   pageBytesMax: 1 * MiB,
   /** Entries in a takeover's first page of a journal or of group checkpoints, before their size is known. */
   takeoverFirstPageEntries: 8,
+  /** Keys per request when looking for the terms that have a journal or a trail. An idle term has one key. */
+  termSearchKeys: 16,
   /**
    * How often Holdfast checks whether to compact etcd's history. At least this much history is always kept.
    */
@@ -489,6 +491,11 @@ export const LIMITS = {
   trailPublishedWaitMs: 6_000,
   /** Entries are no longer kept for a reader that has not recorded its position for this long. */
   trailReaderMs: 24 * 3_600_000,
+  /**
+   * What an entry of the backlog counts for besides its records. A key takes about this much of etcd's memory,
+   * which is ten times the records of one op.
+   */
+  keyOverheadBytes: 512,
   /** Up to this size, entries are kept without checking how full the shard is. */
   trailBytesMin: 8 * MiB,
   /**

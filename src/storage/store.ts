@@ -10,6 +10,7 @@
  * Every call ends within its timeout. A failed call rejects with a
  * `ShardError`; its `outcome` says whether the call may still take effect.
  */
+import { Pager, type ReadRange } from './pager.ts';
 
 export interface KeyValue {
   readonly key: string;
@@ -176,7 +177,10 @@ export interface ShardStore {
 
   /** Linearizable. */
   get(key: string): Promise<KeyValue | undefined>;
-  /** Reads a page of the keys in [from, to), in key order. Linearizable. */
+  /**
+   * Reads a page of the keys in [from, to), in key order. Linearizable. Its cost grows with the whole range, so
+   * read a long one with `pagerOf`.
+   */
   range(from: string, to: string, options: RangeOptions): Promise<Page>;
   /**
    * Reads like `range`, but only keys written after `revision`. For frequent
@@ -325,6 +329,17 @@ export function prefixEnd(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(last + 1);
 }
 
+/** Returns a pager for the keys in [from, to). */
+export function pagerOf(
+  store: Pick<ShardStore, 'range'>,
+  from: string,
+  to: string,
+  { keysOnly = false, expectsMore = false } = {},
+): Pager<Page> {
+  const read: ReadRange<Page> = (start, end, limit) => store.range(start, end, { limit, keysOnly });
+  return new Pager(read, from, to, { expectsMore });
+}
+
 const KEYS_PER_PAGE = 1_000;
 
 /**
@@ -337,7 +352,7 @@ export async function eachEntry(
   options: { keysOnly?: boolean },
   visit: (entry: KeyValue) => void,
 ): Promise<void> {
-  await eachPage(prefix, (from, to) => store.range(from, to, { ...options, limit: KEYS_PER_PAGE }), visit);
+  await eachPage(pagerOf(store, prefix, prefixEnd(prefix), options), KEYS_PER_PAGE, visit);
 }
 
 /** This many slot records, the largest values that are read this way, take a few hundred KB. */
@@ -353,23 +368,21 @@ export function eachChangedAfter(
   revision: number,
   visit: (entry: KeyValue) => void,
 ): Promise<number> {
-  return eachPage(prefix, (from, to) => store.changedAfter(from, to, revision, CHANGED_PER_PAGE), visit);
+  const read: ReadRange<Page> = (from, to, limit) => store.changedAfter(from, to, revision, limit);
+  return eachPage(new Pager(read, prefix, prefixEnd(prefix)), CHANGED_PER_PAGE, visit);
 }
 
 async function eachPage(
-  prefix: string,
-  read: (from: string, to: string) => Promise<Page>,
+  pager: Pager<Page>,
+  limit: number,
   visit: (entry: KeyValue) => void,
 ): Promise<number> {
-  const to = prefixEnd(prefix);
-  let from = prefix;
   let revision: number | undefined;
   for (;;) {
-    const page = await read(from, to);
+    const page = await pager.next(limit);
     revision ??= page.revision;
     for (const entry of page.entries) visit(entry);
     if (!page.more || page.entries.length === 0) return revision;
-    from = `${page.entries[page.entries.length - 1].key}\0`;
   }
 }
 

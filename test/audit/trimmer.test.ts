@@ -8,7 +8,7 @@ import type { ModelStore } from '../sim/world/model-store.ts';
 import { TrailCluster } from './trail-cluster.ts';
 
 const QUOTA_BYTES = 4 * LIMITS.trailBytesMin;
-const ENTRY = new Uint8Array(LIMITS.trailBytesMin / 32);
+const ENTRY = new Uint8Array(LIMITS.trailBytesMin / 32 - LIMITS.keyOverheadBytes);
 const GAP = 'error: the audit trail has a gap: the shard could not keep more of it';
 
 let cluster: TrailCluster;
@@ -101,6 +101,17 @@ it('counts entries from before its start, and then gives up a reader that has mi
   expect(await pass(0)).toBe(32);
   expect(cluster.logged).toEqual([GAP]);
   expect(await pass(revision)).toBe(0);
+});
+
+it('bounds the number of tiny entries, and does not walk them again while they wait', async () => {
+  const fitting = LIMITS.trailBytesMin / LIMITS.keyOverheadBytes;
+  write(fitting + 1_000);
+  const kept = await startTrimmer()(0);
+  expect(kept / fitting).toBeCloseTo(1, 2);
+  shard.compact(shard.revision);
+  shard.reads.keysWalked = 0;
+  await cluster.pass(10 * LIMITS.trailTrimMs);
+  expect(shard.reads.keysWalked).toBeLessThan(kept / 10);
 });
 
 it.each([

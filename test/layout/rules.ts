@@ -40,7 +40,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   protocol: [...PURE_PLATFORM, 'platform/text-writer'],
 
   // The interface, the key schema that is built on it, and the engines behind it.
-  'storage/store': [],
+  'storage/pager': [],
+  'storage/store': ['storage/pager'],
   'storage/slots': ['platform', 'storage/store'],
   'storage/slots/place-bootstrap': ['platform', 'storage/place-floor', 'storage/slots', 'storage/store'],
   'storage/place-floor': ['lock/journal/checkpoint', 'storage/slots', 'storage/store'],
@@ -53,8 +54,10 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'platform',
     'protocol',
     'storage/outage',
+    'storage/pager',
     'storage/slots',
     'storage/store',
+    'storage/term-finder',
     'worker/channel',
   ],
   // The messages between threads, and the main thread's end of the channel.

@@ -1,7 +1,9 @@
 /** Finds what Kafka's publishers still need from a shard that is being removed. The removal would lose it. */
 import { LIMITS } from '../../platform/limits.ts';
 import { prefixEnd, type ShardStore } from '../../storage/store.ts';
-import { findTerms, passEntries } from '../../storage/trail/entries.ts';
+import { TRAIL_PREFIX } from '../../storage/slots/records.ts';
+import { TermFinder } from '../../storage/term-finder.ts';
+import { passEntries } from '../../storage/trail/entries.ts';
 import { readPublishers, sharingOf } from '../../storage/trail/publishers.ts';
 import { KAFKA_READER, passedIn, readHistory, readReaders } from '../../storage/trail/readers.ts';
 
@@ -37,9 +39,9 @@ async function hasHadLeader(stores: readonly ShardStore[]): Promise<boolean> {
 }
 
 async function hasEntriesAfter(store: ShardStore, revision: number): Promise<boolean> {
-  for (const prefix of (await findTerms(store)).terms.keys()) {
+  for (const [prefix, oldest] of (await new TermFinder(store, TRAIL_PREFIX).find()).terms) {
     let from = prefix;
-    for await (const key of passEntries(store, prefix, revision)) from = key;
+    for await (const key of passEntries(store, oldest.key, revision)) from = key;
     const { entries } = await store.range(from, prefixEnd(prefix), { limit: 1, keysOnly: true });
     if (entries.length > 0) return true;
   }

@@ -5,7 +5,7 @@ import type { SlotView } from '../ownership/slot-view.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
 import { Compactor } from './compactor.ts';
-import { sweep } from './janitor.ts';
+import { Janitor } from './janitor.ts';
 import { LeaderRegion, regionOfOwners } from './leader-region.ts';
 import type { PlanRepair } from './plan-repair.ts';
 import type { BackgroundTask } from './scheduler.ts';
@@ -35,15 +35,18 @@ export const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)
       run: () => compactor.compact(),
     };
   },
-  ({ shard, host, space, isOldest }) => ({
-    name: 'cleanup',
-    effect: 'old journals and checkpoints are not deleted, so the store grows',
-    isActive: isOldest,
-    isDue: (sinceMs, hasFailed) =>
-      shard.inheritedLeft === 0 &&
-      sinceMs > (hasFailed || space.state !== 'enough' ? LIMITS.statusEveryMs : LIMITS.sweepEveryMs),
-    run: () => sweep(shard.store, host.clock),
-  }),
+  ({ shard, host, space, isOldest }) => {
+    const janitor = new Janitor(shard.store, host.clock);
+    return {
+      name: 'cleanup',
+      effect: 'old journals and checkpoints are not deleted, so the store grows',
+      isActive: isOldest,
+      isDue: (sinceMs, hasFailed) =>
+        shard.inheritedLeft === 0 &&
+        sinceMs > (hasFailed || space.state !== 'enough' ? LIMITS.statusEveryMs : LIMITS.sweepEveryMs),
+      run: () => janitor.sweep(),
+    };
+  },
   ({ shard, space }) => ({
     name: 'size_check',
     effect: 'the size of the store is unknown, so it can fill up without a warning',

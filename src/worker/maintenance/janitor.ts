@@ -19,32 +19,45 @@ import {
   termKey,
 } from '../../storage/slots/records.ts';
 import { ownerToLookUp } from '../../storage/slots/longest-ttl.ts';
+import { TermFinder } from '../../storage/term-finder.ts';
 import { readTerms } from '../takeover/takeover.ts';
 
-/**
- * Deletes journals and checkpoints that are no longer needed. The order of the reads matters: first
- * which terms have a journal or checkpoint, then which terms are living, and last what the records
- * name. A term that has a journal and is not living stays dead, so no record can start to name it
- * later.
- */
-export async function sweep(store: ShardStore, clock: Clock): Promise<void> {
-  const journals = [
-    ...(await prefixesByTerm(store, GROUP_CHECKPOINT_PREFIX)),
-    ...(await prefixesByTerm(store, JOURNAL_PREFIX)),
-  ];
-  const prefixes = await checkpointPrefixes(store);
-  const { living } = await readTerms(store);
-  const deadTerms = journals.filter(([term]) => !living.has(term));
-  const deadCheckpoints = [...prefixes].filter((prefix) => !living.has(termOfCheckpoint(prefix)));
-  if (deadTerms.length === 0 && deadCheckpoints.length === 0) return;
-  const named = await readNamedInRecords(store);
-  for (const [term, prefix] of deadTerms) {
-    if (named.terms.has(term)) continue;
-    if (prefix === journalPrefix(term)) await trimJournal(store, clock, term);
-    await deleteOf(store, term, prefix);
+export class Janitor {
+  private readonly store: ShardStore;
+  private readonly clock: Clock;
+  private readonly finders: readonly TermFinder[];
+
+  constructor(store: ShardStore, clock: Clock) {
+    this.store = store;
+    this.clock = clock;
+    this.finders = [GROUP_CHECKPOINT_PREFIX, JOURNAL_PREFIX].map((parent) => new TermFinder(store, parent));
   }
-  for (const prefix of deadCheckpoints)
-    if (!named.checkpoints.has(prefix)) await deleteOf(store, termOfCheckpoint(prefix), prefix);
+
+  /**
+   * Deletes journals and checkpoints that are no longer needed. The order of the reads matters: first
+   * which terms have a journal or checkpoint, then which terms are living, and last what the records
+   * name. A term that has a journal and is not living stays dead, so no record can start to name it
+   * later.
+   */
+  async sweep(): Promise<void> {
+    const { store, clock } = this;
+    const journals: string[] = [];
+    for (const finder of this.finders) journals.push(...(await finder.find()).terms.keys());
+    const prefixes = await checkpointPrefixes(store);
+    const { living } = await readTerms(store);
+    const deadJournals = journals.filter((prefix) => !living.has(termOfJournal(prefix)));
+    const deadCheckpoints = [...prefixes].filter((prefix) => !living.has(termOfCheckpoint(prefix)));
+    if (deadJournals.length === 0 && deadCheckpoints.length === 0) return;
+    const named = await readNamedInRecords(store);
+    for (const prefix of deadJournals) {
+      const term = termOfJournal(prefix);
+      if (named.terms.has(term)) continue;
+      if (prefix === journalPrefix(term)) await trimJournal(store, clock, term);
+      await deleteOf(store, term, prefix);
+    }
+    for (const prefix of deadCheckpoints)
+      if (!named.checkpoints.has(prefix)) await deleteOf(store, termOfCheckpoint(prefix), prefix);
+  }
 }
 
 /** Deletes a journal step by step. The reads are of short ranges, because etcd counts all keys of a range. */
@@ -108,18 +121,6 @@ async function readNamedInRecords(
   return { terms, checkpoints };
 }
 
-/** Finds the terms that have keys under `parent`, with one read for each. */
-async function prefixesByTerm(store: ShardStore, parent: string): Promise<Map<string, string>> {
-  const prefixes = new Map<string, string>();
-  for (let from = parent; ;) {
-    const key = await firstKey(store, from, prefixEnd(parent));
-    if (key === undefined) return prefixes;
-    const prefix = key.slice(0, key.lastIndexOf('/') + 1);
-    prefixes.set(prefix.slice(parent.length, -1), prefix);
-    from = prefixEnd(prefix);
-  }
-}
-
 /** Finds the prefixes of all checkpoints, including incomplete ones. */
 async function checkpointPrefixes(store: ShardStore): Promise<Set<string>> {
   const prefixes = new Set<string>();
@@ -127,6 +128,11 @@ async function checkpointPrefixes(store: ShardStore): Promise<Set<string>> {
     prefixes.add(key.slice(0, key.lastIndexOf('/') + 1));
   });
   return prefixes;
+}
+
+/** The term of the journal, or of the group checkpoints, with this prefix. */
+function termOfJournal(prefix: string): string {
+  return prefix.split('/').at(-2)!;
 }
 
 /** The term that made the checkpoint with this prefix. */

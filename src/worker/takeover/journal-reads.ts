@@ -6,7 +6,8 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { EffectList } from '../../lock/journal/effect-list.ts';
 import { readEffects } from '../../lock/journal/effects.ts';
-import { type KeyValue, type Page, prefixEnd, type Reader } from '../../storage/store.ts';
+import type { Pager } from '../../storage/pager.ts';
+import { type KeyValue, type Page, pagerOf, prefixEnd, type Reader } from '../../storage/store.ts';
 import { journalKey, journalPrefix, type Segment, seqOfJournalKey } from '../../storage/slots/records.ts';
 
 /** A slot, and the parts of journals that follow its checkpoint. */
@@ -69,31 +70,31 @@ function widest(a: Segment, b: Segment): Segment {
 
 /** Visits the entries of [from, to), read in pages of about LIMITS.pageBytesMax. */
 export async function eachEntryInPages(
-  store: Reader,
+  store: Pick<Reader, 'range'>,
   from: string,
   to: string,
   visit: (entry: KeyValue) => void,
 ): Promise<void> {
-  let next: Promise<Page> | undefined = readPage(store, from, to, LIMITS.takeoverFirstPageEntries);
+  const pager = pagerOf(store, from, to);
+  let next: Promise<Page> | undefined = readPage(pager, LIMITS.takeoverFirstPageEntries);
   while (next !== undefined) {
     const { entries, more }: Page = await next;
-    const last = entries.at(-1);
     const bytes = entries.reduce((sum, entry) => sum + entry.value.length, 1);
     const fits = Math.floor((entries.length * LIMITS.pageBytesMax) / bytes);
     const limit = Math.max(1, Math.min(fits, entries.length * 4, 1_000));
     // Read the next page while this page is being visited.
-    next = more && last !== undefined ? readPage(store, `${last.key}\0`, to, limit) : undefined;
+    next = more && entries.length > 0 ? readPage(pager, limit) : undefined;
     next?.catch(() => undefined);
     for (const entry of entries) visit(entry);
   }
 }
 
-async function readPage(store: Reader, from: string, to: string, limit: number): Promise<Page> {
+async function readPage(pager: Pager<Page>, limit: number): Promise<Page> {
   try {
-    return await store.range(from, to, { limit });
+    return await pager.next(limit);
   } catch (error) {
     // Entries differ in size by a factor of 10,000, so a page may be too large for one reply.
     if (limit === 1) throw error;
-    return readPage(store, from, to, Math.ceil(limit / 8));
+    return readPage(pager, Math.ceil(limit / 8));
   }
 }

@@ -65,6 +65,8 @@ export class ModelStore {
   readonly log: Applied[] = [];
   revision = 1;
   compacted = 0;
+  /** The cost of all range reads. etcd walks every key of a range, whatever the limit. */
+  readonly reads = { requests: 0, keysWalked: 0 };
   /** The store accepts only deletions. */
   full = false;
   /** The store reports that nearly all of its quota is in use. */
@@ -112,6 +114,7 @@ export class ModelStore {
   range(from: string, to: string, limit: number, keysOnly: boolean, revision = 0): Page {
     if (revision > this.revision) throw rejected(`revision ${revision} is in the future`);
     if (revision > 0 && revision < this.compacted) throw rejected(`revision ${revision} has been compacted`);
+    this.countRead(from, to);
     const at = revision === 0 ? Infinity : revision;
     const entries: KeyValue[] = [];
     let bytes = 0;
@@ -128,6 +131,7 @@ export class ModelStore {
   }
 
   changedAfter(from: string, to: string, revision: number, limit: number): Page {
+    this.countRead(from, to);
     const found: KeyValue[] = [];
     for (let i = lowerBound(this.keys, from); i < this.keys.length && this.keys[i] < to; i++) {
       const entry = this.read(this.keys[i], Infinity);
@@ -277,6 +281,11 @@ export class ModelStore {
       version: '3.6.16',
       revision,
     };
+  }
+
+  private countRead(from: string, to: string): void {
+    this.reads.requests++;
+    this.reads.keysWalked += Math.max(0, lowerBound(this.keys, to) - lowerBound(this.keys, from));
   }
 
   private read(key: string, revision: number): KeyValue | undefined {
