@@ -1,6 +1,9 @@
 /** No test file is left out of CI. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { filesOf } from '../layout/tree.ts';
+import { ROOT } from '../servers/holdfast.ts';
 import { NEEDS } from '../servers/programs/needs.ts';
 import { filesOfStage, stageOf, STAGES } from './stages.ts';
 import { listTestFiles } from './test-files.ts';
@@ -33,4 +36,13 @@ test('every path that a stage names selects a file, and every stage has work', (
 
 test('every row of the needed programs selects a file', () => {
   expect(NEEDS.filter(([pattern]) => !listed.some(({ path }) => pattern.test(path)))).toEqual([]);
+});
+
+test('every test that the guarantees cite runs in the first level', () => {
+  const page = readFileSync(join(ROOT, 'docs/reference/guarantees.md'), 'utf8');
+  const cited = page.match(/(?<=\.\.\/)test\/[\w./-]+/g)!;
+  // The files in test/e2e/api/ are the suites of one test file.
+  const paths = cited.map((path) => path.replace(/^test\/e2e\/api\/.*/, 'test/e2e/api.test.ts'));
+  const firstLevel = listed.filter((file) => stageOf(file)?.level === 'ci').map(({ path }) => path);
+  expect(paths.filter((path) => !firstLevel.includes(path))).toEqual([]);
 });

@@ -124,11 +124,8 @@ export const STAGES: readonly Stage[] = [
     level: 'full',
     purpose: 'the slowest tests that depend on leases',
     paths: [
-      'chaos/etcd-faults.etcd',
       'chaos/lost-promises.etcd',
       'chaos/lost-shard.etcd',
-      'chaos/older-copy.etcd',
-      'chaos/processes.etcd',
       'doctor/agreement.etcd',
       'maintenance/maintenance.etcd',
       'restore-places.etcd',
