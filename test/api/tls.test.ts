@@ -12,6 +12,8 @@ import { newListener } from './rig/listener.ts';
 import { type Rig, startRig } from './rig/rig.ts';
 
 const SOCKETS = 200;
+/** Both ends of a handshake run in this thread, and the listener closes a connection that needs over 10 s. */
+const HANDSHAKES_AT_ONCE = 5;
 
 describe('a front with TLS', () => {
   let authority: Authority;
@@ -84,7 +86,9 @@ describe('a front with TLS', () => {
   });
 
   test('gives new connections a new certificate, and keeps the open ones', async () => {
-    const sockets = await Promise.all(Array.from({ length: SOCKETS }, open));
+    const sockets: WebSocket[] = [];
+    while (sockets.length < SOCKETS)
+      sockets.push(...(await Promise.all(Array.from({ length: HANDSHAKES_AT_ONCE }, open))));
     let closed = 0;
     for (const socket of sockets) socket.on('close', () => closed++);
     const asked = sockets.map(ping);
