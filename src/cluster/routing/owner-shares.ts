@@ -16,11 +16,14 @@ export interface OwnerShare {
   /** Whether the worker belongs to this process. */
   readonly here: boolean;
   slots: number;
+  /** The first of these slots. */
+  readonly first: number;
 }
 
-export function sharesOf(slots: number, localOwnership: LocalOwnership, owners: OwnerMap): OwnerShare[] {
+/** Counts the slots from `from` on. */
+export function sharesOf(slots: number, localOwnership: LocalOwnership, owners: OwnerMap, from: number): OwnerShare[] {
   const shares = new Map<string, OwnerShare>();
-  for (let slot = 0; slot < slots; slot++) {
+  for (let slot = from; slot < slots; slot++) {
     const worker = localOwnership.workerOf[slot];
     const here = worker !== NOBODY;
     const remote = here ? undefined : owners.remote(slot);
@@ -31,7 +34,7 @@ export function sharesOf(slots: number, localOwnership: LocalOwnership, owners: 
     if (share !== undefined) share.slots++;
     else {
       const term = here ? owners.own(localOwnership.servingTerm(slot) ?? '')?.info : remote;
-      shares.set(id, { shard, worker: here ? worker : remote!.worker, term, here, slots: 1 });
+      shares.set(id, { shard, worker: here ? worker : remote!.worker, term, here, slots: 1, first: slot });
     }
   }
   return [...shares.values()].sort((a, b) => a.shard - b.shard);

@@ -317,9 +317,9 @@ export class Routing {
     return this.ownership.ownedCount;
   }
 
-  /** How many slots each worker and each term serves, as far as this process knows. */
-  shares(): OwnerShare[] {
-    return this.ownership.shares();
+  /** How many slots from `from` on each worker and each term serves, as far as this process knows. */
+  shares(from = 0): OwnerShare[] {
+    return this.ownership.shares(from);
   }
 
   /** Whether any slot has no owner, as far as this process knows. */

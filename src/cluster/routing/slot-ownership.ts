@@ -146,8 +146,8 @@ export class SlotOwnership {
   }
 
   /** How many slots each worker and each term serves, as far as this process knows. */
-  shares(): OwnerShare[] {
-    return sharesOf(this.slots, this.local, this.map);
+  shares(from: number): OwnerShare[] {
+    return sharesOf(this.slots, this.local, this.map, from);
   }
 
   /** Whether any slot in use has no owner, as far as this process knows. */
