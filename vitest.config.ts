@@ -6,7 +6,7 @@
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
+const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench', 'network'];
 /** The other groups run their servers on the image's Node, with uWebSockets.js. */
 const ON_OWN_NODE = ['unit', 'isolated', 'package', 'embedded', 'node-front', 'long', 'nodes'];
 /** They keep the cores busy and depend on no lease, so they end before any other group starts. */

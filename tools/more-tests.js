@@ -7,4 +7,5 @@ console.log(`npm test needs only Node. npm run test:all adds these groups, and f
   npm run test:tools   Chromium, Prometheus, deployment files, the installed package
   npm run test:bench   short runs of the benchmarks
   npm run test:clients the Python, Go and Java clients, and one conformance suite for all four
+  npm run test:network three machines in network namespaces, with partial faults; needs Linux and root
   npm run test:nodes   the API with --front node, and on Node 22, 24 and 26`);

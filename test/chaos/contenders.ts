@@ -20,6 +20,7 @@ export interface ContenderSettings {
   readonly ttlMs: number;
   /** If a response takes longer, the client connects again. */
   readonly responseMs?: number;
+  readonly headers?: Record<string, string>;
 }
 
 const RETRY_MS = 50;
@@ -49,10 +50,10 @@ export class Contenders {
 
   constructor(settings: ContenderSettings) {
     this.settings = settings;
-    const { sockets, wsUrl, responseMs } = settings;
+    const { sockets, wsUrl } = settings;
     this.lines = Array.from({ length: sockets }, (_, socket) => {
       const where = (tries: number): string => wsUrl(socket, tries);
-      return new Line({ wsUrl: where, ...(responseMs !== undefined && { responseMs }) });
+      return new Line({ ...settings, wsUrl: where });
     });
   }
 

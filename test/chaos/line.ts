@@ -17,6 +17,7 @@ export interface LineSettings {
   readonly wsUrl: (tries: number) => string;
   /** If a response takes longer, the connection is closed. */
   readonly responseMs?: number;
+  readonly headers?: Record<string, string>;
 }
 
 export interface Reply {
@@ -83,7 +84,7 @@ export class Line {
     for (let tries = 0; ; tries++) {
       const url = this.settings.wsUrl(tries);
       try {
-        const socket = await BinarySocket.open(url);
+        const socket = await BinarySocket.open(url, this.settings.headers);
         this.url = url;
         return socket;
       } catch (error) {

@@ -112,8 +112,8 @@ export const STAGES: readonly Stage[] = [
   {
     name: 'serial',
     level: 'ci',
-    purpose: 'tests with both leases and a JVM or compiler: the soak test, the four clients',
-    groups: ['audit', 'clients', 'long', 'tools'],
+    purpose: 'tests with both leases and a JVM or compiler: the soak test, the four clients, network faults',
+    groups: ['audit', 'clients', 'long', 'network', 'tools'],
     // With the default failure timeout, it allows no eviction besides those that it causes.
     paths: ['chaos/eviction.etcd'],
     workers: 1,
@@ -145,6 +145,13 @@ export const STAGES: readonly Stage[] = [
       'any-request.long',
     ],
     workers: WAITING_WORKERS,
+  },
+  {
+    name: 'network',
+    level: 'full',
+    purpose: 'every partial fault of one of three machines; needs Linux and root',
+    paths: ['others.network'],
+    workers: 1,
   },
   {
     name: 'kafka',

@@ -2,24 +2,20 @@
  * Runs the commands of "Three machines" in docs/operating/deploy.md, and the command of etcd's unit. A machine is
  * a folder with its own loopback ports.
  */
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, symlinkSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { Agent, fetch } from 'undici';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { useFolder } from '../folder.ts';
 import { until } from '../patience.ts';
-import { ROOT, startHoldfast } from '../servers/holdfast.ts';
+import { startHoldfast } from '../servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
+import { configureMachines, inFolder, MACHINES, START_ETCD } from './guide.ts';
 
-const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
-const SECTION = read('docs/operating/deploy.md').split('## Three machines')[1];
-const [ON_EACH, ON_FIRST] = SECTION.match(/(?<=```sh\n)[^`]+/g)!;
-const [, START] = /^ExecStart=\S+ etcd (.*?[^\\])$/ms.exec(read('deploy/systemd/holdfast-etcd.service'))!;
 const folder = useFolder();
 
 test.skipIf(etcdMissing)(
@@ -27,28 +23,15 @@ test.skipIf(etcdMissing)(
   async () => {
     const ports = await freePorts(6);
     const on = (machine: number, script: string): string =>
-      `NAME=m${machine} ADDRESS=127.0.0.1 M1=127.0.0.1 M2=127.0.0.1 M3=127.0.0.1 PATH="${folder}:$PATH"\n` +
-      script
-        .replaceAll(/sudo (-u holdfast )?|-o holdfast /g, '')
+      inFolder(folder, () => '127.0.0.1')(machine, script)
         .replaceAll('${ADDRESS}', `$M${machine}`)
         .replaceAll(
           /\$\{?M(\d)\}?:(2379|2380)/g,
           (_, i, port) => `127.0.0.1:${ports[2 * (i - 1) + (port - 2379)]}`,
-        )
-        .replaceAll(/\/etc\/holdfast|\/var\/lib/g, join(folder, `m${machine}`));
-    const shell = (script: string) =>
-      promisify(execFile)('bash', ['-eo', 'pipefail', '-c', script], { cwd: folder });
-    symlinkSync(join(ROOT, 'dist/cli/main.js'), join(folder, 'holdfast'));
-
-    // The lines before it download etcd.
-    const [configure] = /^sudo install.*/ms.exec(ON_EACH)!;
-    const [, create, send, receive] = /(.*)for machine.*?\n(.*)\| ssh \$machine (.*)done/s.exec(ON_FIRST)!;
-    for (const machine of [1, 2, 3]) await shell(on(machine, configure));
-    await shell(on(1, create));
-    for (const machine of [2, 3]) await shell(`(${on(1, send)}) | (${on(machine, receive)})`);
-    for (const machine of [1, 2, 3]) {
-      const script = on(machine, `set -a; . /etc/holdfast/etcd.env; exec "$HOLDFAST_ETCD" ${START}`);
-      const etcd = spawn('bash', ['-ec', script], { stdio: 'ignore' });
+        );
+    await configureMachines(folder, on);
+    for (const machine of MACHINES) {
+      const etcd = spawn('bash', ['-ec', on(machine, START_ETCD)], { stdio: 'ignore' });
       const ended = once(etcd, 'exit');
       onTestFinished(async () => {
         etcd.kill('SIGKILL');

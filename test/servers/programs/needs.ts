@@ -38,12 +38,14 @@ const tools = (...names: ToolName[]): Need[] => names.map((name) => () => provid
 const ARCHIVE: Need[] = ['KAFKA_SERVER', 'POSTGRES_SERVER', ...programs('s3')];
 
 export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[] = [
-  [/\.(etcd|redis|audit|tools|bench|clients)\.test\.ts$/, [serverRuntime, 'ETCD']],
+  [/\.(etcd|redis|audit|tools|bench|clients|network)\.test\.ts$/, [serverRuntime, 'ETCD']],
   [/\.etcd\.test\.ts$/, ['HAPROXY', 'REDIS_SERVER', 'RELEASE', 'PORCUPINE']],
   [/\.(redis|bench)\.test\.ts$/, ['REDIS_SERVER']],
   [/\.audit\.test\.ts$/, [...ARCHIVE, 'RELEASE', 'PORCUPINE']],
   [/\.tools\.test\.ts$/, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
   [/\.clients\.test\.ts$/, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK', 'RELEASE']],
+  // Without root, these tests are skipped.
+  [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/conformance\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
   [/python-hosts\.clients/, ['PYTHON_HOSTS']],
   [/(maintenance|restore-places|backups)\.etcd|helm\.tools/, tools('etcdutl')],

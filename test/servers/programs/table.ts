@@ -87,6 +87,11 @@ const TOOLS = {
       goBuild('helm', '4.2.0', 'helm.sh/helm/v4/cmd/helm'),
     ],
   },
+  ip: {
+    title: 'ip of iproute2',
+    probe: printsVersion(/iproute2-([\d.]+)/, ['-V']),
+    sources: [installed('ip', '/usr/sbin/ip'), systemPackage('iproute2', 'ip')],
+  },
   jq: { title: 'jq', probe: runs, sources: [installed('jq'), debian('jq', 'usr/bin/jq')] },
   k6: {
     title: 'k6',
@@ -126,6 +131,11 @@ const TOOLS = {
       goBuild('nats-server', '2.14.9', 'github.com/nats-io/nats-server/v2'),
     ],
   },
+  nft: {
+    title: 'nft',
+    probe: runs,
+    sources: [installed('nft', '/usr/sbin/nft'), debian('nftables', 'usr/sbin/nft')],
+  },
   pgbouncer: {
     title: 'PgBouncer',
     probe: runs,
@@ -148,13 +158,13 @@ export function provideTool(name: ToolName): Promise<Binary> {
   return provide(TOOLS[name]);
 }
 
-/** A Debian package that works only when it is installed on the system. Its program has the same name. */
-function systemPackage(name: string): Source {
+/** A Debian package that works only when it is installed on the system. */
+function systemPackage(name: string, program = name): Source {
   const run = async (): Promise<void> => {
     if (process.getuid?.() !== 0) throw new Error('only root can install packages');
     await aptInstall(name);
   };
-  return { ...installed(name), installer: { action: `installing the package ${name}`, run } };
+  return { ...installed(program), installer: { action: `installing the package ${name}`, run } };
 }
 
 /** Returns the module folder of this rsyslogd, `/usr/lib/<architecture>/rsyslog`, if it has the Elasticsearch output. */

@@ -1,0 +1,85 @@
+/**
+ * Hosts in network namespaces. Each has one cable, to a router that is a namespace too, and no route leads out.
+ * This process is the clients' host. It must be the first of a sandbox (sandbox.ts), which ends with it.
+ */
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { provideTool } from '../servers/programs/table.ts';
+
+const CLIENTS = 100;
+const ROUTER = 254;
+
+export const addressOf = (host: number): string => `10.0.0.${host}`;
+
+export class Hosts {
+  private readonly ip: string;
+  private readonly nft: string;
+  private readonly programs = new Map<number, ChildProcess[]>();
+
+  private constructor(ip: string, nft: string) {
+    this.ip = ip;
+    this.nft = nft;
+  }
+
+  static async create(): Promise<Hosts> {
+    if (process.pid !== 1) throw new Error("this changes the machine's network: use npm run test:network");
+    const hosts = new Hosts((await provideTool('ip')).path, (await provideTool('nft')).path);
+    await hosts.shell(`mount -t tmpfs tmpfs /run
+      ip netns add router
+      ip -n router link set lo up
+      ip -n router route add blackhole default
+      ip netns exec router sh -c 'echo 1 >/proc/sys/net/ipv4/ip_forward'
+      nft 'add table ip test; add chain ip test faults { type filter hook forward priority 0; }'
+      ip netns attach h${CLIENTS} 1`);
+    await hosts.plugIn(CLIENTS);
+    return hosts;
+  }
+
+  /** The host gets a new network stack, which knows no earlier connection. */
+  async powerOn(host: number): Promise<void> {
+    await this.shell(`ip netns add h${host}`);
+    await this.plugIn(host);
+    this.programs.set(host, []);
+  }
+
+  /** The cable goes first, so that no peer gets a FIN or RST. */
+  async powerOff(host: number): Promise<void> {
+    await this.shell(`ip -n router link del h${host}; ip netns del h${host}`);
+    for (const program of this.programs.get(host)!) program.kill('SIGKILL');
+  }
+
+  run(host: number, command: readonly string[], logFile: string): void {
+    const log = openSync(logFile, 'a');
+    // In a session of its own, each program gets its own share of a busy machine.
+    const args = ['netns', 'exec', `h${host}`, ...command];
+    this.programs.get(host)!.push(spawn(this.ip, args, { detached: true, stdio: ['ignore', log, log] }));
+    closeSync(log);
+  }
+
+  /** Replaces the router's nftables rules. */
+  filter(rules: readonly string[]): Promise<void> {
+    const commands = [
+      'flush chain ip test faults',
+      ...rules.map((rule) => `add rule ip test faults ${rule}`),
+    ];
+    return this.shell(`nft '${commands.join('; ')}'`);
+  }
+
+  private plugIn(host: number): Promise<void> {
+    const [own, router] = [host, ROUTER].map(addressOf);
+    return this.shell(`ip -n router link add h${host} type veth peer name eth0 netns h${host}
+      ip -n router address add ${router} peer ${own} dev h${host}
+      ip -n router link set h${host} up
+      ip -n h${host} address add ${own} peer ${router} dev eth0
+      ip -n h${host} link set lo up
+      ip -n h${host} link set eth0 up
+      ip -n h${host} route add default via ${router}`);
+  }
+
+  private async shell(script: string): Promise<void> {
+    const commands = 'ip() { command "$IP" "$@"; }; nft() { ip netns exec router "$NFT" "$@"; }';
+    const env = { ...process.env, IP: this.ip, NFT: this.nft };
+    await promisify(execFile)('bash', ['-ec', `${commands}\n${script}`], { env });
+  }
+}
