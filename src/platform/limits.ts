@@ -648,6 +648,16 @@ export const LIMITS = {
    * owners within 6 s.
    */
   homesKnownMs: 8_000,
+  /** How long a dead gateway stays listed, and its sockets count towards quotas. It renews three times as often. */
+  gatewayLeaseMs: 6_000,
+  /** Shards per place that have the record of a gateway, so that one may be down. */
+  gatewayRecordCopies: 2,
+  /** How long `/v1/cluster` waits for the records of gateways, and a stopping gateway for the removal of its own. */
+  gatewayListMs: 500,
+  /** A gateway's call to an owner. It fits a query with all prefixes of a key, and the 16-bit size of a forward. */
+  relayedCallBytesMax: 60 * KiB,
+  /** A page of audit events that an owner returns to a gateway. Responses to ops wait behind it on the link. */
+  relayedPageBytesMax: 2 * MiB,
   /** Forwarded requests in flight to one peer. */
   peerRequestsMax: 131_072,
   /** Unsent bytes that a slow peer may accumulate before requests for it are rejected. */

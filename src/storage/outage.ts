@@ -29,6 +29,7 @@ const REASON_TEXT: Readonly<Record<ShardReason, string>> = {
   too_large: 'a message exceeds a size limit',
   invalid: 'the request is invalid',
   halted: 'halted, because its data went back in time',
+  no_cluster: 'no owner has created the cluster',
   other: 'unexpected error',
 };
 

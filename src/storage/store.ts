@@ -276,6 +276,8 @@ export type ShardReason =
   | 'invalid'
   /** The shard is halted until an operator confirms that its data is valid. */
   | 'halted'
+  /** A gateway waits for an owner to create the cluster. */
+  | 'no_cluster'
   | 'other';
 
 /** The failure at one address of a store. */
