@@ -6,6 +6,7 @@ import type { ShardStore } from '../storage/store.ts';
 import type { Handovers } from './handover/handovers.ts';
 import type { MovingSlot, OwnedSlot } from './ownership/owned-slot.ts';
 import type { OwnerMapPublisher } from './ownership/owner-map-publisher.ts';
+import type { SeenRecord } from './ownership/slot-view.ts';
 import type { Term, TermObserver } from './ownership/term.ts';
 import type { ShardReport } from './shard-report.ts';
 
@@ -39,6 +40,8 @@ export interface ServingShard {
 
   // ---- slots
 
+  /** The records of all slots of the shard, as far as this worker has seen them. */
+  readonly slotRecords: ReadonlyMap<number, SeenRecord>;
   readonly ownedSlots: Map<number, OwnedSlot>;
   readonly arenas: Arenas;
   readonly handovers: Handovers;

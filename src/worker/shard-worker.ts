@@ -159,6 +159,10 @@ export class ShardWorker implements ServingShard {
     return this.termLoop.livingTerms;
   }
 
+  get slotRecords(): ServingShard['slotRecords'] {
+    return this.termLoop.view.records;
+  }
+
   get isReadyForSlots(): boolean {
     if (this.checkpoints === undefined || this.roundTrips.isInDoubt) return false;
     return this.termLoop.space.state === 'enough' && !this.checkpoints.isSlotWaiting;

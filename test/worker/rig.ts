@@ -23,7 +23,7 @@ import {
   type SlotRecord,
   type TermRecord,
 } from '../../src/storage/slots/records.ts';
-import { ownerOf } from '../../src/storage/slots/rendezvous.ts';
+import { addressHash, ownerOf } from '../../src/storage/slots/rendezvous.ts';
 import { prefixEnd, type ShardStore } from '../../src/storage/store.ts';
 import { History } from '../sim/checks/history.ts';
 import { CALM, ModelConnection } from '../sim/world/model-connection.ts';
@@ -175,7 +175,7 @@ export class WorkerRig {
 
 /** The worker that should own the slot when `workers` are the serving ones. */
 export function plannedWorker(slot: number, workers: readonly RigWorker[]): RigWorker {
-  const names = workers.map(({ name }) => `${name}/0`);
+  const names = workers.map(({ name }) => `${addressHash(`${name}:1`)}/0`);
   return workers[names.indexOf(ownerOf(slot, names)!)];
 }
 

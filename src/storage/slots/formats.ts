@@ -32,6 +32,11 @@ export interface Formats {
   readonly claims?: number;
   /** Group checkpoints. If missing or 0, the process replays the whole journal, and never deletes them. */
   readonly groups?: number;
+  /**
+   * The rules for owners and successors (storage/slots/placement.ts). If missing or 0, the process spreads
+   * the slots of each shard over all workers.
+   */
+  readonly placement?: number;
 }
 
 /** The formats that this version reads. */
@@ -45,6 +50,7 @@ export const READABLE_FORMATS: Required<Formats> = {
   ttls: 1,
   claims: 2,
   groups: 1,
+  placement: 1,
 };
 
 /** The formats that a process reads if its term record has no `formats` yet. */
@@ -58,11 +64,13 @@ const DEFAULT_FORMATS: Formats = {
   ttls: 0,
   claims: 1,
   groups: 0,
+  placement: 0,
 };
 
 /** Returns the newest formats that this version and the processes of all `living` terms can read. */
 export function writableFormats(living: Iterable<{ readonly formats?: Formats }>): Required<Formats> {
-  let { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups } = READABLE_FORMATS;
+  let { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups, placement } =
+    READABLE_FORMATS;
   for (const { formats = DEFAULT_FORMATS } of living) {
     journal = Math.min(journal, formats.journal);
     checkpoint = Math.min(checkpoint, formats.checkpoint);
@@ -73,6 +81,7 @@ export function writableFormats(living: Iterable<{ readonly formats?: Formats }>
     ttls = Math.min(ttls, formats.ttls ?? 0);
     claims = Math.min(claims, formats.claims ?? 1);
     groups = Math.min(groups, formats.groups ?? 0);
+    placement = Math.min(placement, formats.placement ?? 0);
   }
-  return { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups };
+  return { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups, placement };
 }

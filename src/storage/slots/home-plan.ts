@@ -3,6 +3,7 @@
  * state, from the shards file that was applied last. The records in the shards determine where a slot
  * actually is.
  */
+import { LIMITS } from '../../platform/limits.ts';
 import { placeOf } from './places.ts';
 import { shardOf, type Candidate } from './rendezvous.ts';
 
@@ -26,10 +27,13 @@ export class HomePlan {
   private readonly homes = new Map<number, string>();
   private allowed = 0;
   private allowedAt = 0;
+  private movers = 1;
+  private countedAt = -Infinity;
 
   update(targets: HomeTargets, now: number): void {
     this.targets = targets;
     this.homes.clear();
+    this.countedAt = -Infinity;
     this.allowed = 0;
     this.allowedAt = now;
   }
@@ -52,9 +56,16 @@ export class HomePlan {
     return home;
   }
 
-  /** Returns how many slots this worker may move now, if `workers` workers share the rate. */
-  allowance(now: number, workers: number): number {
-    const perSecond = this.targets!.movesPerSecond / Math.max(1, workers);
+  /**
+   * Returns how many slots this worker may move now.
+   * @param countMovers returns the number of workers that share the rate
+   */
+  allowance(now: number, countMovers: () => number): number {
+    if (now - this.countedAt >= LIMITS.homesCheckMs) {
+      this.movers = Math.max(1, countMovers());
+      this.countedAt = now;
+    }
+    const perSecond = this.targets!.movesPerSecond / this.movers;
     const most = Math.max(1, perSecond * BURST_SECONDS);
     this.allowed = Math.min(most, this.allowed + ((now - this.allowedAt) / 1_000) * perSecond);
     this.allowedAt = now;

@@ -2,6 +2,7 @@
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { ShardStore } from '../store.ts';
 import { CLUSTER_KEY, type ClusterRecord, decodeClusterRecord, PLAN_KEY } from './records.ts';
+import type { Candidate } from './rendezvous.ts';
 import { decodePlan, firstShards, isPredecessor, type ShardsPlan } from './shards-plan.ts';
 
 /** What a shard says about its cluster. */
@@ -43,11 +44,16 @@ export function memberNames(found: readonly Membership[]): string[] {
 }
 
 /** Returns the shards that may have slots in the place of `cluster`, which may be newer than the plan. */
-export function placeMembers(
+export function placeShards(
   { place, places, birth }: ClusterRecord,
   plan: ShardsPlan | undefined,
-): string[] {
+): Candidate[] {
   const placeOf = (shard: ShardSettings): string | undefined => shard.place?.name ?? places?.[0].name;
   const planned = plan?.shards.filter((shard) => placeOf(shard) === place) ?? [];
-  return (planned.length > 0 ? planned : birth.filter(({ weight }) => weight > 0)).map(({ name }) => name);
+  return planned.length > 0 ? planned : birth.filter(({ weight }) => weight > 0);
+}
+
+/** Returns the names of the `placeShards`. */
+export function placeMembers(cluster: ClusterRecord, plan: ShardsPlan | undefined): string[] {
+  return placeShards(cluster, plan).map(({ name }) => name);
 }

@@ -27,6 +27,8 @@ export interface Candidate {
 const SHARD_DRAW: HashKey = { k0: 0x72616873, k1: 0x64736f74 };
 const WORKER_DRAW: HashKey = { k0: 0x656e616c, k1: 0x736f7473 };
 const SUCCESSOR_DRAW: HashKey = { k0: 0x72696568, k1: 0x736f7473 };
+const PAIR_DRAW: HashKey = { k0: 0x72696170, k1: 0x736f7473 };
+const ADDRESS_HASH: HashKey = { k0: 0x72646461, k1: 0x736f7473 };
 
 /**
  * Returns the name of the shard that should hold the slot. If two numbers are equal, the
@@ -35,12 +37,12 @@ const SUCCESSOR_DRAW: HashKey = { k0: 0x72696568, k1: 0x736f7473 };
  * @throws RangeError when no shard has a weight above 0
  */
 export function shardOf(slot: number, shards: readonly Candidate[]): string {
-  return lowestWeightedDraw(slot, shards);
+  return lowestWeightedDraw(slot, shards, SHARD_DRAW);
 }
 
 /** Returns −ln(u), with u uniform in (0, 1). The shard with the smallest draw / weight should hold the slot. */
 export function shardDraw(slot: number, shard: string): number {
-  return 32 * LN2 - naturalLog(hashOf(slot, shard, SHARD_DRAW) + 0.5);
+  return exponentialDraw(slot, shard, SHARD_DRAW);
 }
 
 /**
@@ -51,8 +53,25 @@ export function ownerOf(slot: number, terms: readonly string[]): string | undefi
   return lowestDraw(slot, terms);
 }
 
-/** Returns the living term that inherits all slots of a dead term. */
-export function successorOf(term: string, terms: readonly string[]): string | undefined {
+/** Like `ownerOf`, but the chance of each worker is its part of the sum of weights. */
+export function weightedOwnerOf(slot: number, workers: readonly Candidate[]): string {
+  return lowestWeightedDraw(slot, workers, WORKER_DRAW);
+}
+
+/** Returns a number for each worker that depends only on its name and the shard's. */
+export function pairDraws(shard: string, workers: readonly string[]): number[] {
+  const seed = hashOf(0, shard, PAIR_DRAW);
+  return workers.map((worker) => hashOf(seed, worker, PAIR_DRAW));
+}
+
+/** Returns 8 hex digits for an address of any length. */
+export function addressHash(address: string): string {
+  const bytes = encoder.encode(address);
+  return hashBytes(bytes, 0, bytes.length, ADDRESS_HASH).toString(16).padStart(8, '0');
+}
+
+/** Returns the successor of a dead term as versions without the ring of successors.ts choose it. */
+export function hashedSuccessorOf(term: string, terms: readonly string[]): string | undefined {
   const { written } = encoder.encodeInto(term, scratch);
   return lowestDraw(hashBytes(scratch, 0, written, SUCCESSOR_DRAW), terms);
 }
@@ -72,12 +91,16 @@ function lowestDraw(number: number, names: readonly string[]): string | undefine
   return winner;
 }
 
-function lowestWeightedDraw(slot: number, candidates: readonly Candidate[]): string {
+function exponentialDraw(slot: number, name: string, key: HashKey): number {
+  return 32 * LN2 - naturalLog(hashOf(slot, name, key) + 0.5);
+}
+
+function lowestWeightedDraw(slot: number, candidates: readonly Candidate[], key: HashKey): string {
   let winner: string | undefined;
   let smallest = Infinity;
   for (const { name, weight } of candidates) {
     if (!(weight > 0)) continue;
-    const cost = shardDraw(slot, name) / weight;
+    const cost = exponentialDraw(slot, name, key) / weight;
     if (cost < smallest || (cost === smallest && name < winner!)) {
       smallest = cost;
       winner = name;

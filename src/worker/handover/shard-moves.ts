@@ -43,20 +43,19 @@ export class ShardMoves {
     const { homes } = this.host;
     this.due = [];
     if (!homes.isMoving || now - this.emptyAt < LIMITS.homesCheckMs) return;
-    const wanted = Math.min(LIMITS.movesAtOnceMax, homes.allowance(now, this.shard.living.size));
     const ready = new Map<string, boolean>();
-    let isEmpty = true;
-    for (const slot of wanted > 0 ? this.shard.ownedSlots.keys() : []) {
+    let allowed: number | undefined;
+    for (const slot of this.shard.ownedSlots.keys()) {
       const home = homes.homeOf(slot);
       if (home === this.shard.store.name) continue;
-      isEmpty = false;
+      allowed ??= homes.allowance(now, () => countMovers(this.host));
+      if (this.due.length >= Math.min(allowed, LIMITS.movesAtOnceMax)) break;
       const target = this.host.shardNamed(home);
       if (!ready.has(home)) ready.set(home, target !== undefined && mayMove(this.shard, target));
       if (!ready.get(home)) continue;
       this.due.push({ slot, shard: home, term: target!.currentTerm!.id });
-      if (this.due.length >= wanted) break;
     }
-    if (isEmpty && wanted > 0) this.emptyAt = now;
+    if (allowed === undefined) this.emptyAt = now;
   }
 
   /** Makes the next `refill` search again, because the plan or the served slots have changed. */
@@ -76,6 +75,17 @@ export class ShardMoves {
     }
     return undefined;
   }
+}
+
+/** Counts the workers that have slots to move. The few writers of a new shard own all slots that go there. */
+function countMovers({ shards, homes }: WorkerHost): number {
+  const movers = new Set<string>();
+  for (const { store, slotRecords, living } of shards)
+    for (const [slot, { record }] of slotRecords) {
+      const owner = living.get(record.owner ?? '');
+      if (owner && homes.homeOf(slot) !== store.name) movers.add(`${owner.process}/${owner.lane}`);
+    }
+  return movers.size;
 }
 
 /**

@@ -3,8 +3,13 @@
  * slots that have no owner.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { candidates, workerNames, Placement, servingElsewhere } from '../../storage/slots/placement.ts';
-import type { TermRecord, TermState } from '../../storage/slots/records.ts';
+import { candidates, servingElsewhere } from '../../storage/slots/candidates.ts';
+import { writableFormats } from '../../storage/slots/formats.ts';
+import { placeShards, readMembership } from '../../storage/slots/membership.ts';
+import { type Placement, TargetOwners } from '../../storage/slots/placement.ts';
+import type { ClusterRecord, TermRecord, TermState } from '../../storage/slots/records.ts';
+import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
+import { Successors } from '../../storage/slots/successors.ts';
 import type { SlotView } from './slot-view.ts';
 import type { ServingShard } from '../serving-shard.ts';
 
@@ -19,16 +24,25 @@ export interface PlanInputs {
   readonly now: number;
 }
 
-export class SlotPlanner {
-  /** Determines which term may claim a slot that has no living owner. */
-  readonly successors = new Placement();
-  /** Determines which term should own each slot. */
-  private readonly targets = new Placement();
+export class SlotPlanner implements Placement {
   private readonly shard: ServingShard;
   private readonly process: string;
   private readonly view: SlotView;
   /** How long the handovers of a busy worker take in each state. */
   private readonly paceMs: Readonly<Record<TermState, number>>;
+  /** The shard's own copies. The plan of this process may differ from that of the shard's other workers. */
+  private cluster: ClusterRecord | undefined;
+  private shardsPlan: ShardsPlan | undefined;
+  /** Who should own each slot, and who should get those of this worker. They differ unless it is serving. */
+  private owners = new TargetOwners(new Map(), [], []);
+  private targets = this.owners;
+  private successors = new Successors(new Map());
+  /** The inputs of these three. Undefined if the weights may have changed since. */
+  private placedFor: Pick<PlanInputs, 'living' | 'state'> | undefined;
+  /** What must stay the same for a while before slots are handed over for balance, and when it changed. */
+  private members = '';
+  private membersChangedAt = -Infinity;
+  private stableMs: number = LIMITS.rebalanceDelayMs;
   /** The inputs of the last plan, serialised for comparison. Empty if there is no plan. */
   private plannedFor = '';
 
@@ -45,22 +59,43 @@ export class SlotPlanner {
     this.view = view;
   }
 
+  /** Reads the weights of the shards. Call this before each term, since the shard may have been restored. */
+  async readWeights(): Promise<void> {
+    this.shardsPlan = undefined;
+    const { cluster, plan } = await readMembership(this.shard.store);
+    this.cluster = cluster;
+    this.placedFor = undefined;
+    if (plan !== undefined) this.sawPlan(plan);
+  }
+
+  /** Called with each copy of the shards plan that is read from the shard. */
+  sawPlan(plan: ShardsPlan): void {
+    if (plan.version <= (this.shardsPlan?.version ?? 0)) return;
+    this.shardsPlan = plan;
+    this.placedFor = undefined;
+  }
+
+  ownerOf(slot: number): string | undefined {
+    return this.owners.ownerOf(slot);
+  }
+
+  successorOf(dead: string): string | undefined {
+    return this.successors.successorOf(dead);
+  }
+
   /** Forces the next call of `plan` to make a new plan. */
   reset(): void {
     this.plannedFor = '';
   }
 
   /** Makes a new plan if its inputs have changed. Returns whether it did. */
-  plan({ term, living, state, takeovers, now }: PlanInputs): boolean {
-    const { ownedSlots, handovers, regions } = this.shard;
-    const all = candidates(living, regions);
+  plan(inputs: PlanInputs): boolean {
+    const { term, living, state, takeovers, now } = inputs;
+    const { ownedSlots, handovers } = this.shard;
+    if (this.placedFor?.state !== state || !haveSameStates(this.placedFor.living, living)) this.place(inputs);
     const isLeaving = state !== 'serving';
-    const names = workerNames(living);
-    this.successors.update(all, now, names);
-    this.targets.update(isLeaving ? servingElsewhere(living, this.process, regions) : all, now, names);
-    const goesHome = living.get(all[0])?.region !== living.get(term)?.region;
-    const mayMove = isLeaving || this.targets.isStable(now, goesHome ? LIMITS.returnHomeMs : undefined);
-    const plannedFor = `${[...living.keys()].join()} ${all.join()} ${names.size} ${state} ${mayMove} ${ownedSlots.size} ${takeovers}`;
+    const mayMove = isLeaving || now - this.membersChangedAt >= this.stableMs;
+    const plannedFor = `${mayMove} ${ownedSlots.size} ${takeovers}`;
     if (plannedFor === this.plannedFor) return false;
     this.plannedFor = plannedFor;
     handovers.forgetDead((slot, next) => {
@@ -76,9 +111,37 @@ export class SlotPlanner {
     return true;
   }
 
+  private place({ term, living, state, now }: PlanInputs): void {
+    const { regions } = this.shard;
+    const all = candidates(living, regions);
+    const shards = this.cluster === undefined ? [] : placeShards(this.cluster, this.shardsPlan);
+    const receivers = state === 'serving' ? all : servingElsewhere(living, this.process, regions);
+    this.owners = new TargetOwners(living, all, shards);
+    this.targets = receivers === all ? this.owners : new TargetOwners(living, receivers, shards);
+    this.successors = new Successors(living, regions);
+    this.placedFor = { living: new Map(living), state };
+    this.reset();
+
+    const region = living.get(all[0])?.region;
+    this.stableMs = region === living.get(term)?.region ? LIMITS.rebalanceDelayMs : LIMITS.returnHomeMs;
+    // The delay begins again when a stopping process has gone, so that a quick restart moves no other slots.
+    const leaving = [...living.values()].filter((one) => one.state === 'leaving' && one.region === region);
+    const weights = shards.map(({ name, weight }) => [name, weight]);
+    const { placement } = writableFormats(living.values());
+    const members = JSON.stringify([receivers.toSorted(), leaving.length, weights, placement]);
+    if (members !== this.members) this.membersChangedAt = now;
+    this.members = members;
+  }
+
   /** True when this worker has no slot left that another process could take. */
   isHandedOver(living: ReadonlyMap<string, TermRecord>): boolean {
     if (servingElsewhere(living, this.process).length === 0) return true;
     return this.shard.ownedSlots.size === 0 && this.shard.handovers.openCount === 0;
   }
+}
+
+function haveSameStates(a: ReadonlyMap<string, TermRecord>, b: ReadonlyMap<string, TermRecord>): boolean {
+  if (a.size !== b.size) return false;
+  for (const [id, { state }] of a) if (b.get(id)?.state !== state) return false;
+  return true;
 }

@@ -22,6 +22,7 @@ import {
   type TermState,
 } from '../../storage/slots/records.ts';
 import { decodePlan } from '../../storage/slots/shards-plan.ts';
+import { newTermId } from '../../storage/slots/successors.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
 import { PlanRepair } from '../maintenance/plan-repair.ts';
 import { StorageSpace } from '../maintenance/storage-space.ts';
@@ -52,13 +53,13 @@ const POSITION_EFFECT = 'a restore of the shard while no process runs could go u
 const TAKEOVER_EFFECT = 'slots are not claimed or loaded, so their locks are unavailable';
 
 export class TermLoop {
+  readonly view: SlotView;
   readonly space: StorageSpace;
   readonly tasks: Scheduler;
   private readonly shard: ServingShard;
   private readonly host: WorkerHost;
   private readonly store: ShardStore;
   private readonly clock: Clock;
-  private readonly view: SlotView;
   private readonly olderCopy: OlderCopyDetector;
   private readonly ttls: ShardTtls;
   private readonly planRepair: PlanRepair;
@@ -232,12 +233,7 @@ export class TermLoop {
 
   private async claim(term: Term): Promise<void> {
     try {
-      const error = await this.claimer.claim(
-        term,
-        this.living,
-        this.planner.successors,
-        this.areWorkersMissing(),
-      );
+      const error = await this.claimer.claim(term, this.living, this.planner, this.areWorkersMissing());
       if (error === undefined) this.takeover.succeeded();
       else this.takeover.failed(error);
     } catch (error) {
@@ -286,10 +282,11 @@ export class TermLoop {
     if (this.lastTerm !== undefined) this.olderCopy.recordOwnTerm(this.lastTerm);
     this.lastTerm = undefined;
     await this.olderCopy.checkBeforeTerm();
+    await this.planner.readWeights();
     // Clean up before each attempt, so that abandoned terms don't pile up while the disk is slow.
     if (!this.store.engine.isShared) await this.endAbandoned((await readTerms(this.store)).living);
-    const { process, worker, keeper } = this.host.dependencies;
-    const identity = { process, worker, id: this.host.dependencies.randomHex(8) };
+    const { process, worker, keeper, randomHex } = this.host.dependencies;
+    const identity = { process, worker, id: newTermId(process.address, worker, randomHex) };
     const term = await Term.begin(this.store, this.clock, this.shard.observer, keeper, identity);
     this.begunAt = this.clock.now();
     this.terms++;
@@ -397,6 +394,7 @@ export class TermLoop {
     if (key === PLAN_KEY) {
       const plan = decodePlan(value);
       this.planRepair.sawCopy(plan);
+      this.planner.sawPlan(plan);
       return this.shard.publisher?.publishPlan(plan);
     }
     if (this.stopped) return;

@@ -13,9 +13,8 @@ import { longestFailureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Arena, Arenas } from '../../lock/table/arena.ts';
 import { newestReader } from '../../storage/store.ts';
-import { candidates } from '../../storage/slots/placement.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
-import { successorOf } from '../../storage/slots/rendezvous.ts';
+import { Successors } from '../../storage/slots/successors.ts';
 import { CheckpointReads } from './checkpoint-reads.ts';
 import { successorIn, loadCheckpoints, type Recovered } from './recovery.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
@@ -121,8 +120,8 @@ export class ReadAhead {
     // Across regions, these reads would delay the claims, which use the same slow link.
     if (silent.size === 0 || regions.length > 1) return [];
     const reachable = new Map([...living].filter(([, { process }]) => !silent.has(process)));
-    const successors = candidates(reachable, regions);
-    return [...living.keys()].filter((id) => !reachable.has(id) && successorOf(id, successors) === term);
+    const successors = new Successors(reachable, regions);
+    return [...living.keys()].filter((id) => !reachable.has(id) && successors.successorOf(id) === term);
   }
 
   private begin(term: string, suspects: readonly string[], now: number): void {

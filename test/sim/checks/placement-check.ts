@@ -3,8 +3,17 @@
  * handover may be unfinished.
  */
 import { Buffer } from 'node:buffer';
-import { candidates, workerNames, Placement } from '../../../src/storage/slots/placement.ts';
-import { decodeTermRecord, termKey } from '../../../src/storage/slots/records.ts';
+import { candidates } from '../../../src/storage/slots/candidates.ts';
+import { placeShards } from '../../../src/storage/slots/membership.ts';
+import { TargetOwners } from '../../../src/storage/slots/placement.ts';
+import {
+  CLUSTER_KEY,
+  decodeClusterRecord,
+  decodeTermRecord,
+  PLAN_KEY,
+  termKey,
+} from '../../../src/storage/slots/records.ts';
+import { decodePlan } from '../../../src/storage/slots/shards-plan.ts';
 import type { Cluster } from '../cluster.ts';
 import type { ModelStore } from '../world/model-store.ts';
 
@@ -51,7 +60,6 @@ function checkOwners(store: ModelStore, cluster: Cluster): void {
   const terms = new Map(
     entries.map(({ key, value }) => [key.slice('holdfast/term/'.length), decodeTermRecord(value)]),
   );
-  const placement = new Placement();
   const regions = cluster.options.places?.get(store.name)?.regions;
   const isListed = cluster.listedStores.includes(store);
   if (!isListed && terms.size > 0)
@@ -60,7 +68,9 @@ function checkOwners(store: ModelStore, cluster: Cluster): void {
   const hasSlots = read(store, 'holdfast/slot/').length > 0;
   if (hasSlots && regions !== undefined && store.leaderRegion !== regions[0])
     cluster.violate('liveness', `the leader of ${store.name} stays in ${store.leaderRegion}`);
-  placement.update(candidates(terms, regions), 0, workerNames(terms));
+  const [record, plan] = [store.get(CLUSTER_KEY), store.get(PLAN_KEY)];
+  const shards = record ? placeShards(decodeClusterRecord(record.value), plan && decodePlan(plan.value)) : [];
+  const placement = new TargetOwners(terms, candidates(terms, regions), shards);
   if ([...terms.values()].some(({ state }) => state !== 'serving'))
     cluster.violate('liveness', `${store.name}: not all terms serve`);
   for (const [id, { pending }] of read<{ readonly pending: boolean }>(store, 'holdfast/slot-moved/'))

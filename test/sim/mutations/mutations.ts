@@ -308,8 +308,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'slots do not move to their planned owners',
     file: 'src/worker/ownership/slot-planner.ts',
-    find: 'const mayMove = isLeaving || this.targets.isStable(',
-    replace: 'const mayMove = isLeaving && this.targets.isStable(',
+    find: 'const mayMove = isLeaving ||',
+    replace: 'const mayMove = isLeaving &&',
     profile: 'moves',
     seeds: 10,
   },

@@ -12,6 +12,7 @@ describe('what may be written', () => {
     ttls: READABLE_FORMATS.ttls + 1,
     claims: READABLE_FORMATS.claims + 1,
     groups: READABLE_FORMATS.groups + 1,
+    placement: READABLE_FORMATS.placement + 1,
   };
 
   it('is what this version reads, if no other term lives or all read newer formats', () => {
@@ -40,6 +41,7 @@ describe('what may be written', () => {
       ttls: 0,
       claims: 1,
       groups: 0,
+      placement: 0,
     });
   });
 

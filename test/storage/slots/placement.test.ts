@@ -1,109 +1,110 @@
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { candidates, Placement, servingElsewhere } from '../../../src/storage/slots/placement.ts';
-import type { TermRecord, TermState } from '../../../src/storage/slots/records.ts';
-import { successorOf, ownerOf } from '../../../src/storage/slots/rendezvous.ts';
+import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
+import { TargetOwners } from '../../../src/storage/slots/placement.ts';
+import type { TermRecord } from '../../../src/storage/slots/records.ts';
+import { ownerOf, shardOf } from '../../../src/storage/slots/rendezvous.ts';
+import { divideShards } from '../../../src/storage/slots/shares.ts';
+import { Random } from '../../sim/world/random.ts';
+import { equalShards, movedByJoin, newProcess, newProcesses, ownersOf } from './living-terms.ts';
 
-const SLOTS = 512;
-const A = 'a'.repeat(16);
-const B = 'b'.repeat(16);
-const C = 'c'.repeat(16);
+const workerName = ({ process, lane }: TermRecord): string => `${process}/${lane}`;
+const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
 
-/** Terms by id: `process state`. */
-function living(terms: Readonly<Record<string, readonly [string, TermState]>>): Map<string, TermRecord> {
-  const records = Object.entries(terms).map(([id, [process, state]]): [string, TermRecord] => {
-    return [id, { process, address: `${process}:1`, version: 'test', lane: 0, born: 1, state, seq: 0 }];
-  });
-  return new Map(records);
-}
-
-function ownersOf(placement: Placement): (string | undefined)[] {
-  return Array.from({ length: SLOTS }, (_, slot) => placement.ownerOf(slot));
-}
-
-describe('a placement', () => {
-  it('uses the terms from the last update', () => {
-    const placement = new Placement();
-    expect(placement.ownerOf(3)).toBeUndefined();
-    expect(placement.successorOf(C)).toBeUndefined();
-    for (const terms of [[A], [A, B], [B], [C, B, A]]) {
-      placement.update(terms, 1);
-      expect(ownersOf(placement)).toEqual(Array.from({ length: SLOTS }, (_, slot) => ownerOf(slot, terms)));
-      expect(placement.successorOf('d'.repeat(16))).toBe(successorOf('d'.repeat(16), terms));
+describe('the division of shards', () => {
+  it('is even, follows the weights, and has fewer pairs than workers and shards', () => {
+    for (let seed = 1; seed <= 100; seed++) {
+      const random = new Random(seed);
+      const workers = Array.from({ length: 1 + random.below(40) }, () => random.hex(8));
+      const shards = equalShards(1 + random.below(40)).map(({ name }, i) => {
+        return { name, weight: i === 0 ? 1 : random.pick([0, 1, 1, 2, 7, 1_000]) };
+      });
+      const shares = divideShards(workers, shards);
+      const pairs = [...shares.values()].flat();
+      const total = sum(shards.map(({ weight }) => weight));
+      expect(pairs.length, `seed ${seed}`).toBeLessThan(workers.length + shares.size);
+      const byWorker = workers.map((name) =>
+        sum(pairs.map((pair) => (pair.name === name ? pair.weight : 0))),
+      );
+      expect(new Set(byWorker), `seed ${seed}`).toEqual(new Set([total]));
+      const byShard = shards.map(({ name }) => sum(shares.get(name)?.map(({ weight }) => weight) ?? []));
+      expect(byShard, `seed ${seed}`).toEqual(shards.map(({ weight }) => weight * workers.length));
     }
-    placement.update([], 1);
-    expect(ownersOf(placement)).toEqual(Array(SLOTS).fill(undefined));
-  });
-
-  it('is settled once the terms have been the same for a while', () => {
-    const placement = new Placement();
-    placement.update([A, B], 1_000);
-    expect(placement.isStable(1_000 + LIMITS.rebalanceDelayMs - 1)).toBe(false);
-    expect(placement.isStable(1_000 + LIMITS.rebalanceDelayMs)).toBe(true);
-    placement.update([B, A], 5_000);
-    expect(placement.isStable(5_000)).toBe(true);
-    // One term replaces another, so their number stays the same.
-    placement.update([B, C], 6_000);
-    expect(placement.isStable(6_000 + LIMITS.rebalanceDelayMs - 1)).toBe(false);
-    placement.update([C, B], 6_000 + LIMITS.rebalanceDelayMs - 1);
-    expect(placement.isStable(6_000 + LIMITS.rebalanceDelayMs)).toBe(true);
-    placement.update([B], 20_000);
-    expect(placement.isStable(20_000)).toBe(false);
-  });
-
-  it('becomes unsettled again when a term comes back', () => {
-    const placement = new Placement();
-    placement.update([A, B], 0);
-    placement.update([A], 100);
-    placement.update([A, B], 200);
-    expect(placement.isStable(LIMITS.rebalanceDelayMs + 100)).toBe(false);
-    expect(placement.isStable(LIMITS.rebalanceDelayMs + 200)).toBe(true);
-  });
-
-  it('does not modify the list that it was given', () => {
-    const terms = [C, A, B];
-    new Placement().update(terms, 0);
-    expect(terms).toEqual([C, A, B]);
   });
 });
 
-describe('slots may be given', () => {
-  it('to terms that serve', () => {
-    const terms = living({ [A]: ['p', 'serving'], [B]: ['q', 'leaving'], [C]: ['r', 'isolated'] });
-    expect(candidates(terms)).toEqual([A]);
-    expect(servingElsewhere(terms, 'q')).toEqual([A]);
-    expect(servingElsewhere(terms, 'p')).toEqual([]);
+describe('the target owners', () => {
+  it.each([
+    { processes: 3, workers: 1, shards: 3, pairs: 3 },
+    { processes: 4, workers: 1, shards: 3, pairs: 6 },
+    { processes: 6, workers: 8, shards: 2, pairs: 48 },
+    { processes: 1, workers: 2, shards: 5, pairs: 6 },
+    { processes: 4, workers: 2, shards: 32, pairs: 32 },
+  ])('of $processes × $workers workers on $shards shards form $pairs pairs, with even shares', (shape) => {
+    const shards = equalShards(shape.shards);
+    const terms = newProcesses(new Random(1), shape.processes, shape.workers);
+    const owners = ownersOf(terms, shards);
+    const pairs = new Set(owners.map((owner, slot) => `${workerName(owner)} ${shardOf(slot, shards)}`));
+    expect(pairs.size).toBe(shape.pairs);
+    for (const [, { process }] of terms) {
+      const { length } = owners.filter((owner) => owner.process === process);
+      expect(length).toBeGreaterThan((0.9 * LIMITS.slots) / shape.processes);
+    }
   });
 
-  it('to all terms where none serves, rather than to nobody', () => {
-    const terms = living({ [B]: ['q', 'leaving'], [C]: ['r', 'isolated'] });
-    expect(candidates(terms)).toEqual([B, C]);
-    expect(servingElsewhere(terms, 'q')).toEqual([]);
-    expect(candidates(new Map())).toEqual([]);
+  it('are the same after a restart, in any order of terms and shards', () => {
+    const random = new Random(2);
+    const terms = newProcesses(random, 5, 2);
+    const restarted = [
+      ...terms.slice(2),
+      ...newProcess(random, 2, { address: terms[0][1].address, born: 2 }),
+    ];
+    const [before, after] = [
+      ownersOf(terms, equalShards(4)),
+      ownersOf(random.shuffled(restarted), equalShards(4).reverse()),
+    ].map((owners) => owners.map(({ address, lane }) => `${address}/${lane}`));
+    expect(after).toEqual(before);
   });
 
-  it('by a leaving process only to other processes, not to its own other workers', () => {
-    const terms = living({ [A]: ['p', 'serving'], [B]: ['p', 'serving'], [C]: ['q', 'serving'] });
-    expect(candidates(terms)).toEqual([A, B, C]);
-    expect(servingElsewhere(terms, 'p')).toEqual([C]);
-  });
-});
-
-describe('candidates of a place over several regions', () => {
-  const terms = living({ [A]: ['p', 'serving'], [B]: ['q', 'serving'], [C]: ['r', 'leaving'] });
-  const at = (regions: Readonly<Record<string, string>>): Map<string, TermRecord> =>
-    new Map([...terms].map(([id, term]) => [id, { ...term, region: regions[id] }]));
-
-  it('are the serving terms of the first region that has any', () => {
-    const all = at({ [A]: 'eu', [B]: 'us', [C]: 'ap' });
-    expect(candidates(all, ['us', 'eu', 'ap'])).toEqual([B]);
-    expect(candidates(all, ['eu', 'us', 'ap'])).toEqual([A]);
-    expect(candidates(all, ['ap', 'eu', 'us'])).toEqual([A]);
-    expect(candidates(at({ [A]: 'eu', [B]: 'eu', [C]: 'us' }), ['us', 'eu'])).toEqual([A, B]);
+  it('change for few other slots when a process joins', () => {
+    const random = new Random(3);
+    expect(movedByJoin(random, 3, 2, 1)).toBe(0);
+    expect(sum(Array.from({ length: 5 }, () => movedByJoin(random, 16, 2, 16))) / 5).toBeLessThan(0.15);
   });
 
-  it('of a leaving process are the other terms in its region, then those of the next region', () => {
-    expect(servingElsewhere(at({ [A]: 'us', [B]: 'us', [C]: 'eu' }), 'p', ['us', 'eu'])).toEqual([B]);
-    expect(servingElsewhere(at({ [A]: 'us', [B]: 'eu', [C]: 'eu' }), 'p', ['us', 'eu'])).toEqual([B]);
+  it('include both processes of one address, but only the newer term of one worker', () => {
+    const random = new Random(4);
+    const address = `${'long.'.repeat(50)}example:7420`;
+    const terms = ['p', 'q', 'q'].flatMap((process, born) =>
+      newProcess(random, 1, { process, address, born }),
+    );
+    expect(new Set(ownersOf(terms, equalShards(2)).map(({ born }) => born))).toEqual(new Set([0, 2]));
+  });
+
+  it.each(['placement', 'moves'])(
+    'follow the rule of a version without %s, even if that is leaving',
+    (format) => {
+      const random = new Random(5);
+      const serving = newProcesses(random, 3, 2);
+      const formats = { ...READABLE_FORMATS, placement: 0, [format]: 0 };
+      const living = new Map([...serving, ...newProcess(random, 1, { formats, state: 'leaving' })]);
+      const ids = serving.map(([id]) => id);
+      const names = format === 'moves' ? ids : serving.map(([, record]) => workerName(record));
+      const owners = new TargetOwners(living, ids, equalShards(3));
+      for (let slot = 0; slot < 200; slot++)
+        expect(owners.ownerOf(slot)).toBe(ids[names.indexOf(ownerOf(slot, names)!)]);
+    },
+  );
+
+  // Versions that disagree would hand slots back and forth. A new rule needs a new `placement` format.
+  it('never change between versions', () => {
+    const random = new Random(6);
+    const terms = [...'abcd'].flatMap((process) =>
+      newProcess(random, 2, { process, address: `${process}:7420` }),
+    );
+    const owners = ownersOf(terms, [...equalShards(2), { name: 'large', weight: 3 }]);
+    expect(owners.slice(0, 24).map(workerName).join(' ')).toMatchInlineSnapshot(
+      `"a/0 d/1 a/1 d/0 c/1 b/1 b/1 c/1 a/0 c/1 a/0 a/1 b/1 b/0 a/0 c/0 a/0 d/1 b/0 b/1 a/0 a/1 a/0 c/1"`,
+    );
   });
 });

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  successorOf,
+  hashedSuccessorOf,
   naturalLog,
   ownerOf,
   shardOf,
@@ -203,46 +203,46 @@ describe('ownerOf', () => {
   });
 });
 
-describe('successorOf', () => {
+describe('hashedSuccessorOf', () => {
   const living = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(16));
   const dead = Array.from({ length: 4_000 }, (_, i) => i.toString(16).padStart(16, '0'));
 
   it('spreads dead terms evenly over the living terms', () => {
-    const found = counts(dead.map((term) => successorOf(term, living)!));
+    const found = counts(dead.map((term) => hashedSuccessorOf(term, living)!));
     for (const term of living) expectEven(found.get(term) ?? 0, dead.length, living.length);
   });
 
   it('changes only if the successor has left or a new term wins', () => {
     const joining = 'e'.repeat(16);
     for (const term of dead) {
-      const before = successorOf(term, living);
-      const after = successorOf(term, [...living, joining])!;
+      const before = hashedSuccessorOf(term, living);
+      const after = hashedSuccessorOf(term, [...living, joining])!;
       if (after !== before) expect(after).toBe(joining);
       const without = living.filter((other) => other !== before);
-      if (after !== joining) expect(successorOf(term, [...without, before!])).toBe(before);
-      expect(without).toContain(successorOf(term, without));
+      if (after !== joining) expect(hashedSuccessorOf(term, [...without, before!])).toBe(before);
+      expect(without).toContain(hashedSuccessorOf(term, without));
     }
   });
 
   it('does not depend on the order of the terms', () => {
     const reversed = [...living].reverse();
-    for (const term of dead) expect(successorOf(term, reversed)).toBe(successorOf(term, living));
+    for (const term of dead) expect(hashedSuccessorOf(term, reversed)).toBe(hashedSuccessorOf(term, living));
   });
 
   it('is independent of the owner of the slot with the same number', () => {
     let same = 0;
     for (const [slot, term] of dead.entries())
-      if (successorOf(term, living) === ownerOf(slot, living)) same++;
+      if (hashedSuccessorOf(term, living) === ownerOf(slot, living)) same++;
     expectEven(same, dead.length, living.length);
   });
 
   it('is the only living term, or undefined if there is none', () => {
-    expect(successorOf(dead[0], [living[2]])).toBe(living[2]);
-    expect(successorOf(dead[0], [])).toBeUndefined();
+    expect(hashedSuccessorOf(dead[0], [living[2]])).toBe(living[2]);
+    expect(hashedSuccessorOf(dead[0], [])).toBeUndefined();
   });
 
   it('never changes, because processes of several versions share a shard', () => {
-    const successors = dead.slice(0, 64).map((term) => successorOf(term, living)![0]);
+    const successors = dead.slice(0, 64).map((term) => hashedSuccessorOf(term, living)![0]);
     expect(successors.join('')).toMatchInlineSnapshot(
       `"babbabcbcdabacabdcaddbaabbdddaaacdcdcbdcabacadabbdbbdbbbaddbcbba"`,
     );

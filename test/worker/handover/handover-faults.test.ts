@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import type { SlotRecord } from '../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../src/storage/store.ts';
-import { successorOf } from '../../../src/storage/slots/rendezvous.ts';
+import { Successors } from '../../../src/storage/slots/successors.ts';
 import {
   acquire,
   allSlots,
@@ -68,7 +68,7 @@ describe('a handover to a term that dies', () => {
     const began = rig.now;
     // Only serving terms can be successors. The old owner is isolated, so only one is left.
     await serves(rig, c, given, LIMITS.termPollMs + SOON_MS);
-    expect(c.term).toBe(successorOf(dead, [c.term]));
+    expect(c.term).toBe(new Successors(rig.terms()).successorOf(dead));
     expect(rig.now - began).toBeLessThan(LIMITS.termPollMs + SOON_MS);
     for (const slot of given) expect(await leftMs(c, slot)).toBeGreaterThan(29_000);
     rig.check();
@@ -317,8 +317,7 @@ describe('a dead term', () => {
     const alive = workers.slice(0, 3);
     const slots = [...d.served];
     const dead = d.term;
-    const terms = alive.map(({ term }) => term);
-    const successor = alive.find(({ term }) => term === successorOf(dead, terms))!;
+    const successor = alive.find(({ term }) => term === new Successors(rig.terms()).standbyOf(dead))!;
     const others = alive
       .filter((worker) => worker !== successor)
       .map(({ announcements }) => announcements.length);

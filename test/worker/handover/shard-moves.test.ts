@@ -32,12 +32,13 @@ interface Scene {
   at(now: number): number[];
 }
 
-/** Worker "me" serves all slots in s0, and all should be in s1. */
-function scene(movesPerSecond = 1_000): Scene {
+/** Worker "me" serves SLOTS slots in s0, and all should be in s1. Only `owners` have slots there. */
+function scene(movesPerSecond = 1_000, owners = ['me', 'other']): Scene {
   const shard = (name: string, slots: number) => ({
     store: { name } as ShardStore,
     currentTerm: { id: `me@${name}` } as Term | undefined,
     ownedSlots: new Map<number, object>(Array.from({ length: slots }, (_, slot) => [slot, {}])),
+    slotRecords: new Map(owners.map((owner, slot) => [slot, { record: { owner: `${owner}@${name}` } }])),
     living: termsOf(name, ['me', 'other']),
     isReadyForSlots: true,
   });
@@ -52,8 +53,9 @@ function scene(movesPerSecond = 1_000): Scene {
     from as unknown as ServingShard,
     {
       homes,
-      shardNamed: (name) => [from, to].find(({ store }) => store.name === name),
-    } as WorkerHost,
+      shards: [from, to],
+      shardNamed: (name: string) => [from, to].find(({ store }) => store.name === name),
+    } as unknown as WorkerHost,
   );
   const at = (now: number): number[] => {
     moves.refill(now);
@@ -80,6 +82,14 @@ describe('slots in the wrong shard', () => {
     // Two workers share the rate.
     expect(moved).toBeGreaterThan(20);
     expect(moved).toBeLessThanOrEqual(26);
+  });
+
+  it('move at the whole rate if one worker owns them all', () => {
+    const { at } = scene(100, ['me']);
+    let moved = 0;
+    for (let now = 20; now <= 500; now += LIMITS.workerTickMs) moved += at(now).length;
+    expect(moved).toBeGreaterThan(45);
+    expect(moved).toBeLessThanOrEqual(51);
   });
 
   it.each<[string, (scene: Scene) => void]>([

@@ -122,7 +122,8 @@ describe('a frozen process', () => {
     rig.scheduler.resume(a.domain);
     const [id] = a.send([{ kind: 'renew', slot, name: `lock ${slot}`, token: 'holder' }]);
     await rig.run(REBALANCED_MS);
-    expect(a.responses.get(id)?.status ?? 503).toBe(503);
+    // The outcome is unknown if a read shows the end of the term before the renewal's round trip does.
+    expect(a.responses.get(id)?.status ?? 503).toBeOneOf([503, 504]);
     expect(logged(a, 'this process was evicted')).toMatchObject([
       { by: 'b:1', cause: 'silent', probationMs: 0 },
     ]);

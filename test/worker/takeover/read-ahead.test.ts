@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { ShardError } from '../../../src/storage/store.ts';
 import { CHECKPOINT_PREFIX } from '../../../src/storage/slots/records.ts';
-import { successorOf } from '../../../src/storage/slots/rendezvous.ts';
+import { Successors } from '../../../src/storage/slots/successors.ts';
 import { acquire, WorkerRig, type RigWorker, setLimits, SLOTS, SOON_MS } from '../rig.ts';
 
 const tokenOf = (slot: number, round: number): string => `token-${slot}-${round}`.padEnd(22, '-');
@@ -112,7 +112,7 @@ it('leaves the reading to the successor', async () => {
   const { rig, workers, slots } = await withCheckpoints('a', 'b', 'c');
   const [owner, ...others] = workers;
   const terms = others.map(({ term }) => term);
-  const successor = successorOf(owner.term, terms);
+  const successor = new Successors(rig.terms()).standbyOf(owner.term);
   const reads = others.map(countReads);
   for (const { worker } of others) worker.setSilent(['a']);
   await rig.run(SOON_MS);

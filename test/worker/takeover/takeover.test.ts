@@ -7,7 +7,8 @@ import { SlotClaimer } from '../../../src/worker/takeover/slot-claimer.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
 import type { ShardReport } from '../../../src/worker/shard-report.ts';
 import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
-import { Placement } from '../../../src/storage/slots/placement.ts';
+import type { Placement } from '../../../src/storage/slots/placement.ts';
+import { hashedSuccessorOf, ownerOf } from '../../../src/storage/slots/rendezvous.ts';
 import {
   encodeRecord,
   encodeTermRecord,
@@ -32,9 +33,7 @@ function termRecord(process: string): TermRecord {
 }
 
 function placed(...terms: readonly string[]): Placement {
-  const placement = new Placement();
-  placement.update(terms, 0);
-  return placement;
+  return { ownerOf: (slot) => ownerOf(slot, terms), successorOf: (dead) => hashedSuccessorOf(dead, terms) };
 }
 
 /**
