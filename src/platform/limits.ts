@@ -302,6 +302,15 @@ export const LIMITS = {
   checkpointChunkBytes: 192 * KiB,
   /** Slots are checkpointed once the journal exceeds both this size and the size of the state. */
   journalBytesMax: 64 * MiB,
+  /**
+   * Journal entries of a shard's living terms together: five per slot. Each is a key that etcd keeps in memory and
+   * a successor reads. With fewer, unbatched ops would need more than one checkpoint per five commits.
+   */
+  journalEntriesMax: 20_480,
+  /** A large state gets more entries, so that its checkpoints add at most this much per entry on average. */
+  checkpointBytesPerEntry: 4 * KiB,
+  /** Entries are counted in steps, so that most small commits carry neither a checkpoint nor a deletion. */
+  journalStepEntries: 32,
   /** While group checkpoints spare a successor most of the journal, it may be this many times as long. */
   coveredJournalFactor: 3,
   /** Every group checkpoint is rewritten after this much journal, but at most once in this time. */

@@ -17,6 +17,8 @@ const CHOICES: LimitChoices = {
   checkpointCycleMs: [DEFAULTS.checkpointCycleMs, 1_000],
   journalTrimBytes: [DEFAULTS.journalTrimBytes, 2_000, 100],
   journalTrimEntries: [DEFAULTS.journalTrimEntries, 2],
+  journalEntriesMax: [DEFAULTS.journalEntriesMax, DEFAULTS.journalEntriesMax, 60],
+  journalStepEntries: [DEFAULTS.journalStepEntries, 4],
   listRowsMax: [DEFAULTS.listRowsMax, 3],
   listPageBytesMax: [DEFAULTS.listPageBytesMax, 300],
   postponedExpiriesMax: [DEFAULTS.postponedExpiriesMax, 2],

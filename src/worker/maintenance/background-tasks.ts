@@ -47,11 +47,14 @@ export const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)
       run: () => janitor.sweep(),
     };
   },
-  ({ shard, space }) => ({
+  ({ shard, view, space }) => ({
     name: 'size_check',
     effect: 'the size of the store is unknown, so it can fill up without a warning',
     isDue: (sinceMs) => sinceMs > LIMITS.statusEveryMs,
-    run: async () => shard.report.sizeSeen(await space.check(shard.living.size)),
+    run: async () => {
+      const owners = Array.from(view.records.values(), ({ record }) => record.owner);
+      shard.report.sizeSeen(await space.check(owners));
+    },
   }),
   ({ shard: { store } }) => ({
     name: 'watch',

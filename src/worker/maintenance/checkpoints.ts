@@ -102,7 +102,7 @@ export class Checkpoints {
   private readonly groups: GroupCheckpoints;
   private readonly nextLeaving: () => Leaving | undefined;
   /** Dirty slots, those with the oldest effects first. */
-  private queue: OwnedSlot[] = [];
+  private readonly dirty = new Set<OwnedSlot>();
   /** Slots that were taken over, and whose records still name other terms. */
   private inherited: OwnedSlot[] = [];
   /** When their checkpoints may begin (monotonic ms). */
@@ -115,6 +115,7 @@ export class Checkpoints {
   private readonly arriving: Arriving[] = [];
   /** Bytes of all journal entries of the term. */
   private written = 0;
+  private lastSeq = 0;
   /**
    * Entries before `deletedTo` are deleted, and no slot needs those before `unneededTo`.
    * `searchedAtBytes` is the value of `written` when `unneededTo` was computed.
@@ -175,14 +176,18 @@ export class Checkpoints {
     owned.dirtySince = seq;
     owned.slot.setClean(false);
     owned.dirtyAtBytes = this.written;
-    this.queue.push(owned);
+    this.dirty.add(owned);
     this.groups.add(owned.slot);
   }
 
   /** True when a commit should be made only for checkpoints. */
   isUrgent(now: number): boolean {
     if (this.writing !== undefined || (this.inherited.length > 0 && now >= this.inheritedDueAt)) return true;
-    return this.space.state === 'low' && (this.queue.length > 0 || this.deletedTo < this.unneededTo);
+    if (this.space.state === 'low') return this.dirty.size > 0 || this.deletedTo < this.unneededTo;
+    // A term that has given its slots away may never commit an op again. Checkpoints and deletions each lag
+    // by up to a step.
+    const entriesMax = this.budget.entriesMax(now) + 2 * LIMITS.journalStepEntries;
+    return this.space.state === 'enough' && this.lastSeq - this.deletedTo > entriesMax;
   }
 
   /** True while a slot needs a commit soon: it comes from another shard, or is handed over only in part. */
@@ -206,6 +211,7 @@ export class Checkpoints {
    */
   plan(seq: number, entryBytes: number, spareBytes: number, now: number, changing: Changing): Change[] {
     this.written += entryBytes;
+    this.lastSeq = seq;
     this.budget.beginCommit(now);
     this.buffers.beginCommit(seq);
     const changes: Change[] = [];
@@ -267,11 +273,12 @@ export class Checkpoints {
     const arriving = this.arriving.shift();
     if (arriving !== undefined) return this.beginArriving(arriving, seq, now);
     const leaving = this.nextLeaving();
-    const owned = leaving?.owned ?? this.nextInherited(now) ?? this.nextDirty();
+    const owned = leaving?.owned ?? this.nextInherited(now) ?? this.nextDirty(seq, now);
     if (owned === undefined) return undefined;
     const { counter, claims } = owned.slot;
     const neededFrom = owned.dirtySince || seq;
     owned.dirtySince = 0;
+    this.dirty.delete(owned);
     owned.slot.setClean(true);
     this.groups.remove(owned.slot);
     owned.slot.forgetEnded(now);
@@ -304,21 +311,18 @@ export class Checkpoints {
     }
   }
 
-  private nextDirty(): OwnedSlot | undefined {
-    while (this.queue.length > 0) {
-      const head = this.queue[0];
-      // The commit creates its record, and can't write it a second time. The slots behind it in the queue
-      // are no older.
-      if (head.lacksRecord) return undefined;
-      if (
-        head.dirtySince !== 0 &&
-        !this.budget.admit(this.written - head.dirtyAtBytes, this.groups.coverJournal)
-      )
-        return undefined;
-      this.queue.shift();
-      if (head.dirtySince !== 0) return head;
-    }
-    return undefined;
+  private nextDirty(seq: number, now: number): OwnedSlot | undefined {
+    const head = this.oldestDirty;
+    if (head === undefined) return undefined;
+    // The commit creates its record, and can't write it a second time. The other dirty slots are no older.
+    if (head.lacksRecord) return undefined;
+    const entries = seq - (seq % LIMITS.journalStepEntries) - head.dirtySince;
+    const bytes = this.written - head.dirtyAtBytes;
+    return this.budget.admit(bytes, entries, this.groups.coverJournal, now) ? head : undefined;
+  }
+
+  private get oldestDirty(): OwnedSlot | undefined {
+    return this.dirty.values().next().value;
   }
 
   /**
@@ -375,14 +379,16 @@ export class Checkpoints {
     owned.inherited = false;
     owned.checkpointCounter = writing.counter;
     if (chunks.length > 0) owned.checkpointBytes = bytesOf(chunks);
-    if (writing.next !== undefined) this.budget.remove(owned.slot.number);
+    if (writing.next !== undefined) this.budget.remove(owned.slot.number, writing.begunAt);
     else this.budget.setSize(owned.slot.number, owned.checkpointBytes, owned.slot.endedBytes);
   }
 
   /** Deletes journal entries that no slot needs, a few with each commit. */
   private truncate(seq: number, changes: Change[]): void {
     const isLow = this.space.state === 'low';
-    if (isLow || this.written - this.searchedAtBytes >= LIMITS.journalTrimBytes) this.findUnneeded(seq);
+    const isStep = seq % LIMITS.journalStepEntries === 0;
+    if (isLow || isStep || this.written - this.searchedAtBytes >= LIMITS.journalTrimBytes)
+      this.findUnneeded(seq);
     const to = isLow
       ? this.unneededTo
       : Math.min(this.unneededTo, this.deletedTo + LIMITS.journalTrimEntries);
@@ -397,11 +403,7 @@ export class Checkpoints {
    */
   private findUnneeded(seq: number): void {
     this.searchedAtBytes = this.written;
-    let bound = this.writing?.neededFrom ?? seq;
-    for (const owned of this.queue) {
-      if (owned.dirtySince !== 0) bound = Math.min(bound, owned.dirtySince);
-    }
-    this.unneededTo = bound;
+    this.unneededTo = Math.min(this.writing?.neededFrom ?? seq, this.oldestDirty?.dirtySince ?? seq);
   }
 }
 

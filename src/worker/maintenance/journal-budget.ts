@@ -2,19 +2,24 @@
  * Decides when a slot with effects in the journal is due for a checkpoint.
  *
  * A checkpoint lets the journal be deleted, but it costs three operations in the store and an event in
- * every worker, however small the slot is. So there are two bounds on the journal that follows a slot's
- * oldest effect:
+ * every process, however small the slot is. So the journal that follows a slot's oldest effect has two
+ * bounds, each in bytes and in entries:
  *
- *   journalBytesMax / 2      the slot gets a checkpoint in its turn, at a pace of all slots per
- *                            checkpointCycleMs; at once if a successor would have to replay that journal
- *   × coveredJournalFactor   it gets one at once
+ *   bytes                    entries
+ *   journalBytesMax / 2      × PACED_SHARE       the slot gets a checkpoint in its turn, at a pace of all
+ *                                                slots per checkpointCycleMs
+ *   × coveredJournalFactor   journalEntriesMax   it gets one at once
  *
- * Both grow with the state, so that checkpoints add no more bytes than the journal does.
+ * Without group checkpoints, the lower bound in bytes applies at once. Bytes count per worker. Entries count
+ * per shard, whose workers divide them by their slots. All bounds grow with the state, so that a large one is
+ * not rewritten all the time.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { StorageSpace } from './storage-space.ts';
 
-export type Space = Pick<StorageSpace, 'state' | 'shareBytes'>;
+export type Space = Pick<StorageSpace, 'state' | 'shareBytes' | 'slots'>;
+
+const PACED_SHARE = 0.8;
 
 export class JournalBudget {
   private readonly space: Space;
@@ -26,6 +31,8 @@ export class JournalBudget {
   private credit = 0;
   private turns = 0;
   private creditedAt = 0;
+  /** The bound on entries from before slots began to leave, and until when it still applies. */
+  private former = { entriesMax: 0, until: -Infinity };
 
   constructor(space: Space) {
     this.space = space;
@@ -38,9 +45,21 @@ export class JournalBudget {
     this.sizes.set(slot, { bytes, endedBytes });
   }
 
-  remove(slot: number): void {
+  /** The bound on entries falls only later, or slots would get a checkpoint just before they leave too. */
+  remove(slot: number, now: number): void {
+    this.former = { entriesMax: this.entriesMax(now), until: now + LIMITS.checkpointCycleMs };
     this.setSize(slot, 0, 0);
     this.sizes.delete(slot);
+  }
+
+  /** How many entries the term's journal may have. */
+  entriesMax(now: number): number {
+    const { size } = this.sizes;
+    return Math.max(
+      (LIMITS.journalEntriesMax * size) / Math.max(1, size, this.space.slots),
+      this.stateBytes / LIMITS.checkpointBytesPerEntry / PACED_SHARE,
+      now < this.former.until ? this.former.entriesMax : 0,
+    );
   }
 
   /** Call this before the checkpoints of each commit are planned. */
@@ -55,10 +74,11 @@ export class JournalBudget {
    * Returns true, and uses up a turn, if a slot that needs this much of the journal gets a checkpoint now.
    * @param isCovered whether group checkpoints spare a successor the replay
    */
-  admit(journalBytes: number, isCovered: boolean): boolean {
+  admit(bytes: number, entries: number, isCovered: boolean, now: number): boolean {
     const hasTurn = this.turns > 0;
     const wanted = (LIMITS.journalBytesMax / 2) * (isCovered && !hasTurn ? LIMITS.coveredJournalFactor : 1);
-    if (journalBytes < this.adjusted(wanted)) return false;
+    const entriesMax = this.entriesMax(now) * (hasTurn ? PACED_SHARE : 1);
+    if (bytes < this.adjusted(wanted) && entries < entriesMax) return false;
     if (hasTurn) {
       this.turns--;
       this.credit--;

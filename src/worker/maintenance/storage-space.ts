@@ -18,6 +18,8 @@ export class StorageSpace {
   state: 'enough' | 'low' | 'full' = 'enough';
   /** This worker's share of the bytes that may be in use before acquires are rejected. */
   shareBytes = Infinity;
+  /** How many slots the shard has, or 0 before the first check. */
+  slots = 0;
   private readonly store: ShardStore;
   private readonly report: Pick<ShardReport, 'log'> | undefined;
   private readonly loggedWarnings = new Set<string>();
@@ -33,8 +35,13 @@ export class StorageSpace {
     this.enter('full');
   }
 
-  /** Reads the status of the store. @param workers how many workers share the store */
-  async check(workers: number): Promise<ShardStatus> {
+  /**
+   * Reads the status of the store.
+   * @param owners the owner of each slot in the shard. Only they share its space, because other terms write nothing
+   */
+  async check(owners: readonly (string | null)[]): Promise<ShardStatus> {
+    const workers = Math.max(1, new Set(owners.filter((owner) => owner !== null)).size);
+    this.slots = owners.length;
     const status = await this.store.status();
     const { quotaBytes, bytesInUse, noSpace } = status;
     this.shareBytes = quotaBytes > 0 ? quotaBytes / 2 / workers : Infinity;

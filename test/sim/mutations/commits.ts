@@ -13,8 +13,8 @@ export const COMMIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'the journal is trimmed although a dirty slot needs it',
     file: 'src/worker/maintenance/checkpoints.ts',
-    find: 'bound = Math.min(bound, owned.dirtySince)',
-    replace: 'bound = seq',
+    find: 'this.oldestDirty?.dirtySince ?? seq',
+    replace: 'seq',
     profile: 'checkpoints',
     seeds: 60,
   },

@@ -5,13 +5,26 @@ import { Checkpoints } from '../../../src/worker/maintenance/checkpoints.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { GROUPS } from '../../../src/lock/journal/group-checkpoint.ts';
 import { Arena } from '../../../src/lock/table/arena.ts';
-import { JOURNAL_PREFIX, seqOfJournalKey, SLOT_PREFIX, slotKey } from '../../../src/storage/slots/records.ts';
+import {
+  JOURNAL_PREFIX,
+  journalPrefix,
+  seqOfJournalKey,
+  SLOT_PREFIX,
+  slotKey,
+} from '../../../src/storage/slots/records.ts';
+import { prefixEnd } from '../../../src/storage/store.ts';
+import { alone } from '../attached-clients-rig.ts';
+import { acquire, setLimits } from '../rig.ts';
 
 const SLOT = 7;
 
 // etcd rejects a transaction that writes a key twice, however often it is sent.
 it('writes the record of a slot from another shard only once in a commit', () => {
-  const checkpoints = new Checkpoints('here', { state: 'low', shareBytes: Infinity }, () => undefined);
+  const checkpoints = new Checkpoints(
+    'here',
+    { state: 'low', shareBytes: Infinity, slots: 0 },
+    () => undefined,
+  );
   const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
   const owned = arrivedSlot({ slot: SLOT, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
   expect(checkpoints.arrive(owned, [])).toBe(true);
@@ -26,7 +39,11 @@ it('writes the record of a slot from another shard only once in a commit', () =>
 });
 
 it('writes no checkpoint of an inherited slot until the takeover has been over for a while', () => {
-  const checkpoints = new Checkpoints('here', { state: 'enough', shareBytes: Infinity }, () => undefined);
+  const checkpoints = new Checkpoints(
+    'here',
+    { state: 'enough', shareBytes: Infinity, slots: 0 },
+    () => undefined,
+  );
   const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
   for (const slot of [1, 2]) {
     const owned = arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
@@ -49,7 +66,7 @@ const CYCLE = LIMITS.checkpointCycleMs / 8;
 
 /** A worker's checkpoints, and what its commits delete. */
 class Commits {
-  readonly space = { state: 'enough' as 'enough' | 'low', shareBytes: Infinity };
+  readonly space = { state: 'enough' as 'enough' | 'low', shareBytes: Infinity, slots: 0 };
   readsGroups = false;
   readonly checkpoints = new Checkpoints(
     'here',
@@ -68,6 +85,10 @@ class Commits {
   records = 0;
   firstEntry = 1;
   readonly most = { deleted: 0, journal: 0, records: 0 };
+
+  constructor(checkpointBytes = 0) {
+    for (const owned of this.slots) this.checkpoints.add(Object.assign(owned, { checkpointBytes }), 0);
+  }
 
   /** Makes `count` commits with effects on the slots `changed`. */
   run(count: number, changed: readonly OwnedSlot[], everyMs = 0): void {
@@ -122,8 +143,7 @@ it('deletes all unneeded entries at once when space is low, even without a new e
 
 /** Commits about 8 MB/s. */
 function busyCommits(checkpointBytes: number, readsGroups: boolean): Commits {
-  const commits = Object.assign(new Commits(), { readsGroups, entryBytes: 16 * ENTRY_BYTES });
-  for (const owned of commits.slots) commits.checkpoints.add(Object.assign(owned, { checkpointBytes }), 0);
+  const commits = Object.assign(new Commits(checkpointBytes), { readsGroups, entryBytes: 16 * ENTRY_BYTES });
   commits.run(BUDGET / 16 - 1, commits.slots, 8);
   expect(commits.records).toBe(0);
   commits.run(4 * CYCLE, commits.slots, 8);
@@ -145,4 +165,67 @@ it('beside an older version there are no group checkpoints, so the journal stays
   const commits = busyCommits(100, false);
   expect(commits.groups).toBe(0);
   expect(commits.most.journal).toBeLessThan((1.2 * BUDGET) / 16);
+});
+
+/** Commits one small effect at a time, on each slot in turn. */
+function trickle(commits: Commits, count: number, everyMs: number): void {
+  commits.entryBytes = 30;
+  for (let i = 0; i < count; i++) commits.run(1, [commits.slots[commits.seq % SLOTS]], everyMs);
+}
+
+const LAG = 2 * LIMITS.journalStepEntries;
+
+it.each([
+  { workers: 1, everyMs: 100 },
+  { workers: 4, everyMs: 100 },
+  { workers: 4, everyMs: 0.1 },
+])(
+  '$workers workers that commit an op every $everyMs ms share the entries of a shard',
+  ({ workers, everyMs }) => {
+    const commits = new Commits();
+    const share = LIMITS.journalEntriesMax / workers;
+    commits.space.slots = workers * SLOTS;
+    trickle(commits, 3 * share, everyMs);
+    expect(commits.most.journal).toBeLessThanOrEqual(share + LAG);
+    expect(commits.records).toBeLessThanOrEqual(3 * SLOTS);
+  },
+);
+
+it('single ops rewrite a large state only slowly', () => {
+  const checkpointBytes = 128 * 1024;
+  const commits = new Commits(checkpointBytes);
+  trickle(commits, (2.5 * SLOTS * checkpointBytes) / LIMITS.checkpointBytesPerEntry, 100);
+  expect(commits.records).toBe(2 * SLOTS);
+});
+
+it('keeps the bound for slots that were changed before and after their takeover checkpoint', () => {
+  const commits = new Commits();
+  const [late, early] = commits.slots;
+  late.record = { ...late.record, segments: [{ term: 'dead', from: 1, to: null }] };
+  commits.checkpoints.add(late, 0);
+  commits.entryBytes = 30;
+  commits.run(1, [commits.slots[2], late, early]);
+  commits.run(LIMITS.journalEntriesMax / 2, [], 100);
+  commits.run(LIMITS.journalEntriesMax, [late], 100);
+  expect(commits.most.journal).toBeLessThanOrEqual(LIMITS.journalEntriesMax + LAG);
+});
+
+it('a term that gives its slots away writes each once, and then deletes its journal without any op', async () => {
+  const { rig, a } = await alone();
+  setLimits({ journalEntriesMax: 1_000 });
+  await rig.run(LIMITS.statusEveryMs);
+  for (let i = 0; i < 700; i++)
+    await a.ask(acquire(i % 64, `token ${i}`, { name: `job ${i}`, ttlMs: 60_000 }));
+  const prefix = journalPrefix(a.term);
+  const entries = (): number => rig.store.range(prefix, prefixEnd(prefix), Infinity, true).entries.length;
+  expect(entries()).toBeGreaterThan(700);
+  const before = rig.store.log.length;
+  rig.start('b');
+  a.worker.setReachable(false);
+  await rig.run(LIMITS.rebalanceDelayMs + 2 * LIMITS.checkpointCycleMs);
+  expect(a.served.size).toBe(0);
+  expect(entries()).toBeLessThanOrEqual(LAG + 2);
+  const changes = rig.store.log.slice(before).flatMap((write) => (write.by === 'a' ? write.changes : []));
+  expect(changes.filter(({ key }) => key.startsWith(SLOT_PREFIX))).toHaveLength(64);
+  rig.check();
 });
