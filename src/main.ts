@@ -8,6 +8,8 @@
  * processes reach this one. Shutdown:
  *
  *   reject clients ─► hand slots over ─► finish open requests ─► stop workers, links, front
+ *
+ * A gateway takes the same steps, with `Gateway` in place of the workers and the keeper.
  */
 import { randomBytes } from 'node:crypto';
 import { extname } from 'node:path';
@@ -16,6 +18,7 @@ import type { RedisReadCache } from './api/cache/read-cache.ts';
 import type { Collector } from './worker/pool/collector.ts';
 import { WorkerPool } from './worker/pool/pool.ts';
 import { AuditThread } from './audit/audit.ts';
+import type { AuditTrail } from './audit/query.ts';
 import { sleep, systemClock } from './platform/clock.ts';
 import type { Settings } from './platform/config/settings.ts';
 import { CODES } from './platform/errors.ts';
@@ -28,6 +31,8 @@ import { FrontCore } from './api/front-core.ts';
 import { HostCheck } from './api/auth/host-check.ts';
 import { Outages } from './cluster/routing/outages.ts';
 import { Overload } from './api/admission/overload.ts';
+import { callOwner } from './api/relay/owner-call.ts';
+import { type Owners, RelayedTrail } from './api/relay/relayed-trail.ts';
 import { ServerSecrets } from './api/reload.ts';
 import { chooseListener } from './api/server/choose-listener.ts';
 import type { Listener } from './api/server/listener.ts';
@@ -47,10 +52,14 @@ import { openReadCache } from './api/cache/open.ts';
 import { openShards } from './cluster/admin/open-shards.ts';
 import { ShardList, type ShardListHost } from './cluster/admin/shard-list.ts';
 import { ShardOperator } from './cluster/admin/shard-operator.ts';
+import { GatewayDirectory } from './cluster/gateway/directory.ts';
+import { Gateway } from './cluster/gateway/gateway.ts';
+import { checkRole } from './cluster/gateway/joining.ts';
 import { KeyedTokens } from './protocol/keyed-token.ts';
 import { engineOf, isSharedShard } from './storage/engines.ts';
 import { DataFolderLock, sizeThreadPool } from './storage/local-shards.ts';
 import type { KeeperThread } from './storage/keeper/keeper.ts';
+import { openStore } from './storage/open.ts';
 import { checkProcessLimits } from './storage/process-limits.ts';
 import { parseHashKey } from './storage/slots/hash.ts';
 import { Places, slotsInUse } from './storage/slots/places.ts';
@@ -85,7 +94,7 @@ interface Prepared {
   /** A message for the log about the choice of the listener. */
   readonly notice: string | undefined;
   readonly lock: DataFolderLock;
-  readonly pool: WorkerPool;
+  readonly pool: WorkerPool | Gateway;
 }
 
 /** Adds what is known once the port and the shards are open. */
@@ -99,11 +108,13 @@ interface Context extends Prepared {
 interface Services extends Context {
   /** Heartbeats of the workers and the main thread, which the keeper reads. */
   readonly progress: SharedArrayBuffer;
-  /** The memory of each worker's counters. */
+  /** The memory of each worker's counters. A gateway has one set, for the states of its shards. */
   readonly counters: readonly SharedArrayBuffer[];
   /** Undefined if the audit trail is off. */
   readonly audit: AuditThread | undefined;
-  readonly keeper: KeeperThread;
+  /** Undefined in a gateway. */
+  readonly keeper: KeeperThread | undefined;
+  readonly gateways: GatewayDirectory;
   /** Undefined if tracing is off. */
   readonly traces: Traces | undefined;
   readonly core: FrontCore;
@@ -151,6 +162,7 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
   const shardsFile =
     settings.shards === undefined ? defaultShards() : readShardsFile(settings.shards, settings.region);
   checkRegion(settings.region, shardsFile.places);
+  checkRole(settings.role, shardsFile.shards);
   const secrets = new ServerSecrets(settings, log);
   const auth = new Authenticator(secrets.callers, Date.now, log, settings.rates);
   const peersWarning = openPeersWarning(settings, shardsFile.shards.some(isSharedShard));
@@ -166,11 +178,14 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
   const lock = new DataFolderLock(settings.data, log);
   lock.acquireFor(shardsFile.shards);
   // The threads load their code while the shards are opened.
-  const pool = new WorkerPool({
-    workers: settings.workers,
-    entry: new URL(`./worker/thread${extname(import.meta.url)}`, import.meta.url).href,
-    onFailure: failed,
-  });
+  const pool =
+    settings.role === 'gateway'
+      ? new Gateway()
+      : new WorkerPool({
+          workers: settings.workers,
+          entry: new URL(`./worker/thread${extname(import.meta.url)}`, import.meta.url).href,
+          onFailure: failed,
+        });
   return { settings, log, shardsFile, secrets, auth, outages, hosts, listener, notice, lock, pool };
 }
 
@@ -179,32 +194,38 @@ async function startServices(context: Context, failed: (error: Error) => void): 
   const { workers } = settings;
   const progress = new SharedArrayBuffer((workers + 1) * Int32Array.BYTES_PER_ELEMENT);
   const counters = Array.from(
-    { length: workers },
+    { length: Math.max(1, workers) },
     () => new SharedArrayBuffer(WorkerCounters.bytes(LIMITS.shardsMax)),
   );
   const audit = await startAudit(context);
-  const keeper = startKeeper({
-    shards: list.settings,
-    progress,
-    leaseMs: failureTimes(settings.failureTimeoutMs).leaseMs,
-    onLog: (report) => log[report.level](report.fields, report.message),
-    onFailure: failed,
-  });
+  const keeper =
+    settings.role === 'gateway'
+      ? undefined
+      : startKeeper({
+          shards: list.settings,
+          progress,
+          leaseMs: failureTimes(settings.failureTimeoutMs).leaseMs,
+          onLog: (report) => log[report.level](report.fields, report.message),
+          onFailure: failed,
+        });
   const traces =
     settings.traces &&
     new (await import('./platform/traces/traces.ts')).Traces(settings.traces, VERSION, systemClock, log);
   const core = createCore(context);
   const { routing, connections } = core;
   const cache = openReadCache(settings, { ...cluster, slots: routing.slots }, routing, connections, log);
-  return { ...context, progress, counters, audit, keeper, traces, core, cache };
+  const gateways = new GatewayDirectory(list, (shard) => openStore(shard, settings.data), systemClock);
+  return { ...context, progress, counters, audit, keeper, gateways, traces, core, cache };
 }
 
-async function startAudit({ settings, list, cluster, auth, log }: Context): Promise<AuditThread | undefined> {
-  const { audit: folder, auditDays: days, auditMib, kafka, data: dataFolder, requestTimeoutMs } = settings;
+async function startAudit({ settings, list, cluster, log }: Context): Promise<AuditThread | undefined> {
+  const { audit: folder, auditDays: days, auditMib, data: dataFolder, requestTimeoutMs } = settings;
+  const kafka = settings.role === 'owner' ? settings.kafka : undefined;
+  if (kafka !== settings.kafka) log.info({}, 'a gateway ignores --kafka: the owners publish the audit trail');
   if (folder === undefined && kafka === undefined) return undefined;
   const retention = { days, bytesMax: auditMib * 1024 * 1024 };
   const own = folder === undefined ? undefined : { folder, retention };
-  const thread = await AuditThread.start(
+  return AuditThread.start(
     {
       shards: list.settings,
       dataFolder,
@@ -215,8 +236,15 @@ async function startAudit({ settings, list, cluster, auth, log }: Context): Prom
     (level, message, fields) => log[level](fields, message),
     requestTimeoutMs,
   );
-  thread.collectRejected(auth.rejections);
-  return thread;
+}
+
+function trailOf({ settings, core, audit, log }: Services): AuditTrail | undefined {
+  if (settings.role === 'owner') return audit;
+  const owners: Owners = {
+    living: () => core.routing.map.living(),
+    call: (owner, call) => callOwner(core, owner, call),
+  };
+  return new RelayedTrail(owners, audit?.responses, log);
 }
 
 function createCore({ settings, port, cluster, list, secrets, pool, outages, log }: Context): FrontCore {
@@ -243,7 +271,9 @@ function createCore({ settings, port, cluster, list, secrets, pool, outages, log
 }
 
 function createFront(services: Services): Front {
-  const { settings, port, cluster, list, core, counters, listener, hosts, auth, audit, traces } = services;
+  const { settings, port, cluster, list, core, counters, listener, hosts, auth, traces } = services;
+  const audit = trailOf(services);
+  if (audit !== undefined) auth.rejections.reportTo(audit);
   const writers = [measureEventLoop(), ...counters.map((buffer) => new WorkerCounters(buffer, list.names))];
   const sources = metricsSources(services, writers);
   const metrics = new Metrics(sources);
@@ -268,6 +298,7 @@ function createFront(services: Services): Front {
       clock: systemClock,
       randomHex: (bytes) => randomBytes(bytes).toString('hex'),
     }),
+    gateways: () => services.gateways.list(),
     overload: createOverload(core.collector, writers),
     acceptsPeers: () => list.isShared,
     audit,
@@ -285,7 +316,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     sockets: () => core.socketQuotas.total,
     unownedSlots: () => core.routing.unowned.count,
     rejections: () => auth.rejections.entries(),
-    leaseRenewalErrors: (shard) => keeper.renewalErrors(shard),
+    leaseRenewalErrors: (shard) => keeper?.renewalErrors(shard) ?? 0,
     backupPollErrors: () => lock.failedBackupPolls,
     secrets: secrets.watcher,
     cache: cache && (() => cache),
@@ -296,25 +327,26 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
 
 /** @param writers the counters of the front, followed by those of the workers */
 function createOverload({ sent }: Collector, [front, ...workers]: readonly WorkerCounters[]): Overload {
-  const loads = workers.map((counters, worker) => ({
+  const loads = sent.map((_, worker) => ({
     sent: () => sent[worker],
-    decided: () => counters.decided,
+    decided: () => workers[worker].decided,
   }));
   return new Overload(loads, systemClock, (kind) => front.countOp(kind, CODES.overloaded.wire));
 }
 
 /** Resolves when the process is ready. After a failure, everything is stopped again. */
 async function start(parts: Parts): Promise<void> {
-  const { settings, cluster, front, core, auth, list, secrets, listener, log } = parts;
+  const { settings, cluster, front, core, pool, auth, list, secrets, listener, log } = parts;
   try {
     front.serve();
-    await startWorkers(parts);
+    if (pool instanceof Gateway) startGateway(pool, parts);
+    else await startWorkers(pool, parts);
     core.setQuotas(auth.quotas);
     list.start(shardListHost(parts));
     await secrets.watch({ front, listener, shards: () => list.current });
     await core.ready();
     beginWarmUp(systemClock);
-    if (settings.advertise !== undefined && list.isShared)
+    if (settings.role === 'owner' && settings.advertise !== undefined && list.isShared)
       void checkAdvertised({ cluster: cluster.id, key: secrets.clusterKey }, core.settings.identity, log);
   } catch (error) {
     await stopParts(parts);
@@ -322,8 +354,8 @@ async function start(parts: Parts): Promise<void> {
   }
 }
 
-async function startWorkers(parts: Parts): Promise<void> {
-  const { settings, pool, keeper, core, list, audit, cache, progress, counters, log } = parts;
+async function startWorkers(pool: WorkerPool, parts: Parts): Promise<void> {
+  const { settings, keeper, core, list, audit, cache, progress, counters } = parts;
   const setup = {
     process: core.settings.identity,
     shards: list.settings,
@@ -335,33 +367,59 @@ async function startWorkers(parts: Parts): Promise<void> {
     hasTrail: audit !== undefined,
     trailsRenewals: settings.auditRenewals,
   };
-  const onMessage = (worker: number, message: WorkerMessage): void => {
-    if (message.kind === 'log') log[message.level](message.fields, message.message);
-    else if (message.kind === 'plan') list.follow(message.plan);
-    else if (message.kind === 'rejected') audit?.rejected('lock_held', message.rejected);
-    else core.workerMessage(worker, message);
-  };
+  const onMessage = (worker: number, message: WorkerMessage): void => dispatch(parts, worker, message);
   const starts = counters.map((buffer, worker) => {
     const { port1, port2 } = new MessageChannel();
-    keeper.addWorker(worker, port1);
+    keeper?.addWorker(worker, port1);
     return pool.start(worker, { ...setup, keeperPort: port2, counters: buffer }, onMessage);
   });
   await Promise.all(starts);
 }
 
+function startGateway(gateway: Gateway, parts: Parts): void {
+  const { settings, core, list, counters } = parts;
+  gateway.start(list.settings, {
+    process: core.settings.identity,
+    clock: systemClock,
+    counters: new WorkerCounters(counters[0], list.names),
+    emit: (message) => dispatch(parts, 0, message),
+    openStore: (shard) => openStore(shard, settings.data),
+    openRenewer: (shard) => engineOf(shard).openLeaseRenewer!(shard, LIMITS.gatewayLeaseMs / 3),
+  });
+}
+
+function dispatch({ core, list, audit, log }: Parts, worker: number, message: WorkerMessage): void {
+  if (message.kind === 'log') log[message.level](message.fields, message.message);
+  else if (message.kind === 'plan') list.follow(message.plan);
+  else if (message.kind === 'rejected') audit?.rejected('lock_held', message.rejected);
+  else core.workerMessage(worker, message);
+}
+
 /** Connects the shard list to the parts that must react when an operator changes the shards. */
-function shardListHost({ core, pool, keeper, audit, list, lock, log }: Parts): ShardListHost {
+function shardListHost({
+  settings,
+  core,
+  pool,
+  keeper,
+  gateways,
+  audit,
+  list,
+  lock,
+  log,
+}: Parts): ShardListHost {
   return {
     prepare: (shard) => {
+      checkRole(settings.role, [shard]);
       engineOf(shard).checkSettings?.(shard);
       lock.acquireFor([shard]);
     },
     publish: (change) => {
       const kept = list.current.filter(({ name }) => !change.removed.includes(name));
-      keeper.setShards(kept);
+      keeper?.setShards(kept);
       pool.setShards(change);
       for (const name of change.removed) core.shardRemoved(name);
       audit?.setShards(kept);
+      if (change.removed.length > 0) void gateways.close();
     },
     log,
   };
@@ -387,5 +445,5 @@ async function stopParts(parts: Parts, balancersUpdated?: Promise<void>): Promis
   parts.secrets.watcher.stop();
   await core.stopWorkers();
   await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs), balancersUpdated]);
-  await Promise.all([front.close(), keeper.stop(), traces?.close()]);
+  await Promise.all([front.close(), keeper?.stop(), parts.gateways.close(), traces?.close()]);
 }

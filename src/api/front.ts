@@ -19,6 +19,7 @@ import type { FrontCore } from './front-core.ts';
 import { Failures } from './failures.ts';
 import type { HostCheck } from './auth/host-check.ts';
 import type { Listener } from './server/listener.ts';
+import { serveAuditCall } from './relay/audit-calls.ts';
 import { PeerSocket } from './sockets/peer-socket.ts';
 import type { Overload } from './admission/overload.ts';
 import { Stalls } from './admission/stalls.ts';
@@ -45,6 +46,7 @@ export interface FrontDependencies {
   /** Returns this process's activity counters as JSON, with the samples of the last `historyMs`. */
   readonly activity: (historyMs?: number) => string;
   readonly shardOperations: ShardOperations;
+  readonly gateways?: HttpSettings['gateways'];
   /** Decides which requests to shed under overload. */
   readonly overload?: Overload;
   /** False while all shards are local folders, in which case there can be no peers. */
@@ -104,6 +106,7 @@ export class Front {
       traces: dependencies.traces,
       auth,
       cluster: this.cluster,
+      gateways: dependencies.gateways ?? (async () => ({ gateways: [] })),
       version: identity.version,
       metrics,
       activity: dependencies.activity,
@@ -171,7 +174,10 @@ export class Front {
   private openWebSockets(): WebSockets {
     const { core, listener, acceptsPeers } = this.dependencies;
     const { clock, requestTimeoutMs, log } = core.settings;
-    const peerContext = core.peerContext(this.dependencies);
+    const peerContext = {
+      ...core.peerContext(this.dependencies),
+      relayed: (call: string) => serveAuditCall(this.dependencies.audit, call, log),
+    };
     const context: SocketContext = {
       clusterId: this.dependencies.clusterId,
       connections: this.connections,

@@ -1,5 +1,7 @@
 /** Queries to a process's audit log. */
+import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import type { AuditEvent } from './event.ts';
+import type { RejectionCode } from './kafka/rejections.ts';
 
 export interface Query {
   /** Selects the events of one lock, given with its slot, or of one principal. */
@@ -34,9 +36,14 @@ export class AuditUnavailable extends Error {
   override readonly name = 'AuditUnavailable';
 }
 
+/** A gateway has found no log to query. */
+export class NoAuditLog extends Error {
+  override readonly name = 'NoAuditLog';
+}
+
 /** Runs queries against the audit log. */
 export interface AuditQueries {
-  /** @throws AuditUnavailable */
+  /** @throws AuditUnavailable, NoAuditLog */
   ask(query: Query): Promise<Found>;
 }
 
@@ -44,6 +51,7 @@ export interface AuditQueries {
 export interface AuditTrail {
   /** Undefined if this process has no audit log. */
   readonly responses: AuditQueries | undefined;
+  rejected(code: RejectionCode, rejected: RejectedRequests): void;
 }
 
 /** Whether an event matches the query. Gaps and moves concern every lock of their slot. */

@@ -74,7 +74,7 @@ function needsOf({ workers, data, audit, kafka }: Settings, shards: readonly Sha
   const files = [...local, ...(audit === undefined ? [] : [audit])].map(dataFileBytes);
   const mapped = files.reduce((sum, bytes) => sum + Math.max(bytes, MAP_BYTES), 0);
   // The main thread, the workers, the keeper and the audit thread.
-  const threads = 1 + workers + Number(shared > 0) + Number((audit ?? kafka) !== undefined);
+  const threads = 1 + workers + Number(shared > 0 && workers > 0) + Number((audit ?? kafka) !== undefined);
   const limits = systemFile('/proc/self/limits');
   const limitOn = (name: string): number =>
     Number(new RegExp(`^Max ${name} +(\\d+)`, 'm').exec(limits)?.[1] ?? Infinity);

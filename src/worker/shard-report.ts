@@ -9,12 +9,14 @@ import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { WorkerLog } from './channel/messages.ts';
 import type { WorkerDependencies } from './dependencies.ts';
 
+type Dependencies = Pick<WorkerDependencies, 'worker' | 'clock' | 'counters' | 'emit'>;
+
 export class ShardReport {
   /** True during shutdown. Warnings are then suppressed, because terms are expected to end. */
   stopping = false;
   private readonly shard: string;
   private readonly index: number;
-  private readonly dependencies: WorkerDependencies;
+  private readonly dependencies: Dependencies;
   /** Reads and commits can fail separately, for example when etcd is full or has no quorum. */
   private readOutage: Outage | undefined;
   private commitOutage: Outage | undefined;
@@ -22,7 +24,7 @@ export class ShardReport {
   private lastDetail = '';
 
   /** @param index the shard's number in this process */
-  constructor(shard: string, index: number, dependencies: WorkerDependencies) {
+  constructor(shard: string, index: number, dependencies: Dependencies) {
     this.shard = shard;
     this.index = index;
     this.dependencies = dependencies;

@@ -66,10 +66,13 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 
   'cluster/routing': ['platform', 'storage/outage', 'storage/slots', 'worker/channel', 'worker/pool'],
   'cluster/peers': ['cluster/routing/forwarding/forwarder', 'platform', 'protocol', 'worker/channel'],
+  // Follows the shards with the code that a worker uses for those of other regions.
+  'cluster/gateway': ['cluster/admin/shard-list', 'platform', 'storage', 'worker'],
   'cluster/admin': ['cluster', 'lock/journal', 'platform', 'storage', 'worker/channel', 'worker/takeover'],
 
   api: [
     'audit/query',
+    'cluster/gateway/directory',
     'cluster/peers',
     'cluster/routing',
     'platform',

@@ -1,4 +1,6 @@
 /** Counts rejected callers and requests by cause, for `holdfast_refusals_total`. */
+import type { AuditTrail } from '../../audit/query.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { Rejected } from '../../worker/channel/rejected.ts';
 
 export const CAUSES = [
@@ -34,6 +36,19 @@ export class Rejections {
 
   of(cause: Cause): number {
     return this.counts.get(cause)!;
+  }
+
+  /** From now on, passes new rejections to the audit trail once per second. */
+  reportTo(trail: AuditTrail): void {
+    let reported = this.of('rate');
+    const report = (): void => {
+      const forbidden = this.requests.take();
+      if (forbidden !== undefined) trail.rejected('forbidden', forbidden);
+      const count = this.of('rate') - reported;
+      if (count > 0) trail.rejected('rate_limited', { count, samples: [] });
+      reported += count;
+    };
+    setInterval(report, LIMITS.rejectedEveryMs).unref();
   }
 
   entries(): Iterable<readonly [Cause, number]> {

@@ -1,4 +1,5 @@
 /** This process's view of its cluster: the response bodies of `/v1/cluster` and `/readyz`. */
+import type { GatewayList } from '../../cluster/gateway/directory.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { OwnerShare } from '../../cluster/routing/owner-shares.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -21,6 +22,8 @@ interface OwnerReport {
 }
 
 type Access = Pick<OwnerAccess, 'cutOff' | 'isConnecting' | 'update'>;
+
+const NO_OWNER = 'this gateway is waiting for an owner to start';
 
 export class ClusterView {
   private readonly identity: ProcessIdentity;
@@ -89,6 +92,7 @@ export class ClusterView {
    */
   private isMapLoaded(): boolean {
     if (this.isStarted) return true;
+    if (this.awaitsOwners) return false;
     const now = this.clock.now();
     this.respondedAt ??= now;
     const states = this.names.map((name) => this.stateOf(name));
@@ -109,7 +113,18 @@ export class ClusterView {
    */
   get startingDetail(): string | undefined {
     this.readiness();
-    return this.isStarted ? undefined : startingDetail(this.names, this.outages);
+    if (this.isStarted) return undefined;
+    return this.awaitsOwners
+      ? `The service is starting, and ${NO_OWNER}.`
+      : startingDetail(this.names, this.outages);
+  }
+
+  /** An owner would take the slots itself, but a gateway can only wait. */
+  private get awaitsOwners(): boolean {
+    if (!this.identity.isGateway || this.isStarted) return false;
+    return (
+      this.names.some((name) => this.stateOf(name) === 'up') && this.routing.map.living().next().done === true
+    );
   }
 
   /**
@@ -121,12 +136,12 @@ export class ClusterView {
     const shards = this.names.map((name) => ({ name, up: this.stateOf(name) === 'up' }));
     const { unowned } = this.routing;
     const hasSlots = shards.some((shard) => shard.up) && this.isMapLoaded() && !unowned.areAll;
-    const reason = this.access.cutOff?.reason;
+    const reason = this.awaitsOwners ? NO_OWNER : this.access.cutOff?.reason;
     const ready = hasSlots && reason === undefined;
     return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups, reason) };
   }
 
-  report(): string {
+  report(gateways?: GatewayList): string {
     const shares = this.routing.shares();
     const shards = this.shards.flatMap(({ name, engine, weight }, i) => {
       if (name === '') return [];
@@ -141,10 +156,11 @@ export class ClusterView {
         owners,
       };
     });
-    const { id, address, version, commit } = this.identity;
+    const { id, address, version, commit, isGateway } = this.identity;
     return JSON.stringify({
-      process: { id, address, version, commit, lanes: this.workers },
+      process: { id, address, version, commit, role: isGateway ? 'gateway' : 'owner', lanes: this.workers },
       processes: this.processes(),
+      ...gateways,
       slots: this.routing.slots,
       shards,
       unowned: this.routing.unowned.groups,
@@ -167,11 +183,12 @@ export class ClusterView {
     };
   }
 
-  /** All processes with a living term. This process is always included, and comes first. */
+  /** All processes with a living term. This process comes first, even without a term, unless it is a gateway. */
   private processes(): object[] {
-    const { id, address, version, commit } = this.identity;
+    const { id, address, version, commit, isGateway } = this.identity;
     const links = this.links();
-    const processes = new Map<string, object>([[id, { id, address, version, commit, self: true }]]);
+    const processes = new Map<string, object>();
+    if (!isGateway) processes.set(id, { id, address, version, commit, self: true });
     for (const { info } of this.routing.map.living()) {
       if (processes.has(info.process)) continue;
       const link = links.find(({ process }) => process === info.process);

@@ -5,6 +5,7 @@
  * 405 with `Allow`, and an unknown path gets 404.
  */
 import type { AuditQueries } from '../../audit/query.ts';
+import type { GatewayList } from '../../cluster/gateway/directory.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
 import { openApiText } from '../../protocol/openapi/document.ts';
@@ -37,6 +38,8 @@ import {
 
 export interface HttpSettings extends TopContext, ActivityContext, ExchangeContext, AuthenticationContext {
   readonly cluster: ClusterView;
+  /** Never rejects. */
+  readonly gateways: () => Promise<GatewayList>;
   readonly version: string;
   readonly metrics: () => Promise<string>;
   /** undefined if this process keeps no audit log. */
@@ -323,7 +326,9 @@ export class Http {
   }
 
   private cluster(exchange: Exchange): void {
-    if (exchange.allowed('inspect')) exchange.json(200, this.settings.cluster.report());
+    if (!exchange.allowed('inspect')) return;
+    const { cluster, gateways } = this.settings;
+    void gateways().then((list) => exchange.guard(() => exchange.json(200, cluster.report(list))));
   }
 
   private activity(exchange: Exchange): void {

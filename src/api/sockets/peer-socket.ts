@@ -36,6 +36,7 @@ import {
   FINAL_STATUS_MIN,
 } from '../../protocol/binary/response.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
+import { isRelayedCall, readRelayedCall } from '../../protocol/binary/relay.ts';
 import type { Connection, Connections } from '../connections.ts';
 import type { Overload } from '../admission/overload.ts';
 import { ForwardedWaits } from './forwarded-waits.ts';
@@ -71,6 +72,8 @@ export interface PeerContext {
   readonly peers: InboundPeers;
   /** Returns this process's activity counters since startup, as JSON. */
   activity(historyMs: number): string;
+  /** Handles the JSON of a gateway's call, and returns that of its result. Never rejects. */
+  readonly relayed?: ((call: string) => Promise<string>) | undefined;
   /**
    * Replaces the list of slots that requests of the peer `process` wait for. It is cleared
    * when the socket closes.
@@ -295,9 +298,19 @@ export class PeerSocket implements Connection {
         writeActivity(this.own, op.id, this.context.activity(requestedHistoryMs(op)));
         continue;
       }
-      if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, 'overloaded');
+      if (isRelayedCall(op)) void this.serveRelayed(op.id, readRelayedCall(op));
+      else if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, 'overloaded');
       else if (!routing.submitForwarded(op, reader.term)) this.notOwner(op);
     }
+  }
+
+  /** The call doesn't count as an open request, so that a slow audit log can't make the link overdue. */
+  private async serveRelayed(id: number, call: string): Promise<void> {
+    this.countResponded(1);
+    const result = (await this.context.relayed?.(call)) ?? '{}';
+    if (this.state === 'closed') return;
+    writeActivity(this.own, id, result);
+    this.flushLater();
   }
 
   /** Records that the sender has seen the first `seen` rejections. Returns false if fewer were sent. */

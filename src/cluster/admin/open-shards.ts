@@ -10,6 +10,7 @@ import { nearFirst, type ShardSettings, type ShardsFile } from '../../platform/c
 import type { Log } from '../../platform/log.ts';
 import type { Outages } from '../routing/outages.ts';
 import { describeDamaged } from '../../worker/takeover/starting-points.ts';
+import { checkBootstrapped, checkRole } from '../gateway/joining.ts';
 import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
@@ -58,9 +59,10 @@ export async function openShards(
         lock.acquireFor(plan.shards);
         for (const shard of plan.shards)
           if (!stores.some(({ name }) => name === shard.name)) await openUnlisted(shard, settings.data, lock);
-        await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
-          if (settings.clusterId === undefined) log.warn({ err, cluster: cluster.id }, NOT_RECORDED);
-        });
+        if (settings.role === 'owner')
+          await recordCluster(cluster.id, plan.shards, settings.data).catch((err: unknown) => {
+            if (settings.clusterId === undefined) log.warn({ err, cluster: cluster.id }, NOT_RECORDED);
+          });
         warnIfAlone(settings, cluster, plan, log);
         void reportUnchecked();
         return { cluster, plan };
@@ -134,6 +136,7 @@ export async function joinCluster(
   const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
   for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
   await checkExpectedCluster(stores, shardsFile.shards, settings);
+  if (settings.role === 'gateway') await checkBootstrapped(own, shardsFile.shards);
   const cluster = await open(stores, shardsFile, settings.region, log);
   await checkClusterId(cluster.id, shardsFile.shards, settings);
   await checkNoneMissedRestore(own);
@@ -142,6 +145,7 @@ export async function joinCluster(
   const outdated = applied === undefined ? [] : await predecessorsIn(shardsFile.shards, stores, applied);
   const shards = shardsFile.shards.filter(({ name }) => !outdated.includes(name));
   const plan = planFor({ ...shardsFile, shards }, cluster, applied, settings.region, log);
+  checkRole(settings.role, plan.shards);
   await checkNoneMissing(stores, cluster, applied, plan.shards, log);
   return { cluster, plan };
 }

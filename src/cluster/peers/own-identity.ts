@@ -1,5 +1,6 @@
 /** How this process presents itself to clients and to the other processes of its cluster. */
 import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
 import type { Settings } from '../../platform/config/settings.ts';
 import { isWildcard } from '../../platform/config/urls/address.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -17,7 +18,7 @@ export function newProcessIdentity(
   return {
     id: randomUUID(),
     ...(role === 'gateway' && { isGateway: true }),
-    address: advertise ?? hostAndPort(reachableHost(host), port),
+    address: advertise ?? hostAndPort(role === 'gateway' ? shownHost(host) : reachableHost(host), port),
     tls: tls !== undefined,
     version: VERSION,
     ...(COMMIT !== undefined && { commit: COMMIT }),
@@ -48,6 +49,11 @@ export function openPeersWarning(
 function reachableHost(host: string): string {
   if (!isWildcard(host)) return host;
   return host.includes(':') ? '::1' : '127.0.0.1';
+}
+
+/** Nobody connects to the address of a gateway. It only tells operators which one it is. */
+function shownHost(host: string): string {
+  return isWildcard(host) ? hostname() : host;
 }
 
 function hostAndPort(host: string, port: number): string {

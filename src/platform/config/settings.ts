@@ -60,7 +60,7 @@ export interface Settings extends FoundTraces {
   readonly data: string;
   /** Absolute path of the keys file. Without one, every client has all rights. */
   readonly keys: string | undefined;
-  /** Number of worker threads. */
+  /** Number of worker threads. A gateway has none. */
   readonly workers: number;
   /** Normalised origins whose web pages may call the API. */
   readonly allowOrigin: readonly string[];
@@ -518,7 +518,7 @@ export function readSettings(
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),
     keys: value<string | undefined>('keys', undefined),
-    workers: value('workers', workersDefault(availableParallelism())),
+    workers: values.get('role') === 'gateway' ? 0 : value('workers', workersDefault(availableParallelism())),
     allowOrigin: value<readonly string[]>('allow-origin', []),
     allowHost: value<readonly string[]>('allow-host', []),
     log: value<Settings['log']>('log', 'pretty'),
@@ -559,7 +559,7 @@ function checkTogether(values: ReadonlyMap<string, unknown>, sources: ReadonlyMa
   const advertise = values.get('advertise') as string | undefined;
   if (host !== undefined && !values.has('keys') && !isLoopback(host)) reject('host', HOSTS);
   if (values.has('cluster-key')) {
-    if (advertise === undefined && host !== undefined && isWildcard(host))
+    if (values.get('role') !== 'gateway' && advertise === undefined && host !== undefined && isWildcard(host))
       reject('advertise', ADVERTISE_NEEDED);
   } else if (advertise !== undefined && !isLoopbackAddress(advertise))
     reject('advertise', ADVERTISE_LOOPBACK);

@@ -15,6 +15,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Kind, KIND_MAX, type Op, PING } from '../../platform/op.ts';
 import { type GrowingBytes, readU64, writeU64 } from '../bytes.ts';
 import { checkTtl, UUID_BYTES } from '../field-checks.ts';
+import { isRelayedCall } from './relay.ts';
 
 export const REQUEST_HEAD_BYTES = 8;
 const KEY_BYTES_MAX = LIMITS.namespaceBytesMax + 1 + LIMITS.nameBytesMax;
@@ -143,7 +144,9 @@ export function readCheckedRequest(
 /** Whether the sizes are within the limits that tables and buffers are dimensioned for. */
 function isPlausible(op: Op): boolean {
   if (op.keyLength > KEY_BYTES_MAX || op.ownerLength > LIMITS.ownerBytesMax) return false;
-  if (op.metadataLength > LIMITS.metadataBytesMax || op.fencingToken > Number.MAX_SAFE_INTEGER) return false;
+  if (op.fencingToken > Number.MAX_SAFE_INTEGER) return false;
+  // A relayed call stays in the front.
+  if (op.metadataLength > LIMITS.metadataBytesMax) return isRelayedCall(op);
   if (op.kind === Kind.list) return op.tokenLength <= LIMITS.tokenBytesMax;
   if (op.keyLength === 0 || (op.ttlMs !== 0 && checkTtl(op.ttlMs) !== '')) return false;
   if (!isTokenLength(op.tokenLength)) return false;

@@ -31,6 +31,13 @@ export function describeService(store: StoreName): void {
 }
 
 const sharedServer: Suite = (stage) => {
+  requests(stage);
+  describe('the process', () => process(stage));
+  describe('restarts', () => restarts(stage));
+};
+
+/** What holds for a server of any role. */
+export const requests: Suite = (stage) => {
   // Runs first, before the other suites acquire so many locks that a worker only samples them.
   describe('listing and batches', () => listAndBatch(stage));
   describe('a lock over HTTP', TOGETHER, () => mainJob(stage));
@@ -45,6 +52,4 @@ const sharedServer: Suite = (stage) => {
   describe('WebSockets', () => webSockets(stage));
   describe('sentOnce', () => sentOnce(stage));
   describe('errors', () => errors(stage));
-  describe('the process', () => process(stage));
-  describe('restarts', () => restarts(stage));
 };

@@ -1,5 +1,5 @@
 /**
- * History queries, served from this process's audit log:
+ * History queries, served from this process's audit log, or from an owner's if this is a gateway:
  *
  *   GET /v1/locks/{name}/history    what happened to one lock
  *   GET /v1/audit?principal=        what one principal did
@@ -9,6 +9,7 @@ import {
   AuditUnavailable,
   type Found,
   type LogCursor,
+  NoAuditLog,
   type Query,
 } from '../../../audit/query.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -71,6 +72,7 @@ function respond(context: HistoryContext, exchange: Exchange, query: Query, memb
     (found) => exchange.json(200, `{${members}${render(found)}}`),
     (error: unknown) => {
       if (error instanceof AuditUnavailable) return exchange.fault('shard_unavailable', error.message);
+      if (error instanceof NoAuditLog) return exchange.fault('not_found', error.message);
       context.logError(error, exchange.requestId);
       exchange.fault('internal');
     },

@@ -1,0 +1,44 @@
+/** Sends one call over the link to an owner (protocol/binary/relay.ts). */
+import { AuditUnavailable } from '../../audit/query.ts';
+import { codeOfWire } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { readActivity } from '../../protocol/binary/activity.ts';
+import { relayedCall } from '../../protocol/binary/relay.ts';
+import { OpResponse, readResponse } from '../../protocol/binary/response.ts';
+import type { TermInfo } from '../../worker/channel/messages.ts';
+import type { FrontCore } from '../front-core.ts';
+import type { AuditCall, AuditResult } from './audit-calls.ts';
+
+/**
+ * Resolves with an empty result if the owner's version has no such calls. The link bounds the time.
+ * @throws AuditUnavailable
+ */
+export function callOwner(core: FrontCore, owner: TermInfo, call: AuditCall): Promise<AuditResult> {
+  const { connections, routing } = core;
+  const op = relayedCall(call);
+  connections.open++;
+  const result = new Promise<AuditResult>((resolve, reject) => {
+    const fail = (cause: string | undefined): void =>
+      reject(new AuditUnavailable(`this gateway could not query the audit log of an owner (${cause})`));
+    op.receivedAt = core.settings.clock.now();
+    op.connection = connections.add({
+      responses: (source, at) => {
+        const response = new OpResponse();
+        readResponse(source, at, response);
+        if (response.code === 0) resolve(readActivity(response) ?? {});
+        else fail(codeOfWire(response.code));
+      },
+      reject: (_id, code) => fail(code),
+      shutDown: () => fail('draining'),
+      flush: () => {},
+      sweep: () => {},
+    });
+    if (op.metadataLength > LIMITS.relayedCallBytesMax) return fail("the key's prefixes are too long");
+    const outcome = connections.full(0) ? 'full' : routing.forwardList(owner, op);
+    if (outcome !== 'taken') fail(outcome === 'full' ? 'overloaded' : 'no link');
+  });
+  return result.finally(() => {
+    connections.remove(op.connection);
+    connections.open--;
+  });
+}

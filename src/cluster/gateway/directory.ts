@@ -1,0 +1,69 @@
+/** Lists the gateways for `/v1/cluster`. It reads their records only on demand, so it costs nothing while idle. */
+import { type Clock, sleep } from '../../platform/clock.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { causeOf } from '../../storage/outage.ts';
+import type { ShardStore } from '../../storage/store.ts';
+import type { ShardList } from '../admin/shard-list.ts';
+import { type GatewayRecord, mergeGateways, readGateways, registryShards } from './records.ts';
+
+export interface GatewayList {
+  readonly gateways: readonly GatewayRecord[];
+  /** Why the list may be incomplete. */
+  readonly gatewaysDetail?: string;
+}
+
+/** The records of a shard, or why they could not be read. */
+type Outcome = readonly GatewayRecord[] | string;
+
+type Shards = Pick<ShardList, 'current' | 'names'>;
+
+export class GatewayDirectory {
+  private readonly shards: Shards;
+  private readonly open: (shard: ShardSettings) => ShardStore;
+  private readonly clock: Clock;
+  /** By the shard's number, because a later shard may have the same name. */
+  private readonly stores = new Map<number, ShardStore>();
+  /** Callers share a read until it ends, so a shard that hangs delays only the first of them. */
+  private readonly reads = new Map<number, Promise<Outcome>>();
+
+  constructor(shards: Shards, open: (shard: ShardSettings) => ShardStore, clock: Clock) {
+    this.shards = shards;
+    this.open = open;
+    this.clock = clock;
+  }
+
+  /** Never rejects, and takes at most LIMITS.gatewayListMs. */
+  async list(): Promise<GatewayList> {
+    const outcomes = await Promise.all(registryShards(this.shards.current).map((shard) => this.read(shard)));
+    const failures = outcomes.filter((outcome) => typeof outcome === 'string');
+    const gateways = mergeGateways(outcomes.filter((outcome) => typeof outcome !== 'string').flat());
+    return { gateways, ...(failures.length > 0 && { gatewaysDetail: failures.join('; ') }) };
+  }
+
+  /** Closes the connections. The next `list` opens those that it needs. */
+  async close(): Promise<void> {
+    const stores = [...this.stores.values()];
+    this.stores.clear();
+    await Promise.all(stores.map((store) => store.close()));
+  }
+
+  private read(shard: ShardSettings): Promise<Outcome> {
+    const number = this.shards.names.indexOf(shard.name);
+    if (!this.reads.has(number)) {
+      const read = this.readStore(shard, number).finally(() => this.reads.delete(number));
+      const late = sleep(this.clock, LIMITS.gatewayListMs).then(() => `shard ${shard.name}: no response`);
+      this.reads.set(number, Promise.race([read, late]));
+    }
+    return this.reads.get(number)!;
+  }
+
+  private async readStore(shard: ShardSettings, number: number): Promise<Outcome> {
+    try {
+      if (!this.stores.has(number)) this.stores.set(number, this.open(shard));
+      return await readGateways(this.stores.get(number)!);
+    } catch (error) {
+      return `shard ${shard.name}: ${causeOf(error)}`;
+    }
+  }
+}

@@ -1,0 +1,82 @@
+/** A gateway's work on one shard: it follows the slot owners, and keeps its registration if the shard has one. */
+import { type Clock, sleep } from '../../platform/clock.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { WorkerCounters } from '../../platform/metrics/counters.ts';
+import type { ShardStore } from '../../storage/store.ts';
+import type { ProcessIdentity } from '../../worker/channel/messages.ts';
+import type { Emit } from '../../worker/dependencies.ts';
+import { Scheduler } from '../../worker/maintenance/scheduler.ts';
+import { OwnerFollower } from '../../worker/ownership/owner-follower.ts';
+import { OwnerMapPublisher } from '../../worker/ownership/owner-map-publisher.ts';
+import { ShardReport } from '../../worker/shard-report.ts';
+import { Registration, type Renewer } from './registration.ts';
+
+/** What a gateway is given by its process, or by the simulation. */
+export interface GatewayDependencies {
+  readonly process: ProcessIdentity;
+  readonly clock: Clock;
+  /** Receives the state of each shard, for the metrics. */
+  readonly counters: WorkerCounters;
+  /** Receives the messages that the first worker of an owner would send. */
+  readonly emit: Emit;
+  openStore(shard: ShardSettings): ShardStore;
+  openRenewer(shard: ShardSettings): Renewer;
+}
+
+const REGISTRATION = 'registration';
+
+export class FollowedShard {
+  readonly settings: ShardSettings;
+  readonly store: ShardStore;
+  /** Whether the gateway's record belongs in this shard. If that ends, the record expires. */
+  isRegistry = false;
+  private readonly clock: Clock;
+  private readonly report: ShardReport;
+  private readonly follower: OwnerFollower;
+  private readonly registration: Registration;
+  private readonly tasks: Scheduler;
+
+  /** @param index the shard's number in this process */
+  constructor(settings: ShardSettings, index: number, dependencies: GatewayDependencies) {
+    const { process, clock, emit } = dependencies;
+    this.settings = settings;
+    this.clock = clock;
+    this.store = dependencies.openStore(settings);
+    this.report = new ShardReport(settings.name, index, { ...dependencies, worker: 0 });
+    const publisher = new OwnerMapPublisher(settings.name, emit);
+    this.follower = new OwnerFollower(this.store, clock, publisher, this.report);
+    this.registration = new Registration(this.store, dependencies.openRenewer(settings), process);
+    const registering = {
+      name: REGISTRATION,
+      effect: 'this gateway may be missing from /v1/cluster, and its sockets from the quotas',
+      pauseMs: LIMITS.gatewayLeaseMs / 3,
+      isActive: () => this.isRegistry,
+      run: () => this.registration.keep(),
+    };
+    this.tasks = new Scheduler([registering], clock, this.report);
+    void this.follower.run();
+  }
+
+  /** Call this when a task may have become active. */
+  runTasks(): void {
+    this.tasks.runDue();
+  }
+
+  async close(): Promise<void> {
+    this.report.stopping = true;
+    this.follower.stop();
+    this.tasks.stop();
+    await Promise.race([this.deregister(), sleep(this.clock, LIMITS.gatewayListMs)]);
+    await this.store.close();
+  }
+
+  private async deregister(): Promise<void> {
+    try {
+      await this.tasks.idle(REGISTRATION);
+      await this.registration.end();
+    } catch (error) {
+      this.report.log('info', "the gateway's record could not be removed and will expire", error);
+    }
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Takes the place of the worker pool in a process with `--role gateway`. There are no workers, so routing forwards
+ * every op. What the front still needs from the shards is little enough for the main thread: the owners of the
+ * slots, the records of long TTLs, and the socket counts of other processes.
+ */
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { isServedIn } from '../../storage/slots/places.ts';
+import { Buffers } from '../../worker/channel/buffers.ts';
+import type { WorkerShards } from '../../worker/channel/messages.ts';
+import { TtlRecorder } from '../../worker/ttl-recorder.ts';
+import { FollowedShard, type GatewayDependencies } from './followed-shard.ts';
+import { registryShards } from './records.ts';
+
+export class Gateway {
+  /** The number of workers. */
+  readonly count = 0;
+  readonly buffers = new Buffers();
+  private dependencies: GatewayDependencies | undefined;
+  private ttls: TtlRecorder | undefined;
+  private shards: FollowedShard[] = [];
+  /** The number of shards so far, including removed ones. */
+  private opened = 0;
+
+  start(shards: readonly ShardSettings[], dependencies: GatewayDependencies): void {
+    this.dependencies = dependencies;
+    this.ttls = new TtlRecorder(dependencies);
+    this.setShards({ shards, removed: [] });
+  }
+
+  setShards({ shards, removed }: Pick<WorkerShards, 'shards' | 'removed'>): void {
+    const { dependencies } = this;
+    if (dependencies === undefined) return;
+    const gone = this.shards.filter(({ settings }) => removed.includes(settings.name));
+    for (const shard of gone) void shard.close();
+    this.shards = this.shards.filter((shard) => !gone.includes(shard));
+    for (const settings of shards.slice(this.opened))
+      this.shards.push(new FollowedShard(settings, this.opened++, dependencies));
+    const registry = registryShards(this.shards.map(({ settings }) => settings));
+    for (const shard of this.shards) {
+      shard.isRegistry =
+        registry.includes(shard.settings) && isServedIn(shard.settings, dependencies.process.region);
+      shard.runTasks();
+    }
+  }
+
+  recordTtl(ttlMs: number): void {
+    const shards = this.shards.map(({ store, settings }) => ({ store, place: settings.place?.name }));
+    void this.ttls?.record(shards, ttlMs);
+  }
+
+  setWantedSlots(): void {}
+
+  setQuotas(): void {}
+
+  setSockets(): void {}
+
+  async stop(): Promise<void> {
+    this.dependencies = undefined;
+    this.ttls = undefined;
+    await Promise.all(this.shards.splice(0).map((shard) => shard.close()));
+  }
+
+  // ---- calls that concern only the owners of slots
+
+  send(): never {
+    throw new Error('a gateway has no worker to send a batch to');
+  }
+
+  connectionClosed(): void {}
+
+  setReachable(): void {}
+
+  setSilent(): void {}
+
+  setSuspects(): void {}
+
+  async handOverSlots(): Promise<void> {}
+}
