@@ -267,6 +267,10 @@ export const LIMITS = {
   workerIdleTickMs: 200,
   /** Rows read for one page of a listing. Beyond this the page ends early, with a cursor. */
   listRowsMax: 50_000,
+  /** The first step of a listing queries this many terms. Each step may render about this many pages. */
+  listTermsMin: 4,
+  /** After this many steps, a listing returns a shorter page. Each step takes a round trip to the shards. */
+  listStepsMax: 16,
   /** Bytes of one page of a listing. Beyond this the page ends early, with a cursor. */
   listPageBytesMax: 1 * MiB,
   /**
@@ -359,10 +363,18 @@ export const LIMITS = {
    * evicted sooner.
    */
   leaseTtlMs: 4_000,
-  /** How often a worker reads which terms are alive and which slot records name it. */
+  /** How often a process reads which terms are alive, where it must know that soon. */
   termPollMs: 200,
-  /** The poll interval while there is no other process to exchange slots with. */
+  /** The poll interval while a process is alone on a shard, or has no slots there. */
   termPollAloneMs: 1_000,
+  /** The oldest processes of a shard poll often even without slots. One machine's failure leaves two. */
+  shardWitnesses: 3,
+  /** If more term keys have changed since the last read, all are read in pages. */
+  changedTermsMax: 500,
+  /** A worker reads a shard itself if the first worker is silent for this long: well before a lease ends. */
+  feedSilenceMs: 2_000,
+  /** The interval for slot records while slots lack a living owner and the watch shows no claims. */
+  recordPollOrphanedMs: 1_000,
   recordPollMs: 10_000,
   /**
    * The interval for slot records while their watch delivers events. Under load all records have changed, and
@@ -785,9 +797,19 @@ export const LIMITS = {
    */
   cachedNamesMax: 65_536,
 
-  /** How often workers exchange quota usage, and the maximum number of entries in one exchange (100 KiB). */
+  /** How often processes exchange quota usage, and the maximum number of entries in one exchange (100 KiB). */
   usageEveryMs: 500,
   usageEntriesMax: 2_000,
+  /** The shortest time between two broadcasts of a worker's usage in its process: about one idle tick. */
+  usageBroadcastMs: 150,
+  /** The shards of each place that carry the exchange, so that one may fail. */
+  usageShards: 2,
+  /** With more usage records, processes read their sum instead, which is up to one interval older. */
+  usageRecordsMax: 8,
+  /** A sum that has not been rewritten for three intervals is outdated. */
+  usageSumAgeMsMax: 1_500,
+  /** A process remembers this many of its usage records, to find the one that a current sum includes. */
+  usageWritesKept: 8,
 
   // ---- the log
   /**
