@@ -9,7 +9,7 @@
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl
  *                generalPath[reason] taskNames shard*
- *   shard     := commit durations, commit ops, gauges[10], commits too large, commits resent,
+ *   shard     := commit durations, commit ops, gauges[12], commits too large, commits resent,
  *                commits abandoned, failing[task], evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
@@ -20,7 +20,7 @@ import { LIMITS } from '../limits.ts';
 const KINDS = 32;
 /** Wire codes from errors.ts (0 is success), with spare capacity. */
 const CODES = 64;
-const GAUGES = 10;
+const GAUGES = 12;
 
 /** Upper bounds of the op and commit duration buckets, in milliseconds. */
 export const DURATION_BOUNDS_MS: readonly number[] = [
@@ -42,6 +42,12 @@ export interface StoreSize {
   readonly bytesInUse: number;
   readonly quotaBytes: number;
   readonly noSpace: boolean;
+}
+
+/** A worker's standby copies on one shard: how many, and for how long any has been missing or behind. */
+export interface StandbyState {
+  readonly slots: number;
+  readonly lagMs: number;
 }
 
 /** The evidence on which a process is evicted. The names are label values, so they do not change. */
@@ -76,6 +82,7 @@ const WAITERS_AT = UP_AT + 3;
 const LEADER_AT = UP_AT + 4;
 const LEADER_AWAY_AT = UP_AT + 5;
 const SIZE_AT = UP_AT + 6;
+const STANDBY_AT = UP_AT + 10;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const RESENT_AT = TOO_LARGE_AT + 1;
 const ABANDONED_AT = RESENT_AT + 1;
@@ -202,6 +209,10 @@ export class WorkerCounters {
     this.cells.set([bytes, bytesInUse, quotaBytes, noSpace ? 1 : 0], this.shardAt(shard) + SIZE_AT);
   }
 
+  setStandby(shard: number, { slots, lagMs }: StandbyState): void {
+    this.cells.set([slots, lagMs], this.shardAt(shard) + STANDBY_AT);
+  }
+
   /** Counts a commit that was rejected for its size. */
   countTooLarge(shard: number): void {
     this.cells[this.shardAt(shard) + TOO_LARGE_AT] += 1;
@@ -276,6 +287,11 @@ export class WorkerCounters {
   size(shard: number): StoreSize | undefined {
     const [bytes, bytesInUse, quotaBytes, noSpace] = this.cells.subarray(this.shardAt(shard) + SIZE_AT);
     return bytes === 0 ? undefined : { bytes, bytesInUse, quotaBytes, noSpace: noSpace === 1 };
+  }
+
+  standby(shard: number): StandbyState {
+    const [slots, lagMs] = this.cells.subarray(this.shardAt(shard) + STANDBY_AT);
+    return { slots, lagMs };
   }
 
   commitsTooLarge(shard: number): number {

@@ -279,6 +279,20 @@ export class Metrics {
     );
   }
 
+  private addStandby(): void {
+    const { workers } = this;
+    this.addShardGauge(
+      'holdfast_standby_slots',
+      'Slots of other processes that this process has a copy of.',
+      (shard) => total(workers, (worker) => worker.standby(shard).slots),
+    );
+    this.addShardGauge(
+      'holdfast_standby_lag_seconds',
+      'How long a standby copy in this process has been missing or behind its journal.',
+      (shard) => Math.max(0, ...workers.map((worker) => worker.standby(shard).lagMs)) / 1_000,
+    );
+  }
+
   private addShards(): void {
     const { workers } = this;
     const { shardNames } = this.sources;
@@ -299,6 +313,7 @@ export class Metrics {
     this.addLeaders();
     this.addShardFaults();
     this.addEvictions();
+    this.addStandby();
     const series =
       (add: (worker: WorkerCounters, shard: number, sum: Float64Array) => void) => (): Series[] =>
         shardNames.flatMap((name, shard) => {

@@ -32,6 +32,8 @@ export interface WorkerStart {
   readonly hasTrail: boolean;
   /** Whether the audit trail records all renewals, or only those that change something. */
   readonly trailsRenewals?: boolean;
+  /** Whether the worker keeps copies of the slots that it would take over. */
+  readonly hasStandby?: boolean;
   readonly channel: WorkerChannel;
   readonly keeperPort: MessagePort;
   /** Laid out by platform/metrics/counters.ts. Only this worker writes to it. */
@@ -228,6 +230,8 @@ export interface TermInfo {
   readonly failureTimeoutMs?: number;
   readonly worker: number;
   readonly state: TermState;
+  /** The process that has a current copy of the term's slots. */
+  readonly standby?: string;
   /** False: slots can't move between shards while this process lives. */
   readonly supportsMoves?: boolean;
   /** Whether the process accepts client addresses in forwards, for its audit trail. */

@@ -75,8 +75,18 @@ export async function eachEntryInPages(
   to: string,
   visit: (entry: KeyValue) => void,
 ): Promise<void> {
+  for await (const page of pagesOf(store, from, to, LIMITS.takeoverFirstPageEntries)) page.forEach(visit);
+}
+
+/** Yields the entries of [from, to): at most `firstLimit` at first, then about LIMITS.pageBytesMax at a time. */
+export async function* pagesOf(
+  store: Pick<Reader, 'range'>,
+  from: string,
+  to: string,
+  firstLimit: number,
+): AsyncGenerator<readonly KeyValue[]> {
   const pager = pagerOf(store, from, to);
-  let next: Promise<Page> | undefined = readPage(pager, LIMITS.takeoverFirstPageEntries);
+  let next: Promise<Page> | undefined = readPage(pager, firstLimit);
   while (next !== undefined) {
     const { entries, more }: Page = await next;
     const bytes = entries.reduce((sum, entry) => sum + entry.value.length, 1);
@@ -85,7 +95,7 @@ export async function eachEntryInPages(
     // Read the next page while this page is being visited.
     next = more && entries.length > 0 ? readPage(pager, limit) : undefined;
     next?.catch(() => undefined);
-    for (const entry of entries) visit(entry);
+    yield entries;
   }
 }
 

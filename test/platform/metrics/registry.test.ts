@@ -78,6 +78,8 @@ describe('Metrics', () => {
       ['holdfast_commit_ops', 'histogram'],
       ['holdfast_slots', 'gauge'],
       ['holdfast_slots_owned', 'gauge'],
+      ['holdfast_standby_slots', 'gauge'],
+      ['holdfast_standby_lag_seconds', 'gauge'],
       ['holdfast_sockets', 'gauge'],
       ['holdfast_event_loop_delay_seconds', 'histogram'],
     ]) {
