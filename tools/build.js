@@ -5,6 +5,7 @@
  *
  *   node tools/build.js [--if-possible]     do nothing if TypeScript is not installed
  *                       [--if-changed]      only record the commit if dist/ was built from the same files
+ *                       [--no-check]        skip the type check
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -109,6 +110,7 @@ if (process.argv.includes('--if-changed') && existsSync(dist) && existsSync(buil
 }
 try {
   const args = [compiler, '-p', join(root, 'tsconfig.build.json'), '--outDir', fresh];
+  if (process.argv.includes('--no-check')) args.push('--noCheck');
   const run = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
   if (run.status !== 0) {
     process.exitCode = run.status ?? 1;

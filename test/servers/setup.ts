@@ -9,10 +9,10 @@ import { ROOT } from './holdfast.ts';
 import { ANNOUNCED, type Announced, needsOf } from './programs/needs.ts';
 
 export default async function setup({ vitest }: TestProject): Promise<void> {
-  if (isFirstTime('DIST')) build('dist/', 'tools/build.js', '--if-changed');
+  if (isFirstTime('DIST')) build('dist/', 'tools/build.js', '--if-changed', '--no-check');
   const needs = needsOf(vitest.state.getPaths());
   if (needs.includes('ETCD') && isFirstTime('BENCH'))
-    build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json');
+    build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json', '--noCheck');
   for (const need of needs) {
     // If this fails, the tests that need the program report why.
     if (typeof need !== 'string') await need().catch(() => undefined);
