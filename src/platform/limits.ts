@@ -296,6 +296,26 @@ export const LIMITS = {
   slotsLoadedAtOnceMax: 1_024,
   /** Time after the last step of a takeover until its slots get new checkpoints. Waiting requests go first. */
   takeoverQuietMs: 500,
+  /** Rows whose TTLs a worker restarts at a time after a takeover, which takes about 2 ms. */
+  ttlRestartRowsMax: 16_384,
+  /** How often a standby checks its copies against the slot records, and loads the missing ones. */
+  standbyCheckMs: 500,
+  /** Checkpoints and effects that a standby applies before it yields to requests: about 1 ms of work. */
+  standbyStepBytes: 64 * KiB,
+  /** Entries in a standby's first page of a journal: what a busy owner commits between two reads. */
+  standbyPageEntries: 256,
+  /** A standby that lags more than this is not shown as current. */
+  standbyLagMsMax: 2_000,
+  /** No further copy is loaded once the process uses this part of its memory limit. */
+  standbyLoadMemoryShare: 0.6,
+  /** At this part all copies are dropped. The rest is for what the process allocates until the next check. */
+  standbyDropMemoryShare: 0.75,
+  /** Pause in loading after copies were dropped for lack of memory or for damaged data. */
+  standbyRestMs: 60_000,
+  /** How often a standby warns that it lacks memory. */
+  standbyWarnMs: 3_600_000,
+  /** The process's memory is measured at most this often. A worker loads about 20 MB in this time. */
+  memoryCheckMs: 50,
   /** A waiter loses its queue position if its client has not reattached this long after a takeover. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */

@@ -52,6 +52,8 @@ export interface Settings extends FoundTraces {
   readonly shards: string | undefined;
   /** A gateway owns no slots, and forwards every op to an owner. */
   readonly role: 'owner' | 'gateway';
+  /** Whether the process keeps copies of the slots that it would take over from another process. */
+  readonly standby: 'on' | 'off';
   /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */
   readonly clusterId: string | undefined;
   /** Where this process runs, if the shards file has places. */
@@ -244,6 +246,13 @@ const TABLE: readonly Setting[] = [
     z.enum(['owner', 'gateway'], 'owner or gateway'),
     'owner (serves clients and holds locks) or gateway (serves clients and forwards to owners; needs etcd shards)',
     'owner',
+  ),
+  setting(
+    'standby',
+    '<on|off>',
+    z.enum(['on', 'off'], 'on or off'),
+    "keep a copy of another process's locks for a fast failover; off saves that memory",
+    'on',
   ),
   setting(
     'region',
@@ -514,6 +523,7 @@ export function readSettings(
     front: value<Settings['front']>('front', 'auto'),
     shards: value<string | undefined>('shards', undefined),
     role: value<Settings['role']>('role', 'owner'),
+    standby: value<Settings['standby']>('standby', 'on'),
     clusterId: value<string | undefined>('cluster-id', undefined),
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),
