@@ -55,6 +55,8 @@ export interface Page {
   readonly revision: number;
   /** There are more keys after the last one. */
   readonly more: boolean;
+  /** On the last page of `changedAfter`: the number of keys in the range, changed or not. */
+  readonly total?: number;
   /**
    * The id of the store's cluster, if it has one. It helps to detect two shards that are configured with
    * the same store.

@@ -134,13 +134,15 @@ class EmbeddedStore implements ShardStore {
     const entries: KeyValue[] = [];
     const range = { start: encodeBound(from), end: encodeBound(to), versions: true };
     let more = false;
+    let total = 0;
     for (const { key, value, version } of this.environment.db.getRange(range)) {
+      total++;
       if (version! <= revision) continue;
       more = entries.length === limit;
       if (more) break;
       entries.push({ key: key.toString('utf8'), value, modRevision: version! });
     }
-    return { entries, revision: this.environment.revision(), more };
+    return { entries, revision: this.environment.revision(), more, total };
   }
 
   private readEntries(start: Buffer, end: Buffer, limit: number): { entries: KeyValue[]; more: boolean } {

@@ -36,6 +36,8 @@ export const GIVEN_UP_PREFIX = `${PREFIX}given-up/`;
 const VOTE_PREFIX = `${PREFIX}slot-vote/`;
 /** The last eviction of each process. Writing it wakes all workers, so that they claim the slots. */
 export const EVICTED_PREFIX = `${PREFIX}slot-evicted/`;
+/** See `begunKey`. Through these keys, the watch of the slot records shows when terms begin and expire. */
+export const BEGUN_PREFIX = `${PREFIX}slot-begun/`;
 /** All keys that workers follow begin with this, so one read and one watch cover them. */
 export const HOMES_PREFIX = `${PREFIX}slot`;
 export const TERM_PREFIX = `${PREFIX}term/`;
@@ -43,8 +45,10 @@ export const TERM_PREFIX = `${PREFIX}term/`;
 export const TRAIL_PREFIX = `${PREFIX}trail/`;
 /** The position of each reader of the audit trail. */
 export const TRAIL_READER_PREFIX = `${PREFIX}trail-reader/`;
-/** The quota usage of principals and namespaces in the slots of each worker. */
+/** The quota usage of principals and namespaces at each process. */
 export const USAGE_PREFIX = `${PREFIX}usage/`;
+/** The sum of those records, if there are many. */
+export const USAGE_SUM_KEY = `${PREFIX}usage-sum`;
 /** Exists in one shard only: the process that publishes the audit trail to Kafka, and its position. */
 export const PUBLISHER_KEY = `${PREFIX}publisher`;
 export const PUBLISHER_HEADS_PREFIX = `${PREFIX}publisher-heads/`;
@@ -65,7 +69,7 @@ export function termKey(term: string): string {
 
 /** Exists from the beginning of a term until its lease ends, even if the term is evicted earlier. */
 export function begunKey(term: string): string {
-  return `${PREFIX}begun/${term}`;
+  return BEGUN_PREFIX + term;
 }
 
 export function usagePrefix(process: string): string {

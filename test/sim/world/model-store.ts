@@ -131,13 +131,15 @@ export class ModelStore {
   }
 
   changedAfter(from: string, to: string, revision: number, limit: number): Page {
+    let total = 0;
     this.countRead(from, to);
     const found: KeyValue[] = [];
     for (let i = lowerBound(this.keys, from); i < this.keys.length && this.keys[i] < to; i++) {
       const entry = this.read(this.keys[i], Infinity);
+      if (entry !== undefined) total++;
       if (entry !== undefined && entry.modRevision > revision) found.push(entry);
     }
-    return { entries: found.slice(0, limit), revision: this.revision, more: found.length > limit };
+    return { entries: found.slice(0, limit), revision: this.revision, more: found.length > limit, total };
   }
 
   txn(txn: Txn, by: string): TxnResult {

@@ -52,6 +52,7 @@ export function describeReads(scene: () => Scene): void {
     expect(await read(last, 10)).toEqual({ found: [], more: false });
     await s.store.txn({ compares: [], changes: [{ delete: s.key('a') }] });
     expect((await read(first, 10)).found).toEqual([entry('b', last), entry('e', last)]);
+    expect((await s.store.changedAfter(s.folder, s.end, first, 3)).total).toBe(4);
   });
 
   it('omits the values with keysOnly', async () => {

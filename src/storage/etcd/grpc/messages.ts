@@ -12,7 +12,7 @@
  *   TxnResponse         { header=1 succeeded=2 }
  *   ResponseHeader      { cluster_id=1 member_id=2 revision=3 raft_term=4 }
  *   RangeRequest        { key=1 limit=3 keys_only=8 }
- *   RangeResponse       { header=1 kvs=2* more=3 }       KeyValue { key=1 mod_revision=3 value=5 }
+ *   RangeResponse       { header=1 kvs=2* more=3 count=4 }  KeyValue { key=1 mod_revision=3 value=5 }
  *   LeaseKeepAliveRequest { ID=1 }   LeaseKeepAliveResponse { header=1 ID=2 TTL=3 }
  *   AuthenticateRequest { name=1 password=2 }     AuthenticateResponse { header=1 token=2 }
  *   StatusResponse      { header=1 version=2 dbSize=3 leader=4 errors=8* dbSizeInUse=9 isLearner=10 dbSizeQuota=12 }
@@ -223,13 +223,15 @@ export function decodePage(message: Uint8Array): Page {
   const entries: KeyValue[] = [];
   let revision = 0;
   let more = false;
+  let total = 0;
   while (reader.next()) {
     if (reader.number === 1) revision = headerRevision(reader.message());
     else if (reader.number === 2) entries.push(decodeKeyValue(reader.message()));
     else if (reader.number === 3) more = reader.int() !== 0;
+    else if (reader.number === 4) total = reader.int();
     else reader.skip();
   }
-  return { entries, revision, more };
+  return { entries, revision, more, total };
 }
 
 export function decodeKeyValue(reader: WireReader): KeyValue {
