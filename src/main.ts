@@ -275,6 +275,7 @@ function createFront(services: Services): Front {
   const audit = trailOf(services);
   if (audit !== undefined) auth.rejections.reportTo(audit);
   const writers = [measureEventLoop(), ...counters.map((buffer) => new WorkerCounters(buffer, list.names))];
+  services.audit?.followSlots((shard) => slotsOwnedIn(shard, writers));
   const sources = metricsSources(services, writers);
   const metrics = new Metrics(sources);
   const recorder = new ActivityRecorder(systemClock, () => activityOf(sources));
@@ -304,6 +305,10 @@ function createFront(services: Services): Front {
     audit,
     traces,
   });
+}
+
+function slotsOwnedIn(shard: string, [, ...workers]: readonly WorkerCounters[]): number {
+  return workers.reduce((sum, worker) => sum + worker.slotsOwned(worker.shardNames.indexOf(shard)), 0);
 }
 
 function metricsSources(services: Services, writers: readonly WorkerCounters[]): MetricsSources {

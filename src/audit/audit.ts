@@ -17,12 +17,6 @@ export type AuditLogger = (
   fields: Readonly<Record<string, unknown>>,
 ) => void;
 
-/** The requests that the front has rejected so far. */
-interface FrontRejections {
-  readonly requests: { take(): RejectedRequests | undefined };
-  of(cause: 'rate'): number;
-}
-
 interface PendingQuery {
   readonly resolve: (found: Found) => void;
   readonly reject: (error: Error) => void;
@@ -109,16 +103,15 @@ export class AuditThread implements AuditTrail, AuditQueries {
     }));
   }
 
-  /** Forwards the front's rejections to the audit thread once per second. */
-  collectRejected(front: FrontRejections): void {
-    let rate = front.of('rate');
-    const collect = (): void => {
-      this.rejected('forbidden', front.requests.take());
-      const now = front.of('rate');
-      if (now > rate) this.rejected('rate_limited', { count: now - rate, samples: [] });
-      rate = now;
-    };
-    setInterval(collect, LIMITS.rejectedEveryMs).unref();
+  /** Keeps the publisher informed of how many slots this process owns in each shard. */
+  followSlots(slotsOwned: (shard: string) => number): void {
+    if (this.data.kafka === undefined) return;
+    const post = (): void =>
+      this.send({
+        kind: 'slots',
+        owned: new Map(this.data.shards.map(({ name }) => [name, slotsOwned(name)])),
+      });
+    setInterval(post, LIMITS.trailPollMs).unref();
   }
 
   rejected(code: RejectionCode, rejected: RejectedRequests | undefined): void {

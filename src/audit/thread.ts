@@ -40,6 +40,7 @@ export type AuditTask =
   | { readonly kind: 'query'; readonly id: number; readonly query: Query }
   | { readonly kind: 'shards'; readonly shards: readonly ShardSettings[] }
   | { readonly kind: 'rejected'; readonly code: RejectionCode; readonly rejected: RejectedRequests }
+  | { readonly kind: 'slots'; readonly owned: ReadonlyMap<string, number> }
   | { readonly kind: 'stop' };
 
 /** audit thread → main. */
@@ -100,7 +101,7 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
       history?.follower.setStores(shards.stores);
       publisher?.setStores(shards.stores, shards.draining);
     } else if (task.kind === 'rejected') rejections?.add(task.code, task.rejected);
-    else void stop();
+    else if (task.kind === 'stop') void stop();
   });
 
   async function respond(id: number, query: Query): Promise<void> {
