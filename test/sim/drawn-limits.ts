@@ -23,6 +23,11 @@ const CHOICES: LimitChoices = {
   listPageBytesMax: [DEFAULTS.listPageBytesMax, 300],
   postponedExpiriesMax: [DEFAULTS.postponedExpiriesMax, 2],
   takeoverStepBytes: [DEFAULTS.takeoverStepBytes, 500],
+  ttlRestartRowsMax: [DEFAULTS.ttlRestartRowsMax, 1],
+  standbyCheckMs: [DEFAULTS.standbyCheckMs, 0, 0],
+  standbyStepBytes: [DEFAULTS.standbyStepBytes, 200],
+  standbyPageEntries: [DEFAULTS.standbyPageEntries, 2],
+  standbyRestMs: [300],
   publisherMs: [DEFAULTS.publisherMs, 2_500],
   trailPageEntries: [DEFAULTS.trailPageEntries, 20],
   trailPageKeys: [DEFAULTS.trailPageKeys, 20],
@@ -37,7 +42,7 @@ const CHOICES: LimitChoices = {
  */
 export function drawLimits(
   random: Random,
-  { rebalanceDelayMs, isolatedAfterMs, sweepEveryMs, reattachMs, silentAfterMs, limits: own = {} }: Profile,
+  { rebalanceDelayMs, isolatedAfterMs, sweepEveryMs, reattachMs, limits: own = {} }: Profile,
 ): void {
   Object.assign(limits, DEFAULTS);
   limits.journalBytesMax = random.pick([64 * 1024 * 1024, 20_000, 5_000, 1_000]);
@@ -57,8 +62,6 @@ export function drawLimits(
   limits.handoversOpenMax = random.pick([32, 2]);
   limits.peerSilenceMs = random.pick([2_000, 700]);
   limits.isolatedAfterMs = isolatedAfterMs ?? DEFAULTS.isolatedAfterMs;
-  limits.silentAfterMs = silentAfterMs ?? Infinity;
-  limits.readAheadRestMs = random.fork('read ahead').pick([30_000, 200]);
   limits.notOwnerRetryMs = random.pick([20, 5, 200]);
   limits.peerRequestsMax = random.pick([131_072, 131_072, 6]);
   limits.peerBacklogBytesMax = random.pick([16 * 1024 * 1024, 2_000]);

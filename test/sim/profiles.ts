@@ -114,8 +114,6 @@ export interface Profile {
   readonly sweepEveryMs?: number;
   /** Replaces the default, which is longer than any run. */
   readonly isolatedAfterMs?: number;
-  /** How long a link must be down before successors read ahead, in ms. If not set, they never do. */
-  readonly silentAfterMs?: number;
   /** If not set, processes evict in half of the runs, so that the other half depends on leases. */
   readonly evictions?: Evictions;
   readonly limits?: LimitChoices;
@@ -361,16 +359,14 @@ export const PROFILES = {
     stores: 3,
     sweepEveryMs: 300,
   },
-  /**
-   * Successors read ahead, both for dead processes and for processes that keep writing until their terms end.
-   */
+  /** Terms end while their standbys lag, and journals are trimmed under them. */
   successors: {
     faults: { kill: 3, isolate: 4, cutPeers: 3, endLease: 4, pauseProcess: 2, partition: 1, join: 1 },
     everyMs: 900,
     store: FLAKY_STORE,
     clients: CALM_CLIENTS,
     peers: FLAKY_PEERS,
-    silentAfterMs: 100,
+    limits: { journalBytesMax: [0, 500, 20_000], journalTrimBytes: [100] },
     evictions: 'none',
   },
   /** Living processes are evicted at any moment, also during handovers, moves and commits in doubt. */

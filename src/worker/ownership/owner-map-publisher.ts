@@ -6,6 +6,7 @@ import { READABLE_FORMATS, writableFormats } from '../../storage/slots/formats.t
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { type WorkerMessage, NO_TERM, type TermInfo } from '../channel/messages.ts';
+import { StandbyRecords } from '../standby/standby-records.ts';
 import type { SlotView } from './slot-view.ts';
 
 export class OwnerMapPublisher {
@@ -13,6 +14,8 @@ export class OwnerMapPublisher {
   private readonly emit: (message: WorkerMessage) => void;
   /** The terms that were sent last, as JSON. */
   private lastTerms = '';
+  private living: ReadonlyMap<string, TermRecord> | undefined;
+  private readonly standbys = new StandbyRecords();
 
   constructor(shard: string, emit: (message: WorkerMessage) => void) {
     this.shard = shard;
@@ -20,6 +23,8 @@ export class OwnerMapPublisher {
   }
 
   publishTerms(living: ReadonlyMap<string, TermRecord>): void {
+    this.living = living;
+    const standbys = this.standbys.processesByTerm(living);
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
       const {
@@ -44,6 +49,7 @@ export class OwnerMapPublisher {
         ...(commit !== undefined && { commit }),
         ...(region !== undefined && { region }),
         ...(failureTimeoutMs !== undefined && { failureTimeoutMs }),
+        ...(standbys.has(id) && { standby: standbys.get(id)! }),
       };
       terms.push({ id, process, address, ...own, version, worker, state, ...knows });
     }
@@ -51,6 +57,11 @@ export class OwnerMapPublisher {
     if (json === this.lastTerms) return;
     this.lastTerms = json;
     this.emit({ kind: 'terms', shard: this.shard, terms });
+  }
+
+  /** Ignores every key but the standby records. */
+  keyWritten(key: string, value: Uint8Array): void {
+    if (this.standbys.keyWritten(key, value) && this.living !== undefined) this.publishTerms(this.living);
   }
 
   /** Passes on a plan that an operator has applied. */
