@@ -473,7 +473,6 @@ export const PROFILES = {
     peers: CALM_PEERS,
     rebalanceDelayMs: 100,
     sweepEveryMs: 300,
-    silentAfterMs: 100,
     largeSlots: 2,
     limits: {
       checkpointChunkBytes: [4_096],
@@ -609,7 +608,6 @@ export const PROFILES = {
     evictions: 'normal',
     sessions: 2,
     rebalanceDelayMs: 50,
-    silentAfterMs: 100,
     limits: {
       takeoverStepBytes: [1],
       backgroundEntryBytes: [30],
