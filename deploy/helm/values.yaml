@@ -152,6 +152,24 @@ autoscaling:
   # Also scale to this many ops/s per process. Needs prometheus-adapter; 0 turns it off.
   opsPerSecond: 0
 
+# Processes that hold the clients' connections, and forward to the owners above. They scale without moving slots.
+# They also get the owners' extraEnv, extra volumes, pod labels and annotations, and priority class.
+gateways:
+  enabled: false
+  # Points the Service at the gateways instead of the owners.
+  serveClients: true
+  # Used only without autoscaling.
+  replicas: 2
+  autoscaling:
+    enabled: true
+    minReplicas: 2
+    maxReplicas: 50
+    # A gateway has one busy thread, so this is also the load of that thread.
+    cpuPercent: 60
+  resources:
+    requests: { cpu: '1', memory: 256Mi }
+    limits: { memory: 1Gi }
+
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
@@ -199,6 +217,8 @@ monitoring:
     holdfastUid: holdfast-service
 
 workers: 1
+# Each owner keeps a copy of another's locks, for a fast failover. off saves that memory.
+standby: 'on'
 # How long a pod may pause before the others take over its locks, such as 5s. Default: 1.4s.
 failureTimeout: ''
 # debug, info, warn, error or fatal. Default: info.
@@ -206,8 +226,8 @@ logLevel: ''
 # Origins that may use the API from a browser, such as the console's public address.
 allowOrigins: []
 
-# The remaining values are for the server's pods. etcd, audit.sink and backup accept each of them too, and
-# serviceAccountName. All inherit the security contexts; the sink and backups also nodeSelector and tolerations.
+# The remaining values are for the owners' pods. gateways, etcd, audit.sink and backup accept each of them too,
+# and serviceAccountName. All inherit the security contexts; all but etcd also nodeSelector and tolerations.
 
 # Further environment variables, such as HOLDFAST_RATE_LIMIT. They replace the chart's own of the same name.
 extraEnv: []

@@ -34,6 +34,7 @@ function blocksOf(title: string, language: string): string[] {
 
 const EXAMPLES = blocksOf('Configure', 'yaml');
 const [EXTERNAL_ETCD, ...OTHER_EXAMPLES] = EXAMPLES;
+const [GATEWAYS] = blocksOf('Gateways', 'yaml');
 const CLUSTER_KEY = 'a secret of the cluster';
 /** The values that the page has no example for. */
 const OTHER_VALUES = JSON.stringify({
@@ -127,8 +128,8 @@ function render(values: readonly string[], release = 'holdfast', chart = 'deploy
 }
 
 /** Writes the server pod's volumes to disk, and reads its settings as Holdfast does. */
-function settingsOf(manifests: readonly any[], podIp = '10.1.2.3'): Settings {
-  const { containers, volumes } = find(manifests, 'Deployment', 'holdfast').spec.template.spec;
+function settingsOf(manifests: readonly any[], podIp = '10.1.2.3', deployment = 'holdfast'): Settings {
+  const { containers, volumes } = find(manifests, 'Deployment', deployment).spec.template.spec;
   const root = `pod-${files++}`;
   const inRoot = (text: string): string =>
     text.replaceAll('/etc/holdfast', join(folder.path, root, 'etc/holdfast'));
@@ -159,7 +160,7 @@ const templatesOf = (manifests: readonly any[]): any[] =>
 
 describe.skipIf(programs === undefined)('the chart', () => {
   it('passes the linter with every example, and has the version of the package', async () => {
-    for (const values of [[], EXAMPLES, [OTHER_VALUES]])
+    for (const values of [[], [...EXAMPLES, GATEWAYS], [OTHER_VALUES]])
       await shell(`helm lint --strict --kube-version 1.30.0 deploy/helm ${valueFlags(values)}`);
     expect(parse(read('deploy/helm/Chart.yaml')).appVersion).toBe(VERSION);
   });
@@ -232,6 +233,56 @@ describe.skipIf(programs === undefined)('the chart', () => {
     expect(template.spec.containers[0].command).toContain('--quota-backend-bytes=4294967296');
     expect(volumeClaimTemplates[0].spec.storageClassName).toBe('fast');
     expect(manifests.filter(({ kind }) => /Autoscaler|Budget/.test(kind))).toEqual([]);
+  });
+
+  it.each(['off', "'off'"])('turns the standby %s', async (value) => {
+    expect(settingsOf(await render([`standby: ${value}`])).standby).toBe('off');
+  });
+
+  it("gives gateways the owners' access and limits, but no audit trail", async () => {
+    const limit = "extraEnv: [{ name: HOLDFAST_RATE_LIMIT, value: '9' }]";
+    const manifests = await render([...EXAMPLES, GATEWAYS, limit]);
+    const { rates, redis, allowOrigin, clusterId, clusterKey, role } = settingsOf(manifests);
+    expect([role, rates.principal]).toEqual(['owner', expect.anything()]);
+    expect(settingsOf(manifests, '10.1.2.3', 'holdfast-gateway')).toMatchObject({
+      ...{ rates, redis, allowOrigin, clusterId, clusterKey, tls: expect.anything() },
+      ...{ role: 'gateway', audit: undefined, kafka: undefined },
+    });
+    expect(find(manifests, 'HorizontalPodAutoscaler', 'holdfast-gateway').spec).toMatchObject({
+      scaleTargetRef: { name: 'holdfast-gateway' },
+      maxReplicas: 100,
+    });
+  });
+
+  it('routes clients to the gateways, and leaves the owners as they are', async () => {
+    const [without, manifests, prepared, restoring] = await Promise.all(
+      [
+        [],
+        [GATEWAYS],
+        [GATEWAYS, 'gateways: { serveClients: false }'],
+        [GATEWAYS, 'restore: { enabled: true }'],
+      ].map((values) => render([...OTHER_EXAMPLES, ...values])),
+    );
+    const selectedBy = (all: any[], kind: string, name: string): string[] => {
+      const { selector, podSelector } = find(all, kind, name).spec;
+      const labels = kind === 'Service' ? selector : (selector ?? podSelector).matchLabels;
+      return podsOf(all).flatMap(({ metadata, spec }) =>
+        matches(labels, spec.template.metadata.labels) ? metadata.name : [],
+      );
+    };
+    for (const kind of ['Deployment', 'PodDisruptionBudget', 'NetworkPolicy', 'PodMonitor']) {
+      expect(find(manifests, kind, 'holdfast')).toEqual(find(without, kind, 'holdfast'));
+      for (const name of ['holdfast', 'holdfast-gateway'])
+        expect(selectedBy(manifests, kind, name)).toEqual([name]);
+    }
+    expect(selectedBy(manifests, 'Service', 'holdfast')).toEqual(['holdfast-gateway']);
+    expect(selectedBy(prepared, 'Service', 'holdfast')).toEqual(['holdfast']);
+    expect(find(restoring, 'Deployment', 'holdfast-gateway')).toBeUndefined();
+    const policy = find(manifests, 'NetworkPolicy', 'holdfast-etcd-s0');
+    expect(podsAdmittedBy(policy, manifests, 'client')).toContain('holdfast-gateway');
+    expect(find(manifests, 'PodMonitor', 'holdfast-gateway').spec.podMetricsEndpoints).toMatchObject([
+      { scheme: 'https', relabelings: [{ targetLabel: 'job', replacement: 'holdfast' }] },
+    ]);
   });
 
   it('selects only the pods of its own release, under the jobs that the alerts expect', async () => {
@@ -369,7 +420,13 @@ describe.skipIf(programs === undefined)('the chart', () => {
       podAnnotations: { e: 'f' },
       containerSecurityContext: { runAsUser: 7 },
     };
-    const values = JSON.stringify({ ...own, etcd: own, backup: own, audit: { sink: own } });
+    const values = JSON.stringify({
+      ...own,
+      gateways: { ...own, enabled: true },
+      etcd: own,
+      backup: own,
+      audit: { sink: own },
+    });
     for (const { metadata, spec } of templatesOf(await render([...OTHER_EXAMPLES, values]))) {
       expect(metadata).toMatchObject({ labels: { c: 'd', team: 'platform' }, annotations: { e: 'f' } });
       expect(spec).toMatchObject({
@@ -404,6 +461,7 @@ describe.skipIf(programs === undefined)('the chart', () => {
     [EXTERNAL_ETCD.replace('holdfast-etcd', "''"), 'externalEtcd.existingSecret is required'],
     ['keys: { file: "keys: []" }', 'must be set together'],
     ['audit: { sink: { enabled: true } }', 'needs audit.kafka.brokers'],
+    ['gateways: { autoscaling: { minReplicas: 51 } }', 'must not exceed'],
     ['autoscaling: { minReplicas: 13 }', 'must not exceed'],
     ['{ tls: { enabled: true }, monitoring: { monitors: { enabled: true } } }', 'tlsConfig is required'],
     ['monitoring: { alerts: { enabled: true, disabled: [DiskFul] } }', 'unknown alerts: DiskFul'],
@@ -477,10 +535,11 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
       write(examples.join(''), 'my-values.yaml');
       await shell(blocksOf('Configure', 'sh').join(''));
     };
-    await upgrade([...OTHER_EXAMPLES, 'etcd: { tls: { enabled: true } }']);
+    await upgrade([...OTHER_EXAMPLES, GATEWAYS, 'etcd: { tls: { enabled: true } }']);
     expect(namesOf(await stored('podmonitors,prometheusrules'))).toEqual([
       'holdfast',
       'holdfast-etcd',
+      'holdfast-gateway',
       'holdfast-sink',
       'holdfast',
     ]);

@@ -41,14 +41,15 @@ the defaults of the older chart.
 {{/*
 The resources of a manifest in shared/, as YAML keyed by kind. Their labels and selectors are
 narrowed to this release, and those of etcd also to the shard.
-Arguments: root context, path, the name for all resources.
+Arguments: root context, path, the name for all resources, and optionally the servers' app.kubernetes.io/name.
 */}}
 {{- define "holdfast.load" -}}
 {{- $root := index . 0 -}}
 {{- $name := index . 2 -}}
+{{- $app := ternary (last .) "holdfast" (gt (len .) 3) -}}
 {{- $instance := printf "app.kubernetes.io/instance: %q" (include "holdfast.instance" $root) -}}
 {{- $text := include "holdfast.file" (list $root (index . 1))
-  | replace "{ app.kubernetes.io/name: holdfast }" (printf "{ app.kubernetes.io/name: holdfast, %s }" $instance)
+  | replace "{ app.kubernetes.io/name: holdfast }" (printf "{ app.kubernetes.io/name: %s, %s }" $app $instance)
   | replace "{ app.kubernetes.io/name: etcd }" (printf "{ app.kubernetes.io/name: etcd, %s, holdfast-shard: %q }" $instance $name) -}}
 {{- $resources := dict -}}
 {{- range regexSplit "(?m)^---\\s*$" $text -1 -}}

@@ -35,6 +35,11 @@
 {{- if gt (int .autoscaling.minReplicas) (int .autoscaling.maxReplicas) -}}
   {{- fail "autoscaling.minReplicas must not exceed autoscaling.maxReplicas" -}}
 {{- end -}}
+{{- with (.gateways).autoscaling -}}
+  {{- if gt (int .minReplicas) (int .maxReplicas) -}}
+    {{- fail "gateways.autoscaling.minReplicas must not exceed gateways.autoscaling.maxReplicas" -}}
+  {{- end -}}
+{{- end -}}
 {{- if and .service.loadBalancerClass (ne .service.type "LoadBalancer") -}}
   {{- fail "service.loadBalancerClass needs service.type=LoadBalancer" -}}
 {{- end -}}

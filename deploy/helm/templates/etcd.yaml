@@ -17,8 +17,9 @@
 
 {{- $servers := (first (first $base.NetworkPolicy.spec.ingress).from).podSelector -}}
 {{- $_ = set $servers "matchLabels" (dict "app.kubernetes.io/instance" (include "holdfast.instance" $)) -}}
+{{- $names := first $servers.matchExpressions -}}
+{{- if ($.Values.gateways).enabled }}{{ $_ = set $names "values" (append $names.values "holdfast-gateway") }}{{ end -}}
 {{- if or ($.Values.backup).enabled ($.Values.restore).enabled -}}
-  {{- $names := first $servers.matchExpressions -}}
   {{- $_ = set $names "values" (append $names.values "holdfast-backup") -}}
 {{- end -}}
 

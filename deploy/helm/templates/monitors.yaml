@@ -8,6 +8,15 @@
 {{- if .Values.tls.enabled }}{{ $_ = merge $endpoint (dict "scheme" "https" "tlsConfig" $values.tlsConfig) }}{{ end -}}
 {{ toYaml $monitor }}
 
+{{- if (.Values.gateways).enabled }}
+---
+{{- $_ = set $monitor.metadata "name" (printf "%s-gateway" $name) }}
+{{- $_ = set $monitor.spec.selector.matchLabels "app.kubernetes.io/name" "holdfast-gateway" }}
+{{- /* The alerts and dashboards add up one job. */}}
+{{- $_ = set $endpoint "relabelings" (list (dict "targetLabel" "job" "replacement" "holdfast")) }}
+{{ toYaml $monitor }}
+{{- end }}
+
 {{- range $job, $isEnabled := dict "etcd" .Values.etcd.enabled "sink" .Values.audit.sink.enabled }}
 {{- if $isEnabled }}
 ---
