@@ -124,6 +124,7 @@ export const STAGES: readonly Stage[] = [
     level: 'full',
     purpose: 'the slowest tests that depend on leases',
     paths: [
+      'gateways/api.etcd',
       'chaos/lost-promises.etcd',
       'chaos/lost-shard.etcd',
       'doctor/agreement.etcd',
@@ -145,6 +146,13 @@ export const STAGES: readonly Stage[] = [
       'any-request.long',
     ],
     workers: WAITING_WORKERS,
+  },
+  {
+    name: 'gateways',
+    level: 'full',
+    purpose: "21 gateways through an owner's death",
+    paths: ['gateways/fleet.etcd'],
+    workers: 1,
   },
   {
     name: 'network',

@@ -1,6 +1,6 @@
 /** Cached reads over two processes and a real Redis, as clients see them. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { localTls } from '../../src/cli/dev/local-authority.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
@@ -74,6 +74,19 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
       expect(body.ageMs).toBeLessThanOrEqual(900);
       expect(body.holders[0].expiresInMs).toBeLessThanOrEqual(strong.holders[0].expiresInMs);
     }
+  });
+
+  test('a gateway serves reads from the cache, and sees a release', async () => {
+    const args = ['--role', 'gateway', '--redis', `redis://127.0.0.1:${redis.port}`];
+    const gateway = await startHoldfast({ folder: folder.path, etcd: [shards[0].endpoints], args });
+    onTestFinished(() => gateway.kill());
+    const http = new HttpClient(gateway.url);
+    const { lockToken } = (await http.acquire('by-gateway', { ttlMs: 600_000 })).body;
+    const isCachedAs = (held: boolean) => async () =>
+      expect((await cached(http, 'by-gateway')).body).toMatchObject({ held, source: 'cache' });
+    await until(isCachedAs(true));
+    await http.release('by-gateway', lockToken);
+    await until(isCachedAs(false));
   });
 
   test('a release is seen by all processes long before the entry is too old', async () => {

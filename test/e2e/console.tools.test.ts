@@ -299,6 +299,17 @@ test.for(['**/v1/cluster', '**/v1/activity?*'])(
   },
 );
 
+test('the overview lists the gateways', async ({ skip }) => {
+  if (browser === undefined) return skip('no browser');
+  const page = await openPage('');
+  const headers = { authorization: `Bearer ${keys.reader.key}` };
+  const cluster = (await (await fetch(`${server.url}/v1/cluster`, { headers })).json()) as object;
+  const gateways = [{ id: 'g', address: 'gateway-1:7420', version: '9.9.9' }];
+  await page.route('**/v1/cluster', (route) => route.fulfill({ json: { ...cluster, gateways } }));
+  await signIn(page, keys.reader);
+  await page.getByRole('table', { name: 'Gateways' }).getByText('gateway-1:7420').waitFor();
+});
+
 test('the overview names the alert whose condition holds, and keeps its range in the URL', async ({
   skip,
 }) => {

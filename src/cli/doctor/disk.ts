@@ -49,7 +49,8 @@ export async function checkDisks(settings: Settings, shards: readonly ShardSetti
     const { checkFolder: describe } = maintenanceOf(shard);
     return describe === undefined ? [] : [{ folder: join(data, shard.name), describe }];
   });
-  const findings = shards.length === 0 ? [] : await checkFolder(data, stores.length * SHARD_BYTES);
+  const hasData = shards.length > 0 && settings.role === 'owner';
+  const findings = hasData ? await checkFolder(data, stores.length * SHARD_BYTES) : [];
   if (audit !== undefined) {
     findings.push(...(await checkFolder(audit, auditMib * MIB)));
     stores.push({ folder: audit, describe: checkLmdbFolder });

@@ -81,7 +81,8 @@ async function loadChecks(setup: Setup): Promise<(() => Promise<Finding[]>)[]> {
   const { redis, kafka } = settings;
   const checks: (() => Promise<Finding[]>)[] = [];
   if (redis !== undefined) checks.push((await import('./redis.ts')).checkRedis.bind(null, redis));
-  if (kafka !== undefined) checks.push((await import('./kafka.ts')).checkKafka.bind(null, kafka, setup));
+  if (kafka !== undefined && (settings.role === 'owner' || setup.isSink))
+    checks.push((await import('./kafka.ts')).checkKafka.bind(null, kafka, setup));
   if (postgres !== undefined) checks.push((await import('./postgres.ts')).checkPostgres.bind(null, postgres));
   if (s3 !== undefined) checks.push((await import('./s3.ts')).checkS3.bind(null, s3));
   return checks;

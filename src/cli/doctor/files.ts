@@ -1,4 +1,5 @@
 /** Checks the shards file, the keys and the certificates, without connecting to anything. */
+import { checkRole } from '../../cluster/gateway/joining.ts';
 import { openPeersWarning } from '../../cluster/peers/own-identity.ts';
 import { type Callers, readKeysFile } from '../../platform/config/access/keys.ts';
 import { readCertificate } from '../../platform/config/certificate.ts';
@@ -65,11 +66,15 @@ export async function checkFiles({ settings, isServer }: Setup, now: number): Pr
   return { findings, shards, file };
 }
 
-function checkShardsFile({ shards: path, region }: Settings, findings: Finding[]): ShardsFile | undefined {
+function checkShardsFile(
+  { shards: path, region, role }: Settings,
+  findings: Finding[],
+): ShardsFile | undefined {
   const check = new Check('files.shards', path);
   try {
     const file = path === undefined ? defaultShards() : readShardsFile(path, region);
     checkRegion(region, file.places);
+    checkRole(role, file.shards);
     findings.push(check.ok(file.shards.map(({ name, engine }) => `${name} (${engine})`).join(', ')));
     return file;
   } catch (error) {

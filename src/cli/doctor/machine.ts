@@ -56,6 +56,8 @@ export function readResources(): Resources {
 }
 
 export function checkResources({ openFiles, cores, memoryBytes }: Resources, workers: number): Finding[] {
+  // A gateway has no workers, and holds no locks.
+  if (workers === 0) return [checkOpenFiles(openFiles)];
   return [checkOpenFiles(openFiles), checkCpu(cores, workers), checkMemory(memoryBytes, workers)];
 }
 

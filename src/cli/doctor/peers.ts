@@ -1,8 +1,9 @@
-/** Checks that this process and the other living processes of its cluster can link to each other. */
+/** Checks that this process and the other living processes of its cluster can link to each other, and lists the gateways. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import { hostname, networkInterfaces } from 'node:os';
+import { mergeGateways, readGateways } from '../../cluster/gateway/records.ts';
 import { newProcessIdentity } from '../../cluster/peers/own-identity.ts';
 import {
   ADVERTISE_FIX,
@@ -30,6 +31,20 @@ export async function checkPeers(
   cluster: string,
   settings: Settings,
 ): Promise<Finding[]> {
+  const gateways = mergeGateways((await Promise.all(stores.map(readGateways))).flat());
+  return [
+    ...(await checkLinks(stores, cluster, settings)),
+    ...gateways.map(({ address, version }) =>
+      new Check('cluster.gateway', address).ok(`runs version ${version}`),
+    ),
+  ];
+}
+
+async function checkLinks(
+  stores: readonly ShardStore[],
+  cluster: string,
+  settings: Settings,
+): Promise<Finding[]> {
   const credentials = { cluster, key: settings.clusterKey };
   let processes = await probeAll(stores, credentials);
   if (processes.some(({ failure }) => failure !== undefined && !isAboutKey(failure))) {
@@ -37,6 +52,16 @@ export async function checkPeers(
     await sleep(systemClock, 1.5 * failureTimes(settings.failureTimeoutMs).leaseMs);
     processes = await probeAll(stores, credentials);
   }
+  // Nobody connects to a gateway, so its own address needs no check.
+  if (settings.role === 'gateway')
+    return processes.length > 0
+      ? processes.map(describeLink)
+      : [
+          new Check('cluster.link').fail(
+            'no owner is running, so a gateway can serve nothing',
+            'start an owner',
+          ),
+        ];
   const { address } = newProcessIdentity(settings, settings.port);
   const own = processes.find((one) => one.address === address);
   let others = processes;

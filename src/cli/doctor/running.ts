@@ -68,7 +68,10 @@ function tryPort({ host, port }: Settings): Promise<NodeJS.ErrnoException | unde
 }
 
 async function readinessOf(settings: Settings): Promise<z.infer<typeof readiness>> {
-  const { address, tls } = newProcessIdentity({ ...settings, advertise: undefined }, settings.port);
+  const { address, tls } = newProcessIdentity(
+    { ...settings, role: 'owner', advertise: undefined },
+    settings.port,
+  );
   // The certificate names the service and not this address. The request carries no secret.
   const options = { rejectUnauthorized: false, signal: AbortSignal.timeout(LIMITS.adminCallMs) };
   const request = (tls ? https : http).get(`${tls ? 'https' : 'http'}://${address}/readyz`, options);

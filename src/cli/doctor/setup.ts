@@ -31,7 +31,7 @@ const STORAGE = ['shards', 'data', 'region'];
 const GROUPS = [
   STORAGE,
   KAFKA,
-  ['host', 'keys', 'advertise', 'cluster-key'],
+  ['role', 'host', 'keys', 'advertise', 'cluster-key'],
   ['tls-cert', 'tls-key'],
   ['rate-limit', 'rate-burst'],
   ['address-rate-limit', 'address-rate-burst'],

@@ -1,4 +1,4 @@
-/** The overview: health, activity, shards and processes. */
+/** The overview: health, activity, shards, processes and gateways. */
 import { useMemo, useRef } from 'preact/hooks';
 import type { Activity, Cluster, ClusterActivity, Process } from '../state/responses.ts';
 import { alertsOf, coverageOf, EarlierCounters } from '../state/alerts.ts';
@@ -38,6 +38,7 @@ export function OverviewPage({ query }: { readonly query: URLSearchParams }) {
           <>
             <ShardTable cluster={value} activity={activity.value} />
             <Processes cluster={value} />
+            <Gateways cluster={value} />
           </>
         )}
       </Loaded>
@@ -150,6 +151,23 @@ function Processes({ cluster }: { readonly cluster: Cluster }) {
           <td>{process.self ? 'serves this page' : <State state={process.link ?? 'none'} />}</td>
           <td class="number">{count(slotsOf(process))}</td>
           <td>{process.version}</td>
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+function Gateways({ cluster: { process, gateways = [] } }: { readonly cluster: Cluster }) {
+  if (gateways.length === 0) return null;
+  return (
+    <Table caption="Gateways" columns={['Address', 'State', 'Version']}>
+      {gateways.map(({ id, address, version }) => (
+        <tr key={id}>
+          <th scope="row">
+            <Name text={address} />
+          </th>
+          <td>{id === process.id ? 'serves this page' : 'running'}</td>
+          <td>{version}</td>
         </tr>
       ))}
     </Table>

@@ -148,7 +148,10 @@ export interface Process {
 
 export interface Cluster {
   readonly process: { readonly id: string; readonly address: string };
+  /** The owners. */
   readonly processes: readonly Process[];
+  /** Older versions don't send it. */
+  readonly gateways?: readonly Pick<Process, 'id' | 'address' | 'version'>[];
   readonly slots: number;
   readonly shards: readonly Shard[];
   /** Slots that have had no owner for longer than a failover takes. Older versions don't send it. */
