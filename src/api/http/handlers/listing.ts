@@ -1,5 +1,5 @@
 /**
- * `GET /v1/locks`: builds one page out of a page from every term that owns slots, in
+ * `GET /v1/locks`: builds one page out of pages from the terms that own slots, in
  * this process and in others.
  *
  * Locks are ordered by slot, then by the bytes of their name. A cursor is a position in
@@ -7,6 +7,9 @@
  * page is complete only up to the earliest position where one of them stopped. Slots may
  * change owners meanwhile. If two pages cover the same slot, the first one counts. If no
  * page covers a slot, the list would have a gap, so it is not returned.
+ *
+ * Each step queries only the owners of the next slots, for about their share of the missing locks. The first
+ * step queries a few, and what they return shows how many the next one needs.
  *
  *   querying ─ a page from each term ─► responded
  *     ▲ └─ a slot without an owner, a term that ended ─► waiting ─ no time left ─► rejected
@@ -43,6 +46,12 @@ interface Query {
 interface Found extends Position {
   /** The state of the lock as JSON, without braces. */
   readonly members: string;
+}
+
+/** The list is complete up to this position. */
+interface Bound extends Position {
+  /** The step asked for no more. Otherwise a worker has reached one of its own limits, and the page ends. */
+  readonly isPlanned: boolean;
 }
 
 /** Error codes that mean that some slots have no owner yet, so the listing is retried. */
@@ -112,13 +121,20 @@ class Listing implements Connection {
   /** A new number for each attempt, so that responses to earlier attempts are dropped. */
   private number: number;
   private readonly receivedAt: number;
+  /** The locks of the earlier steps, in order, and those of this step. */
+  private listed: Found[] = [];
   private found: Found[] = [];
+  private from: Position;
+  private steps = 1;
+  /** How many terms this step queries at most, and how many locks each may return. */
+  private terms: number = LIMITS.listTermsMin;
+  private termLimit = 0;
   /** 1 for each slot that a page has covered. */
   private readonly covered: Uint8Array;
   private readonly response = new OpResponse();
   private readonly page = new ListPage();
-  /** The list is complete up to this position, or to its end if undefined. */
-  private bound: Position | undefined;
+  /** Undefined if the list is complete to its end. */
+  private bound: Bound | undefined;
   private left = 0;
   private delayMs: number = LIMITS.resumeMs;
   private timer: Timer | undefined;
@@ -128,25 +144,39 @@ class Listing implements Connection {
     this.exchange = exchange;
     this.query = query;
     this.scope = scope;
+    this.from = query.from;
     this.covered = new Uint8Array(context.routing.slots);
     this.receivedAt = context.clock.now();
     this.number = context.connections.add(this);
     exchange.onAbort = () => this.leave();
   }
 
-  /** Requests a page from every term that owns slots. */
+  /** Requests a page from the owners of the next slots. */
   ask(): void {
     const { routing, connections } = this.context;
-    const shares = routing.shares();
-    if (shares.length === 0) return this.later('shard_unavailable', GAP);
+    const all = routing.shares(this.from.slot).sort((a, b) => a.first - b.first);
+    const shares = all.slice(0, this.terms);
+    const unasked = all.at(shares.length);
+    this.bound = unasked && { slot: unasked.first, key: Buffer.alloc(0), isPlanned: true };
+    this.found = [];
+    this.covered.fill(0);
+    if (shares.length === 0) return this.finish();
     if (connections.full(shares.length)) return this.fail('overloaded');
+    // Locks are spread unevenly, so each term may return several times its share.
+    const share = Math.ceil(this.missing / shares.length);
+    this.termLimit = Math.min(this.missing, LIMITS.listTermsMin * share);
     this.left = shares.length;
     connections.open += shares.length;
     this.submit(shares);
   }
 
+  private get missing(): number {
+    return this.query.limit - this.listed.length;
+  }
+
   private submit(shares: readonly OwnerShare[]): void {
-    const { owner, limit, from } = this.query;
+    const { owner } = this.query;
+    const { from } = this;
     const prefix = this.scope.keyPrefix;
     const { routing } = this.context;
     const op = new Op();
@@ -159,7 +189,7 @@ class Listing implements Connection {
     op.ownerLength = owner.length;
     op.metadataAt = op.ownerAt + owner.length;
     op.metadataLength = from.key.length;
-    op.ttlMs = limit;
+    op.ttlMs = this.termLimit;
     op.fencingToken = from.slot;
     op.slot = from.slot;
     for (const [i, { here, worker, shard, term }] of shares.entries()) {
@@ -217,27 +247,40 @@ class Listing implements Connection {
     const key = last?.slot === page.next ? last.key : Buffer.alloc(0);
     const stopped = scope.clean({ slot: page.next, key });
     if (stopped.slot >= this.context.routing.slots) return;
-    if (this.bound === undefined || compare(stopped, this.bound) < 0) this.bound = stopped;
+    const isPlanned = page.count >= this.termLimit && this.termLimit < this.missing;
+    if (this.bound === undefined || compare(stopped, this.bound) < 0) this.bound = { ...stopped, isPlanned };
   }
 
   private finish(): void {
     const { bound } = this;
-    const sure = bound === undefined ? this.found : this.found.filter((lock) => compare(lock, bound) <= 0);
-    sure.sort(compare);
+    const found = bound === undefined ? this.found : this.found.filter((lock) => compare(lock, bound) <= 0);
+    const sure = [...this.listed, ...found.sort(compare)];
     const shown = sure.slice(0, countThatFits(sure, this.query.limit));
     const next = shown.length < sure.length ? shown[shown.length - 1] : bound;
     if (this.hasGap(next)) return this.later('shard_unavailable', GAP);
+    const isFull = shown.length < sure.length || shown.length === this.query.limit;
+    if (bound?.isPlanned && !isFull && this.steps < LIMITS.listStepsMax) return this.continueAt(bound, sure);
     this.leave();
     const locks = shown.map((lock) => `{${lock.members}}`).join(',');
     const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
     this.exchange.json(200, `{"locks":[${locks}]${cursor}}`);
   }
 
+  private continueAt(bound: Position, listed: Found[]): void {
+    const slotsPerLock = Math.max(1, bound.slot - this.query.from.slot) / listed.length;
+    this.listed = listed;
+    this.from = bound;
+    this.steps++;
+    // At worst, each slot has another owner.
+    this.terms = LIMITS.listTermsMin + Math.ceil(this.missing * slotsPerLock);
+    this.ask();
+  }
+
   /** Whether some slot before `next` is covered by no page. */
   private hasGap(next: Position | undefined): boolean {
     const { covered, context } = this;
     const upTo = next === undefined ? covered.length : next.slot + (next.key.length > 0 ? 1 : 0);
-    let slot = covered.indexOf(0, this.query.from.slot);
+    let slot = covered.indexOf(0, this.from.slot);
     while (slot >= 0 && slot < upTo && !context.routing.hasSlot(slot)) slot = covered.indexOf(0, slot + 1);
     return slot >= 0 && slot < upTo;
   }
@@ -253,9 +296,6 @@ class Listing implements Connection {
     if (clock.now() + this.delayMs >= this.receivedAt + requestTimeoutMs) return this.fail(code, detail);
     this.leave();
     this.number = connections.add(this);
-    this.found = [];
-    this.covered.fill(0);
-    this.bound = undefined;
     this.timer = clock.after(this.delayMs, () => this.exchange.guard(() => this.ask()));
     this.delayMs = nextBackoffMs(this.delayMs, LIMITS.resumeMsMax);
   }
