@@ -105,7 +105,15 @@ export class OlderCopyDetector {
     this.ownEntry = { term: id, seq };
   }
 
-  /** Checks the result of a read that was sent after the last call of `recordOwnTerm`. */
+  /**
+   * Whether `check` would find nothing. Another worker's read may have been sent before this worker's last
+   * commit, so if it shows an older state, that is no evidence.
+   */
+  agreesWith({ revision, living }: SeenTerms): boolean {
+    return revision >= this.revision && [...living].every(([id, { seq }]) => seq >= (this.seqs.get(id) ?? 0));
+  }
+
+  /** Checks the result of a read that was sent after the last call of `recordOwnTerm`, or that it agrees with. */
   check(revision: number, living: ReadonlyMap<string, TermRecord>): void {
     this.compareRevision(revision);
     const seqs = new Map<string, number>();

@@ -1,86 +1,79 @@
 /**
- * Tracks the slot owners of a shard that is served only in other regions. This process begins no term
- * there and writes nothing. Its front forwards requests to the owners.
- *
- *   read the living terms, and the slot records if they are not watched ──► pause ─┐
- *     ▲                                                                            │
- *     └── every followMs, or at once when a slot has an owner that is not known ───┘
+ * Tracks the slot owners of a shard on which this process has no term, because it is a gateway or the shard is
+ * served only in other regions. It writes nothing. The front forwards requests to the owners.
  */
-import { type Clock, sleep, type Timer } from '../../platform/clock.ts';
+import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import { decodeHalted, HALTED_KEY, PLAN_KEY } from '../../storage/slots/records.ts';
+import { decodePlan } from '../../storage/slots/shards-plan.ts';
 import type { ShardStore } from '../../storage/store.ts';
+import { ShardHalted } from '../maintenance/older-copy.ts';
 import type { ShardReport } from '../shard-report.ts';
+import type { SeenTerms } from '../takeover/takeover.ts';
+import { ShardView } from '../view/shard-view.ts';
 import type { OwnerMapPublisher } from './owner-map-publisher.ts';
-import { SlotView } from './slot-view.ts';
-import { readTerms } from '../takeover/takeover.ts';
 
 export class OwnerFollower {
   private readonly store: ShardStore;
-  private readonly clock: Clock;
   private readonly publisher: OwnerMapPublisher;
   private readonly report: ShardReport;
-  private readonly view: SlotView;
-  private known: ReadonlySet<string> = new Set();
-  private hasNewOwner = false;
+  private readonly view: ShardView;
+  /** The terms of the last read that found any. */
+  private lastTerms: readonly string[] = [];
+  private isUrgent = false;
   private stopped = false;
-  private timer: Timer | undefined;
-  private endPause: (() => void) | undefined;
 
   constructor(store: ShardStore, clock: Clock, publisher: OwnerMapPublisher, report: ShardReport) {
     this.store = store;
-    this.clock = clock;
     this.publisher = publisher;
     this.report = report;
-    this.view = new SlotView(store, clock, {
-      ownersChanged: (slots) => this.ownersChanged(slots),
-      keyWritten: () => {},
+    this.view = new ShardView(store, clock, {
+      ownersChanged: (slots) => {
+        if (!this.stopped) publisher.publishOwners(slots, this.view.slots);
+      },
+      keyWritten: (key, value) => {
+        if (this.stopped) return;
+        if (key === PLAN_KEY) publisher.publishPlan(decodePlan(value));
+        else publisher.keyWritten(key, value);
+      },
     });
   }
 
-  async run(): Promise<void> {
-    while (!this.stopped) {
-      try {
-        await this.read();
-        this.report.readSucceeded();
-      } catch (error) {
-        this.view.distrust();
-        this.report.readFailed(error);
-      }
-      // Owners change in groups, and one read finds the terms of all of them.
-      if (!this.stopped) await sleep(this.clock, LIMITS.termPollMs);
-      if (!this.stopped && !this.hasNewOwner) await this.pause();
-    }
+  run(): Promise<void> {
+    return this.view.follow({
+      isWanted: () => !this.stopped,
+      pollMs: () => (this.isUrgent ? LIMITS.termPollMs : LIMITS.followMs),
+      beforeRead: () => void (this.isUrgent = false),
+      accept: (terms) => this.accept(terms),
+      refreshed: () => this.report.readSucceeded(),
+      failed: (error) => this.report.readFailed(error),
+    });
+  }
+
+  /** Call this when the owners seem outdated. It causes at most one read every LIMITS.termPollMs. */
+  wake(): void {
+    this.isUrgent = true;
+    this.view.reschedule();
   }
 
   stop(): void {
     this.stopped = true;
-    this.view.close();
-    this.endPause?.();
+    this.view.slots.close();
+    this.view.wake();
   }
 
-  private async read(): Promise<void> {
-    this.hasNewOwner = false;
-    const { living } = await readTerms(this.store);
-    if (this.stopped) return;
-    this.known = new Set(living.keys());
+  /** @throws ShardHalted, ShardError */
+  private async accept({ living }: SeenTerms): Promise<boolean> {
+    if (this.stopped) return false;
     this.publisher.publishTerms(living);
-    if (this.view.isStale) await this.view.read();
-  }
-
-  private ownersChanged(slots: readonly number[]): void {
-    if (this.stopped) return;
-    this.publisher.publishOwners(slots, this.view);
-    const owners = slots.map((slot) => this.view.records.get(slot)?.record.owner ?? undefined);
-    this.hasNewOwner ||= owners.some((owner) => owner !== undefined && !this.known.has(owner));
-    if (this.hasNewOwner) this.endPause?.();
-  }
-
-  private async pause(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.endPause = resolve;
-      this.timer = this.clock.after(LIMITS.followMs, resolve);
-    });
-    this.timer?.cancel();
-    this.endPause = undefined;
+    if (living.size === 0) {
+      const halted = await this.store.get(HALTED_KEY);
+      if (halted !== undefined) throw new ShardHalted(decodeHalted(halted.value).reason);
+      return true;
+    }
+    // No term outlives a restore, after which records can have lower revisions than the known ones.
+    if (!this.lastTerms.some((term) => living.has(term))) this.view.slots.forget();
+    this.lastTerms = [...living.keys()];
+    return true;
   }
 }

@@ -1,7 +1,7 @@
 /**
  * A worker's copy of the slot records of one shard. It reads them from time to time
- * and watches them in between. The copy may be out of date, which is safe: every
- * claim is a transaction that compares the revision seen here.
+ * and watches them in between, unless another worker feeds it (worker/view/feed.ts). The copy may be out of
+ * date, which is safe: every claim is a transaction that compares the revision seen here.
  *
  *   stale ──read──► fresh ──the watch broke, a claim failed, or a poll is due──► stale
  *
@@ -44,6 +44,8 @@ export interface SlotViewListener {
   ownersChanged(slots: readonly number[]): void;
   /** A key under HOMES_PREFIX was written that is neither a slot record nor a move record. */
   keyWritten(key: string, value: Uint8Array): void;
+  /** The view has got these keys from the store, and is about to apply them. */
+  received?(events: readonly WatchEvent[]): void;
 }
 
 export class SlotView {
@@ -62,6 +64,10 @@ export class SlotView {
   private readAt = -Infinity;
   /** When the last read began, or the watch last delivered events. */
   private heardAt = -Infinity;
+  /** How often the copy was distrusted, in all and before the last successful read began. */
+  private doubts = 0;
+  private settledDoubts = 0;
+  private fed = false;
   private closed = false;
 
   constructor(store: ShardStore, clock: Clock, listener: SlotViewListener) {
@@ -70,7 +76,22 @@ export class SlotView {
     this.listener = listener;
   }
 
+  get revision(): number {
+    return this.known;
+  }
+
+  get isFed(): boolean {
+    return this.fed;
+  }
+
+  /** The time since the store last showed that the copy is current. */
+  get silentMs(): number {
+    return this.clock.now() - this.heardAt;
+  }
+
   get isStale(): boolean {
+    if (this.doubts > this.settledDoubts) return true;
+    if (this.fed) return false;
     if (this.watch === undefined) return true;
     const now = this.clock.now();
     return now - this.heardAt > LIMITS.recordPollMs || now - this.readAt > LIMITS.recordPollWatchedMs;
@@ -78,13 +99,31 @@ export class SlotView {
 
   /** Makes the copy stale, because it may be wrong. */
   distrust(): void {
-    this.readAt = -Infinity;
+    this.doubts++;
+  }
+
+  /** Call this with the revision of a linearizable read. If nothing was written, no poll is needed. */
+  storeIsAt(revision: number): void {
+    if (revision !== this.known) return;
+    this.readAt = this.clock.now();
+    this.heardAt = this.readAt;
+  }
+
+  /** Switches between the own watch and a feed. The next read closes the gap between the two. */
+  setFed(fed: boolean): void {
+    this.fed = fed;
+    this.unwatch();
+    this.distrust();
+  }
+
+  /** The feed has passed on all keys up to `revision`, so no read needs to fetch them. */
+  fedUpTo(revision: number): void {
+    if (!this.isStale) this.known = Math.max(this.known, revision);
   }
 
   /** Drops the copy: the next read fetches all records. */
   forget(): void {
-    this.watch?.close();
-    this.watch = undefined;
+    this.unwatch();
     this.records.clear();
     this.moved.clear();
     this.newest = undefined;
@@ -94,14 +133,24 @@ export class SlotView {
   /** Reads the records written since the last read. The pages are not one snapshot. @throws ShardError */
   async read(): Promise<void> {
     const readAt = this.clock.now();
-    const changed: number[] = [];
+    const { doubts } = this;
+    const entries: WatchEvent[] = [];
     // Records written while later pages are read come with the watch, and with the next read.
-    this.known = await eachChangedAfter(this.store, HOMES_PREFIX, this.known, (entry) => {
-      this.decodeAndSet(entry.key, entry.value, entry.modRevision, changed);
-    });
+    const revision = await eachChangedAfter(this.store, HOMES_PREFIX, this.known, (one) => entries.push(one));
+    if (entries.length > 0) this.receive(entries);
+    this.known = revision;
+    this.settledDoubts = doubts;
     this.readAt = readAt;
     this.heardAt = readAt;
-    if (!this.closed) this.watch ??= this.open(this.known);
+    if (!this.closed && !this.fed) this.watch ??= this.open(revision);
+  }
+
+  /** Adds keys under HOMES_PREFIX. They may arrive twice, and in any order. */
+  apply(events: readonly WatchEvent[]): void {
+    const changed: number[] = [];
+    for (const { key, value, modRevision } of events) {
+      if (value !== undefined) this.decodeAndSet(key, value, modRevision, changed);
+    }
     this.report(changed);
   }
 
@@ -121,6 +170,10 @@ export class SlotView {
 
   close(): void {
     this.closed = true;
+    this.unwatch();
+  }
+
+  private unwatch(): void {
     this.watch?.close();
     this.watch = undefined;
   }
@@ -130,7 +183,7 @@ export class SlotView {
       HOMES_PREFIX,
       prefixEnd(HOMES_PREFIX),
       revision,
-      (events) => this.onEvents(events),
+      (events) => this.receive(events),
       () => {
         if (this.watch === watch) this.watch = undefined;
       },
@@ -138,13 +191,10 @@ export class SlotView {
     return watch;
   }
 
-  private onEvents(events: readonly WatchEvent[]): void {
+  private receive(events: readonly WatchEvent[]): void {
     this.heardAt = this.clock.now();
-    const changed: number[] = [];
-    for (const { key, value, modRevision } of events) {
-      if (value !== undefined) this.decodeAndSet(key, value, modRevision, changed);
-    }
-    this.report(changed);
+    this.listener.received?.(events);
+    this.apply(events);
   }
 
   private decodeAndSet(key: string, value: Uint8Array, modRevision: number, changed: number[]): void {

@@ -1,20 +1,18 @@
 /**
- * The background loop of one worker on one shard. It begins a term, polls the living terms, triggers
- * claims and handovers of slots, and begins a new term when the old one is over. No request passes
- * through this loop.
+ * The background loop of one worker on one shard. It begins a term, claims and hands over slots according to
+ * its view of the shard (worker/view/shard-view.ts), and begins a new term when the old one is over. No request
+ * passes through this loop.
  *
- *   begin a term ──► read the living terms ──► plan ──► claim slots ──► pause ─┐
- *     ▲                ▲                                  ▲                     │
- *     │                └── every termPoll(Alone)Ms ───────┼─────────────────────┤
- *     │                      a slot was handed to this term ────────────────────┤
- *     └── the term is over: its key is gone, as a read or a commit showed ─────┘
+ *   begin a term ──► wait ──► plan, start the background tasks ──► claim slots ─┐
+ *     ▲               ▲                                                         │
+ *     │               └── until the view is refreshed, or a slot is handed over ┤
+ *     └── the term is over: its key is gone, as the view or a commit showed ────┘
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { EMPTY } from '../../storage/slots/halt.ts';
 import {
-  EVICTED_PREFIX,
   type MovedRecord,
   PLAN_KEY,
   type SlotRecord,
@@ -34,7 +32,7 @@ import type { OwnedSlot } from './owned-slot.ts';
 import { Queries } from './queries.ts';
 import { SlotClaimer } from '../takeover/slot-claimer.ts';
 import { SlotPlanner } from './slot-planner.ts';
-import { SlotView } from './slot-view.ts';
+import type { SlotView } from './slot-view.ts';
 import { readTerms, type SeenTerms } from '../takeover/takeover.ts';
 import { Term } from './term.ts';
 import type { ServingShard } from '../serving-shard.ts';
@@ -42,6 +40,9 @@ import type { WorkerHost } from '../worker-host.ts';
 import { BACKGROUND_TASKS } from '../maintenance/background-tasks.ts';
 import { Scheduler } from '../maintenance/scheduler.ts';
 import { TaskHealth } from '../maintenance/task-health.ts';
+import { Pause } from '../view/pause.ts';
+import { pollMsOf, termsByAge } from '../view/polling.ts';
+import { ShardView, type ViewObserver } from '../view/shard-view.ts';
 
 /**
  * How long a worker waits for the other workers of its process, so that all get their share from the
@@ -60,6 +61,8 @@ export class TermLoop {
   private readonly host: WorkerHost;
   private readonly store: ShardStore;
   private readonly clock: Clock;
+  private readonly shardView: ShardView;
+  private readonly pause: Pause;
   private readonly olderCopy: OlderCopyDetector;
   private readonly ttls: ShardTtls;
   private readonly planRepair: PlanRepair;
@@ -70,15 +73,19 @@ export class TermLoop {
   private readonly queries: Queries;
   private readonly evictor: Evictor;
   private readonly defence: EvictionDefence;
-  private living: ReadonlyMap<string, TermRecord> = new Map();
   /** The state that the process has asked for. `state` differs from it during a probation. */
   private requestedState: TermState = 'serving';
   private state: TermState = 'serving';
   private stateSetAt = -Infinity;
   private stopped = false;
-  private endPause: (() => void) | undefined;
-  /** Skip the next pause. */
-  private skipPause = false;
+  /** What has happened since the last pass of `serve`. */
+  private isRefreshed = false;
+  private wasGivenSlot = false;
+  /** The revision of the last handover to this term, and what it was when the last claim ended. */
+  private givenAt = 0;
+  private claimedUpTo = 0;
+  /** The terms of the last plan. Undefined while claims must wait for a new one. */
+  private planned: ReadonlyMap<string, TermRecord> | undefined;
   private begunAt = 0;
   /** The main thread's heartbeat when the last term was found to be over; undefined while there is a term. */
   private heartbeatAtEnd: number | undefined;
@@ -86,8 +93,6 @@ export class TermLoop {
   private terms = 0;
   private lastTerm: Term | undefined;
   private haltReported: 'no' | 'halted' | 'accepted' = 'no';
-  /** When the terms were last read. */
-  private readAt = -Infinity;
   private isOldest = false;
   private ended: Promise<void> | undefined;
 
@@ -97,10 +102,12 @@ export class TermLoop {
     this.store = shard.store;
     this.clock = host.clock;
     this.space = new StorageSpace(shard.store, shard.publisher === undefined ? undefined : shard.report);
-    this.view = new SlotView(shard.store, host.clock, {
+    this.pause = new Pause(host.clock);
+    this.shardView = new ShardView(shard.store, host.clock, {
       ownersChanged: (slots) => this.ownersChanged(slots),
       keyWritten: (key, value) => this.keyWritten(key, value),
     });
+    this.view = this.shardView.slots;
     this.olderCopy = new OlderCopyDetector(shard.store, this.view, host.clock, host.dependencies.positions);
     this.ttls = new ShardTtls(shard, host);
     this.planRepair = new PlanRepair(shard.store, host);
@@ -120,7 +127,7 @@ export class TermLoop {
 
   /** The living terms as of the last read. */
   get livingTerms(): ReadonlyMap<string, TermRecord> {
-    return this.living;
+    return this.shardView.terms.living;
   }
 
   /** Called when the term detects that the store was replaced by an older copy. */
@@ -135,8 +142,8 @@ export class TermLoop {
 
   /** Reads the terms again at once. */
   wake(): void {
-    this.readAt = -Infinity;
-    this.resume();
+    this.shardView.wake();
+    this.pause.end();
   }
 
   kill(): void {
@@ -155,6 +162,8 @@ export class TermLoop {
 
   /** Called when the front suspects other processes than before. */
   suspectsChanged(): void {
+    this.shardView.probeConnections();
+    this.shardView.reschedule();
     this.evictor.update();
   }
 
@@ -180,7 +189,7 @@ export class TermLoop {
   get isHandedOver(): boolean {
     if (this.shard.currentTerm === undefined) return true;
     // A list of terms from before the state change may lack a process that has just started.
-    return this.readAt >= this.stateSetAt && this.planner.isHandedOver(this.living);
+    return this.shardView.readAt >= this.stateSetAt && this.planner.isHandedOver(this.livingTerms);
   }
 
   /** Ends the term, so that another process can take over at once. */
@@ -208,37 +217,83 @@ export class TermLoop {
 
   private async loop(): Promise<void> {
     while (!this.stopped) {
-      this.skipPause = false;
-      try {
-        if (this.shard.currentTerm === undefined && this.isMainThreadAlive()) await this.begin();
-        const term = this.shard.currentTerm;
-        if (term !== undefined && this.untilReadMs() <= 0) await this.refreshTerms(term);
-        if (term !== undefined && this.claimer.isDue)
-          await this.ttls.beforeClaims(this.view.records.values());
-        if (term !== undefined && this.claimer.isDue && this.shard.currentTerm === term && !this.stopped)
-          await this.claim(term);
-      } catch (error) {
-        this.claimer.request();
-        this.readAt = this.clock.now();
-        this.view.distrust();
-        if (error instanceof ShardHalted && error.servedAt !== undefined)
-          this.shard.report.waiting(error.servedAt);
-        else this.shard.report.readFailed(error);
-        if (error instanceof ShardHalted) this.reportHalt(error);
-        else this.shard.report.log('debug', 'the shard could not be read', error);
-      }
-      if (!this.stopped) await this.pause();
+      if (this.isMainThreadAlive()) await this.begin().catch((error: unknown) => this.failed(error));
+      const term = this.shard.currentTerm;
+      // The view has a loop of its own, so that it stays current during a long takeover.
+      if (term !== undefined) await Promise.all([this.follow(term), this.serve(term)]);
+      else if (!this.stopped) await this.pause.wait(LIMITS.termPollMs);
     }
   }
 
-  private async claim(term: Term): Promise<void> {
+  private isCurrent(term: Term): boolean {
+    return this.shard.currentTerm === term && !this.stopped;
+  }
+
+  private follow(term: Term): Promise<void> {
+    const { olderCopy, clock } = this;
+    const observer: ViewObserver = {
+      isWanted: () => this.isCurrent(term),
+      pollMs: () => this.pollMs(),
+      beforeRead: () => olderCopy.recordOwnTerm(term),
+      isPlausible: (terms) => {
+        // The feed is always behind a busy term, whose own round trips would reveal an older copy.
+        if (clock.now() - term.sentAt > LIMITS.termPollMs) olderCopy.recordOwnTerm(term);
+        return terms.living.has(term.id) && olderCopy.agreesWith(terms);
+      },
+      accept: (terms) => this.acceptTerms(terms, term),
+      refreshed: (terms) => {
+        if (this.shard.publisher !== undefined) void this.recordPosition(terms, term);
+        this.isRefreshed = true;
+        this.pause.end();
+      },
+      failed: (error) => this.failed(error),
+    };
+    return this.shardView.follow(observer);
+  }
+
+  private async serve(term: Term): Promise<void> {
+    this.isRefreshed = false;
+    this.planned = undefined;
+    this.givenAt = 0;
+    this.claimedUpTo = 0;
+    while (this.isCurrent(term)) {
+      if (!this.isRefreshed && !this.wasGivenSlot) await this.pause.wait();
+      else await this.act(term).catch((error: unknown) => this.failed(error));
+    }
+  }
+
+  private async act(term: Term): Promise<void> {
+    const { isRefreshed } = this;
+    this.isRefreshed = false;
+    this.wasGivenSlot = false;
+    if (isRefreshed) this.plan(term);
+    if (this.planned === undefined || !this.claimer.isDue) return;
+    await this.ttls.beforeClaims(this.view.records.values());
+    if (this.isCurrent(term)) await this.claim(term, this.planned);
+    this.shardView.reschedule();
+  }
+
+  private failed(error: unknown): void {
+    const { report } = this.shard;
+    this.claimer.request();
+    this.shardView.distrust();
+    this.shardView.reschedule();
+    if (error instanceof ShardHalted && error.servedAt !== undefined) report.waiting(error.servedAt);
+    else report.readFailed(error);
+    if (error instanceof ShardHalted) this.reportHalt(error);
+    else report.log('debug', 'the shard could not be read', error);
+  }
+
+  private async claim(term: Term, living: ReadonlyMap<string, TermRecord>): Promise<void> {
     try {
-      const error = await this.claimer.claim(term, this.living, this.planner, this.areWorkersMissing());
+      const error = await this.claimer.claim(term, living, this.planner, this.areWorkersMissing());
       if (error === undefined) this.takeover.succeeded();
       else this.takeover.failed(error);
     } catch (error) {
       this.takeover.failed(error);
       throw error;
+    } finally {
+      this.claimedUpTo = this.givenAt;
     }
   }
 
@@ -293,10 +348,8 @@ export class TermLoop {
     this.lastTerm = term;
     this.haltReported = 'no';
     this.heartbeatAtEnd = undefined;
-    this.readAt = -Infinity;
     this.claimer.request();
     this.planner.reset();
-    this.view.distrust();
     this.ttls.begin();
     this.shard.begin(term);
     if (this.state !== 'serving') {
@@ -307,40 +360,32 @@ export class TermLoop {
     this.evictor.update();
   }
 
-  /** Reads which terms are living, and acts on what has changed. */
-  private async refreshTerms(term: Term): Promise<void> {
-    const now = this.clock.now();
-    this.olderCopy.recordOwnTerm(term);
-    const seen = await readTerms(this.store);
-    const { living, revision } = seen;
-    this.living = living;
-    this.isOldest = oldestOf(living) === term.id;
+  /** Resolves to false if these terms must not be acted on, for example because `term` is not among them. */
+  private async acceptTerms({ living, revision }: SeenTerms, term: Term): Promise<boolean> {
+    this.isOldest = termsByAge(living)[0]?.[0] === term.id;
     this.olderCopy.check(revision, living);
     this.ttls.sawTerms(living, this.isOldest);
-    this.readAt = now;
     this.shard.report.readSucceeded();
     this.shard.report.countClaims(this.shard.ownedSlots.values());
-    if (this.shard.currentTerm !== term || this.stopped) return;
+    if (!this.isCurrent(term)) return false;
     if (!living.has(term.id) || this.olderCopy.isFound) {
       this.shard.loseTerm();
-      return;
+      return false;
     }
     // A write that timed out may be committed after the next term has begun.
-    if (!this.store.engine.isShared && (await this.endAbandoned(living, term))) return this.wake();
-    if (this.shard.currentTerm !== term || this.stopped) return;
+    if (!this.store.engine.isShared && (await this.endAbandoned(living, term))) {
+      this.wake();
+      return false;
+    }
+    if (!this.isCurrent(term)) return false;
     this.shard.publisher?.publishTerms(living);
-    if (this.view.isStale) await this.view.read();
-    if (this.shard.publisher !== undefined) void this.recordPosition(seen, term);
-    this.applyState();
-    this.plan(term, now);
-    this.claimer.prepare(term, living);
-    this.tasks.runDue();
+    return true;
   }
 
   /** Not a scheduled task, because a write that hangs must not delay the next one. */
   private async recordPosition(seen: SeenTerms, term: Term): Promise<void> {
     // The oldest term may belong to a worker that records no positions, so its process counts.
-    const isOldest = seen.living.get(oldestOf(seen.living)!)!.process === this.host.process.id;
+    const isOldest = termsByAge(seen.living)[0][1].process === this.host.process.id;
     const isLeaving = this.state === 'leaving';
     try {
       if (!(await this.olderCopy.remember(seen, isOldest || isLeaving, isLeaving))) return;
@@ -361,12 +406,19 @@ export class TermLoop {
     return terms.length > 0;
   }
 
-  private plan(term: Term, now: number): void {
-    const { living, state } = this;
-    const { takeovers } = this.claimer;
-    if (!this.planner.plan({ term: term.id, living, state, takeovers, now })) return;
-    this.claimer.request();
-    this.shard.sendDue();
+  private plan(term: Term): void {
+    const { living, revision } = this.shardView.terms;
+    // Terms from before a handover may not show that the giver is leaving, and its slots would go back.
+    this.planned = revision < this.claimedUpTo ? undefined : living;
+    if (this.planned === undefined) return this.shardView.wake();
+    this.applyState();
+    const { state, claimer, clock } = this;
+    if (this.planner.plan({ term: term.id, living, state, takeovers: claimer.takeovers, now: clock.now() })) {
+      claimer.request();
+      this.shard.sendDue();
+    }
+    claimer.prepare(term, living);
+    this.tasks.runDue();
   }
 
   /**
@@ -378,15 +430,17 @@ export class TermLoop {
     if (this.stopped) return;
     publisher?.publishOwners(slots, this.view);
     let canHandOverMore = false;
-    let wasGivenSlot = false;
     this.claimer.request();
     for (const slot of slots) {
-      const record = this.view.records.get(slot)?.record;
+      const { record, modRevision = 0 } = this.view.records.get(slot) ?? {};
       if (record === undefined || currentTerm === undefined) continue;
       if (handovers.recordChanged(slot, record, currentTerm.id)) canHandOverMore = true;
-      if (record.owner === null && record.next === currentTerm.id) wasGivenSlot = true;
+      if (record.owner !== null || record.next !== currentTerm.id) continue;
+      this.wasGivenSlot = true;
+      this.givenAt = Math.max(this.givenAt, modRevision);
     }
-    if (wasGivenSlot) this.resume();
+    if (this.wasGivenSlot) this.pause.end();
+    this.shardView.reschedule();
     if (canHandOverMore) this.shard.sendDue();
   }
 
@@ -398,10 +452,10 @@ export class TermLoop {
       return this.shard.publisher?.publishPlan(plan);
     }
     if (this.stopped) return;
+    this.shard.publisher?.keyWritten(key, value);
     this.defence.keyWritten(key, value);
     this.evictor.keyWritten(key, value);
-    if (key.startsWith(EVICTED_PREFIX)) this.wake();
-    else void this.queries.handle(key, value);
+    void this.queries.handle(key, value);
   }
 
   /**
@@ -411,7 +465,7 @@ export class TermLoop {
   private areWorkersMissing(): boolean {
     if (this.clock.now() - this.begunAt > WORKERS_MS) return false;
     const workers = new Set<number>();
-    for (const { process, lane: worker } of this.living.values())
+    for (const { process, lane: worker } of this.livingTerms.values())
       if (process === this.host.process.id) workers.add(worker);
     return workers.size < this.host.dependencies.workers;
   }
@@ -425,35 +479,12 @@ export class TermLoop {
     }
   }
 
-  /** The time until the next read of the terms. */
-  private untilReadMs(): number {
-    const isAlone = [...this.living.values()].every(({ process }) => process === this.host.process.id);
-    // A failed claim is retried after the next read, so that read must come soon.
-    const everyMs = isAlone && !this.claimer.isDue ? LIMITS.termPollAloneMs : LIMITS.termPollMs;
-    return this.readAt + (this.areWorkersMissing() ? WORKERS_POLL_MS : everyMs) - this.clock.now();
+  private pollMs(): number {
+    if (this.areWorkersMissing()) return WORKERS_POLL_MS;
+    // A failed claim is retried after the next refresh, so that must come soon.
+    if (this.claimer.isDue) return LIMITS.termPollMs;
+    if (this.view.isFed) return Infinity;
+    const hasTrouble = this.host.suspects.size > 0 || this.store.watchFailure !== undefined;
+    return pollMsOf(this.shardView, this.host.process.id, hasTrouble);
   }
-
-  /** Ends the current pause, or skips the next one. */
-  private resume(): void {
-    this.skipPause = true;
-    this.endPause?.();
-  }
-
-  private async pause(): Promise<void> {
-    if (this.skipPause) return;
-    await new Promise<void>((resolve) => {
-      const waitMs = Math.max(1, Math.ceil(this.untilReadMs()));
-      const timer = this.clock.after(waitMs, () => this.endPause?.());
-      this.endPause = () => {
-        timer.cancel();
-        this.endPause = undefined;
-        resolve();
-      };
-    });
-  }
-}
-
-function oldestOf(living: ReadonlyMap<string, TermRecord>): string | undefined {
-  const ages = [...living].sort(([a, x], [b, y]) => x.born - y.born || (a < b ? -1 : 1));
-  return ages[0]?.[0];
 }

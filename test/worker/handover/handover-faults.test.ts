@@ -205,7 +205,7 @@ describe('a lost reply', () => {
     await rig.run(100);
     expect([commits.mock.calls.length, a.responses.has(early), a.served.has(slot)]).toEqual([1, false, true]);
     respond();
-    expect(await rig.until(() => b.served.has(slot), SOON_MS)).toBe(true);
+    expect(await rig.until(() => b.served.has(slot) && a.responses.has(early), SOON_MS)).toBe(true);
     const said = a.responses.get(early)!;
     expect(said).toMatchObject({ code: 'lock_held', fencingToken: 1 });
     expect(Math.abs(said.at + said.expiresInMs - (rig.now + (await leftMs(b, slot))))).toBeLessThan(100);

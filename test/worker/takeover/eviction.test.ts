@@ -2,9 +2,10 @@
  * Evictions between workers in virtual time. The test plays the fronts, which report the suspects. The
  * rig renews the lease of a frozen worker, so only an eviction can end its term.
  */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { EvictionCause } from '../../../src/platform/metrics/counters.ts';
+import { Random } from '../../sim/world/random.ts';
 import { usageKey } from '../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../src/storage/store.ts';
 import { acquire, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../rig.ts';
@@ -216,6 +217,9 @@ describe('a wrong suspicion', () => {
   ])(
     'over a flapping link spares a process that is far from the store %s',
     async (_, farAfterMs, evictions) => {
+      // The model delays a few messages up to twentyfold, which at this distance is an outage.
+      const delay = vi.spyOn(Random.prototype, 'delay').mockImplementation((typicalMs) => typicalMs);
+      onTestFinished(() => delay.mockRestore());
       const rig = await WorkerRig.begin();
       const [near, far] = [rig.start('near'), rig.start('far')];
       await rig.run(farAfterMs);
