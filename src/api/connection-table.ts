@@ -17,10 +17,10 @@ export class ConnectionTable<Value> {
     return this.indexes.size;
   }
 
-  /** Returns the value's number. */
+  /** Returns the value's number. It is never 0, which workers take for "no peer" or "no socket". */
   add(value: Value): number {
     do this.lastNumber = (this.lastNumber + 1) >>> 0;
-    while (this.indexes.get(this.lastNumber) !== 0);
+    while (this.lastNumber === 0 || this.indexes.get(this.lastNumber) !== 0);
     const index = this.free.pop() ?? this.cells.length;
     this.cells[index] = value;
     this.indexes.set(this.lastNumber, index);

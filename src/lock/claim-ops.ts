@@ -8,6 +8,7 @@ import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
 import { countHolders, holdersOf } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
 import { detachWaiter, grantWaiting, leaveQueue } from './queue.ts';
+import { heldSince } from './table/held-time.ts';
 import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { mustRememberToken } from './table/rows.ts';
 import { endExpired } from './end-expired.ts';
@@ -151,8 +152,7 @@ function visibleHolder({ claims }: Slot, row: number): number[] {
 
 /** How long the claim has been held, in ms. 0 while its grant is not committed yet. */
 export function heldFor(slot: Slot, row: number, now: number): number {
-  const since = slot.claims.grantedAt(row);
-  return since === 0 ? 0 : Math.max(0, now - since);
+  return heldSince(slot.claims.grantedAt(row), now);
 }
 
 /** Finds the unexpired holder or waiter with the op's token and principal. 0 = none. */

@@ -24,3 +24,12 @@ test('behaves like a Map whose keys are never reused', () => {
   });
   fc.assert(property, { seed: 1 });
 });
+
+test('skips 0 and the numbers in use when the counter wraps around', () => {
+  const table = new ConnectionTable<string>();
+  const oldest = table.add('oldest');
+  table['lastNumber'] = 2 ** 32 - 2;
+  const numbers = ['a', 'b', 'c'].map((value) => table.add(value));
+  expect(numbers).toEqual([2 ** 32 - 1, 1, 3]);
+  expect([oldest, ...numbers].map((number) => table.get(number))).toEqual(['oldest', 'a', 'b', 'c']);
+});

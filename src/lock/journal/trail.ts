@@ -15,6 +15,7 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
+import { heldSince } from '../table/held-time.ts';
 import { ByteReader, JournalError } from './codec.ts';
 import { beginsLikeId } from './session-labels.ts';
 
@@ -214,5 +215,5 @@ function readWhy(): TrailWhy {
 
 function heldMs(grantedAt: number, clock: number): number {
   if (grantedAt === GRANT_UNKNOWN) return -1;
-  return grantedAt === JUST_GRANTED ? 0 : Math.max(0, clock - grantedAt) * TRAIL_CLOCK_MS;
+  return grantedAt === JUST_GRANTED ? 0 : heldSince(grantedAt * TRAIL_CLOCK_MS, clock * TRAIL_CLOCK_MS);
 }

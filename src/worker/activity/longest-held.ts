@@ -9,6 +9,7 @@
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Slot } from '../../lock/slot.ts';
+import { heldSince } from '../../lock/table/held-time.ts';
 import { RowKind } from '../../lock/table/row-kinds.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 
@@ -56,12 +57,12 @@ export class LongestHeld {
   private readonly passes = new Map<string, Pass>();
 
   /** Returns claims on locks whose keys begin with `prefix`, the oldest first. */
-  find(prefix: Uint8Array, ownedSlots: readonly (OwnedSlot | undefined)[]): HeldClaim[] {
+  find(prefix: Uint8Array, ownedSlots: readonly (OwnedSlot | undefined)[], now: number): HeldClaim[] {
     const pass = this.passOf(Buffer.from(prefix).toString('latin1'));
     let scanned = 0;
     for (let i = 0; i < ownedSlots.length && scanned < LIMITS.topClaimsMax; i++) {
       const owned = ownedSlots[pass.next];
-      if (owned !== undefined) scanned += search(owned.slot, prefix, pass.found);
+      if (owned !== undefined) scanned += search(owned.slot, prefix, pass.found, now);
       if (++pass.next < ownedSlots.length) continue;
       pass.known = pass.found;
       pass.found = new Oldest();
@@ -85,11 +86,12 @@ export class LongestHeld {
 }
 
 /** Adds the claims of one slot to `found`. Returns how many rows it has. */
-function search(slot: Slot, prefix: Uint8Array, found: Oldest): number {
+function search(slot: Slot, prefix: Uint8Array, found: Oldest, now: number): number {
   for (const row of slot.rows()) {
     if (slot.kind(row) !== RowKind.claim || slot.isPending(row)) continue;
-    const grantedAt = slot.grantedAt(row);
-    if (grantedAt === 0 || !found.has(grantedAt)) continue;
+    const stored = slot.grantedAt(row);
+    const grantedAt = Math.round(now - heldSince(stored, now));
+    if (stored === 0 || !found.has(grantedAt)) continue;
     const at = slot.keyAt(row);
     if (!begins(slot.bytes, at, slot.keyLength(row), prefix)) continue;
     found.add({ slot: slot.number, row, fencingToken: slot.fencingToken(row), grantedAt });

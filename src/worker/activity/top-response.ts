@@ -6,6 +6,7 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
 import { holdersOf, queueLength } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
+import { heldSince } from '../../lock/table/held-time.ts';
 import { latin1 } from '../../lock/latin1.ts';
 import { MODE_NAMES, type Op } from '../../platform/op.ts';
 import { OpResponse, Section, writeResponse } from '../../protocol/binary/response.ts';
@@ -55,7 +56,7 @@ function firstOf(locks: Iterable<TopLock>, limit: number): TopLock[] {
 function* heldLocks(worker: BusyWorker, prefix: Uint8Array, now: number): IterableIterator<TopLock> {
   const { activity, longestHeld, ownedSlots } = worker;
   const seen = new Set<string>();
-  for (const { slot: number, row, fencingToken } of longestHeld.find(prefix, ownedSlots)) {
+  for (const { slot: number, row, fencingToken } of longestHeld.find(prefix, ownedSlots, now)) {
     const slot = ownedSlots[number]?.slot;
     if (slot === undefined || !slot.hasNumber(row, fencingToken)) continue;
     const key = latin1(slot.bytes, slot.keyAt(row), slot.keyLength(row));
@@ -127,7 +128,7 @@ function stateOf(slot: Slot, row: number, now: number): TopState {
     const promisedUntil = slot.promisedUntil(holder);
     if (promisedUntil === 0) continue;
     if (holders.length === LIMITS.topHoldersMax) break;
-    if (holders.length === 0) heldMs = Math.max(0, Math.floor(now - slot.grantedAt(holder)));
+    if (holders.length === 0) heldMs = Math.floor(heldSince(slot.grantedAt(holder), now));
     holders.push({
       owner: decodeText(slot.bytes, slot.ownerAt(holder), slot.ownerLength(holder)),
       fencingToken: slot.fencingToken(holder),

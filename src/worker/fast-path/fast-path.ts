@@ -29,6 +29,7 @@ import {
 import { TrailKind } from '../../lock/journal/trail.ts';
 import { sizeBytesBound } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
+import { heldSince } from '../../lock/table/held-time.ts';
 import { RowFlag, RowKind } from '../../lock/table/row-kinds.ts';
 import { lockDelayAt, modeAt, stubAt } from '../../lock/table/row-options.ts';
 import { disarm, findRow, mustRememberToken, removeRow, setListener } from '../../lock/table/rows.ts';
@@ -257,8 +258,7 @@ export class FastPath {
   private release(record: number, slot: number, arena: Arena, table: number, at: number): boolean {
     const { view, now, round, usage } = this;
     if (!isHolder(view, record, arena, at)) return this.decline(Reason.not_held);
-    const grantedAt = arena.grantedAt(at);
-    this.notifications.counters.recordHold(grantedAt === 0 ? 0 : Math.max(0, now - grantedAt));
+    this.notifications.counters.recordHold(heldSince(arena.grantedAt(at), now));
     writeReleased(round.effects, slot, this.nextNumber(slot), arena, at);
     if (round.effects.trail !== undefined) this.audit(TrailKind.released, record, slot, arena, at);
     const hash = view.getInt32(record + HASH, true);

@@ -132,6 +132,14 @@ describe('the content of a record', () => {
     expect(record.texts).toEqual(['a', 'me', 'ci', '', '', '', '\x7f\0\0\x01']);
   });
 
+  it('has the hold time of a claim during which the clock wrapped around', () => {
+    const { rig, after } = setUp();
+    rig.now = 10 * 2 ** 32 - 200;
+    after(acquire);
+    const [record] = after({ kind: 'release', name: 'a', token: 'uuid:1', principal: 'ci' }, 500);
+    expect(record.heldMs).toBe(500);
+  });
+
   it('has no hold time for a claim that an earlier owner granted', () => {
     const { rig, after } = setUp();
     after(acquire);
