@@ -8,7 +8,7 @@ import type { ShardStore } from '../storage/store.ts';
 import { TRAIL_PREFIX } from '../storage/slots/records.ts';
 import { type FoundTerms, TermFinder } from '../storage/term-finder.ts';
 import { passEntries } from '../storage/trail/entries.ts';
-import { passedIn, readHistory, readReaders } from '../storage/trail/readers.ts';
+import { deleteReader, KAFKA_READER, passedIn, readHistory, readReaders } from '../storage/trail/readers.ts';
 import { Outbox } from './outbox.ts';
 
 /** Just below half of the quota, at which a shard starts to reject acquires. */
@@ -81,7 +81,7 @@ export class Backlog {
     return { ratio: (bytes - droppedBytes) / bytesMax, droppedBytes, losers };
   }
 
-  /** Returns the position of each reader for which entries are kept. */
+  /** Returns the position of each reader for which entries are kept, and deletes the records of abandoned logs. */
   private async findReaders(expected: readonly string[], revision: number): Promise<Map<string, number>> {
     const [records, history] = await Promise.all([readReaders(this.store), readHistory(this.store)]);
     if (history !== this.history || revision < this.revision) {
@@ -94,9 +94,11 @@ export class Backlog {
     const readers = new Map(expected.map((id) => [id, passedIn(history, records.get(id))]));
     for (const [id, record] of records) {
       const passed = passedIn(history, record);
+      const isAlive = this.clock.wallMs() - record.at < LIMITS.trailReaderMs;
       // A reader that has let the backlog overflow would keep it at its limit.
-      const isAlive = this.clock.wallMs() - record.at < LIMITS.trailReaderMs && passed >= this.droppedTo;
-      if (isAlive) readers.set(id, passed);
+      if (isAlive && passed >= this.droppedTo) readers.set(id, passed);
+      // Each new audit folder has a new id, so their records would pile up.
+      if (!isAlive && !readers.has(id) && id !== KAFKA_READER) await deleteReader(this.store, id, record.at);
     }
     return readers;
   }

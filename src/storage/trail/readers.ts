@@ -57,10 +57,21 @@ export async function readHistory(store: ShardStore): Promise<string> {
 export async function readReaders(store: ShardStore): Promise<Map<string, ReaderRecord>> {
   const readers = new Map<string, ReaderRecord>();
   await eachEntry(store, TRAIL_READER_PREFIX, {}, ({ key, value }) => {
-    const record = JSON.parse(Buffer.from(value).toString()) as ReaderRecord;
-    readers.set(key.slice(TRAIL_READER_PREFIX.length), record);
+    readers.set(key.slice(TRAIL_READER_PREFIX.length), decodeReader(value));
   });
   return readers;
+}
+
+/** Deletes a reader's record if it is still the one that was written at `at`. @throws ShardError */
+export async function deleteReader(store: ShardStore, id: string, at: number): Promise<void> {
+  const found = await store.get(trailReaderKey(id));
+  if (found === undefined || decodeReader(found.value).at !== at) return;
+  const { key, modRevision } = found;
+  await store.txn({ compares: [{ key, modRevision }], changes: [{ delete: key, unwatched: true }] });
+}
+
+function decodeReader(value: Uint8Array): ReaderRecord {
+  return JSON.parse(Buffer.from(value).toString()) as ReaderRecord;
 }
 
 /** @throws ShardError */
