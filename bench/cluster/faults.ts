@@ -4,6 +4,7 @@
  *
  *   kill, freeze   the time until the slots of a killed or frozen process are served again
  *   loaded         like kill, but after and during a steady load, so that the successor has a journal to replay
+ *   aged           like kill, but after many unbatched ops, as in a quiet service that has run for a long time
  *   events         under load, processes and etcd members are killed, frozen and restarted one after
  *                  another: the longest pauses, rejected requests, unknown outcomes and safety violations
  *   busy           evictions while busy loops compete for the CPU; not run by default
@@ -21,10 +22,11 @@ import { type EventReport, Faults, faultTable } from '../../test/chaos/faults.ts
 import { HeldLocks } from '../../test/chaos/held-locks.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import type { Processes } from '../../test/servers/processes.ts';
+import { aged } from './aged.ts';
 import { failover, type Figure, figureLine, overload, restart } from './failover.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 
-const PARTS = ['kill', 'freeze', 'loaded', 'events', 'busy', 'restart'];
+const PARTS = ['kill', 'freeze', 'aged', 'loaded', 'events', 'busy', 'restart'];
 
 interface Options {
   readonly only: readonly string[];
@@ -32,6 +34,7 @@ interface Options {
   readonly runs: number;
   readonly loadRate: number;
   readonly loadSeconds: number;
+  readonly agedOps: number;
   readonly program: string | undefined;
   readonly busyLoops: number;
   readonly busySeconds: number;
@@ -75,14 +78,16 @@ const command = scenarioCommand('faults')
   .option('--only <parts>', `some of ${PARTS.join(', ')}`, parseParts, [
     'kill',
     'freeze',
+    'aged',
     'loaded',
     'events',
     'restart',
   ])
   .option('--held <n>', 'locks that are held all the time', number, 100_000)
-  .option('--runs <n>', 'repetitions of kill, freeze, loaded and restart', number, 5)
+  .option('--runs <n>', 'repetitions of kill, freeze, aged, loaded and restart', number, 5)
   .option('--load-rate <ops/s>', 'load in the part loaded', number, 66_667)
   .option('--load-seconds <s>', 'how long it runs before each kill', number, 70)
+  .option('--aged-ops <n>', 'unbatched ops before each kill in the part aged', number, 60_000)
   .option('--program <folder>', 'measure another built checkout, such as a release', (path) => resolve(path))
   .option('--busy-loops <n>', 'competing processes in the part busy', number, 4)
   .option('--busy-seconds <s>', 'duration of the part busy', number, 600)
@@ -139,6 +144,7 @@ async function run(options: Options, cluster: Cluster): Promise<object> {
   const figures: Figure[] = [];
   for (const fault of ['kill', 'freeze'] as const)
     if (only.includes(fault)) figures.push(...(await failover(fault, cluster, processes, held, runs)));
+  if (only.includes('aged')) figures.push(...(await aged(cluster, processes, held, runs, options.agedOps)));
   const load = { rate: options.loadRate, seconds: options.loadSeconds };
   if (only.includes('loaded'))
     figures.push(...(await failover('kill', cluster, processes, held, runs, load)));
