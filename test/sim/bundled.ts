@@ -11,16 +11,21 @@ import { buildSync } from 'esbuild';
 import type { run } from './run.ts';
 
 export function bundledRun(): typeof run {
+  return (bundled('run.ts') as { run: typeof run }).run;
+}
+
+/** Returns the exports of a module in this folder. */
+export function bundled(path: string): unknown {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-sim-'));
   const outfile = join(folder, 'run.mjs');
   try {
-    const entryPoints = [fileURLToPath(new URL('run.ts', import.meta.url))];
+    const entryPoints = [fileURLToPath(new URL(path, import.meta.url))];
     // For dependencies in CommonJS.
     const banner = {
       js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);",
     };
     buildSync({ entryPoints, outfile, banner, bundle: true, format: 'esm', platform: 'node' });
-    return (createRequire(import.meta.url)(outfile) as { run: typeof run }).run;
+    return createRequire(import.meta.url)(outfile);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

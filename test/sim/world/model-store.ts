@@ -199,6 +199,10 @@ export class ModelStore {
   eventsAfter(from: string, to: string, revision: number): WatchEvent[] | undefined {
     if (revision < this.compacted) return undefined;
     const events: WatchEvent[] = [];
+    // Every write asks every watch, so the usual case must not walk thousands of slot records.
+    const last = this.log.at(-1);
+    const isOnlyWrite = last?.revision === this.revision && last.revision === revision + 1;
+    if (isOnlyWrite && last.changes.every(({ key }) => key < from || key >= to)) return events;
     for (let i = lowerBound(this.keys, from); i < this.keys.length && this.keys[i] < to; i++) {
       const versions = this.versions.get(this.keys[i])!;
       if (versions[versions.length - 1].revision <= revision) continue;
