@@ -28,20 +28,13 @@ const RETENTION = { days: 30, bytesMax: 1e9 };
 const OLD_DAY = dayOf(Date.now() - 9 * DAY_MS);
 const RELEASES = [
   { release: '97d1ec6', hasPermits: false, log: 'log', inPostgres: 'archive', inS3: 'archive' },
-  {
-    release: 'b1265511',
+  ...['b1265511', '71d64cba', 'd6d2a892'].map((release) => ({
+    release,
     hasPermits: true,
     log: 'log/log',
     inPostgres: 'archive/postgres',
     inS3: 'archive/s3',
-  },
-  {
-    release: '71d64cba',
-    hasPermits: true,
-    log: 'log/log',
-    inPostgres: 'archive/postgres',
-    inS3: 'archive/s3',
-  },
+  })),
 ];
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -89,7 +82,9 @@ describe.each(RELEASES)(
       entries: typeof trail,
       chain: CopyingChain = new old.Chain(IDENTITY, new Map()),
     ): ChainedEvent[] {
-      return entries.flatMap(([shard, entry]) => chain.add(shard, entry));
+      // Since d6d2a892, a chain only streams its events.
+      const add = chain.add ?? CopyingChain.prototype.add;
+      return entries.flatMap(([shard, entry]) => add.call(chain, shard, entry));
     }
 
     it.each([2, 3, 4])('has the same events and hashes (seed %i)', (seed) => {
