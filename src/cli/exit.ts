@@ -2,7 +2,7 @@
  * How commands end: their exit codes, as in sysexits(3), the error that carries one, and what must not end a
  * command that keeps running.
  */
-import { closeSync } from 'node:fs';
+import { closeSync, fstatSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { redact } from '../platform/config/redact.ts';
 
@@ -43,8 +43,10 @@ export function ignoreOutputErrors(): void {
   process.on('exit', () => terminals.filter((fd) => !isatty(fd)).forEach((fd) => closeSync(fd)));
 }
 
-/** SIGHUP requests a reload of the secrets, unless the terminal that shows the log has been closed. */
+/** SIGHUP requests a reload of the secrets, unless the command's terminal has been closed. */
 export function onHangup(reload: () => void, stop: () => void): void {
-  const terminals = [1, 2].filter((fd) => isatty(fd));
+  // In a pipeline, only stdin is the terminal. nohup redirects it, except on macOS, where it only adds a log file.
+  const mayBeNohup = process.platform === 'darwin' && fstatSync(1).isFile();
+  const terminals = (mayBeNohup ? [2] : [0, 1, 2]).filter((fd) => isatty(fd));
   process.on('SIGHUP', () => (terminals.every((fd) => isatty(fd)) ? reload() : stop()));
 }

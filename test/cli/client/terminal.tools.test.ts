@@ -1,7 +1,7 @@
 /** The commands in a terminal. Needs bash, script(1) of util-linux and timeout(1). */
 import { describe, it } from 'vitest';
 import { widthOf } from '../../../src/cli/client/fitting.ts';
-import { readProcFile } from '../../../src/cli/client/run/process-table.ts';
+import { readProcFile, sendSignal } from '../../../src/cli/client/run/process-table.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
 import { useServer } from '../../client/live/server.ts';
 import { startIfInstalled } from '../../servers/installed.ts';
@@ -211,5 +211,28 @@ describe.skipIf(!hasTools)('in a terminal', () => {
     expect(await complete('holdfast', 'run', 'x', '--lost')).toEqual(['--lost-exit-code']);
     expect(await complete('holdfast', 'keys', 'cr')).toEqual(['create']);
     expect(await complete('holdfast', 'run', 'x', '--', '--lost')).toEqual(['']);
+  });
+});
+
+describe.skipIf(!hasTools)('a server whose terminal is closed', () => {
+  it.for([
+    ['sh serve 2>&1 | tee log', 'stops'],
+    ['sh serve >log 2>&1', 'stops'],
+    ['nohup sh serve >log 2>&1', 'reloads'],
+  ])('%s: it %s', async ([command, outcome], { expect, onTestFinished }) => {
+    const terminal = new Terminal('');
+    const { workspace } = terminal;
+    workspace.script('serve', 'echo $$ >pid; exec holdfast serve --port 0 --workers 1 --data data');
+    terminal.type(`${command}\n`);
+    const url = await until(() => /http:\/\/127[\d.:]+/.exec(workspace.read('log'))![0]);
+    const pid = Number(workspace.read('pid'));
+    onTestFinished(() => void sendSignal(pid, 'SIGKILL'));
+    await until(async () => (await fetch(`${url}/readyz`)).ok);
+    terminal.shell.process.kill('SIGKILL');
+    if (outcome === 'stops') return until(() => expect(fetch(`${url}/healthz`)).rejects.toThrow());
+    await terminal.shell.exited;
+    // The shell sends one too, but the test can't tell when.
+    sendSignal(pid, 'SIGHUP');
+    for (let i = 0; i < 5; i++) expect((await fetch(`${url}/readyz`)).status).toBe(200);
   });
 });
