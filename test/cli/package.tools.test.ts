@@ -1,15 +1,22 @@
 /**
  * Installs the package from a Git URL in an empty folder, and uses it there. npm packs it during the
- * installation, so a tarball from `npm pack` has the same files.
+ * installation, so a tarball from `npm pack` has the same files. Also runs the README's commands with other
+ * versions of npm.
  */
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, readdir, writeFile } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { delimiter, dirname, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
+import { HttpClient } from '../e2e/http.ts';
+import { until } from '../patience.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { provideNode } from '../servers/programs/node.ts';
+import { provideNpm } from '../servers/programs/npm.ts';
 
 const run = promisify(execFile);
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund'];
@@ -88,4 +95,40 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   } finally {
     await server.stop();
   }
+});
+
+test.each([
+  { version: '9.2.0', node: 20, which: "Debian 13's" },
+  { version: '12.2.3', node: 24, which: 'the newest' },
+])("the README's commands work with npm $version, $which", async ({ version, node }) => {
+  const cwd = join(folder.path, version);
+  await makeRepository(cwd);
+  const paths = [await provideNpm(version), dirname(await provideNode(node)), process.env['PATH']];
+  // The npm that runs this test names itself in npm_execpath.
+  const env = { ...process.env, PATH: paths.join(delimiter), npm_execpath: undefined };
+  const npm = async (...args: string[]): Promise<string> => (await run('npm', args, { cwd, env })).stdout;
+  expect(await npm('--version')).toBe(`${version}\n`);
+  await npm('ci', '--prefer-offline');
+  await npm('test', '--', 'test/lock/waits.test.ts');
+  await npm('run', 'pack:client');
+  await npm('pack');
+  expect((await readdir(cwd)).filter((name) => name.endsWith('.tgz'))).toHaveLength(2);
+
+  // As in docs/operating/deploy.md.
+  await npm('ci', '--omit=dev', '--prefer-offline');
+  const [port] = await freePorts(1);
+  const server = spawn('npm', ['start', '--', `--port=${port}`], {
+    cwd,
+    env,
+    detached: true,
+    stdio: 'ignore',
+  });
+  const exited = once(server, 'exit');
+  onTestFinished(async () => {
+    process.kill(-server.pid!, 'SIGKILL');
+    await exited;
+  });
+  const url = `http://127.0.0.1:${port}`;
+  await until(async () => (await fetch(`${url}/readyz`)).ok);
+  expect((await new HttpClient(url).acquire('job-1')).status).toBe(201);
 });

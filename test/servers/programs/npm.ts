@@ -1,4 +1,4 @@
-/** Tools from npm that check the client's package. They bring hundreds of packages, so they live in the cache. */
+/** Tools from npm that check the packages. They bring hundreds of packages, so they live in the cache. */
 import { join } from 'node:path';
 import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
@@ -12,13 +12,22 @@ const PACKAGES = [
 ];
 
 /** Returns the folder with the commands `jest`, `publint` and `attw`. */
-export async function provideNpmTools(): Promise<string> {
-  const folder = `npm-tools-${PACKAGES.map((name) => name.split('@').at(-1)).join('-')}`;
+export function provideNpmTools(): Promise<string> {
+  return provideCommands(PACKAGES);
+}
+
+/** Returns the folder with the commands `npm` and `npx` of this version. */
+export function provideNpm(version: string): Promise<string> {
+  return provideCommands([`npm@${version}`]);
+}
+
+async function provideCommands(packages: readonly string[]): Promise<string> {
+  const folder = `npm-tools-${packages.map((name) => name.split('@').at(-1)).join('-')}`;
   const source = cached(folder, 'installing them with npm', async (work) => {
     const flags = ['--prefix', join(work, 'tools'), '--ignore-scripts', '--no-audit', '--no-fund'];
-    await mustRun('npm', ['install', ...flags, ...PACKAGES], work);
+    await mustRun('npm', ['install', ...flags, ...packages], work);
     return 'tools';
   });
-  const { path } = await provide({ title: PACKAGES.join(', '), sources: [source] });
+  const { path } = await provide({ title: packages.join(', '), sources: [source] });
   return join(path, 'node_modules', '.bin');
 }
