@@ -145,6 +145,14 @@ export interface StoreLeader {
   moveTo(region: string): Promise<void>;
 }
 
+/** The links between the leader of a replicated store and the other members. */
+export interface LeaderLinks {
+  /** Whether recent delays make a check worthwhile. */
+  readonly areSuspect: boolean;
+  /** Makes another member the leader if these links lose packets. Returns whether it did. */
+  moveIfLossy(): Promise<boolean | 'skipped'>;
+}
+
 /**
  * Everything that differs between the kinds of store, apart from their calls. engines.ts lists the
  * engines.
@@ -229,6 +237,7 @@ export interface ShardStore {
   status(): Promise<ShardStatus>;
   /** Undefined unless the store has members in several regions. */
   readonly leader?: StoreLeader | undefined;
+  readonly leaderLinks?: LeaderLinks;
   /**
    * Returns a reader of the state at `revision` or later, which avoids the round trip to a quorum.
    * Undefined if the quorum is nearby.

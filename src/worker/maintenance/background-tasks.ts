@@ -99,4 +99,19 @@ export const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)
       run: () => usage.exchange(),
     };
   },
+  ({ shard: { store, report }, host }) => ({
+    name: 'leader_links',
+    effect: 'the leader of etcd stays on a machine that loses packets, so all commits are slow',
+    isActive: () => host.worker === 0 && store.leaderLinks?.areSuspect === true,
+    pauseMs: LIMITS.lostWriteMs,
+    run: async () => {
+      const moved = await store.leaderLinks!.moveIfLossy();
+      if (moved === true)
+        report.log(
+          'warn',
+          'the leader of etcd was moved, because its machine reaches no other member promptly',
+        );
+      return moved === 'skipped' ? moved : undefined;
+    },
+  }),
 ];
