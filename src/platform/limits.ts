@@ -435,6 +435,16 @@ export const LIMITS = {
    * trip between distant regions.
    */
   lostWriteMs: 150,
+  /** When an etcd member's response to a probe is late. Linux resends a lost packet after 200 ms at the earliest. */
+  memberLateMs: 150,
+  /** The same for the first response on a new connection, with its TLS handshake. */
+  memberConnectLateMs: 450,
+  /** Probes per comparison of members. With 30 % of the packets lost, one is nearly always late. */
+  memberProbes: 10,
+  /** The longest pause between such comparisons while calls stay late. */
+  memberCheckMsMax: 4_000,
+  /** How often a process may move etcd's leader away from its machine, so that a wrong diagnosis costs little. */
+  leaderMoveEveryMs: 60_000,
   /**
    * Interval between pings on a silent connection to etcd, which allows one per 5 s by default. After
    * `too_many_pings` it doubles, until it exceeds the 5 minutes that other gRPC servers demand.
