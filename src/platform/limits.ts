@@ -535,11 +535,11 @@ export const LIMITS = {
   /** How often a process trims a shard's trail while its own readers make no progress. */
   trailTrimMs: 2_000,
   /** Readers that keep up pass an entry within this time. Only an older backlog is read to measure its size. */
-  trailMeasureAfterMs: 10_000,
+  trailMeasureAfterMs: 15_000,
   /** A reader that is this far behind warns. At 600,000 ops/s, an etcd of 8 GiB keeps about 75 s. */
   trailLagWarnMs: 15_000,
   /** How long `shards apply` waits for Kafka to receive the events of a shard that it removes. */
-  trailPublishedWaitMs: 6_000,
+  trailPublishedWaitMs: 10_000,
   /** Entries are no longer kept for a reader that has not recorded its position for this long. */
   trailReaderMs: 24 * 3_600_000,
   /**
@@ -560,7 +560,7 @@ export const LIMITS = {
   rejectedSamplesMax: 10,
   /**
    * Another process takes over publishing to Kafka after this long without a heartbeat. The publisher sends
-   * three heartbeats in this time.
+   * about five heartbeats in this time.
    */
   publisherMs: 6_000,
   /** How often a publisher reads its share and reports its progress. A change of shares takes two or three polls. */
@@ -572,8 +572,29 @@ export const LIMITS = {
   publisherSlotsPerKey: 64,
   /** Keys of chain heads per transaction. A key has at most 8 KiB. */
   publisherHeadsPerTxn: 64,
-  /** Processes that share the publishing: one for each key of heads of a place. Further ones stand by. */
-  publishersMax: 64,
+  /** Processes that share the publishing of one shard. Each of them reads all of its entries. */
+  publishersMax: 4,
+  /** Reports of one shard's publishers that are read. Further ones are seen once dead ones have been deleted. */
+  publisherReportsMax: 1_000,
+  /** A process checks one shard without slots of its own in this time, on average, for a missing publisher. */
+  publisherWatchMs: 500,
+  /**
+   * A publisher loses its work after it has failed for this long while another process could deliver. After an
+   * outage of Kafka, every process retries sooner than that.
+   */
+  publisherFailingMs: 10_000,
+  /** A moved slot waits this long for the publisher of its last shard, before that shard's entries are searched. */
+  predecessorWaitMs: 3_000,
+  /** Pause between collections of all shards' published heads, about 200 KB per place. Trimming waits for them. */
+  summaryMs: 3_000,
+  /** Published entries are deleted anyway once they have waited this long for the summary. */
+  summaryStallMs: 30_000,
+  /** How often a process that sends no events checks that it can reach Kafka. */
+  kafkaProbeMs: 2_000,
+  /** A process whose last send has failed gets no share for this long. */
+  kafkaDistrustMs: 60_000,
+  /** The longest throttle time of a broker that is obeyed. */
+  kafkaThrottleMsMax: 60_000,
   /** Interval between signatures of the heads of all audit chains. */
   headsSignMs: 60_000,
   /** Time that a sink has to store the events before a signed head. */
