@@ -9,13 +9,20 @@ const command = scenarioCommand('audit')
   .argument('[mode,…]', `${Object.keys(MODES).join(', ')}; MODE@FOLDER runs that built checkout`, 'off,audit')
   .option('--workload <name>', 'a workload of the load driver', 'acquire-release')
   .option('--servers <n>', 'Holdfast processes', number, 1)
+  .option('--shards <n>', 'etcd shards', number, 1)
   .option('--warmup <s>', 'warm-up before each run', number, 4)
   .option('--no-sent-once', 'in every mode, release without the "sent once" option')
   .parse();
 const [rate, seconds, runs, modes] = command.processedArgs as [number, number, number, string];
-const flags = command.opts<{ workload: string; servers: number; warmup: number; sentOnce: boolean }>();
+const flags = command.opts<{
+  workload: string;
+  servers: number;
+  shards: number;
+  warmup: number;
+  sentOnce: boolean;
+}>();
 const { workload, warmup: warmupSeconds, sentOnce: usesSentOnce } = flags;
 const load = { workload, rate, seconds, warmupSeconds, usesSentOnce };
 await runScenario(command, async (cluster) => ({
-  rows: await compareModes(cluster, modes.split(','), runs, load, flags.servers),
+  rows: await compareModes(cluster, modes.split(','), runs, load, flags.servers, flags.shards),
 }));

@@ -16,6 +16,9 @@ export const MODES: Readonly<Record<string, Mode>> = {
   secured: { secured: true },
   production: { audit: true, secured: true },
   quorum: { members: 3 },
+  '1-worker': { lanes: 1 },
+  '2-workers': { lanes: 2 },
+  '8-workers': { lanes: 8 },
   'no-sent-once': { usesSentOnce: false },
 };
 
@@ -34,13 +37,18 @@ export function compareModes(
   runs: number,
   load: SystemLoad,
   processes = 1,
+  shards = 1,
 ): Promise<Compared[]> {
   const modes = new Map(names.map((name) => [name, modeOf(name, processes)]));
   return compare(names, runs, async (name) => {
     const { hasKafka, usesSentOnce = load.usesSentOnce ?? true, ...setup } = modes.get(name)!;
     const cluster = await parent.startAnother('turn');
     const kafka = hasKafka && cluster.stopLater(await TestKafka.start());
-    const system = await startSystem(cluster, { ...setup, args: kafka ? ['--kafka', kafka.address] : [] });
+    const system = await startSystem(cluster, {
+      ...setup,
+      shards,
+      args: kafka ? ['--kafka', kafka.address] : [],
+    });
     const { figures } = await measureLoad(system, { ...load, usesSentOnce });
     const from = performance.now();
     // A history query returns only when the log has everything that was committed before it.
@@ -48,8 +56,8 @@ export function compareModes(
       await Promise.all(system.targets.map((one) => getWhenReady(one, '/v1/locks/any/history')));
     const catchUpSeconds = Math.round((performance.now() - from) / 100) / 10;
     await cluster.kill();
-    const { achieved, p50Ms, p95Ms, p99Ms, failed, cores } = figures;
+    const { achieved, p50Ms, p95Ms, p99Ms, commitsPerSecond, failed, cores } = figures;
     const used = { cores: holdfastCores(cores), etcdCores: cores.etcd, loadCores: cores.load };
-    return { achieved, p50Ms, p95Ms, p99Ms, ...used, failed, catchUpSeconds };
+    return { achieved, p50Ms, p95Ms, p99Ms, ...used, commitsPerSecond, failed, catchUpSeconds };
   });
 }

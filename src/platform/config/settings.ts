@@ -119,7 +119,7 @@ interface Setting extends SettingRow {
   readonly isPath: boolean;
 }
 
-const WORKERS_DEFAULT_MAX = 8;
+const WORKERS_DEFAULT_MAX = 2;
 const ORIGINS_MAX = 64;
 
 const ORIGINS = `at most ${ORIGINS_MAX} origins such as https://app.example, separated by commas`;
@@ -594,7 +594,7 @@ function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefi
   });
 }
 
-/** Leaves one core for the front and the store. More than 8 workers only help with many clients. */
+/** Leaves one core for the main thread, which can feed about two workers. More only make commits smaller. */
 export function workersDefault(processors: number): number {
   return Math.min(WORKERS_DEFAULT_MAX, Math.max(1, processors - 1));
 }

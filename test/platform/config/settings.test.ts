@@ -477,7 +477,7 @@ describe('workersDefault', () => {
     [1, 1],
     [2, 1],
     [3, 2],
-    [9, 8],
-    [128, 8],
+    [4, 2],
+    [128, 2],
   ])('of %i cores is %i', (processors, workers) => expect(workersDefault(processors)).toBe(workers));
 });
