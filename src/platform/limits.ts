@@ -963,8 +963,10 @@ export const LIMITS = {
   settingsFileBytesMax: 1 * MiB,
 
   // ---- slots and shards
-  /** Each worker has a term and counters for every shard. */
-  shardsMax: 64,
+  /** Each worker has a term and counters for every shard. This many still have about 32 slots each. */
+  shardsMax: 128,
+  /** The body of a request that changes the shards: 2 KiB for the endpoints and paths of each. */
+  shardsBodyBytesMax: 256 * KiB,
   /** Fixed for the life of a cluster, because a lock's slot is a hash of its name. */
   slots: 4_096,
   /** Each place reserves 4,096 slot numbers, and the journal format allows 65,536. */

@@ -31,12 +31,25 @@ const operations = {
 
 const shards = [{ name: 's0', engine: 'embedded', weight: 2 }];
 
+test('a body can describe 128 shards of five members each', async () => {
+  rig = await startRig({ shardOperations: operations });
+  const many = Array.from({ length: 128 }, (_, shard) => ({
+    name: `s${shard}`,
+    engine: 'etcd',
+    endpoints: [...'abcde'].map((member) => `http://${member}.s${shard}.${'subdomain.'.repeat(10)}test:2379`),
+  }));
+  const { status } = await new HttpClient(rig.url).call('POST', '/v1/shards/plan', {
+    body: { shards: many },
+  });
+  expect(status).toBe(200);
+});
+
 test('an invalid body is rejected without effect, and the error names the field', async () => {
   rig = await startRig({ shardOperations: operations });
   const http = new HttpClient(rig.url);
   asked.length = 0;
   for (const [call, body, pointer, detail] of [
-    ['plan', {}, 'shards', /shards is .*allowed: a list of 1–64 shards/],
+    ['plan', {}, 'shards', /shards is .*allowed: a list of 1–128 shards/],
     ['apply', { shards: [{ ...shards[0], weight: -1 }] }, 'shards', /shards\[0\]\.weight is -1; allowed/],
     ['apply', { shards: [{ ...shards[0], weight: 0 }] }, 'shards', /at least one above 0/],
     ['apply', { shards, balance: true }, 'balance', /unknown/],

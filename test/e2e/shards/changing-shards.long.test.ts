@@ -178,3 +178,25 @@ describe.concurrent('an operator', () => {
     expect(await cluster.shards('plan', '--shards', path)).toEqual(served);
   });
 });
+
+test('a cluster grows to 128 shards, and keeps its locks over a restart', async (context) => {
+  const { expect } = context;
+  const cluster = await setUp(context);
+  const weights = Object.fromEntries(Array.from({ length: 128 }, (_, i) => [`s${i}`, 1]));
+  const paths = Array.from({ length: 100 }, (_, i) => `/v1/locks/lock-${i}`);
+  const acquireAll = async ({ url }: HoldfastServer): Promise<Set<number>> => {
+    const http = new HttpClient(url);
+    const responses = await Promise.all(
+      paths.map((path) => http.call('POST', path, { body: { ttlMs: 600_000 } })),
+    );
+    return new Set(responses.map(({ status }) => status));
+  };
+  expect(await acquireAll(await cluster.start({ s0: 1, s1: 1 }))).toEqual(new Set([201]));
+  expect(await cluster.apply(weights, FAST)).toMatchObject({ code: 0 });
+  const restarted = await cluster.start(weights);
+  await until(async () => {
+    const shards: { slots: number }[] = (await cluster.get('/v1/cluster')).body.shards;
+    expect(shards.filter(({ slots }) => slots > 0)).toHaveLength(128);
+  }, EVENTUALLY);
+  expect(await acquireAll(restarted)).toEqual(new Set([409]));
+});

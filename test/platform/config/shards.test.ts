@@ -104,9 +104,9 @@ shards:
   it.each([
     ['', 'the content is null; allowed: settings slots, shards'],
     ['[]', 'the content is []; allowed: settings slots, shards'],
-    ['slots: 4096', 'shards is missing; allowed: a list of 1–64 shards'],
-    ['shards: []', 'shards is []; allowed: a list of 1–64 shards'],
-    [`shards: [${'{name: a, engine: embedded}, '.repeat(65)}]`, 'a list of 1–64 shards'],
+    ['slots: 4096', 'shards is missing; allowed: a list of 1–128 shards'],
+    ['shards: []', 'shards is []; allowed: a list of 1–128 shards'],
+    [`shards: [${'{name: a, engine: embedded}, '.repeat(129)}]`, 'a list of 1–128 shards'],
     [`{slots: 1024, ${shard(S0)}}`, 'slots is 1024; allowed: 4096, the only number this version supports'],
     [`{slots: "4095", ${shard(S0)}}`, 'slots is "4095"; allowed: 4096'],
     [`{slot: 4096, ${shard(S0)}}`, 'slot is not a setting; allowed: slots, shards'],

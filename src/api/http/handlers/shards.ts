@@ -67,7 +67,7 @@ export function submitShardCall(
   if (exchange.problems.length > 0) return exchange.malformed();
   const { identity } = exchange;
   if (!identity.can('operate')) return exchange.forbidden(identity.rejectTo('operate'));
-  exchange.readBody(LIMITS.bodyBytesMax, (fields) => {
+  exchange.readBody(LIMITS.shardsBodyBytesMax, (fields) => {
     if (call === 'restored') return submitRestored(operations, exchange, fields, logError);
     if (call === 'lost') return submitLost(operations, exchange, fields, logError);
     const asked = readFields(exchange, call, fields);
