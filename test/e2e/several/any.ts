@@ -133,7 +133,9 @@ export const anyProcess = (several: Several): void => {
           for (const one of body.processes) expect(one.commit).toBe(commit);
           const counts = body.shards.map(({ slots }: { slots: number }) => slots);
           expect(counts[0] + counts[1]).toBe(4096);
-          for (const shard of body.shards) expect(shard.owners).toHaveLength(several.places.length);
+          const owners: { process: string }[] = [...body.shards[0].owners, ...body.shards[1].owners];
+          expect(new Set(owners.map((owner) => owner.process)).size).toBe(several.places.length);
+          expect(owners.length).toBeLessThan(several.places.length * body.process.lanes + body.shards.length);
         },
         { interval: 100 },
       );

@@ -6,7 +6,13 @@ import type { TermRecord } from '../../../src/storage/slots/records.ts';
 import { ownerOf, shardOf } from '../../../src/storage/slots/rendezvous.ts';
 import { divideShards } from '../../../src/storage/slots/shares.ts';
 import { Random } from '../../sim/world/random.ts';
-import { equalShards, movedByJoin, newProcess, newProcesses, ownersOf } from './living-terms.ts';
+import {
+  equalShards,
+  movedByJoin,
+  newProcess,
+  newProcesses,
+  ownersOf,
+} from '../../sim/growth/living-terms.ts';
 
 const workerName = ({ process, lane }: TermRecord): string => `${process}/${lane}`;
 const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);

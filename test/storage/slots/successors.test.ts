@@ -3,7 +3,7 @@ import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { hashedSuccessorOf } from '../../../src/storage/slots/rendezvous.ts';
 import { newTermId, Successors } from '../../../src/storage/slots/successors.ts';
 import { Random } from '../../sim/world/random.ts';
-import { type LivingTerm, newProcess, newProcesses } from './living-terms.ts';
+import { type LivingTerm, newProcess, newProcesses } from '../../sim/growth/living-terms.ts';
 
 const among = (terms: readonly LivingTerm[], regions?: string[]): Successors =>
   new Successors(new Map(terms), regions);
