@@ -371,6 +371,7 @@ async function startWorkers(pool: WorkerPool, parts: Parts): Promise<void> {
     cacheConnection: cache?.connection ?? 0,
     hasTrail: audit !== undefined,
     trailsRenewals: settings.auditRenewals,
+    hasStandby: settings.standby === 'on',
   };
   const onMessage = (worker: number, message: WorkerMessage): void => dispatch(parts, worker, message);
   const starts = counters.map((buffer, worker) => {

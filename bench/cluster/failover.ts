@@ -13,6 +13,7 @@ import { pause } from '../../test/servers/holdfast.ts';
 import { Owners } from '../../test/servers/owners.ts';
 import type { ManagedProcess, Processes } from '../../test/servers/processes.ts';
 import { runLoadDriver } from '../children.ts';
+import { until } from '../../test/patience.ts';
 import { scrapeSum } from '../scrape.ts';
 import { interleave } from '../runner/interleave.ts';
 import { median, quantile, sum } from '../runner/statistics.ts';
@@ -31,9 +32,9 @@ export interface Figure {
   readonly steals?: number[];
 }
 
-/** The targets are for 100,000 locks. Beyond that, one target applies, which is set for ten million. */
-const FEW_LOCKS = 100_000;
-const MANY_LOCKS_MS = 15_000;
+/** The targets are for up to a million locks. Beyond that, they are this much longer. */
+const FEW_LOCKS = 1_000_000;
+const MANY_LOCKS_EXTRA_MS = 1_500;
 
 const FAULTS = {
   kill: {
@@ -58,6 +59,7 @@ export interface Load {
   readonly seconds: number;
 }
 
+const STANDBY_POLL = { timeout: 120_000, interval: 250 };
 const LOAD_AFTER_SECONDS = 6;
 /** Under load, the targets are this many times as long. */
 const LOADED_FACTOR = 2;
@@ -78,6 +80,7 @@ export async function failover(
   const times: number[] = [];
   const steals: number[] = [];
   for (let run = 0; run < runs; run++) {
+    await standbysLoaded(processes);
     const victim = places[run % places.length];
     const owners = await Owners.read(cluster.endpoints);
     const names = held.onePerSlot(owners).filter((name) => owners.addressOf(name) === victim.address);
@@ -98,9 +101,19 @@ export async function failover(
     what: `${title}: all slots served, ${which} of ${runs}`,
     value: quantile(times, part),
     unit: 'ms',
-    target: held.count > FEW_LOCKS ? MANY_LOCKS_MS : targetMs * (load ? LOADED_FACTOR : 1),
+    target: targetMs * (load ? LOADED_FACTOR : 1) + (held.count > FEW_LOCKS ? MANY_LOCKS_EXTRA_MS : 0),
   });
   return [{ ...figure('median', 0.5, medianMs), fault: title, times, steals }, figure('worst', 1, worstMs)];
+}
+
+/** A release, or a process with HOLDFAST_STANDBY=off, has neither copies nor a lag. */
+async function standbysLoaded({ places }: Processes): Promise<void> {
+  const total = async (metric: string) =>
+    sum(await Promise.all(places.map(({ url }) => scrapeSum(url, metric))));
+  await until(async () => {
+    const slots = await total('holdfast_standby_slots');
+    return [0, LIMITS.slots].includes(slots) && (await total('holdfast_standby_lag_seconds')) === 0;
+  }, STANDBY_POLL);
 }
 
 async function underLoad(

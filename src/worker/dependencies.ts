@@ -1,6 +1,7 @@
 /** What a worker is given by its thread, or by the simulation. */
 import type { Clock } from '../platform/clock.ts';
 import type { WorkerCounters } from '../platform/metrics/counters.ts';
+import type { ProcessMemory } from '../platform/process-memory.ts';
 import type { PlaceRegions } from '../storage/slots/places.ts';
 import type { LeaseKeeper, ShardStore } from '../storage/store.ts';
 import type { ProcessIdentity, WorkerMessage } from './channel/messages.ts';
@@ -29,6 +30,8 @@ export interface WorkerDependencies {
   readonly hasTrail: boolean;
   /** See WorkerStart. */
   readonly trailsRenewals?: boolean;
+  /** Bounds the standby copies; undefined: the worker keeps none. */
+  readonly standbyMemory?: ProcessMemory | undefined;
   randomHex(bytes: number): string;
   readonly emit: Emit;
   /** Called while the worker makes progress, at least every LIMITS.workerIdleTickMs. */

@@ -78,6 +78,7 @@ export class WorkerLoop {
     const now = this.clock.now();
     const { op } = this;
     const { served, slots, bounced } = this.host;
+    if (slots.restarts.isPending) slots.restarts.armFor(batch);
     for (const { intake } of this.shards) intake.beginBatch(batch, now);
     let isFree = true;
     for (let at = this.decideFast(batch, 0, seen); at < length; at = this.decideFast(batch, at, seen)) {
@@ -251,6 +252,7 @@ export class WorkerLoop {
     if (!this.alive) return;
     this.resting = false;
     const now = this.clock.now();
+    this.host.slots.restarts.sweep();
     const more = this.host.expiry.advance(now);
     for (const shard of this.shards) shard.sweep(now);
     this.host.activity.tick(now);
@@ -273,6 +275,7 @@ export class WorkerLoop {
    * ticks rarely.
    */
   private restMs(now: number): number {
+    if (this.host.slots.restarts.isPending) return 1;
     if (this.hadBatch || !this.shards.every((shard) => shard.isIdle)) return LIMITS.workerTickMs;
     const restMs = Math.min(LIMITS.workerIdleTickMs, this.host.expiry.nextAt() - now);
     this.resting = restMs > LIMITS.workerTickMs;

@@ -4,7 +4,6 @@
  *   absent ──serve──► served ──freeze──► frozen ──forget──► absent
  *                       └───────────────────┴────dropTerm──► absent
  */
-import { rearm } from '../lock/journal/replay.ts';
 import type { Slot } from '../lock/slot.ts';
 import type { Usage } from '../lock/table/usage.ts';
 import type { WorkerDependencies } from './dependencies.ts';
@@ -12,9 +11,11 @@ import type { Expiry } from './expiry.ts';
 import { NOT_SERVED, ServedSlots } from './fast-path/served-slots.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { ServingShard } from './serving-shard.ts';
+import { TtlRestarts } from './takeover/ttl-restarts.ts';
 
 export class SlotRegistry {
   readonly served: ServedSlots;
+  readonly restarts: TtlRestarts;
   /** Number of the last announcement to the front. */
   announcements = 0;
   private readonly dependencies: WorkerDependencies;
@@ -33,6 +34,7 @@ export class SlotRegistry {
     this.shards = shards;
     this.expiry = expiry;
     this.served = new ServedSlots(dependencies.slots);
+    this.restarts = new TtlRestarts(expiry, dependencies.counters);
   }
 
   /** True while a slot that was given away still has responses in flight. Only `slotOf` finds such a slot. */
@@ -82,12 +84,9 @@ export class SlotRegistry {
       slot.servedFrom = slot.counter;
       slot.claims.countIn(this.usage);
       this.expiry.add(owned, shard);
-      const visit = (row: number): void => {
-        this.dependencies.counters.sawTtl(slot.ttlMs(row));
-        this.expiry.schedule(slot.arena, row, slot.freeAt(row));
-      };
-      rearm(slot, now, visit);
+      this.restarts.add(slot, now);
     }
+    this.restarts.sweep();
     const slots = Uint16Array.from(ownedSlots, (owned) => owned.slot.number);
     const term = shard.currentTerm!.id;
     this.dependencies.emit({ kind: 'owned', announcement, shard: shard.store.name, term, slots });
@@ -121,6 +120,7 @@ export class SlotRegistry {
     for (const owned of ownedSlots) {
       this.served.remove(owned.slot.number);
       this.expiry.remove(owned.slot);
+      this.restarts.remove(owned.slot);
       owned.slot.claims.countIn(undefined);
     }
     const announcement = ++this.announcements;

@@ -8,6 +8,7 @@ import type { PlaceSettings } from '../platform/config/places.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { WorkerCounters } from '../platform/metrics/counters.ts';
 import { measureEventLoop } from '../platform/metrics/event-loop.ts';
+import { SystemMemory } from '../platform/process-memory.ts';
 import { openStore } from '../storage/open.ts';
 import { PortKeeper } from '../storage/keeper/keeper.ts';
 import { PositionFiles } from '../storage/position-files.ts';
@@ -54,6 +55,7 @@ function start(task: WorkerStart): void {
     cacheConnection: task.cacheConnection,
     hasTrail: task.hasTrail,
     trailsRenewals: task.trailsRenewals === true,
+    standbyMemory: task.hasStandby === true ? new SystemMemory(systemClock) : undefined,
     randomHex,
     emit: (message) => channel.send(message),
     onProgress: () => void Atomics.add(progress, task.worker, 1),

@@ -43,6 +43,16 @@ async function startBoth(): Promise<void> {
 }
 afterEach(() => stage.close());
 
+/** The server's process id, and each owner with its standby. */
+async function standbysAt({ url }: HoldfastServer): Promise<{ id: string; pairs: Set<string> }> {
+  const { process, shards } = (await (await fetch(`${url}/v1/cluster`)).json()) as {
+    process: { id: string };
+    shards: { owners: { process: string; standby: string | null }[] }[];
+  };
+  const pairs = shards.flatMap(({ owners }) => owners.map((owner) => `${owner.process}: ${owner.standby}`));
+  return { id: process.id, pairs: new Set(pairs) };
+}
+
 /**
  * Waits until every name can be acquired at `server`. Returns the time, and how
  * many requests were rejected or had an unknown outcome before.
@@ -111,7 +121,7 @@ test.skipIf(etcdMissing)(
 );
 
 test.skipIf(etcdMissing)(
-  'while a stalled process waits for its lease to end, the other reads its checkpoints, and nothing is lost',
+  'while a stalled process waits for its lease to end, the other copies its slots, and nothing is lost',
   async () => {
     first = await stage.start(PATIENT);
     second = await stage.spawn({ ...PATIENT, env: { NODE_OPTIONS: `--import ${PRELOAD}` } });
@@ -123,6 +133,7 @@ test.skipIf(etcdMissing)(
     await second.serving();
     const third = await stage.spawn({ env: LONG_FAILURE_TIMEOUT });
     await third.listening();
+    await until(async () => ![...(await standbysAt(second)).pairs].join().includes('null'));
     // Its workers still rebut every vote, so it is not evicted.
     writeFileSync(join(stage.folder, 'fault.json'), JSON.stringify({ fault: 'block', threads: 'main' }));
     second.signal('SIGUSR2');
@@ -131,8 +142,27 @@ test.skipIf(etcdMissing)(
     await second.kill();
     expect(third.output).not.toContain('evicted a process');
     // Slots are served step by step, and the line is logged after the last step.
-    await until(() => expect(third.output).toMatch(/taken over.*"readAhead":\d/));
+    await until(() => expect(third.output).toMatch(/taken over.*"fromStandby":\d/));
     await expectCurrent(third, results);
+  },
+);
+
+test.skipIf(etcdMissing)(
+  '/v1/cluster shows a standby unless it is off, and kill -9 promotes it',
+  async () => {
+    first = await stage.start({ args: [...PATIENT.args, '--standby', 'off'], env: LONG_FAILURE_TIMEOUT });
+    second = await stage.spawn({ ...PATIENT, env: LONG_FAILURE_TIMEOUT });
+    await second.listening();
+    const acquires = NAMES.map((name) => ({ op: 'acquire', name, ttlMs: 600_000 }));
+    const { results } = (await new HttpClient(first.url).batch(acquires)).body;
+    const [{ id: owner }, { id: standby }] = [await standbysAt(first), await standbysAt(second)];
+    const expected = new Set([`${owner}: ${standby}`, `${standby}: null`]);
+    for (const server of [first, second])
+      await until(async () => expect((await standbysAt(server)).pairs).toEqual(expected));
+    expect(await (await fetch(`${second.url}/metrics`)).text()).toMatch(/^holdfast_standby_slots.* [1-9]/m);
+    await first.kill();
+    await until(() => expect(second.output).toMatch(/taken over.*"fromStandby":\d/));
+    await expectCurrent(second, results);
   },
 );
 

@@ -322,6 +322,7 @@ export class Cluster {
       honestClocks: this.options.honestClocks,
       isOlder: this.random.fork(`version of ${id}`).chance(this.olderShare),
       positions: this.options.recordsPositions ? (this.positions[machine] ??= new Map()) : undefined,
+      hasStandby: this.has('standby'),
       replacesStores: this.has('shardChanges'),
       complain: (text) => {
         if ((this.lost ?? this.restored) !== undefined && text.includes('the shard is halted')) return;

@@ -12,6 +12,7 @@ import type { PlaceSettings } from '../../src/platform/config/places.ts';
 import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EvictionCause, WorkerCounters } from '../../src/platform/metrics/counters.ts';
+import type { ProcessMemory } from '../../src/platform/process-memory.ts';
 import type { LeaseKeeper } from '../../src/storage/store.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
@@ -19,6 +20,7 @@ import type { ShardsPlan } from '../../src/storage/slots/shards-plan.ts';
 import { type PositionFiles, ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
 import type { Callers } from './features/callers.ts';
 import { type AuditSettings, AuditThread } from './features/audit-thread.ts';
+import { checkTakeovers } from './features/takeover-check.ts';
 import { Front } from './front.ts';
 import { ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import type { ModelStore } from './world/model-store.ts';
@@ -55,6 +57,7 @@ export interface ProcessOptions {
   /** Probability per message between threads that it is slow. */
   readonly slowHop: number;
   readonly honestClocks: boolean;
+  readonly hasStandby: boolean;
   /** Its terms say that they read only the formats of the first release. */
   readonly isOlder: boolean;
   /** The position files of its machine, by shard id. If undefined, no positions are recorded. */
@@ -347,6 +350,7 @@ export class SimProcess implements Station {
       counters,
       requestTimeoutMs,
       hasTrail: true,
+      standbyMemory: this.options.hasStandby ? scarceMemory(random.fork('memory')) : undefined,
       // No connection has this number, so updates for the cache are dropped. Cached reads come from memory.
       cacheConnection: 2 ** 30,
       randomHex: (bytes) => random.hex(bytes),
@@ -354,6 +358,8 @@ export class SimProcess implements Station {
       onProgress: () => void this.workers[index].progress++,
       mainHeartbeat: () => this.front.sweeps,
     });
+    const { honestClocks, complain } = this.options;
+    checkTakeovers(worker, honestClocks ? () => this.scheduler.now : undefined, complain);
     return { domain, worker, connections, served, inboxAt: 0, outboxAt: 0, progress: 0 };
   }
 
@@ -524,6 +530,14 @@ export class SimProcess implements Station {
       this.beat();
     });
   }
+}
+
+/** Freed buffers are detached, so that any later use of them fails. */
+function scarceMemory(random: Random): ProcessMemory {
+  return {
+    usedShare: () => (random.chance(0.01) ? random.between(0.5, 1) : 0),
+    free: (buffer) => void structuredClone(buffer, { transfer: [buffer] }),
+  };
 }
 
 function describe(message: WorkerMessage): string {

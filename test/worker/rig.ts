@@ -48,7 +48,7 @@ export type SeenMessage = WorkerMessage & { readonly by: RigWorker; readonly at:
 
 type Ownership = Extract<WorkerMessage, { readonly kind: 'owned' | 'lost' }>;
 
-type ProcessSettings = Pick<WorkerDependencies, 'hasTrail' | 'trailsRenewals'> & {
+type ProcessSettings = Pick<WorkerDependencies, 'hasTrail' | 'trailsRenewals' | 'standbyMemory'> & {
   failureTimeoutMs?: number;
 };
 
@@ -242,6 +242,7 @@ export class RigWorker {
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
       hasTrail: settings.hasTrail,
       trailsRenewals: settings.trailsRenewals ?? false,
+      standbyMemory: settings.standbyMemory,
       cacheConnection: CACHE,
       randomHex: (bytes) => random.hex(bytes),
       emit: (message) => this.receive(structuredClone(message)),

@@ -19,6 +19,8 @@ interface OwnerReport {
   readonly lane: number;
   readonly state: string;
   readonly slots: number;
+  /** The process that has a current copy of these slots. */
+  readonly standby: string | null;
 }
 
 type Access = Pick<OwnerAccess, 'cutOff' | 'isConnecting' | 'update'>;
@@ -180,6 +182,7 @@ export class ClusterView {
       lane: worker,
       state: term?.state ?? 'serving',
       slots,
+      standby: term?.standby ?? null,
     };
   }
 

@@ -87,6 +87,13 @@ export function readCheckpoint(chunks: readonly Uint8Array[], visitor: Checkpoin
   if (!totals.summed) throw new JournalError('the checkpoint has no sum record', 0);
 }
 
+/** Returns the slot's counter without reading any record. @throws JournalError */
+export function readCheckpointCounter(chunks: readonly Uint8Array[]): number {
+  const reader = openChunk(chunks[chunks.length - 1], true);
+  reader.varint('slot', 0, SLOT_MAX);
+  return reader.varint('counter', 0, Number.MAX_SAFE_INTEGER);
+}
+
 /** Checks the checksum at the end and the version at the start. Returns a reader of the bytes in between. */
 export function verifiedReader(bytes: Uint8Array, what: string, supported: number): ByteReader {
   const end = bytes.length - CRC_BYTES;

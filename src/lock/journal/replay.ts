@@ -80,9 +80,14 @@ export function replayEntry(
  * handed over keep the time that they had left. Waiters have LIMITS.reattachMs to
  * come back. `visit` schedules each row that has its own time.
  */
-export function rearm(slot: Slot, now: number, visit: (row: number) => void): void {
+export function rearm(
+  slot: Slot,
+  now: number,
+  visit: (row: number) => void,
+  rows: readonly number[] = slot.rows(),
+): void {
   const { claims } = slot;
-  for (const row of claims.rows()) {
+  for (const row of rows) {
     if (claims.hasOwnTime(row) || claims.kind(row) === RowKind.waiter) {
       startTime(slot, row, now);
       visit(row);

@@ -217,6 +217,11 @@ export class Arena extends RowHeads {
     return 8 * this.top;
   }
 
+  /** False while the arena is empty and shares a placeholder with other arenas. */
+  get hasOwnBuffer(): boolean {
+    return this.bytes.buffer !== NO_ARENA;
+  }
+
   /** True if no more rows should be added. */
   get isOutOfSpace(): boolean {
     return 8 * (this.top - this.unitsInLists) >= LIMITS.arenaBytesMax;

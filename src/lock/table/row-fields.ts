@@ -83,6 +83,10 @@ export abstract class RowFields {
   freeAt(row: number): number {
     return this.arena.freeAt(this.timeRow(row) - this.arena.base);
   }
+  /** True while a grant or renewal of the row is in flight. Its commit will arm the row. */
+  awaitsCommit(row: number): boolean {
+    return this.arena.armings(row - this.arena.base) > 0;
+  }
   /** For rows that are not armed by a round: waiters and delays. */
   setFreeAt(row: number, at: number): void {
     this.arena.setFreeAt(row - this.arena.base, at);

@@ -64,7 +64,7 @@ export const RowBits = {
 /** `grantedAt` is used only for reporting. In this unit, 32 bits last 497 days. */
 export const GRANTED_UNIT_MS = 10;
 
-const { PROMISED, FREE, HASH, TTL, METADATA, LENGTHS, MORE, GRANTED } = RowField;
+const { PROMISED, FREE, HASH, TTL, ARMINGS, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
 const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
 
@@ -96,6 +96,10 @@ export abstract class RowHeads extends RowIndex {
   }
   setFreeAt(at: number, freeAt: number): void {
     this.f64[at + FREE] = freeAt;
+  }
+  /** Grants and renewals that are not committed yet. */
+  armings(at: number): number {
+    return this.u32[2 * at + ARMINGS];
   }
   grantedAt(at: number): number {
     return this.u32[2 * at + GRANTED] * GRANTED_UNIT_MS;

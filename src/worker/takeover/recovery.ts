@@ -67,13 +67,9 @@ type IsWanted = (slot: number) => boolean;
 
 class Group {
   readonly claimed: StartingPoint[] = [];
-  /** The slots that are loaded and not yielded yet. At first none, or all if they were read ahead. */
+  /** The slots that are loaded and not yielded yet. */
   readonly loaded: Recovered[] = [];
   readonly effects = new EffectList();
-
-  get unloaded(): readonly StartingPoint[] {
-    return this.loaded.length === 0 ? this.claimed : [];
-  }
 
   get bytes(): number {
     return this.claimed.reduce((sum, claim) => sum + checkpointBytesOf(claim), this.effects.bytes);
@@ -83,7 +79,6 @@ class Group {
 /**
  * Yields the slots in steps of about LIMITS.takeoverStepBytes, and pauses between steps.
  *
- * @param loaded the slots whose checkpoints are already loaded
  * @param isWanted whether requests are waiting for a slot, which can change during the recovery
  * @throws ShardError, JournalError, RecoveryError
  */
@@ -91,17 +86,15 @@ export async function* recoverInSteps(
   store: Reader,
   claimed: readonly Claimed[],
   me: Successor,
-  loaded: readonly Recovered[],
   isWanted: IsWanted,
 ): AsyncGenerator<Recovered[]> {
-  let groups: Group[] | undefined;
+  const groups = groupsOf(await readStartingPoints(store, claimed, me.term, me.onDamaged), isWanted);
   try {
-    groups = groupsOf(await readStartingPoints(store, claimed, me.term, me.onDamaged), loaded, isWanted);
     await readJournals(store, groups);
     yield* loadGroups(store, new Set(groups), me, isWanted);
   } catch (error) {
     // The arenas stay in use, and the next attempt loads these slots again.
-    for (const { slot } of groups?.flatMap((group) => group.loaded) ?? loaded) slot.dispose();
+    for (const { slot } of groups.flatMap((group) => group.loaded)) slot.dispose();
     throw error;
   }
 }
@@ -118,7 +111,7 @@ async function* loadGroups(
       groups,
       reads: new CheckpointReads(
         store,
-        groups.flatMap(({ unloaded }) => unloaded.filter(({ chunk }) => chunk === undefined)),
+        groups.flatMap(({ claimed }) => claimed.filter(({ chunk }) => chunk === undefined)),
       ),
     };
   };
@@ -126,8 +119,8 @@ async function* loadGroups(
     const { groups, reads } = next;
     // Read the checkpoints of the next step while this step is being loaded.
     next = beginStep();
-    for (const { loaded, unloaded, effects } of groups) {
-      for await (const slot of loadCheckpoints(reads, unloaded, me)) loaded.push(slot);
+    for (const { loaded, claimed, effects } of groups) {
+      for await (const slot of loadCheckpoints(reads, claimed, me)) loaded.push(slot);
       await replay(effects, loaded, me);
     }
     const step = groups.flatMap(({ loaded }) => loaded.splice(0));
@@ -137,27 +130,10 @@ async function* loadGroups(
 }
 
 /** Slots that requests are waiting for get their own groups, so that other slots don't delay them. */
-function groupsOf(
-  claimed: readonly StartingPoint[],
-  loaded: readonly Recovered[],
-  isWanted: IsWanted,
-): Group[] {
+function groupsOf(claimed: readonly StartingPoint[], isWanted: IsWanted): Group[] {
   const groups: Group[] = [];
-  const points = new Map(claimed.map((point) => [point.slot, point]));
-  const known = new Set<number>();
-  for (const one of loaded) {
-    const point = points.get(one.slot.number)!;
-    if (point.chunk !== undefined) {
-      one.slot.dispose();
-      continue;
-    }
-    if (known.size % SLOTS_PER_GROUP === 0) groups.push(new Group());
-    known.add(point.slot);
-    groups.at(-1)!.claimed.push(point);
-    groups.at(-1)!.loaded.push(one);
-  }
   for (const wanted of [true, false]) {
-    const slots = claimed.filter(({ slot }) => !known.has(slot) && isWanted(slot) === wanted);
+    const slots = claimed.filter(({ slot }) => isWanted(slot) === wanted);
     for (const [i, claim] of slots.entries()) {
       if (i % SLOTS_PER_GROUP === 0) groups.push(new Group());
       groups.at(-1)!.claimed.push(claim);
@@ -184,9 +160,9 @@ function takeStep(left: Set<Group>, isWanted: IsWanted): Group[] {
 }
 
 /** Yields each slot with the state of its checkpoint. @throws ShardError, JournalError, RecoveryError */
-export async function* loadCheckpoints(
+async function* loadCheckpoints(
   checkpoints: CheckpointReads,
-  claimed: readonly (Claimed & Partial<StartingPoint>)[],
+  claimed: readonly StartingPoint[],
   me: Successor,
 ): AsyncGenerator<Recovered> {
   for (const claim of claimed) {

@@ -1,13 +1,14 @@
 /**
- * Takes slots over for this worker: claims them, reads their state from the shard,
- * and lets the worker serve them.
+ * Takes slots over for this worker: claims them, promotes their standby copies or loads their state from
+ * the shard, and lets the worker serve them.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Placement } from '../../storage/slots/placement.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
 import { newestReader } from '../../storage/store.ts';
+import { TaskHealth } from '../maintenance/task-health.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
-import { ReadAhead } from './read-ahead.ts';
+import { Standby } from '../standby/standby.ts';
 import { successorIn, type Recovered, recoverInSteps } from './recovery.ts';
 import { describeDamaged, type OnDamaged } from './starting-points.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
@@ -16,13 +17,16 @@ import type { Term } from '../ownership/term.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
 
+const STANDBY_EFFECT = 'standby copies are not current, so a failover takes longer';
+
 export class SlotClaimer {
   /** How often slots were taken over. */
   takeovers = 0;
   private readonly shard: ServingShard;
   private readonly host: WorkerHost;
   private readonly view: SlotView;
-  private readonly readAhead: ReadAhead;
+  private readonly standbyHealth: TaskHealth;
+  private standby: Standby | undefined;
   /** There may be slots to claim that were not there before, or a claim has failed. */
   private due = true;
   private stopped = false;
@@ -31,7 +35,7 @@ export class SlotClaimer {
     this.shard = shard;
     this.host = host;
     this.view = view;
-    this.readAhead = new ReadAhead(shard, host, view);
+    this.standbyHealth = new TaskHealth('standby', STANDBY_EFFECT, host.clock, shard.report);
   }
 
   get isDue(): boolean {
@@ -46,15 +50,23 @@ export class SlotClaimer {
   /** Prevents any further slot from being served, even one whose claim is in progress. */
   stop(): void {
     this.stopped = true;
-    this.readAhead.drop();
+    this.dropStandby();
   }
 
-  /**
-   * Prepares to take over from terms that seem about to end. Call this after each read of the living
-   * terms.
-   */
+  /** Call this when the term is over. */
+  dropStandby(): void {
+    this.standby?.close();
+    this.standby = undefined;
+  }
+
+  /** Keeps the standby copies up to date. Call this after each read of the living terms. */
   prepare(term: Term, living: ReadonlyMap<string, TermRecord>): void {
-    if (!this.stopped) this.readAhead.update(term.id, living, this.due);
+    const { shard, host, view } = this;
+    const memory = host.dependencies.standbyMemory;
+    if (memory === undefined || this.stopped || shard.currentTerm !== term) return;
+    if (this.standby?.term !== term) this.dropStandby();
+    this.standby ??= new Standby(term, { shard, host, view, memory, health: this.standbyHealth });
+    this.standby.update(living);
   }
 
   /**
@@ -104,23 +116,30 @@ export class SlotClaimer {
     const { shard, host } = this;
     const revision = Math.max(...claimed.map((claim) => claim.revision));
     const reader = shard.store.readerFrom?.(revision) ?? newestReader(shard.store);
-    const loaded = await this.readAhead.take(term.id, claimed);
-    if (shard.currentTerm !== term) return false;
-    const isWanted = (slot: number): boolean => host.wanted.has(slot);
-    const onDamaged: OnDamaged = (key, error) =>
-      shard.report.log('warn', describeDamaged(key, error), undefined, { key });
-    const successor = { ...successorIn(term.id, host, shard.arenas), onDamaged };
     let claims = 0;
-    for await (const step of recoverInSteps(reader, claimed, successor, loaded, isWanted)) {
+    const serve = (step: readonly Recovered[]): boolean => {
       if (shard.currentTerm !== term || this.stopped) return false;
       for (const { slot } of step) claims += slot.claims.held;
       this.takeovers++;
       shard.serve(step.map(toOwnedSlot));
-    }
+      this.standby?.yieldMemory();
+      return true;
+    };
+    const promoted = this.standby?.term === term ? await this.standby.promote(reader, claimed) : [];
+    if (promoted.length > 0) serve(promoted);
+    if (shard.currentTerm !== term || this.stopped) return false;
+    const served = new Set(promoted.map(({ slot }) => slot.number));
+    const unloaded = claimed.filter(({ slot }) => !served.has(slot));
+    const isWanted = (slot: number): boolean => host.wanted.has(slot);
+    const onDamaged: OnDamaged = (key, error) =>
+      shard.report.log('warn', describeDamaged(key, error), undefined, { key });
+    const successor = { ...successorIn(term.id, host, shard.arenas), onDamaged };
+    for await (const step of recoverInSteps(reader, unloaded, successor, isWanted))
+      if (!serve(step)) return false;
     shard.report.log(claimed[0].direct ? 'debug' : 'info', 'slots taken over', undefined, {
       slots: claimed.length,
       claims,
-      ...(loaded.length > 0 && { readAhead: loaded.length }),
+      ...(promoted.length > 0 && { fromStandby: promoted.length }),
       ms: Math.round(host.clock.now() - startedAt),
     });
     return true;

@@ -19,6 +19,8 @@ const CHANCES = {
   shardOrder: 0.5,
   /** An operator removes shards, and adds them again or gives their names to new stores. */
   shardChanges: 0.3,
+  /** Successors keep copies of the slots, and are sometimes short of memory for them. */
+  standby: 0.8,
 } as const;
 
 export type Feature = keyof typeof CHANCES;

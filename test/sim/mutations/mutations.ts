@@ -14,6 +14,7 @@ import { PIPELINE_MUTATIONS } from './pipeline.ts';
 import { REPORT_MUTATIONS } from './reports.ts';
 import { RESTORE_MUTATIONS } from './restores.ts';
 import { SENT_ONCE_MUTATIONS } from './sent-once.ts';
+import { STANDBY_MUTATIONS } from './standby.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
 
 export type { Mutation };
@@ -36,13 +37,6 @@ export const MUTATIONS: readonly Mutation[] = [
     replace: '',
     profile: 'slowEmbedded',
     seeds: 20,
-  },
-  {
-    name: 'a checkpoint that was read ahead is used although the record names another',
-    file: 'src/worker/takeover/read-ahead.ts',
-    find: 'return a?.term === b?.term && a?.seq === b?.seq;',
-    replace: 'return a?.term === b?.term;',
-    tests: 'test/worker/takeover/read-ahead.test.ts',
   },
   {
     name: 'responses without effects are sent without a round trip',
@@ -193,8 +187,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'fencing tokens restart after a takeover',
     file: 'src/worker/slot-registry.ts',
-    find: 'rearm(slot, now, ',
-    replace: 'slot.counter = slot.claims.count; rearm(slot, now, ',
+    find: 'this.restarts.add(',
+    replace: 'slot.counter = slot.claims.count; this.restarts.add(',
     profile: 'kills',
     seeds: 10,
   },
@@ -449,6 +443,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...COMMIT_MUTATIONS,
   ...REPORT_MUTATIONS,
   ...RESTORE_MUTATIONS,
+  ...STANDBY_MUTATIONS,
   ...SENT_ONCE_MUTATIONS,
   ...FEATURE_MUTATIONS,
 ];

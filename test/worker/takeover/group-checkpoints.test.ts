@@ -1,8 +1,6 @@
 /** A successor starts from group checkpoints, and reads only the journal after them. */
 import { expect, it, vi } from 'vitest';
 import { GROUPS } from '../../../src/lock/journal/group-checkpoint.ts';
-import { Slot } from '../../../src/lock/slot.ts';
-import { Arenas } from '../../../src/lock/table/arena.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
   GROUP_CHECKPOINT_PREFIX,
@@ -11,7 +9,6 @@ import {
   seqOfJournalKey,
 } from '../../../src/storage/slots/records.ts';
 import { newestReader, prefixEnd } from '../../../src/storage/store.ts';
-import { recoverInSteps } from '../../../src/worker/takeover/recovery.ts';
 import { readStartingPoints } from '../../../src/worker/takeover/starting-points.ts';
 import { acquire, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../rig.ts';
 
@@ -51,20 +48,16 @@ async function busyOwner() {
   return { rig, owner, successor, heldAt, expectTakeover };
 }
 
-it.each([false, true])(
-  'skips the older journal, also for unchanged slots (read ahead: %s)',
-  async (isSilent) => {
-    const { rig, owner, successor, heldAt, expectTakeover } = await busyOwner();
-    const prefix = journalPrefix(owner.term);
-    if (isSilent) successor.worker.setSilent(['a']);
-    await rig.run(SOON_MS);
-    const range = vi.spyOn(successor.connection, 'range');
-    owner.killWithLease();
-    await expectTakeover(successor);
-    const [first] = range.mock.calls.find(([from, to]) => from > prefix && to === prefixEnd(prefix))!;
-    expect(seqOfJournalKey(first)).toBeGreaterThan(heldAt);
-  },
-);
+it('skips the older journal, also for unchanged slots', async () => {
+  const { rig, owner, successor, heldAt, expectTakeover } = await busyOwner();
+  const prefix = journalPrefix(owner.term);
+  await rig.run(SOON_MS);
+  const range = vi.spyOn(successor.connection, 'range');
+  owner.killWithLease();
+  await expectTakeover(successor);
+  const [first] = range.mock.calls.find(([from, to]) => from > prefix && to === prefixEnd(prefix))!;
+  expect(seqOfJournalKey(first)).toBeGreaterThan(heldAt);
+});
 
 it('deletes them with the journal, once the successor has written checkpoints of its own', async () => {
   const { rig, owner, successor, expectTakeover } = await busyOwner();
@@ -119,18 +112,4 @@ it('replays the journal instead of a damaged group checkpoint, and warns', async
   expect(rig.heard.find((one) => one.kind === 'log' && one.fields.key === key)).toMatchObject({
     level: 'warn',
   });
-});
-
-it('frees the slots that were read ahead if the first read of a recovery fails', async () => {
-  const { rig, owner } = await busyOwner();
-  const [number] = owner.served;
-  const me = { term: 'next', endedKeepMs: 0, arenas: new Arenas(), now: () => 0 };
-  const claimed = { slot: number, record: rig.record(number), direct: false };
-  const slot = new Slot(number, 0, me.arenas.next());
-  const dispose = vi.spyOn(slot, 'dispose');
-  vi.spyOn(owner.connection, 'range').mockRejectedValue(new Error('no response'));
-  const loaded = [{ claimed, slot, checkpointCounter: 0, checkpointBytes: 0 }];
-  const steps = recoverInSteps(newestReader(owner.connection), [claimed], me, loaded, () => false);
-  await expect(steps.next()).rejects.toThrow('no response');
-  expect(dispose).toHaveBeenCalledOnce();
 });

@@ -41,7 +41,7 @@ it('a slot that becomes wanted meanwhile comes after the step that is being read
   const claims = slots.map((slot) => claimOf(slot, 'a'));
   const groups: number[] = [];
   const isWanted = (slot: number): boolean => groups.length > 0 && slot === slots.at(-1);
-  for await (const step of recoverInSteps(store, claims, { ...ME, arenas: new Arenas() }, [], isWanted)) {
+  for await (const step of recoverInSteps(store, claims, { ...ME, arenas: new Arenas() }, isWanted)) {
     expect(step.map(({ slot }) => slot.claims.held)).toEqual(Array(SLOTS_PER_GROUP).fill(1));
     groups.push(step[0].slot.number / SLOTS_PER_GROUP);
   }
@@ -57,7 +57,6 @@ it('a failed recovery frees the slots that it has not yielded, and only those', 
     store,
     slots.map((slot) => claimOf(slot, 'a')),
     { ...ME, arenas },
-    [],
     () => false,
   );
   await steps.next();
@@ -68,7 +67,7 @@ it('a failed recovery frees the slots that it has not yielded, and only those', 
 
 async function recover(store: Reader, claims: Claimed[], me: typeof ME & { pause?(): Promise<void> }) {
   const recovered = [];
-  for await (const step of recoverInSteps(store, claims, { ...me, arenas: new Arenas() }, [], () => false))
+  for await (const step of recoverInSteps(store, claims, { ...me, arenas: new Arenas() }, () => false))
     recovered.push(...step);
   return recovered;
 }

@@ -166,13 +166,13 @@ describe('a slot', () => {
       ownedSlots: new Map(),
       arenas: new Arenas(),
       handovers: new Handovers(),
-      report: { log: () => undefined } as unknown as ShardReport,
+      report: { log() {}, setFailing() {} } as unknown as ShardReport,
       currentTerm: term,
       nextSeq: MINE.from,
       serve: (slots) => served.push(...slots.map(({ slot }) => slot.number)),
     };
     const keeps = (slot: number): boolean => slot === SLOT;
-    const host = { clock, requestTimeoutMs: 1_000, wanted: new Set(), silent: new Set(), slots: { keeps } };
+    const host = { clock, requestTimeoutMs: 1_000, wanted: new Set(), slots: { keeps } };
     const claimer = new SlotClaimer(shard as ServingShard, host as unknown as WorkerHost, view);
     const { living } = await play(readTerms(connection));
     await play(claimer.claim(term, living, placed(ME, OTHER), false));

@@ -1,0 +1,61 @@
+/** How close this process is to running out of memory. Standby copies give way before it does. */
+import { freemem, totalmem } from 'node:os';
+import { MessageChannel } from 'node:worker_threads';
+import { memoryBytesMax, systemFile } from './cgroups.ts';
+import type { Clock } from './clock.ts';
+import { LIMITS } from './limits.ts';
+
+export interface ProcessMemory {
+  /** The part of its tightest limit that the process uses, from 0 to 1. */
+  usedShare(): number;
+  /** Returns a buffer to the system without waiting for a garbage collection. It must not be used again. */
+  free(buffer: ArrayBuffer): void;
+}
+
+/** The limits of `ulimit -v` and `ulimit -d`, by the field of /proc/self/status that counts towards each. */
+const RESOURCE_LIMITS = { VmSize: 'address space', VmData: 'data size' };
+
+export class SystemMemory implements ProcessMemory {
+  private readonly clock: Pick<Clock, 'now'>;
+  private readonly limitBytes: number;
+  private readonly resourceLimits = Object.entries(RESOURCE_LIMITS)
+    .map(([field, name]) => ({ field, bytes: numberAfter(`Max ${name}`, '/proc/self/limits') }))
+    .filter(({ bytes }) => bytes > 0);
+  private share = 0;
+  private measuredAt = -Infinity;
+
+  constructor(
+    clock: Pick<Clock, 'now'>,
+    limitBytes = Math.min(totalmem(), memoryBytesMax(), process.constrainedMemory() || Infinity),
+  ) {
+    this.clock = clock;
+    this.limitBytes = limitBytes;
+  }
+
+  usedShare(): number {
+    const now = this.clock.now();
+    if (now - this.measuredAt < LIMITS.memoryCheckMs) return this.share;
+    this.measuredAt = now;
+    const resident = process.memoryUsage.rss();
+    // Other programs use the machine's memory too. Only Linux counts reclaimable caches as available.
+    const reachable = process.platform === 'linux' ? resident + freemem() : Infinity;
+    const reserved = this.resourceLimits.map(
+      ({ field, bytes }) => (1_024 * numberAfter(`${field}:`, '/proc/self/status')) / bytes,
+    );
+    this.share = Math.max(resident / Math.min(this.limitBytes, reachable), ...reserved);
+    return this.share;
+  }
+
+  /** Only for a shortage: after the first transfer, V8 checks every typed array access in this thread. */
+  free(buffer: ArrayBuffer): void {
+    const { port1, port2 } = new MessageChannel();
+    // Closing the channel discards the message, which owns the memory by then.
+    port1.postMessage(undefined, [buffer]);
+    port2.close();
+  }
+}
+
+/** Returns 0 if no line of the file begins with the label and a number. */
+function numberAfter(label: string, file: string): number {
+  return Number(new RegExp(`^${label}\\s+(\\d+)`, 'm').exec(systemFile(file))?.[1] ?? 0);
+}

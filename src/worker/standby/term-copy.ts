@@ -1,0 +1,90 @@
+/**
+ * The copies of one term's slots, and their position in its journal. It does no I/O.
+ *
+ * Rows stay unarmed, because renewals are not in the journal. No copy is in the worker's slot registry, so
+ * expiry, quotas, listings, metrics and the audit trail don't see it.
+ */
+import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';
+import { readEffects } from '../../lock/journal/effects.ts';
+import { replayEntry } from '../../lock/journal/replay.ts';
+import { Slot } from '../../lock/slot.ts';
+import { type Arena, Arenas } from '../../lock/table/arena.ts';
+import type { StartingPoint } from '../takeover/starting-points.ts';
+import { SlotCopy } from './slot-copy.ts';
+
+export class TermCopy {
+  readonly slots = new Map<number, SlotCopy>();
+  /** The first entry that some copy has not been offered. Adding a copy can move it back. */
+  nextSeq = Infinity;
+  /** No copy has an effect from a later entry. */
+  newestSeq = 0;
+  private readonly endedKeepMs: number;
+  private readonly allocator = new Arenas();
+  /** The arenas that also hold slots that are served by now. */
+  private readonly promotedArenas = new Set<Arena>();
+
+  constructor(endedKeepMs: number) {
+    this.endedKeepMs = endedKeepMs;
+  }
+
+  get arenas(): Arena[] {
+    return [...new Set(Array.from(this.slots.values(), ({ slot }) => slot.arena))];
+  }
+
+  /** @param chunks the slot's state at `point` @throws JournalError; all copies must be dropped then */
+  add(point: StartingPoint, chunks: readonly Uint8Array[], now: number): void {
+    const { epoch, checkpoint } = point.record;
+    const slot = new Slot(point.slot, this.endedKeepMs, this.allocator.next());
+    if (chunks.length > 0) loadCheckpoint(slot, chunks, now);
+    const copy = new SlotCopy(slot, epoch);
+    if (checkpoint !== null && point.chunk === undefined) copy.checkpointRead(checkpoint, slot.counter);
+    const [{ from }] = point.segments;
+    this.nextSeq = Math.min(this.nextSeq, from);
+    this.newestSeq = Math.max(this.newestSeq, from - 1);
+    this.slots.set(slot.number, copy);
+  }
+
+  /**
+   * Applies the journal's next entry, and drops the copies for which it shows a gap.
+   * @throws JournalError; all copies must be dropped then
+   */
+  apply(seq: number, entry: Uint8Array, now: number): void {
+    const { slots } = this;
+    const slotOf = (number: number): Slot | undefined => {
+      const copy = slots.get(number);
+      if (copy !== undefined && copy.changedInSeq < seq) copy.changedInSeq = seq;
+      return copy?.slot;
+    };
+    if (replayEntry(entry, 0, entry.length, slotOf, now).early > 0) {
+      readEffects(entry, 0, entry.length, ({ slot, number }) => {
+        if (number > (slots.get(slot)?.slot.counter ?? Infinity)) this.drop(slot);
+      });
+    }
+    this.nextSeq = slots.size === 0 ? Infinity : seq + 1;
+    this.newestSeq = Math.max(this.newestSeq, seq);
+  }
+
+  forgetEndedTokens(now: number): void {
+    for (const { slot } of this.slots.values()) slot.forgetEnded(now);
+  }
+
+  /** Removes a copy without freeing it, because the worker is going to serve it. */
+  promote({ slot }: SlotCopy): void {
+    this.slots.delete(slot.number);
+    this.promotedArenas.add(slot.arena);
+  }
+
+  drop(slot: number): void {
+    this.slots.get(slot)?.slot.dispose();
+    this.slots.delete(slot);
+    if (this.slots.size === 0) this.nextSeq = Infinity;
+  }
+
+  /** Returns the arenas that nothing uses any more. Their rows are not visited. */
+  dropAll(): Arena[] {
+    const unused = this.arenas.filter((arena) => !this.promotedArenas.has(arena));
+    for (const { slot } of this.slots.values()) if (this.promotedArenas.has(slot.arena)) slot.dispose();
+    this.slots.clear();
+    return unused;
+  }
+}
