@@ -8,6 +8,7 @@
  * While draining, new requests and open waits are rejected with `draining`. Locks can be renewed and released
  * until the slots are handed over. Then each connection is closed as soon as its open requests have completed.
  */
+import type { Report } from '../cluster/membership/report.ts';
 import { Peers } from '../cluster/peers/peers.ts';
 import type { PeerTransport } from '../cluster/peers/transport.ts';
 import { Routing, type RoutingSettings } from '../cluster/routing/routing.ts';
@@ -16,7 +17,6 @@ import type { Quota } from '../platform/config/access/allowances.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { Log } from '../platform/log.ts';
-import { isServedIn } from '../storage/slots/places.ts';
 import type { ProcessIdentity, WorkerMessage } from '../worker/channel/messages.ts';
 import { Collector } from '../worker/pool/collector.ts';
 import type { WorkerPool } from '../worker/pool/pool.ts';
@@ -25,10 +25,7 @@ import { SocketQuotas } from './admission/socket-quotas.ts';
 import { Connections } from './connections.ts';
 import { ClusterView } from './health/cluster.ts';
 import type { Outages } from '../cluster/routing/outages.ts';
-import { OwnerAccess } from './health/owner-access.ts';
-import { otherProcesses, ReachabilityByPlace } from './health/reachability.ts';
-import { SilentProcesses } from './health/silent-processes.ts';
-import { Suspects } from './health/suspects.ts';
+import { HealthMonitor } from './health/monitor.ts';
 import { createCoordinators } from './multi-step/coordinators.ts';
 import { SlotDemand } from './slot-demand.ts';
 import { InboundPeers, type PeerContext } from './sockets/peer-socket.ts';
@@ -65,7 +62,6 @@ interface Sweeper {
  * stuck.
  */
 export const WEDGED_MS = 1_000;
-const SWEEP_MS_MAX = 100;
 const POLL_MS = 10;
 const CONNECTION_SWEEP_EVERY = 5;
 
@@ -77,17 +73,16 @@ export class FrontCore {
   readonly peers: Peers;
   readonly coordinators: ReturnType<typeof createCoordinators>;
   readonly cluster: ClusterView;
-  readonly access: OwnerAccess;
+  readonly health: HealthMonitor;
   readonly socketQuotas = new SocketQuotas();
   /** Set while the process drains. Determines which client requests are rejected. */
   restriction: Restriction | undefined;
   private readonly inbound = new InboundPeers();
   private readonly demand: SlotDemand;
-  private readonly reachability: ReachabilityByPlace;
-  private readonly silent: SilentProcesses;
-  private readonly suspects: Suspects;
   private timer: Timer | undefined;
   private sweeps = 0;
+  private readonly ownReport = (): Report | undefined =>
+    this.settings.identity.isGateway ? undefined : this.health.decision.report;
 
   constructor(settings: FrontCoreSettings) {
     const { identity, layout, shards, requestTimeoutMs, clock, defer, transport, workers, outages, log } =
@@ -117,6 +112,8 @@ export class FrontCore {
       routing,
       deliver,
       defer,
+      idlePingMs: identity.isGateway ? LIMITS.gatewayPingMs : LIMITS.peerPingMs,
+      ownReport: this.ownReport,
       log,
     }));
     routing.forwardTo(peers);
@@ -127,22 +124,23 @@ export class FrontCore {
     });
 
     const links = () => peers.report();
-    const access = (this.access = new OwnerAccess({ routing, links, heard: () => this.heard(), clock, log }));
+    const { inbound } = this;
+    const health = (this.health = new HealthMonitor({
+      ...settings,
+      shards: shards.settings,
+      routing,
+      peers,
+      inbound,
+    }));
     const { count } = workers;
-    this.cluster = new ClusterView(identity, shards.settings, count, routing, outages, clock, links, access);
-    this.reachability = new ReachabilityByPlace(
-      shards.settings.filter((shard) => isServedIn(shard, identity.region)).map(({ place }) => place?.name),
-      (reachable, place) => this.reachableChanged(reachable, place),
-    );
-    this.silent = new SilentProcesses((processes) => workers.setSilent(processes));
-    this.suspects = new Suspects(identity, (suspects) => workers.setSuspects(suspects));
-    peers.onVacated = () => this.updateReachability(clock.now());
+    this.cluster = new ClusterView(identity, shards.settings, count, routing, outages, clock, links, health);
+    peers.onVacated = () => this.updateHealth();
   }
 
   /** Starts the periodic sweep, which times requests out and keeps the links up. */
   start(sweeper: Sweeper): void {
     const { clock, requestTimeoutMs } = this.settings;
-    this.timer = clock.after(Math.min(SWEEP_MS_MAX, requestTimeoutMs / 4), () => {
+    this.timer = clock.after(Math.min(LIMITS.healthSampleMs, requestTimeoutMs / 4), () => {
       this.sweep(sweeper, clock.now());
       this.start(sweeper);
     });
@@ -171,6 +169,7 @@ export class FrontCore {
       randomBytes: transport.randomBytes,
       overload,
       peers: this.inbound,
+      ownReport: this.ownReport,
       activity,
       peerWants: (process, slots) => this.demand.update(process, slots),
       log,
@@ -193,6 +192,7 @@ export class FrontCore {
   shardRemoved(shard: string): void {
     this.workerMessage(0, { kind: 'terms', shard, terms: [] });
     this.settings.outages.back(shard);
+    this.health.shardRemoved(shard);
   }
 
   /** Rejects new client requests. Ops forwarded by other processes are still accepted. */
@@ -266,9 +266,15 @@ export class FrontCore {
         return routing.returnsDone(worker, message);
       case 'terms':
         routing.terms(message);
-        return this.peers.update(otherProcesses(routing.map, settings.identity.id));
+        this.health.ownersChanged();
+        return this.peers.update([...this.health.members.processes.values()]);
       case 'owners':
-        return routing.owners(message);
+        routing.owners(message);
+        return this.health.ownersChanged();
+      case 'shardDelay':
+        return this.health.shardDelay(worker, message);
+      case 'accused':
+        return this.health.accusedBy(message.voter);
       case 'bounced':
         return routing.bounced(message.buffer, message.length, settings.clock.now());
       case 'ttlRecorded':
@@ -287,7 +293,7 @@ export class FrontCore {
     sweeper.sweep(now);
     this.routing.sweep(now);
     this.peers.sweep(now);
-    this.updateReachability(now);
+    this.updateHealth();
     if (this.sweeps++ % CONNECTION_SWEEP_EVERY !== 0) return;
     this.connections.sweep(now, now - requestTimeoutMs - WEDGED_MS);
     outages.remind();
@@ -296,30 +302,10 @@ export class FrontCore {
     if (sockets !== undefined) workers.setSockets(sockets);
   }
 
-  private updateReachability(now: number): void {
-    const { identity, shards } = this.settings;
-    const heard = this.heard();
-    const placeOf = (shard: number) => shards.settings[shard].place?.name;
-    this.access.update(this.cluster.hasStarted);
-    if (this.access.mustYield) this.reachability.isolate();
-    else this.reachability.update(this.routing.map, identity.id, placeOf, heard, now);
-    this.silent.update(this.peers.report(), heard, now);
-    this.suspects.update(this.peers.contacts(), this.inbound, now);
-  }
-
-  /** The processes that have a live link to this one. */
-  private heard(): string[] {
-    return this.inbound.heardSince(this.settings.clock.now() - LIMITS.peerSilenceMs);
-  }
-
-  private reachableChanged(reachable: boolean, place: string | undefined): void {
-    const { log, workers } = this.settings;
-    log.warn(
-      { reachable, ...(place !== undefined && { place }) },
-      reachable
-        ? 'other processes can reach this process again'
-        : 'most other processes cannot reach this process',
-    );
-    workers.setReachable(reachable, place);
+  private updateHealth(): void {
+    this.health.update(this.cluster.hasStarted);
+    const isCutOff = this.health.cutOff !== undefined;
+    this.coordinators.waits.isCutOff = isCutOff;
+    if (isCutOff) this.routing.rejectUnreachable();
   }
 }

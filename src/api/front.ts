@@ -116,7 +116,7 @@ export class Front {
       newRequestId: () => `${this.requestIdPrefix}-${(this.requestIds++).toString(36)}`,
       isDraining: () => core.restriction !== undefined,
       restriction: (now, requests) =>
-        core.restriction ?? core.access.cutOff ?? overload?.restriction(now, requests),
+        core.restriction ?? core.health.cutOff ?? overload?.restriction(now, requests),
       originAllowed: (origin) =>
         settings.allowOrigins.includes(origin) || settings.allowOrigins.includes('*'),
       logError: (error, requestId) =>

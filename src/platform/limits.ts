@@ -779,13 +779,22 @@ export const LIMITS = {
   notOwnerRetryMs: 20,
   /** The `not_owner` retry delay doubles up to this value while the map is unchanged. */
   notOwnerRetryMsMax: 500,
-  /** An owner hands its slots over when fewer than half of the other processes have reached it for this long. Longer than a lease: otherwise it could give slots to a process that has just died. */
+  /** A silent peer that still has terms after this long is running, because a lease would have ended. */
   isolatedAfterMs: 6_000,
-  /**
-   * How long a new process yields to a minority of owners that reject its links. The kubelet needs up to about
-   * 90 s to give a new cluster key to running pods.
-   */
-  joinYieldMs: 120_000,
+  /** How often health is sampled (cluster/membership/), and how long a stall of the main thread excuses delays. */
+  healthSampleMs: 100,
+  lagMemoryMs: 5_000,
+  /** A ping is overdue when it takes this much longer than the fastest one. TCP resends a packet after 200 ms. */
+  peerLateMs: 150,
+  /** How often a gateway pings an owner to which it forwards nothing. Well below `peerSilenceMs`. */
+  gatewayPingMs: 1_000,
+  /** How long health reports list a process whose terms have ended, for peers that don't know that yet. */
+  absentReportMs: 8_000,
+  /** How many processes probe a shard with which another one has trouble, and how often. */
+  shardProbers: 3,
+  shardProbeMs: 150,
+  /** How long a process that has yielded must be healthy. It doubles with each relapse, up to `probationMsMax`. */
+  recoveryMsMin: 2_500,
   /** How long a starting process waits for other processes to claim their slots: a lease, and a little more. */
   awaitOwnersMs: 6_000,
   /** A slot that has had no owner for this long is reported: a failover takes about a second once the lease has ended. */

@@ -166,6 +166,11 @@ export class WorkerLoop {
     for (const shard of this.shards) shard.suspectsChanged();
   }
 
+  setProbes(shards: readonly string[]): void {
+    this.host.probes = shards;
+    this.endRest();
+  }
+
   setQuotas(quotas: WorkerQuotas['quotas']): void {
     const elsewhere = this.host.quotas?.elsewhere;
     this.host.quotas = quotas.length === 0 ? undefined : new Quotas(quotas, elsewhere);

@@ -194,7 +194,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   }
 
   /** For how long the oldest round has been in flight; 0 if there is none. */
-  private inFlightMs(now: number): number {
+  inFlightMs(now: number): number {
     const oldest = this.pipeline?.oldest;
     return oldest === undefined ? 0 : now - oldest.sentAt;
   }

@@ -30,6 +30,12 @@ export class ShardReport {
     this.dependencies = dependencies;
   }
 
+  /** Whether the last read or commit has failed. The wait after a recovery is no failure. */
+  get isFailing(): boolean {
+    const outage = this.readOutage ?? this.commitOutage;
+    return outage !== undefined && outage.endsAt === undefined;
+  }
+
   /** Called when the shard has responded to a commit, or to a read of the term key. */
   responded(): void {
     this.readOutage = undefined;

@@ -30,6 +30,7 @@ import { arrivedSlot } from './handover/arrived-slot.ts';
 import type { MovingSlot, OwnedSlot } from './ownership/owned-slot.ts';
 import { OwnerFollower } from './ownership/owner-follower.ts';
 import { OwnerMapPublisher } from './ownership/owner-map-publisher.ts';
+import { ShardDelay } from './ownership/shard-delay.ts';
 import { ShardMoves } from './handover/shard-moves.ts';
 import { SlotFreezer } from './handover/slot-freezer.ts';
 import { TermLoop } from './ownership/term-loop.ts';
@@ -66,6 +67,7 @@ export class ShardWorker implements ServingShard {
   private readonly attached: AttachedClients;
   private readonly freezer: SlotFreezer;
   private readonly roundTrips: RoundTrips;
+  private readonly delay: ShardDelay;
   private follower: OwnerFollower | undefined;
   private checkpoints: Checkpoints | undefined;
 
@@ -87,6 +89,7 @@ export class ShardWorker implements ServingShard {
     this.roundTrips = new RoundTrips(this, host, this.attached, this.freezer, this.trail);
     this.report = new ShardReport(store.name, index, host.dependencies);
     this.publisher = host.worker === 0 ? new OwnerMapPublisher(store.name, emit) : undefined;
+    this.delay = new ShardDelay(this, host);
     this.termLoop = new TermLoop(this, host);
     const { ownedSlots, roundTrips, attached, undecided } = this;
     const { space } = this.termLoop;
@@ -141,6 +144,7 @@ export class ShardWorker implements ServingShard {
     const before = now - this.host.requestTimeoutMs;
     this.intake.rejectExpired(before);
     this.roundTrips.failExpired(before, now);
+    this.delay.sweep(now, this.roundTrips.inFlightMs(now));
     this.attached.cachedNames.sweep(now);
     this.moves.refill(now);
     this.handovers.pace.advance(this.host.counters.decided, now);

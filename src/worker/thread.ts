@@ -111,6 +111,9 @@ export default function run(task: WorkerTask): Promise<void> | null {
     case 'suspects':
       worker?.setSuspects(task.suspects);
       return null;
+    case 'probes':
+      worker?.setProbes(task.shards);
+      return null;
     case 'shards':
       return changeShards(task);
     case 'quotas':

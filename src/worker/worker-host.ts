@@ -50,6 +50,8 @@ export class WorkerHost {
   silent: ReadonlySet<string> = new Set();
   /** The suspected processes, by id. Empty in all workers but the first. */
   suspects: ReadonlyMap<string, EvictionCause> = new Map();
+  /** The names of the shards to probe. Empty in all workers but the first. */
+  probes: readonly string[] = [];
 
   /** @param shards the caller adds the shards to this array */
   constructor(dependencies: WorkerDependencies, shards: readonly ServingShard[], expiry: Expiry) {

@@ -65,7 +65,15 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'worker/pool': ['platform', 'worker/channel'],
 
   'cluster/routing': ['platform', 'storage/outage', 'storage/slots', 'worker/channel', 'worker/pool'],
-  'cluster/peers': ['cluster/routing/forwarding/forwarder', 'platform', 'protocol', 'worker/channel'],
+  // A pure state machine, which knows links only by their states.
+  'cluster/membership': ['cluster/peers/handshake', 'cluster/peers/peers', 'platform'],
+  'cluster/peers': [
+    'cluster/membership/report',
+    'cluster/routing/forwarding/forwarder',
+    'platform',
+    'protocol',
+    'worker/channel',
+  ],
   // Follows the shards with the code that a worker uses for those of other regions.
   'cluster/gateway': ['cluster/admin/shard-list', 'platform', 'storage', 'worker'],
   'cluster/admin': ['cluster', 'lock/journal', 'platform', 'storage', 'worker/channel', 'worker/takeover'],
@@ -73,6 +81,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   api: [
     'audit/query',
     'cluster/gateway/directory',
+    'cluster/membership',
     'cluster/peers',
     'cluster/routing',
     'platform',

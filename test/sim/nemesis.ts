@@ -8,6 +8,7 @@ import { EvictionFaults } from './eviction-faults.ts';
 import { regionOf } from './features/layout.ts';
 import type { ModelStore } from './world/model-store.ts';
 import { declareStoreLost } from './actors/operator.ts';
+import { beginPartialFault, PARTIAL_FAULT_NAMES } from './partial-faults.ts';
 import { type Faults, type Profile, STORM } from './profiles.ts';
 import { restoreOlderCopy } from './restore-fault.ts';
 import type { Random } from './world/random.ts';
@@ -131,6 +132,8 @@ export class Nemesis {
         return this.cutPeers(machine);
       case 'isolate':
         return this.isolate(machine);
+      case 'partial':
+        return this.partial(machine);
       case 'breakPeers':
         return network.breakOff(machine, this.other(machine));
       case 'slowPeers':
@@ -327,6 +330,11 @@ export class Nemesis {
           this.later(500, 1_200, `${domain.name} was overtaken in a move`, () => process.resume(domain));
         }
       }
+  }
+
+  private partial(machine: number): void {
+    const name = this.random.pick(PARTIAL_FAULT_NAMES);
+    this.later(500, 9_000, `machine ${machine} has healed`, beginPartialFault(this.cluster, name, machine));
   }
 
   private cutPeers(machine: number): void {

@@ -412,6 +412,7 @@ export class SimProcess implements Station {
         ),
       setSilent: (processes) =>
         this.postToAll('receives the silent processes', (worker) => worker.setSilent(processes)),
+      setProbes: (shards) => toFirst(`probes ${shards.join()}`, (worker) => worker.setProbes(shards)),
       setSuspects: (suspects) => {
         this.suspects = suspects;
         this.postSuspects();
@@ -554,6 +555,10 @@ function describe(message: WorkerMessage): string {
       return `terms of ${message.shard}: ${message.terms.length}`;
     case 'owners':
       return `owners of ${message.slots.length} slots of ${message.shard}`;
+    case 'shardDelay':
+      return `${message.shard} is ${message.state}`;
+    case 'accused':
+      return `accused by ${message.voter}`;
     case 'shard':
       return `shard ${message.shard} ${message.up ? 'up' : 'down'}: ${message.detail}`;
     case 'socketsElsewhere':

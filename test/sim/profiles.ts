@@ -51,6 +51,8 @@ export interface Faults {
   readonly cutRegion?: number;
   /** Nothing passes between one process and all others, but every store can be reached. */
   readonly isolate?: number;
+  /** One of the faults in partial-faults.ts: by direction, by port, with loss, or on one link. */
+  readonly partial?: number;
   /** Breaks the open connections between two processes. */
   readonly breakPeers?: number;
   /** Frames between one process and all others are slow. */
@@ -407,6 +409,15 @@ export const PROFILES = {
     clients: CALM_CLIENTS,
     peers: CALM_PEERS,
     evictions: 'justified',
+  },
+  /** Machines half fail and heal, often several at once. */
+  partial: {
+    faults: { partial: 8, kill: 1, stop: 1 },
+    everyMs: 3_000,
+    store: CALM,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    evictions: 'normal',
   },
   /** Writes to etcd time out, but are committed. */
   slowEtcd: {

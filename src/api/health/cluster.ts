@@ -9,7 +9,7 @@ import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
-import type { OwnerAccess } from './owner-access.ts';
+import type { HealthMonitor } from './monitor.ts';
 import { readinessBody, startingDetail } from './starting.ts';
 
 interface OwnerReport {
@@ -23,7 +23,7 @@ interface OwnerReport {
   readonly standby: string | null;
 }
 
-type Access = Pick<OwnerAccess, 'cutOff' | 'isConnecting' | 'update'>;
+type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'>;
 
 const NO_OWNER = 'this gateway is waiting for an owner to start';
 

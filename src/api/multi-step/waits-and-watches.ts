@@ -58,6 +58,8 @@ export interface SessionAdopter extends Pick<Connection, 'responses' | 'reject'>
 const NONE = 0;
 
 export class WaitsAndWatches implements Connection, Waits {
+  /** While true, a request whose owner is unavailable ends, so that its client can use another process. */
+  isCutOff = false;
   private readonly context: WaitsContext;
   private readonly sessions: SessionAdopter;
   private readonly number: number;
@@ -268,6 +270,8 @@ export class WaitsAndWatches implements Connection, Waits {
     request.code = code;
     if (code === 'outcome_unknown') request.isUnknown = true;
     if (request.isEnding) return this.failedWhileEnding(request);
+    if (this.isCutOff && code === 'shard_unavailable')
+      return this.conclude(request, request.isUnknown ? request.finalCode : code);
     if (request.mayTryAgainAfter(code) && this.context.clock.now() < request.until) this.retryLater(request);
     else this.conclude(request, request.finalCode);
   }

@@ -26,7 +26,8 @@ import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Op, OpFlag } from '../../platform/op.ts';
 import type { Log } from '../../platform/log.ts';
-import { FrameReader, writeNotOwner, writePong } from '../../cluster/peers/frame.ts';
+import type { Report } from '../../cluster/membership/report.ts';
+import { FrameReader, writeNotOwner, writePong, writeReport } from '../../cluster/peers/frame.ts';
 import { Acceptor, type PeerIdentity, type RandomBytes } from '../../cluster/peers/handshake.ts';
 import { isActivityQuery, requestedHistoryMs, writeActivity } from '../../protocol/binary/activity.ts';
 import {
@@ -70,6 +71,8 @@ export interface PeerContext {
   /** Decides which requests to shed under overload. */
   readonly overload?: Overload | undefined;
   readonly peers: InboundPeers;
+  /** Returns what this process reports about its health; undefined for a gateway. */
+  readonly ownReport: () => Report | undefined;
   /** Returns this process's activity counters since startup, as JSON. */
   activity(historyMs: number): string;
   /** Handles the JSON of a gateway's call, and returns that of its result. Never rejects. */
@@ -119,6 +122,7 @@ export class PeerSocket implements Connection {
   private readonly own = new ResponseBytes();
   private flushing = false;
   private hasDemand = false;
+  private sentReport: Report | undefined;
 
   /**
    * @param address IP address of the peer
@@ -144,6 +148,11 @@ export class PeerSocket implements Connection {
     return this.heardAt;
   }
 
+  /** The peer's last report on this socket. */
+  get report(): Report | undefined {
+    return this.reader.report;
+  }
+
   /** Handles a frame. Its memory is only valid during the call. */
   message(message: ArrayBuffer, isBinary: boolean): void {
     if (this.state === 'closed') return;
@@ -159,7 +168,7 @@ export class PeerSocket implements Connection {
       return this.finish(1007, 'the frame acknowledges rejections that were never sent');
     if (reader.wanted !== undefined) this.want(reader.wanted);
     this.flushing = true;
-    if (reader.count === 0) writePong(this.own, now);
+    if (reader.count === 0) this.respondToPing(now);
     else this.take(now);
     this.flushing = false;
     this.flush();
@@ -263,6 +272,13 @@ export class PeerSocket implements Connection {
       log.warn({ address: this.address, reason }, 'rejected a link from another process');
     }
     this.finish(4003, reason);
+  }
+
+  private respondToPing(now: number): void {
+    const report = this.context.ownReport();
+    if (report !== undefined && report !== this.sentReport) writeReport(this.own, report);
+    this.sentReport = report;
+    writePong(this.own, now);
   }
 
   private take(now: number): void {
@@ -379,6 +395,11 @@ export class InboundPeers {
 
   left(process: string, socket: PeerSocket): void {
     if (this.sockets.get(process) === socket) this.sockets.delete(process);
+  }
+
+  openSocketOf(process: string): PeerSocket | undefined {
+    const socket = this.sockets.get(process);
+    return socket?.process === process ? socket : undefined;
   }
 
   /** The processes that sent something at or after `since`. */

@@ -73,6 +73,7 @@ export class Gateway {
   setSilent(): void {}
 
   setSuspects(): void {}
+  setProbes(): void {}
 
   async handOverSlots(): Promise<void> {}
 }

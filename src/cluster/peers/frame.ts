@@ -3,7 +3,8 @@
  * its own link to each peer. Forwards travel in one direction on a link, and responses in the other.
  *
  *   to the owner                                                         little-endian
- *     frame   := seenRejections:u32 sentAt:f64 wanted? group*    without groups it is a ping
+ *     frame   := seenRejections:u32 sentAt:f64 (report | wanted? group*)    without groups it is a ping
+ *     report  := ff:7 fe size:u32 json                 the sender's health (cluster/membership/report.ts)
  *     wanted  := ff:8 size:u32 slot:u16*               the slots that the sender waits for, ascending
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
  *     forward                                          as in forward.ts
@@ -13,6 +14,7 @@
  *       status 102–105: events; the id is the origin of the claim
  *       code not_owner: the only section is `detail`, the whole forward
  *       id 2^32 - 1:    the response to a ping; page := now:f64, on the owner's clock
+ *       id 2^32 - 2:    the owner's report; page := json
  *
  * - `waitedMs`: the time from the receipt of the request to `sentAt`, rounded down.
  * - `sentAt`: a lower bound, on the owner's clock, for when the first forward was added to the frame.
@@ -23,16 +25,21 @@
  *   owner rejects that forward as well.
  * - `wanted`: replaces the sender's previous list on this socket, which starts out empty. It is encoded
  *   like a group whose term has all bits set. Terms are 64 random bits, and never have this value.
+ * - Reports are sent when they have changed. Older versions ignore the owner's, because no forward has its id.
+ *   They would reject the sender's, so it sends one only after it has received one.
  * - A slot is a u16 below the cluster's number of slots.
  */
 import { CODES } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
 import { OpResponse, RESPONSE_HEAD_BYTES, Section, writeResponse } from '../../protocol/binary/response.ts';
 import { type ByteSource, GrowingBytes } from '../../protocol/bytes.ts';
+import { decodeReport, encodeReport, type Report } from '../membership/report.ts';
 import { readForward, writeForward } from './forward.ts';
 
 /** The id of a response that belongs to a whole frame and not to one forward. */
 export const NO_FORWARD = 0xffff_ffff;
+/** The id of the owner's report, and the second half of the reserved term id that marks the sender's. */
+export const REPORT = 0xffff_fffe;
 
 /** A frame of this size is sent before the event-loop turn ends. */
 export const FRAME_SEAL_BYTES = 256 * 1024;
@@ -129,6 +136,24 @@ export class FrameWriter {
   }
 }
 
+/** Returns a ping that carries a report. */
+export function reportFrame(seenRejections: number, sentAt: number, report: Report): Uint8Array {
+  const json = Buffer.from(encodeReport(report));
+  const head = Buffer.alloc(FRAME_HEAD_BYTES + GROUP_HEAD_BYTES);
+  head.writeUInt32LE(seenRejections, 0);
+  head.writeDoubleLE(sentAt, 4);
+  head.writeUInt32BE(WANTED_HALF, FRAME_HEAD_BYTES);
+  head.writeUInt32BE(REPORT, FRAME_HEAD_BYTES + 4);
+  head.writeUInt32LE(json.length, FRAME_HEAD_BYTES + 8);
+  return Buffer.concat([head, json]);
+}
+
+/** Reads `size:u32 json`, which must fill source[at, end). Returns undefined if it is malformed. */
+function readSizedReport(bytes: Uint8Array, view: DataView, at: number, end: number): Report | undefined {
+  if (at + 4 > end || at + 4 + view.getUint32(at, true) !== end) return undefined;
+  return decodeReport(Buffer.from(bytes.subarray(at + 4, end)).toString());
+}
+
 function writeWanted(view: DataView, at: number, slots: Uint16Array): void {
   view.setUint32(at, WANTED_HALF);
   view.setUint32(at + 4, WANTED_HALF);
@@ -147,6 +172,8 @@ export class FrameReader {
   count = 0;
   /** The slots that the sender's requests are waiting for, or undefined if the list has not changed. */
   wanted: Uint16Array | undefined;
+  /** The last report that any frame has carried. */
+  report: Report | undefined;
   /** The term of the current forward. */
   term = '';
   private readonly slots: number;
@@ -169,7 +196,7 @@ export class FrameReader {
     this.seenRejections = view.getUint32(0, true);
     this.sentAt = view.getFloat64(4, true);
     this.count = 0;
-    const groups = this.readWanted();
+    const groups = this.readPreamble();
     if (groups < 0) return false;
     for (let at = groups; at < bytes.length;) {
       const first = at + GROUP_HEAD_BYTES;
@@ -198,12 +225,17 @@ export class FrameReader {
     return true;
   }
 
-  /** Reads `wanted` if the frame has it. Returns where the groups begin, or -1 if it is malformed. */
-  private readWanted(): number {
+  /** Reads `report` or `wanted`, if present. Returns where the groups begin, or -1 if it is malformed. */
+  private readPreamble(): number {
     const { view, bytes } = this;
     this.wanted = undefined;
     const first = FRAME_HEAD_BYTES + GROUP_HEAD_BYTES;
-    if (first > bytes.length || !this.isWanted(FRAME_HEAD_BYTES)) return FRAME_HEAD_BYTES;
+    if (first > bytes.length || view.getUint32(FRAME_HEAD_BYTES) !== WANTED_HALF) return FRAME_HEAD_BYTES;
+    if (view.getUint32(FRAME_HEAD_BYTES + 4) === REPORT) {
+      this.report = readSizedReport(bytes, view, first - 4, bytes.length);
+      return this.report === undefined ? -1 : bytes.length;
+    }
+    if (!this.isWanted(FRAME_HEAD_BYTES)) return FRAME_HEAD_BYTES;
     const size = view.getUint32(first - 4, true);
     if (size % 2 !== 0 || first + size > bytes.length) return -1;
     const wanted = new Uint16Array(size / 2);
@@ -273,13 +305,28 @@ export function readNotOwner(source: ByteSource, at: number, end: number, op: Op
 /** Appends the response to a ping. */
 export function writePong(out: GrowingBytes, now: number): void {
   pong.view.setFloat64(0, now, true);
-  response.id = NO_FORWARD;
+  writePage(out, NO_FORWARD, pong.bytes, 8);
+}
+
+/** Appends the owner's report. */
+export function writeReport(out: GrowingBytes, report: Report): void {
+  const json = Buffer.from(encodeReport(report));
+  writePage(out, REPORT, json, json.length);
+}
+
+/** Returns the owner's report from the response at source[at, end), or undefined if it is malformed. */
+export function readReport({ bytes, view }: ByteSource, at: number, end: number): Report | undefined {
+  return readSizedReport(bytes, view, at + RESPONSE_HEAD_BYTES, end);
+}
+
+function writePage(out: GrowingBytes, id: number, bytes: Uint8Array, length: number): void {
+  response.id = id;
   response.status = 200;
   response.code = 0;
   response.sections = Section.detail;
-  response.detailBytes = pong.bytes;
+  response.detailBytes = bytes;
   response.detailAt = 0;
-  response.detailLength = 8;
+  response.detailLength = length;
   writeResponse(out, response);
 }
 

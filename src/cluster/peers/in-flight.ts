@@ -18,7 +18,7 @@ import { writeRejection } from '../../protocol/binary/rejection.ts';
 /** Enough for LIMITS.peerRequestsMax in flight and LIMITS.standingMax attached. */
 const INDEX_BITS = 18;
 const INDEX_MASK = (1 << INDEX_BITS) - 1;
-/** One less than would fit, so that no id is 2^32 − 1 (NO_FORWARD in frame.ts). */
+/** One less than would fit, so that no id is NO_FORWARD or REPORT (frame.ts). */
 const GENERATIONS = (1 << (32 - INDEX_BITS)) - 1;
 const FIRST_CAPACITY = 1_024;
 const TOKEN_BYTES = 16;

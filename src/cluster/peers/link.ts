@@ -40,6 +40,7 @@ import {
   FINAL_STATUS_MIN,
 } from '../../protocol/binary/response.ts';
 import { RESPONSE_CODE_AT } from '../../protocol/binary/response-peek.ts';
+import type { Report } from '../membership/report.ts';
 import {
   countResponses,
   FRAME_SEAL_BYTES,
@@ -47,9 +48,13 @@ import {
   NO_FORWARD,
   readNotOwner,
   readPong,
+  readReport,
+  REPORT,
+  reportFrame,
 } from './frame.ts';
 import { isAddressReused, Opener, type PeerIdentity, type RandomBytes } from './handshake.ts';
 import { InFlight } from './in-flight.ts';
+import { Pings } from './pings.ts';
 import { ResponseGroups, type Deliver } from './response-groups.ts';
 import { WantedSlotsUpdate } from './wanted-slots-update.ts';
 import type { OpenWire, Wire } from './wire.ts';
@@ -91,6 +96,10 @@ export interface LinkSettings {
   /** Returns a number in [0, 1), used as jitter for reconnects. */
   readonly random: () => number;
   readonly randomBytes: RandomBytes;
+  /** The interval between pings while nothing is forwarded. */
+  readonly idlePingMs: number;
+  /** Returns what this process reports to its peers; undefined for a gateway. */
+  readonly ownReport: () => Report | undefined;
   readonly log: Log<'info' | 'warn'>;
 }
 
@@ -111,6 +120,10 @@ export class PeerLink {
   vacated: Vacated | undefined;
   /** When the last message of the authenticated peer arrived. */
   heardAt = -Infinity;
+  /** The peer's last report on the current wire. */
+  report: Report | undefined;
+  private sentReport: Report | undefined;
+  private readonly pings: Pings;
   private readonly settings: LinkSettings;
   private readonly onVacated: () => void;
   /** Age at which a forward without a response is abandoned. */
@@ -138,7 +151,6 @@ export class PeerLink {
   private since = 0;
   private retryAt = -Infinity;
   private lastMessageAt = 0;
-  private pingedAt = 0;
   private sweptAt: number;
   private readonly endOfTurn = (): void => {
     this.deferred = false;
@@ -151,6 +163,7 @@ export class PeerLink {
     this.process = id;
     this.address = address;
     this.tls = tls;
+    this.pings = new Pings(settings.idlePingMs);
     this.giveUpAfterMs =
       settings.requestTimeoutMs + Math.min(LAST_RESPONSE_MS_MAX, settings.requestTimeoutMs / 2);
     this.sweptAt = settings.clock.now();
@@ -165,6 +178,11 @@ export class PeerLink {
   /** Number of forwards without a final response. */
   get open(): number {
     return this.inFlight.count;
+  }
+
+  /** When the response to the oldest open ping was due. A link that is not up is always overdue. */
+  get pongDueAt(): number {
+    return this.state === 'up' ? this.pings.pongDueAt : -Infinity;
   }
 
   /** Forwards the op to `term` of the peer. The op is only valid during the call. */
@@ -288,7 +306,9 @@ export class PeerLink {
     this.vacated = undefined;
     this.heardAt = now;
     this.since = now;
-    this.pingedAt = now;
+    this.pings.restart(now);
+    this.report = undefined;
+    this.sentReport = undefined;
     this.seenRejections = 0;
     if (this.wanted.restart()) this.flushLater();
     this.clockOffset = opener.acceptorNow - now;
@@ -312,6 +332,10 @@ export class PeerLink {
         const peerNow = readPong(source, at, end);
         if (Number.isNaN(peerNow)) return 'a response without a request';
         this.clockOffset = peerNow - now;
+        this.pings.responded(now);
+      } else if (id === REPORT) {
+        this.report = readReport(source, at, end);
+        if (this.report === undefined) return 'a malformed report';
       } else {
         const i = inFlight.find(id);
         if (i >= 0) {
@@ -384,6 +408,9 @@ export class PeerLink {
     if (this.frame.length === 0) {
       if (wanted === undefined) return;
       this.frameBegunAt = this.settings.clock.now();
+      this.pings.sent(this.frameBegunAt);
+    } else {
+      this.pings.hasForwarded = true;
     }
     this.wire!.send(this.frame.seal(this.seenRejections, this.frameBegunAt + this.clockOffset, wanted));
   }
@@ -398,13 +425,20 @@ export class PeerLink {
   }
 
   private sweepUp(now: number): void {
-    if (now - this.lastMessageAt > LIMITS.peerSilenceMs) return this.down('no message for too long', now);
+    if (now - this.lastMessageAt > this.pings.silenceMsMax) return this.down('no message for too long', now);
     // Flushes first: the open frame's forwards may be abandoned too, and must not be sent afterwards.
     this.flush();
     this.giveUp(this.inFlight.receivedBy(now - this.giveUpAfterMs));
-    if (now - this.pingedAt < LIMITS.peerPingMs) return;
-    this.pingedAt = now;
-    this.wire!.send(this.frame.seal(this.seenRejections, now + this.clockOffset));
+    const report = this.report && this.settings.ownReport();
+    const isNew = report !== undefined && report !== this.sentReport;
+    if (!isNew && !this.pings.isDue(now)) return;
+    const { seenRejections } = this;
+    const sentAt = now + this.clockOffset;
+    this.pings.sent(now);
+    this.sentReport = report;
+    this.wire!.send(
+      isNew ? reportFrame(seenRejections, sentAt, report) : this.frame.seal(seenRejections, sentAt),
+    );
   }
 
   /** Responds to the forwards on behalf of the peer. They may have taken effect, or may still do so. */
@@ -457,7 +491,7 @@ export class PeerLink {
   }
 }
 
-export function vacatedBy(closeReason: string): Vacated | undefined {
+function vacatedBy(closeReason: string): Vacated | undefined {
   if (closeReason.includes('ECONNREFUSED')) return 'connection_refused';
   return isAddressReused(closeReason) ? 'address_reused' : undefined;
 }

@@ -8,7 +8,7 @@
 import type { Forwarder } from '../routing/forwarding/forwarder.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
 import type { Op } from '../../platform/op.ts';
-import { type LinkSettings, type LinkState, type PeerAddress, PeerLink, type Vacated } from './link.ts';
+import { type LinkSettings, type LinkState, type PeerAddress, PeerLink } from './link.ts';
 
 /** The state of a link, as `/v1/cluster` shows it. */
 export interface PeerReport {
@@ -21,15 +21,10 @@ export interface PeerReport {
   readonly open: number;
 }
 
-/** What the link to a process shows about whether that process is alive. */
-export interface PeerContact {
-  readonly process: string;
-  readonly address: string;
-  readonly isBarred: boolean;
-  /** When its last message arrived on the link. */
-  readonly heardAt: number;
-  readonly vacated: Vacated | undefined;
-}
+/** What the link to a process shows about the health of that process. */
+export type PeerContact = Readonly<
+  Pick<PeerLink, 'process' | 'address' | 'state' | 'detail' | 'heardAt' | 'pongDueAt' | 'vacated' | 'report'>
+>;
 
 export class Peers implements Forwarder {
   /** Called when a peer turns out to have left its address, so that its eviction needn't wait for a sweep. */
@@ -109,9 +104,7 @@ export class Peers implements Forwarder {
   }
 
   contacts(): PeerContact[] {
-    return [...this.links.values()].map(({ process, address, state, heardAt, vacated }) => {
-      return { process, address, isBarred: state === 'barred', heardAt, vacated };
-    });
+    return [...this.links.values()];
   }
 
   /** Closes all links and abandons the forwards in flight. */

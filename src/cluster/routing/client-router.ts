@@ -94,6 +94,11 @@ export class ClientRouter {
     return this.waiting.expire(before, give);
   }
 
+  /** Removes the waiting ops that `which` selects and passes them to `give`. Returns their slots. */
+  remove(which: (op: Op) => boolean, give: (op: Op) => void): number[] {
+    return this.waiting.remove(which, give);
+  }
+
   /** A worker has recorded a TTL, or failed to. Returns the slots whose ops can proceed. */
   ttlRecorded(ttlMs: number): readonly number[] {
     const { ttlGate, waiting, rejecter } = this;

@@ -238,6 +238,12 @@ export class Routing {
     this.ownership.unreachable = processes;
   }
 
+  /** Rejects the ops that wait for an unreachable process now, instead of at their timeout. */
+  rejectUnreachable(): void {
+    const isStuck = (op: Op): boolean => this.ownership.isUnreachable(op.slot);
+    for (const slot of this.clients.remove(isStuck, this.rejectTimedOut)) this.sendWaiting(slot);
+  }
+
   /** Reroutes the op records that a worker sent back. */
   bounced(buffer: ArrayBuffer, length: number, now: number): void {
     const batch = new BatchBytes(buffer, length);

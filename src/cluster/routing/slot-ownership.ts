@@ -129,10 +129,15 @@ export class SlotOwnership {
       : this.local.shardOf[slot];
   }
 
+  /** Whether the slot's owner is a living process that this one can't connect to. */
+  isUnreachable(slot: number): boolean {
+    return this.unreachable.includes(this.map.remote(slot)?.process ?? '');
+  }
+
   /** The error for an op that found no owner before its timeout. */
   errorWithoutOwner(slot: number): ErrorCode {
     // Clients respond to `shard_unavailable` by trying another process.
-    if (this.unreachable.includes(this.map.remote(slot)?.process ?? '')) return 'shard_unavailable';
+    if (this.isUnreachable(slot)) return 'shard_unavailable';
     const shard = this.map.at(slot)?.shard ?? this.local.shardOf[slot];
     const isDown = shard === NOBODY ? this.isDown.includes(true) : this.isDown[shard];
     return isDown ? 'shard_unavailable' : 'moving';

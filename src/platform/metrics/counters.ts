@@ -51,7 +51,14 @@ export interface StandbyState {
 }
 
 /** The evidence on which a process is evicted. The names are label values, so they do not change. */
-export const EVICTION_CAUSES = ['connection_refused', 'address_reused', 'restarted', 'silent'] as const;
+export const EVICTION_CAUSES = [
+  'connection_refused',
+  'address_reused',
+  'restarted',
+  'silent',
+  'unresponsive',
+  'lost_shard',
+] as const;
 export type EvictionCause = (typeof EVICTION_CAUSES)[number];
 
 /** Number of array elements in a histogram: its buckets, the overflow bucket, and the sum. */

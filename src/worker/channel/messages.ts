@@ -2,10 +2,10 @@
  * All messages between the main thread and the worker threads.
  *
  *   main → worker     on the worker's channel: batches, disconnected
- *                     piscina tasks: start, wanted, reachable, silent, suspects, shards, quotas, sockets,
+ *                     piscina tasks: start, wanted, reachable, silent, suspects, probes, shards, quotas, sockets,
  *                     note, leave, stop
  *   worker → main     on the worker's channel: responses, ownership, the map of owners, shard state,
- *                     changed shards, sockets elsewhere, logs
+ *                     shard delays, accusations, changed shards, sockets elsewhere, logs
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { Quota } from '../../platform/config/access/allowances.ts';
@@ -102,6 +102,12 @@ export interface WorkerSuspects {
   readonly suspects: ReadonlyMap<string, EvictionCause>;
 }
 
+/** The shards to probe. Replaces the previous list. Only for worker 0. */
+export interface WorkerProbes {
+  readonly kind: 'probes';
+  readonly shards: readonly string[];
+}
+
 /**
  * The connection has closed. Its waiters are granted nothing until their clients reattach on
  * another connection.
@@ -174,6 +180,7 @@ export type WorkerTask =
   | WorkerReachable
   | WorkerSilent
   | WorkerSuspects
+  | WorkerProbes
   | WorkerShards
   | WorkerQuotas
   | WorkerSockets
@@ -282,6 +289,19 @@ export interface WorkerShardState {
   readonly endsAt?: number | undefined;
 }
 
+/** How a shared shard responds to the worker, sent when it changes. Only a probe can show that it is `prompt`. */
+export interface WorkerShardDelay {
+  readonly kind: 'shardDelay';
+  readonly shard: string;
+  readonly state: 'prompt' | 'normal' | 'overdue';
+}
+
+/** The process with this id has voted to evict this one. Only from worker 0. */
+export interface WorkerAccused {
+  readonly kind: 'accused';
+  readonly voter: string;
+}
+
 export interface WorkerLog {
   readonly kind: 'log';
   readonly level: 'debug' | 'info' | 'warn' | 'error';
@@ -323,6 +343,8 @@ export type WorkerMessage =
   | WorkerOwners
   | WorkerBounced
   | WorkerShardState
+  | WorkerShardDelay
+  | WorkerAccused
   | WorkerPlan
   | WorkerRejected
   | WorkerSocketsElsewhere

@@ -1,8 +1,8 @@
 /**
  * A worker's defence when peers try to evict its process (worker/takeover/eviction.ts).
  *
- * It rebuts each vote with a commit. So a process whose links are broken, or whose main thread is busy,
- * keeps its terms as long as any of its workers runs.
+ * It rebuts each vote with a commit. So a process whose links are broken has time to hand its slots over. The
+ * front learns of the vote, which proves that the voter runs.
  *
  * A process that is evicted again and again is put on probation, in which it gets no slots. Otherwise
  * slots would return to a process that keeps freezing, and pause each time.
@@ -32,8 +32,13 @@ export class EvictionDefence {
   /** Ignores every key but the votes against this process and the record of its eviction. */
   keyWritten(key: string, value: Uint8Array): void {
     const { id } = this.host.process;
-    if (key.startsWith(votePrefix(id))) this.shard.commitTermRecord();
+    if (key.startsWith(votePrefix(id))) this.accusedBy(key.slice(votePrefix(id).length));
     else if (key === evictedKey(id)) this.evicted(value);
+  }
+
+  private accusedBy(voter: string): void {
+    this.shard.commitTermRecord();
+    if (this.host.worker === 0) this.host.dependencies.emit({ kind: 'accused', voter });
   }
 
   private evicted(value: Uint8Array): void {

@@ -341,7 +341,12 @@ export class TermLoop {
     // Clean up before each attempt, so that abandoned terms don't pile up while the disk is slow.
     if (!this.store.engine.isShared) await this.endAbandoned((await readTerms(this.store)).living);
     const { process, worker, keeper, randomHex } = this.host.dependencies;
-    const identity = { process, worker, id: newTermId(process.address, worker, randomHex) };
+    const identity = {
+      process,
+      worker,
+      id: newTermId(process.address, worker, randomHex),
+      state: this.state,
+    };
     const term = await Term.begin(this.store, this.clock, this.shard.observer, keeper, identity);
     this.begunAt = this.clock.now();
     this.terms++;
@@ -352,7 +357,7 @@ export class TermLoop {
     this.planner.reset();
     this.ttls.begin();
     this.shard.begin(term);
-    if (this.state !== 'serving') {
+    if (this.state !== identity.state) {
       term.setState(this.state);
       this.shard.commitTermRecord();
     }

@@ -137,9 +137,9 @@ export class Term {
     clock: Clock,
     observer: TermObserver,
     keeper: LeaseKeeper,
-    identity: { process: ProcessIdentity; worker: number; id: string },
+    identity: { process: ProcessIdentity; worker: number; id: string; state?: TermState },
   ): Promise<Term> {
-    const { process, worker, id } = identity;
+    const { process, worker, id, state = 'serving' } = identity;
     const startedAt = clock.now();
     const { revision: born } = await store.range(termKey(''), termKey('0'), { limit: 1, keysOnly: true });
     const readAt = clock.now();
@@ -158,7 +158,7 @@ export class Term {
       ...(process.region !== undefined && { region: process.region }),
       ...(roundTripMs > 0 && { roundTripMs }),
       ...(process.failureTimeoutMs !== undefined && { failureTimeoutMs: process.failureTimeoutMs }),
-      state: 'serving',
+      state,
       seq: 0,
     };
     const value = encodeTermRecord(record);

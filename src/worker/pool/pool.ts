@@ -144,6 +144,11 @@ export class WorkerPool implements WorkerGate {
     if (!this.ending) this.run(0, { kind: 'suspects', suspects }, []).catch(this.fail);
   }
 
+  /** Tells the first worker which shards to probe. */
+  setProbes(shards: readonly string[]): void {
+    if (!this.ending) this.run(0, { kind: 'probes', shards }, []).catch(this.fail);
+  }
+
   /** Tells the workers which shards there are, and the target shard of each slot. */
   setShards(change: Omit<WorkerShards, 'kind'>): void {
     this.sendToAll({ kind: 'shards', ...change });

@@ -9,8 +9,9 @@
  *
  * The vote is also a challenge: a living worker that sees a vote against its process commits, which
  * changes its term key (worker/ownership/eviction-defence.ts). A vote counts only if it is newer than every term
- * key of the suspect. One vote is enough if the suspect has lost its address. If it is only silent, a
- * majority of the other processes must vote.
+ * key of the suspect. One vote is enough if the suspect has lost its address. Otherwise a majority of the
+ * other processes must vote. An `unresponsive` suspect can't rebut, because its commits don't help anybody
+ * whose requests don't reach it.
  *
  * The time for a rebuttal grows with the suspect's own distance from the store and with its failure timeout,
  * which its term records give.
@@ -59,6 +60,10 @@ export interface Suspicion {
   readonly cause: EvictionCause;
   /** The suspect was already evicted because it seemed to have left its address. */
   readonly wasPresumedDead: boolean;
+}
+
+export function hasLeftAddress(cause: string): boolean {
+  return cause === 'connection_refused' || cause === 'address_reused' || cause === 'restarted';
 }
 
 /** One attempt to evict one process. */
@@ -121,6 +126,10 @@ export class Eviction {
     return this.shard.currentTerm === this.term && this.host.clock.now() < this.endsAt;
   }
 
+  private get mayRebut(): boolean {
+    return this.cause !== 'unresponsive';
+  }
+
   /** Votes once and acts on the result. Returns false if another vote is needed. @throws ShardError */
   private async challenge(): Promise<boolean> {
     const { clock, process } = this.host;
@@ -130,7 +139,7 @@ export class Eviction {
     this.suspectTerms ??= before.map(({ id }) => id);
     // A stopping process closes its port on purpose, and its successor may already use that port.
     const isStopping = before.some(({ state }) => state === 'leaving');
-    const needsMajority = this.cause === 'silent' || isStopping;
+    const needsMajority = !hasLeftAddress(this.cause) || isStopping;
     if (!this.isOpen) return true;
     const times = longestFailureTimes([process, ...before]);
     this.endsAt = this.beganAt + LIMITS.evictionMsMax + VOTES_MAX * times.extraMs;
@@ -138,7 +147,7 @@ export class Eviction {
     // A slow store, or a busy machine, also delays the suspect's watch and its commit.
     const roundTripMs = Math.min(LIMITS.commitTimeoutMs, ...before.map((term) => term.roundTripMs ?? 0));
     const delayMs = Math.max(2 * voteMs, REBUTTAL_ROUND_TRIPS * roundTripMs);
-    const grace = sleep(clock, this.graceMs(isStopping, times) + delayMs);
+    const grace = sleep(clock, this.mayRebut ? this.graceMs(isStopping, times) + delayMs : 0);
     const recordMs = LIMITS.evictionRecordMs + VOTES_MAX * times.extraMs;
     this.recordLease ??= await this.shard.store.grantLease(recordMs);
     await grace;
@@ -146,7 +155,7 @@ export class Eviction {
       const living = await this.readTerms();
       const terms = this.termsOfSuspect(living);
       if (terms.length === 0 || !living.some(({ id }) => id === this.term.id)) return true;
-      const wroteAt = Math.max(...terms.map(({ modRevision }) => modRevision));
+      const wroteAt = this.mayRebut ? Math.max(...terms.map(({ modRevision }) => modRevision)) : 0;
       const hasNewTerm = terms.some(({ id }) => !this.suspectTerms!.includes(id));
       if (hasNewTerm || wroteAt > this.votedAt) return this.rebutted(hasNewTerm);
       if (!needsMajority || (await this.hasMajority(living, wroteAt)))
@@ -156,8 +165,8 @@ export class Eviction {
   }
 
   private graceMs(isStopping: boolean, { silenceMs, graceMs }: FailureTimes): number {
-    // A silent suspect has been silent only for as long as this process's own setting says.
-    if (this.cause === 'silent')
+    // The front has waited only for as long as this process's own setting says.
+    if (!hasLeftAddress(this.cause))
       return silenceMs + graceMs - failureTimes(this.host.process.failureTimeoutMs).silenceMs;
     return isStopping || this.wasPresumedDead ? silenceMs + graceMs : LIMITS.goneGraceMs;
   }
@@ -204,14 +213,19 @@ export class Eviction {
     const ids = terms.map(({ id }) => id);
     if (!this.isOpen) return true;
     const usage = usagePrefix(suspect);
+    const votes = votePrefix(suspect);
     const changes: Change[] = [
       ...ids.map((id) => ({ delete: termKey(id) })),
       // These keys would stay until the leases expire, and count the successors' locks twice.
       { delete: usage, upTo: prefixEnd(usage) },
       { delete: voteKey(evictor, suspect) },
+      // The other voters must not evict the suspect a second time.
+      { delete: votes, upTo: prefixEnd(votes) },
       { put: evictedKey(suspect), value: encodeRecord({ by: address, cause, terms: ids }), lease },
     ];
-    const unchanged = terms.map(({ id, modRevision }) => ({ key: termKey(id), modRevision }));
+    const unchanged = this.mayRebut
+      ? terms.map(({ id, modRevision }) => ({ key: termKey(id), modRevision }))
+      : [];
     const compares = [{ key: this.voteKey, modRevision: this.votedAt }, ...unchanged];
     const { succeeded } = await store.txn({ compares, changes });
     if (succeeded) report.evicted(cause, { process: suspect, address: terms[0].address, terms: ids });

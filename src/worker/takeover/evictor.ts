@@ -1,12 +1,12 @@
 /**
  * Starts one attempt at eviction on a shard for each suspicion that the front reports
- * (api/health/suspects.ts), and cancels it when the suspicion ends. An attempt is never repeated: after
- * it, only the lease ends the terms of that process, until the front has heard from it again.
+ * (cluster/membership/), and cancels it when the suspicion ends. An attempt is never repeated: after
+ * it, only the lease ends the terms of that process, until the front has a new suspicion.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { decodeEvicted, EVICTED_PREFIX } from '../../storage/slots/records.ts';
-import { Eviction } from './eviction.ts';
+import { Eviction, hasLeftAddress } from './eviction.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
 
@@ -39,7 +39,7 @@ export class Evictor {
     if (term === undefined || this.stopped || !shard.store.engine.isShared) return;
     for (const [process, cause] of host.suspects) {
       // Links between regions often pause for a second, and a takeover there takes longer than that.
-      if (attempts.has(process) || (cause === 'silent' && shard.regions.length > 1)) continue;
+      if (attempts.has(process) || (!hasLeftAddress(cause) && shard.regions.length > 1)) continue;
       const wasPresumedDead = this.presumedDead.has(process);
       const eviction = new Eviction(shard, host, term, { suspect: process, cause, wasPresumedDead });
       attempts.set(process, { cause, eviction });
@@ -49,7 +49,7 @@ export class Evictor {
 
   /** Ignores every key but the records of evictions. */
   keyWritten(key: string, value: Uint8Array): void {
-    if (!key.startsWith(EVICTED_PREFIX) || decodeEvicted(value).cause === 'silent') return;
+    if (!key.startsWith(EVICTED_PREFIX) || !hasLeftAddress(decodeEvicted(value).cause)) return;
     const [oldest] = this.presumedDead.add(key.slice(EVICTED_PREFIX.length));
     if (this.presumedDead.size > LIMITS.absentSuspectsMax) this.presumedDead.delete(oldest);
   }

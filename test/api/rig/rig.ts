@@ -202,6 +202,7 @@ function portOf(worker: GatedWorker, count: number, heard: Pick<Rig, 'reached' |
     recordTtl: (ttlMs) => worker.recordTtl(ttlMs),
     setSilent() {},
     setSuspects() {},
+    setProbes() {},
     setQuotas() {},
     setSockets() {},
     async handOverSlots() {},

@@ -12,6 +12,7 @@ import {
   Section,
   writeResponse,
 } from '../../../src/protocol/binary/response.ts';
+import type { Report } from '../../../src/cluster/membership/report.ts';
 import type { PeerIdentity, RandomBytes } from '../../../src/cluster/peers/handshake.ts';
 import type { LinkSettings } from '../../../src/cluster/peers/link.ts';
 import { Peers } from '../../../src/cluster/peers/peers.ts';
@@ -111,6 +112,7 @@ export class Sender {
   readonly told: Told[] = [];
   readonly logged: string[] = [];
   readonly peers: Peers;
+  report: Report | undefined;
   /** Called from `forwardDone` and `returned`, because the real routing may send ops there. */
   react: () => void = () => {};
 
@@ -121,6 +123,8 @@ export class Sender {
       requestTimeoutMs: TIMEOUT_MS,
       clock,
       open,
+      idlePingMs: LIMITS.peerPingMs,
+      ownReport: () => this.report,
       routing: {
         forwardDone: (slot) => {
           this.done.push(slot);
@@ -197,6 +201,8 @@ export class Owner {
   readonly byNumber = new Map<number, PeerSocket>();
   sockets: PeerSocket[] = [];
   full = false;
+  /** Undefined, as in versions without reports. */
+  report: Report | undefined;
   /** Whether routing accepts a forward. */
   accept: (op: Op, term: string) => boolean = () => true;
   private numbers = 100;
@@ -205,6 +211,7 @@ export class Owner {
     this.clock = clock;
     this.context = {
       activity: () => '{}',
+      ownReport: () => this.report,
       connections: {
         open: 0,
         add: (socket) => {

@@ -18,6 +18,8 @@ export function watchEvictions(cluster: Cluster, mustBeJustified: boolean): void
         const victim = key.slice(EVICTED_PREFIX.length);
         checkNotMutual(cluster, store, victim);
         const process = cluster.processes.find(({ id }) => id === victim);
+        // Its peers may also evict a running process that they can't use. partial-faults.test.ts checks when.
+        if (decodeEvicted(value).cause === 'unresponsive') continue;
         if (mustBeJustified && process !== undefined && process.ranForMs > RESUMED_MS)
           cluster.violate(
             'liveness',

@@ -22,8 +22,8 @@ const HAS_MORE = 0x80;
 const FIXED_OPTIONS_BYTES = 11;
 /** Flag in the mode: a count and that many further options follow the fixed ones. */
 const HAS_EXTENSION = 0x80;
-/** Replaces the term in a group that lists wanted slots. */
-const NO_TERM = 0xffff_ffff_ffff_ffffn;
+/** This value and the next replace the term in a group with a health report, or with wanted slots. */
+const NO_TERM = 0xffff_ffff_ffff_fffen;
 /** Type of the message that ends a handshake. Messages up to it are not frames. */
 const WELCOME = 4;
 
@@ -32,7 +32,7 @@ function countForwards(frame: Uint8Array): number {
   let count = 0;
   for (let at = FRAME_HEAD_BYTES; at < frame.length;) {
     const end = at + GROUP_HEAD_BYTES + view.getUint32(at + 8, true);
-    at = view.getBigUint64(at) === NO_TERM ? end : at + GROUP_HEAD_BYTES;
+    at = view.getBigUint64(at) >= NO_TERM ? end : at + GROUP_HEAD_BYTES;
     for (; at < end; count++) {
       at += headBytes(view, at);
       at += view.getUint16(at, true);

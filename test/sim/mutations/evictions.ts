@@ -3,9 +3,9 @@ import type { Mutation } from './mutation.ts';
 
 const EVICTION = 'src/worker/takeover/eviction.ts';
 const DEFENCE = 'src/worker/ownership/eviction-defence.ts';
-const SUSPECTS = 'src/api/health/suspects.ts';
+const SUSPECTS = 'src/cluster/membership/peer.ts';
 const EVICTION_TESTS = 'test/worker/takeover/eviction.test.ts';
-const SUSPECTS_TESTS = 'test/api/health/suspects.test.ts';
+const SUSPECTS_TESTS = 'test/cluster/membership/suspects.test.ts';
 
 export const EVICTION_MUTATIONS: readonly Mutation[] = [
   {
@@ -27,8 +27,8 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a silent process is never suspected',
     file: SUSPECTS,
-    find: "isSilent ? 'silent' : current",
-    replace: 'current',
+    find: "this.deathCause = 'silent';",
+    replace: ';',
     profile: 'failover',
     seeds: 10,
   },
@@ -83,9 +83,9 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a stalled process takes its own stall for the silence of others',
-    file: SUSPECTS,
-    find: 'Math.min(now - updatedAt, STEP_MS_MAX)',
-    replace: 'Math.min(now - updatedAt, 60_000)',
+    file: 'src/cluster/membership/meters.ts',
+    find: 'Math.min(gapMs, 1.5 * healthSampleMs)',
+    replace: 'gapMs',
     tests: SUSPECTS_TESTS,
   },
   {
@@ -98,7 +98,7 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a refused connection counts although the process has a link here',
     file: SUSPECTS,
-    find: 'if (linked.includes(contact.process)) return undefined;',
+    find: ' && !hasLinkHere',
     replace: '',
     tests: SUSPECTS_TESTS,
   },

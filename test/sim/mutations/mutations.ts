@@ -429,8 +429,8 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'an unreachable process keeps its slots',
-    file: 'src/api/health/reachability.ts',
-    find: 'if (this.doubtfulMs >= LIMITS.isolatedAfterMs + longestFailureTimes(others).extraMs) this.report(false);',
+    file: 'src/api/health/monitor.ts',
+    find: 'workers.setReachable(false, place);',
     replace: '',
     profile: 'isolation',
     seeds: 10,

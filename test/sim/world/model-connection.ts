@@ -33,6 +33,7 @@ import {
   type WatchEvent,
 } from '../../../src/storage/store.ts';
 import type { ModelStore } from './model-store.ts';
+import { resendDelayMs } from './packet-loss.ts';
 import type { Random } from './random.ts';
 import type { Domain, Scheduler } from './scheduler.ts';
 
@@ -78,6 +79,8 @@ export class ModelConnection implements ShardStore {
   faults: NetworkFaults;
   /** Cut off from the store: nothing arrives in either direction. */
   partitioned = false;
+  /** Share of the packets of calls that are lost, and resent by TCP. */
+  loss = 0;
   /**
    * Share of the replies that are kept while the connection is deaf and delivered
    * afterwards. The others are lost.
@@ -126,6 +129,7 @@ export class ModelConnection implements ShardStore {
   /** Ends the partition. Requests that the network still holds arrive now. */
   heal(): void {
     this.partitioned = false;
+    this.loss = 0;
     this.deaf = false;
     const held = this.held;
     this.held = [];
@@ -399,7 +403,7 @@ export class ModelConnection implements ShardStore {
         const isLost = random.chance(this.deaf ? 1 - this.keepsReplies : faults.loseReply);
         if (this.cut() || isLost) return this.scheduler.note(`${label} reply lost`);
         const send = () => {
-          const wait = random.delay(faults.delayMs) + extraMs;
+          const wait = random.delay(faults.delayMs) + extraMs + resendDelayMs(random, this.loss);
           this.scheduler.after(wait, `${label} ${text}`, () => end(settle), domain);
         };
         if (this.unheard === undefined) send();
@@ -417,7 +421,7 @@ export class ModelConnection implements ShardStore {
         }
       };
       const arrive = (copy: string, extraMs = 0) => {
-        const wait = random.delay(faults.delayMs) + extraMs;
+        const wait = random.delay(faults.delayMs) + extraMs + resendDelayMs(random, this.loss);
         this.scheduler.after(wait, `${label}${copy} applied`, () => run(copy));
       };
       if (random.chance(faults.reject) || (this.store.down && random.chance(0.3))) {

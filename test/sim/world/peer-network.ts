@@ -9,6 +9,7 @@
  * has already sent are either dropped or still arrive, up to seconds later.
  */
 import type { OpenWire, Wire, WireEvents } from '../../../src/cluster/peers/wire.ts';
+import { resendDelayMs } from './packet-loss.ts';
 import type { Random } from './random.ts';
 import type { Domain, Scheduler } from './scheduler.ts';
 
@@ -79,6 +80,10 @@ export class PeerNetwork {
   private readonly connections = new Set<Connection>();
   /** Directions that are cut, as `from>to` by machine, and since when. */
   private readonly cutSince = new Map<string, number>();
+  /** As `from>to`: nothing passes on the connections that the first machine opens to the second. */
+  private readonly closedPorts = new Set<string>();
+  /** By direction: the share of packets that are lost. */
+  private readonly losses = new Map<string, number>();
   private readonly slowMachines = new Set<number>();
 
   constructor(scheduler: Scheduler, random: Random) {
@@ -139,7 +144,25 @@ export class PeerNetwork {
     this.cutSince.set(`${from}>${to}`, this.scheduler.now);
   }
 
+  closePort(from: number, to: number): void {
+    this.closedPorts.add(`${from}>${to}`);
+  }
+
+  isPortClosed(from: number, to: number): boolean {
+    return this.closedPorts.has(`${from}>${to}`);
+  }
+
+  losePackets(one: number, other: number, share: number): void {
+    this.losses.set(`${one}>${other}`, share).set(`${other}>${one}`, share);
+  }
+
+  lossDelayMs(from: number, to: number): number {
+    return resendDelayMs(this.random, this.losses.get(`${from}>${to}`) ?? 0);
+  }
+
   reconnect(from: number, to: number): void {
+    this.closedPorts.delete(`${from}>${to}`);
+    this.losses.delete(`${from}>${to}`);
     this.cutSince.delete(`${from}>${to}`);
     for (const connection of [...this.connections]) connection.goOn();
   }
@@ -158,6 +181,8 @@ export class PeerNetwork {
 
   heal(): void {
     this.cutSince.clear();
+    this.closedPorts.clear();
+    this.losses.clear();
     this.slowMachines.clear();
     this.faults = CALM_PEERS;
     for (const connection of [...this.connections]) connection.goOn();
@@ -167,6 +192,7 @@ export class PeerNetwork {
 /** One end of a connection. */
 interface End {
   readonly station: Station | undefined;
+  readonly isCaller?: boolean;
   /** This end has closed, has seen the other end close, or is dead. It gets no more events. */
   over: boolean;
 }
@@ -186,7 +212,7 @@ class Connection {
 
   constructor(network: PeerNetwork, caller: Station, events: WireEvents) {
     this.network = network;
-    this.caller = { station: caller, over: false };
+    this.caller = { station: caller, isCaller: true, over: false };
     this.events = events;
     this.there = new Stream(network, this.caller, this.called, (frame, ageMs) =>
       this.receiver!.message(frame.buffer, ageMs),
@@ -261,6 +287,7 @@ class Connection {
 
   private isCut(called: Station): boolean {
     const { machine } = this.caller.station!;
+    if (this.network.isPortClosed(machine, called.machine)) return true;
     return this.network.isCut(machine, called.machine) || this.network.isCut(called.machine, machine);
   }
 
@@ -380,7 +407,12 @@ class Stream {
   private cut(): boolean {
     const { station: from } = this.from;
     const { station: to } = this.to;
-    return from !== undefined && to !== undefined && this.network.isCut(from.machine, to.machine);
+    if (from === undefined || to === undefined) return false;
+    const [caller, called] = this.from.isCaller ? [from, to] : [to, from];
+    return (
+      this.network.isCut(from.machine, to.machine) ||
+      this.network.isPortClosed(caller.machine, called.machine)
+    );
   }
 
   private linger(): number {
@@ -396,7 +428,8 @@ class Stream {
     const late = random.chance(faults.late) ? random.between(0, faults.lateMsMax) : 0;
     const isSlow = this.network.isSlow(from.machine) || this.network.isSlow(to.machine);
     const slow = isSlow ? random.between(0, SLOW_MS_MAX) : 0;
-    const at = scheduler.now + random.delay(faults.delayMs) + late + slow;
+    const resent = this.network.lossDelayMs(from.machine, to.machine);
+    const at = scheduler.now + random.delay(faults.delayMs) + late + slow + resent;
     this.arrivesAt = Math.max(this.arrivesAt, at);
     const generation = this.generation;
     const what = frame === undefined ? 'a control event' : `${frame.length} bytes`;

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { Suspects } from '../../../src/api/health/suspects.ts';
+import type { Member } from '../../../src/cluster/membership/inputs.ts';
+import { Membership } from '../../../src/cluster/membership/membership.ts';
 import type { PeerContact } from '../../../src/cluster/peers/peers.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 
@@ -7,29 +8,49 @@ const SWEEP_MS = 100;
 const PEER: PeerContact = {
   process: 'a',
   address: 'a:1',
-  isBarred: false,
+  state: 'waiting',
+  detail: '',
+  pongDueAt: -Infinity,
+  report: undefined,
   heardAt: -Infinity,
   vacated: undefined,
 };
+
+function member(id: string, address: string): Member {
+  const places = new Set([undefined]);
+  return { id, address, places, servingIn: places, isLeaving: false, ownsSlots: true };
+}
 
 class Front {
   readonly reports: Record<string, string>[] = [];
   now = 0;
   /** When the last frame arrived on the link that process `a` has opened. Undefined without that link. */
   inboundAt: number | undefined;
-  private readonly suspects: Suspects;
+  private readonly membership: Membership;
 
   constructor(own = {}) {
-    this.suspects = new Suspects({ address: 'own:1', ...own }, (all) =>
-      this.reports.push(Object.fromEntries(all)),
-    );
+    this.membership = new Membership({ address: 'own:1', ...own }, [undefined]);
   }
 
-  sweep(contacts: readonly PeerContact[], afterMs = SWEEP_MS): void {
-    const heardSince = (since: number) =>
-      this.inboundAt !== undefined && this.inboundAt >= since ? ['a'] : [];
-    this.now += afterMs;
-    this.suspects.update(contacts, { heardSince }, this.now);
+  sweep(links: readonly PeerContact[], afterMs = SWEEP_MS): void {
+    const now = (this.now += afterMs);
+    const { inboundAt = -Infinity } = this;
+    const peers = links.map((link) => ({
+      member: member(link.process, link.address),
+      link,
+      inboundAt,
+      reports: [],
+    }));
+    const sample = {
+      now,
+      self: member('own', 'own:1'),
+      hasStarted: true,
+      peers,
+      shards: [],
+      hasGateways: false,
+    };
+    const suspects = Object.fromEntries(this.membership.step(sample).suspects);
+    if (JSON.stringify(suspects) !== JSON.stringify(this.reports.at(-1) ?? {})) this.reports.push(suspects);
   }
 
   run(ms: number, contact: PeerContact = PEER): void {
@@ -75,14 +96,14 @@ it('does not count its own stall as the silence of others', () => {
 
 it('ignores the silence of a process that it may not connect to', () => {
   const front = new Front();
-  front.run(5_000, { ...PEER, isBarred: true });
+  front.run(5_000, { ...PEER, state: 'barred' });
   expect(front.reports).toEqual([]);
 });
 
 it.each([
   ['connection_refused', { vacated: 'connection_refused' }],
   ['address_reused', { vacated: 'address_reused' }],
-  ['restarted', { address: 'own:1', isBarred: true }],
+  ['restarted', { address: 'own:1', state: 'barred' }],
 ] as const)('reports %s at once, but not while the process has a link here', (cause, evidence) => {
   const front = new Front();
   front.inboundAt = 0;

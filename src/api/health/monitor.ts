@@ -1,0 +1,167 @@
+/** Feeds the state machine in cluster/membership/ from the links and the workers, and acts on its decisions. */
+import type { PeerSample, ShardSample } from '../../cluster/membership/inputs.ts';
+import { ALL_WELL, type Decision, Membership } from '../../cluster/membership/membership.ts';
+import type { Peers } from '../../cluster/peers/peers.ts';
+import type { Routing } from '../../cluster/routing/routing.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Log } from '../../platform/log.ts';
+import { isServedIn } from '../../storage/slots/places.ts';
+import type { ProcessIdentity, WorkerShardDelay } from '../../worker/channel/messages.ts';
+import type { WorkerPool } from '../../worker/pool/pool.ts';
+import { DRAINING, type Restriction } from '../admission/admission.ts';
+import type { InboundPeers } from '../sockets/peer-socket.ts';
+import { type Members, membersOf } from './members.ts';
+
+export interface MonitorContext {
+  readonly identity: ProcessIdentity;
+  /** The list grows when an operator adds shards. */
+  readonly shards: readonly ShardSettings[];
+  readonly routing: Routing;
+  readonly peers: Peers;
+  readonly inbound: InboundPeers;
+  readonly workers: Pick<WorkerPool, 'setReachable' | 'setSuspects' | 'setProbes'>;
+  readonly clock: Clock;
+  readonly log: Log<'info' | 'warn' | 'error'>;
+}
+
+interface CutOff extends Restriction {
+  /** The cause without addresses, safe to show to anybody. */
+  readonly reason: string;
+}
+
+const RUNBOOK = 'docs/operating/cluster.md, "Health"';
+
+export class HealthMonitor {
+  /** Undefined while this process can serve its clients. */
+  cutOff: CutOff | undefined;
+  /** True while the first attempt to connect to some owner has no result. */
+  isConnecting = false;
+  decision = ALL_WELL;
+  private readonly context: MonitorContext;
+  private readonly membership: Membership;
+  /** By shard and worker. */
+  private readonly delays = new Map<string, WorkerShardDelay['state'][]>();
+  /** Undefined if terms or owners have changed since it was computed. */
+  private knownMembers: Members | undefined;
+  /** Whether any slot can still be served through this process. */
+  private reachesSome = true;
+
+  constructor(context: MonitorContext) {
+    const { identity, shards } = context;
+    const places = shards
+      .filter((shard) => isServedIn(shard, identity.region))
+      .map(({ place }) => place?.name);
+    this.context = context;
+    this.membership = new Membership(identity, places);
+  }
+
+  get members(): Members {
+    const { routing, identity, shards } = this.context;
+    return (this.knownMembers ??= membersOf(routing.map, identity, shards));
+  }
+
+  ownersChanged(): void {
+    this.knownMembers = undefined;
+  }
+
+  accusedBy(process: string): void {
+    this.membership.accusedBy(process);
+  }
+
+  shardDelay(worker: number, { shard, state }: WorkerShardDelay): void {
+    const states = this.delays.get(shard) ?? [];
+    states[worker] = state;
+    this.delays.set(shard, states);
+  }
+
+  shardRemoved(shard: string): void {
+    this.delays.delete(shard);
+  }
+
+  /** @param hasStarted whether the process has loaded the owners of the slots */
+  update(hasStarted: boolean): void {
+    const { identity, routing, inbound, clock } = this.context;
+    const now = clock.now();
+    const { members } = this;
+    const self = { ...members.processes.get(identity.id)!, ownsSlots: routing.ownedCount > 0 };
+    const peers = this.peerSamples(members);
+    const shards = this.shardSamples(members);
+    const hasGateways = inbound
+      .heardSince(now - LIMITS.peerSilenceMs)
+      .some((id) => !members.processes.has(id));
+    const before = this.decision;
+    this.decision = this.membership.step({ now, self, hasStarted, peers, shards, hasGateways });
+
+    const owners = peers.filter(({ member }) => member.ownsSlots).map(({ link }) => link);
+    const hasShard = members.usedShards.some(({ name }) => this.decision.report.shards.get(name) !== 'down');
+    this.isConnecting = owners.some(({ state, detail }) => state !== 'up' && detail === '');
+    this.reachesSome = hasShard && (self.ownsSlots || owners.some(({ state }) => state === 'up'));
+    routing.setUnreachable(this.decision.unreachable);
+    this.instructWorkers(before, this.decision);
+    if (this.decision.cutOff !== before.cutOff) this.setCutOff(this.decision.cutOff);
+  }
+
+  private peerSamples({ processes }: Members): PeerSample[] {
+    return this.context.peers.contacts().flatMap((link) => {
+      const member = processes.get(link.process);
+      const socket = this.context.inbound.openSocketOf(link.process);
+      const reports = [link.report, socket?.report].filter((report) => report !== undefined);
+      return member === undefined
+        ? []
+        : { member, link, inboundAt: socket?.lastHeardAt ?? -Infinity, reports };
+    });
+  }
+
+  private shardSamples({ usedShards }: Members): ShardSample[] {
+    return usedShards.flatMap(({ name, place }) => {
+      const states = this.delays.get(name);
+      if (states === undefined) return [];
+      const overdue = Array.from(states, (state) => state === 'overdue');
+      return { name, place: place?.name, overdue, isPrompt: states[0] === 'prompt' };
+    });
+  }
+
+  private instructWorkers(before: Decision, { yielded, suspects, probes }: Decision): void {
+    const { workers, log } = this.context;
+    for (const [place, reason] of yielded) {
+      if (before.yielded.has(place)) continue;
+      log.warn({ place, peers: this.troubledLinks() }, `yielding all slots, because ${reason} (${RUNBOOK})`);
+      workers.setReachable(false, place);
+    }
+    for (const place of before.yielded.keys()) {
+      if (yielded.has(place)) continue;
+      log.info({ place }, 'this process accepts slots again');
+      workers.setReachable(true, place);
+    }
+    if ([...suspects].join() !== [...before.suspects].join()) workers.setSuspects(suspects);
+    if (probes.join() !== before.probes.join()) workers.setProbes(probes);
+  }
+
+  private setCutOff(reason: string | undefined): void {
+    const { log } = this.context;
+    if (reason === undefined) {
+      this.cutOff = undefined;
+      return log.info({}, 'this process is no longer cut off');
+    }
+    log.error({ peers: this.troubledLinks() }, `not ready, because ${reason} (${RUNBOOK})`);
+    this.cutOff = {
+      reason,
+      code: 'shard_unavailable',
+      detail: `Use another process, because ${reason}.`,
+      // A client without another address should keep the locks that can still be reached.
+      allows: (kind) => this.reachesSome && DRAINING.allows(kind),
+    };
+  }
+
+  private troubledLinks(): string[] {
+    const { peers, identity } = this.context;
+    return peers.contacts().flatMap(({ process, address, detail, report }) => {
+      const outbound = detail || this.decision.report.peers.get(process);
+      const inbound = report?.peers.get(identity.id);
+      if (outbound !== undefined) return `${address}: ${outbound}`;
+      return inbound === undefined ? [] : `${address}: its link to this process is ${inbound}`;
+    });
+  }
+}

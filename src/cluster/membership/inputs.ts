@@ -1,0 +1,51 @@
+/** What the state machine in membership.ts is told about the cluster. */
+import type { PeerContact } from '../peers/peers.ts';
+import type { Report } from './report.ts';
+
+/** The name of a place; undefined in a cluster without places. */
+export type Place = string | undefined;
+
+/** A process as the shards record it. Gateways have no terms, so they are nobody's peers. */
+export interface Member {
+  readonly id: string;
+  readonly address: string;
+  readonly region?: string | undefined;
+  readonly failureTimeoutMs?: number | undefined;
+  /** The places in which it has a term, and those in which it accepts slots. */
+  readonly places: ReadonlySet<Place>;
+  readonly servingIn: ReadonlySet<Place>;
+  readonly isLeaving: boolean;
+  readonly ownsSlots: boolean;
+}
+
+export interface PeerSample {
+  readonly member: Member;
+  /** The link that this process has opened. */
+  readonly link: PeerContact;
+  /** When the last frame arrived on the link that the peer has opened; -Infinity without that link. */
+  readonly inboundAt: number;
+  /** The last report on each of the two links, if there was one. */
+  readonly reports: readonly Report[];
+}
+
+export interface ShardSample {
+  readonly name: string;
+  readonly place: Place;
+  /** By worker: whether a response of the shard is overdue. */
+  readonly overdue: readonly boolean[];
+  /** Whether the shard is being probed, and has responded promptly to the last probe. */
+  readonly isPrompt: boolean;
+}
+
+export interface Sample {
+  readonly now: number;
+  readonly self: Member;
+  /** Whether startup has ended. */
+  readonly hasStarted: boolean;
+  /** All other processes that have a term. */
+  readonly peers: readonly PeerSample[];
+  /** The shared shards that have slots, and that only this process's region serves. */
+  readonly shards: readonly ShardSample[];
+  /** Whether a process without terms has a live link to this one. */
+  readonly hasGateways: boolean;
+}

@@ -1,0 +1,58 @@
+/**
+ * Tells the front whether a shard responds to this worker in time (cluster/membership/). The worker's ordinary
+ * round trips show that. Only while some process has trouble with the shard does the front ask for probes.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { begunKey } from '../../storage/slots/records.ts';
+import type { WorkerShardDelay } from '../channel/messages.ts';
+import type { ServingShard } from '../serving-shard.ts';
+import type { WorkerHost } from '../worker-host.ts';
+import type { Term } from './term.ts';
+
+export class ShardDelay {
+  private readonly shard: ServingShard;
+  private readonly host: WorkerHost;
+  private reported: WorkerShardDelay['state'] | undefined;
+  private probedAt = -Infinity;
+  private isProbeOpen = false;
+  private lastProbe: WorkerShardDelay['state'] = 'normal';
+
+  constructor(shard: ServingShard, host: WorkerHost) {
+    this.shard = shard;
+    this.host = host;
+  }
+
+  /** @param inFlightMs the age of the worker's oldest round trip */
+  sweep(now: number, inFlightMs: number): void {
+    const { store, regions, report, currentTerm } = this.shard;
+    // Only leases end the terms of a running process in a shard over several regions.
+    const isJudged = regions.every((region) => region === this.host.process.region);
+    if (!store.engine.isShared || !isJudged || report.stopping) return;
+    if (currentTerm === undefined || !this.host.probes.includes(store.name)) this.lastProbe = 'normal';
+    else if (!this.isProbeOpen && now - this.probedAt >= LIMITS.shardProbeMs)
+      void this.probe(currentTerm, now);
+    const waitedMs = Math.max(inFlightMs, this.isProbeOpen ? now - this.probedAt : 0);
+    const state = waitedMs > LIMITS.stallMs || report.isFailing ? 'overdue' : this.lastProbe;
+    if (state === this.reported) return;
+    this.reported = state;
+    this.host.dependencies.emit({ kind: 'shardDelay', shard: store.name, state });
+  }
+
+  /** Rewrites an empty key of the term. A read would not show a slow or full disk. */
+  private async probe({ id, lease }: Term, now: number): Promise<void> {
+    this.probedAt = now;
+    this.isProbeOpen = true;
+    try {
+      await this.shard.store.txn({
+        compares: [],
+        changes: [{ put: begunKey(id), value: new Uint8Array(0), lease }],
+      });
+      // The margin keeps a shard that is almost too slow for everybody from seeming fine to some.
+      this.lastProbe = this.host.clock.now() - now < LIMITS.stallMs / 2 ? 'prompt' : 'normal';
+    } catch (error) {
+      this.lastProbe = 'overdue';
+      this.shard.report.log('debug', 'a probe of the shard failed', error);
+    }
+    this.isProbeOpen = false;
+  }
+}

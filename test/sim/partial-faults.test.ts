@@ -1,0 +1,109 @@
+/**
+ * The availability that guarantees.md promises, with the default limits, for each partial fault and its healing.
+ * The profile `partial` checks safety. HOLDFAST_SIM_SEEDS sets the number of runs of each fault.
+ */
+import { env } from 'node:process';
+import { describe, expect, it } from 'vitest';
+import { EVICTED_PREFIX } from '../../src/storage/slots/records.ts';
+import type { Client } from './actors/client.ts';
+import type { ClientConnection } from './actors/client-connection.ts';
+import { newClient } from './actors/load.ts';
+import { History } from './checks/history.ts';
+import { beginCalm, type Cluster } from './cluster.ts';
+import { beginPartialFault, PARTIAL_FAULT_NAMES } from './partial-faults.ts';
+import type { SimProcess } from './process.ts';
+import { CALM } from './world/model-connection.ts';
+import { Random } from './world/random.ts';
+
+const SEEDS = Array.from({ length: Number(env.HOLDFAST_SIM_SEEDS ?? 1) }, (_, i) => i);
+const NORMAL_AGAIN_MS = 5_000;
+const PROMPT_MS = 500;
+const EVERY_MS = 100;
+
+const isReady = ({ front }: SimProcess): boolean => front.core.cluster.readiness().ready;
+const ownsSlots = ({ front }: SimProcess): boolean => front.core.routing.ownedCount > 0;
+
+/** Keeps acquiring free locks through every ready process, as the clients of a load balancer do. */
+class Load {
+  readonly cluster: Cluster;
+  readonly acquires: { readonly machine: number; readonly sentAt: number; tookMs: number }[] = [];
+  /** The processes that were unready or without slots at some time. */
+  readonly disturbed = new Set<number>();
+  private readonly client: Client;
+  private readonly connections: readonly ClientConnection[];
+
+  private constructor(cluster: Cluster) {
+    this.cluster = cluster;
+    this.connections = cluster.processes.map(({ front }) => front.connect(() => {}));
+    const history = new History(cluster.closedAt, cluster.killedAt, cluster.events);
+    this.client = newClient(cluster, cluster.random, history, 'c0');
+  }
+
+  static async begin(seed: number): Promise<Load> {
+    const cluster = await beginCalm(new Random(seed), 3, 32);
+    await cluster.scheduler.run(cluster.random.between(6_000, 7_000), Infinity);
+    return new Load(cluster);
+  }
+
+  get evictions(): number {
+    const changes = this.cluster.stores.flatMap(({ log }) => log.flatMap((write) => write.changes));
+    return changes.filter(({ key }) => key.startsWith(EVICTED_PREFIX)).length;
+  }
+
+  async run(ms: number): Promise<void> {
+    const { scheduler, processes, violations } = this.cluster;
+    for (let passed = 0; passed < ms; passed += EVERY_MS) {
+      for (const process of processes) {
+        if (isReady(process)) this.acquire(process);
+        if (!isReady(process) || !ownsSlots(process)) this.disturbed.add(process.machine);
+      }
+      await scheduler.run(scheduler.now + EVERY_MS, Infinity);
+    }
+    expect([...scheduler.crashes, ...violations]).toEqual([]);
+  }
+
+  private acquire({ machine }: SimProcess): void {
+    const { client } = this;
+    const record = { machine, sentAt: client.now, tookMs: Infinity };
+    const name = `free/${this.acquires.push(record)}`;
+    this.connections[machine].receive({
+      requests: [client.request({ op: 'acquire', name, claim: client.newClaim(name), ttlMs: 1_000 })],
+      reply: (_, { status }) => {
+        if (status === 201) record.tookMs = client.now - record.sentAt;
+      },
+    });
+  }
+}
+
+describe.each(SEEDS)('seed %i', (seed) => {
+  it.each(PARTIAL_FAULT_NAMES)(
+    'acquires are normal again within 5 s if a machine half fails: %s',
+    async (name) => {
+      const load = await Load.begin(seed);
+      const { cluster } = load;
+      const faultAt = cluster.scheduler.now;
+      const heal = beginPartialFault(cluster, name, seed % 3);
+      await load.run(12_000);
+      heal();
+      await load.run(14_000);
+      const slow = load.acquires.filter(({ tookMs }) => tookMs > PROMPT_MS);
+      expect(slow.length).toBeGreaterThan(0);
+      expect(slow.at(-1)!.sentAt - faultAt).toBeLessThan(NORMAL_AGAIN_MS);
+      expect(load.disturbed.size).toBe(1);
+      expect(cluster.processes.map((process) => isReady(process) && ownsSlots(process))).not.toContain(false);
+      if (name === 'one link is broken') expect(load.evictions).toBe(0);
+    },
+  );
+
+  it.each([400, 1_200])(
+    'nobody yields or is evicted if etcd takes up to %i ms for everybody',
+    async (lateMsMax) => {
+      const load = await Load.begin(seed);
+      load.cluster.setStoreFaults({ ...CALM, stall: 1, lateMsMax });
+      await load.run(10_000);
+      load.cluster.setStoreFaults(CALM);
+      await load.run(6_000);
+      expect([load.disturbed.size, load.evictions]).toEqual([0, 0]);
+    },
+  );
+});
