@@ -389,6 +389,7 @@ function startGateway(gateway: Gateway, parts: Parts): void {
     clock: systemClock,
     counters: new WorkerCounters(counters[0], list.names),
     emit: (message) => dispatch(parts, 0, message),
+    shardOf: (slot) => core.routing.shardOf(slot),
     openStore: (shard) => openStore(shard, settings.data),
     openRenewer: (shard) => engineOf(shard).openLeaseRenewer!(shard, LIMITS.gatewayLeaseMs / 3),
   });

@@ -1,15 +1,16 @@
-/** A gateway's work on one shard: it follows the slot owners, and keeps its registration if the shard has one. */
-import { type Clock, sleep } from '../../platform/clock.ts';
+/** A gateway's work on one shard: it follows the slot owners, and in some shards keeps its record and socket counts. */
+import { type Clock, sleep, type Timer } from '../../platform/clock.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Emit } from '../../worker/dependencies.ts';
-import { Scheduler } from '../../worker/maintenance/scheduler.ts';
+import { type BackgroundTask, Scheduler } from '../../worker/maintenance/scheduler.ts';
 import { OwnerFollower } from '../../worker/ownership/owner-follower.ts';
 import { OwnerMapPublisher } from '../../worker/ownership/owner-map-publisher.ts';
 import { ShardReport } from '../../worker/shard-report.ts';
+import type { SocketExchange } from '../../worker/usage/socket-exchange.ts';
 import { Registration, type Renewer } from './registration.ts';
 
 /** What a gateway is given by its process, or by the simulation. */
@@ -20,6 +21,8 @@ export interface GatewayDependencies {
   readonly counters: WorkerCounters;
   /** Receives the messages that the first worker of an owner would send. */
   readonly emit: Emit;
+  /** Returns the number of the slot's shard, or -1 if it is unknown. */
+  shardOf(slot: number): number;
   openStore(shard: ShardSettings): ShardStore;
   openRenewer(shard: ShardSettings): Renewer;
 }
@@ -28,6 +31,8 @@ const REGISTRATION = 'registration';
 
 export class FollowedShard {
   readonly settings: ShardSettings;
+  /** The shard's number in this process. */
+  readonly index: number;
   readonly store: ShardStore;
   /** Whether the gateway's record belongs in this shard. If that ends, the record expires. */
   isRegistry = false;
@@ -36,26 +41,33 @@ export class FollowedShard {
   private readonly follower: OwnerFollower;
   private readonly registration: Registration;
   private readonly tasks: Scheduler;
+  private wakeTimer: Timer | undefined;
 
-  /** @param index the shard's number in this process */
-  constructor(settings: ShardSettings, index: number, dependencies: GatewayDependencies) {
+  constructor(
+    settings: ShardSettings,
+    index: number,
+    dependencies: GatewayDependencies,
+    sockets: SocketExchange,
+  ) {
     const { process, clock, emit } = dependencies;
     this.settings = settings;
+    this.index = index;
     this.clock = clock;
     this.store = dependencies.openStore(settings);
     this.report = new ShardReport(settings.name, index, { ...dependencies, worker: 0 });
     const publisher = new OwnerMapPublisher(settings.name, emit);
     this.follower = new OwnerFollower(this.store, clock, publisher, this.report);
     this.registration = new Registration(this.store, dependencies.openRenewer(settings), process);
-    const registering = {
-      name: REGISTRATION,
-      effect: 'this gateway may be missing from /v1/cluster, and its sockets from the quotas',
-      pauseMs: LIMITS.gatewayLeaseMs / 3,
-      isActive: () => this.isRegistry,
-      run: () => this.registration.keep(),
-    };
-    this.tasks = new Scheduler([registering], clock, this.report);
+    this.tasks = new Scheduler(this.createTasks(sockets), clock, this.report);
     void this.follower.run();
+  }
+
+  /** While ops wait for slots of the shard, it is polled often, because its watch may have failed with their owner. */
+  setAwaited(isAwaited: boolean): void {
+    this.wakeTimer?.cancel();
+    if (!isAwaited) return;
+    this.follower.wake();
+    this.wakeTimer = this.clock.after(LIMITS.termPollMs, () => this.setAwaited(true));
   }
 
   /** Call this when a task may have become active. */
@@ -65,10 +77,32 @@ export class FollowedShard {
 
   async close(): Promise<void> {
     this.report.stopping = true;
+    this.setAwaited(false);
     this.follower.stop();
     this.tasks.stop();
     await Promise.race([this.deregister(), sleep(this.clock, LIMITS.gatewayListMs)]);
     await this.store.close();
+  }
+
+  private createTasks(sockets: SocketExchange): BackgroundTask[] {
+    const { registration, store } = this;
+    return [
+      {
+        name: REGISTRATION,
+        effect: 'this gateway may be missing from /v1/cluster, and its sockets from the quotas',
+        pauseMs: LIMITS.gatewayLeaseMs / 3,
+        isActive: () => this.isRegistry,
+        run: () => registration.keep(),
+      },
+      {
+        name: 'usage_exchange',
+        effect: 'socket quotas are checked against outdated counts',
+        pauseMs: LIMITS.usageEveryMs,
+        isActive: () => this.isRegistry && sockets.isNeeded,
+        run: async () =>
+          registration.lease === undefined ? 'skipped' : sockets.exchange(store, registration.lease),
+      },
+    ];
   }
 
   private async deregister(): Promise<void> {

@@ -30,10 +30,13 @@ export function mergeGateways(records: readonly GatewayRecord[]): GatewayRecord[
   return [...byId.values()].sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
 }
 
-/** Returns the shards that hold the records: the first of each place by name, on which all processes agree. */
+/**
+ * Returns the shards that hold the records: the first of each place by name. These also carry the quota usage, so
+ * a gateway needs a lease in no other shard.
+ */
 export function registryShards(shards: readonly ShardSettings[]): ShardSettings[] {
   const shared = shards.filter(isSharedShard).sort((a, b) => (a.name < b.name ? -1 : 1));
   return [...new Set(shared.map(({ place }) => place?.name))].flatMap((name) =>
-    shared.filter(({ place }) => place?.name === name).slice(0, LIMITS.gatewayRecordCopies),
+    shared.filter(({ place }) => place?.name === name).slice(0, LIMITS.usageShards),
   );
 }
