@@ -720,10 +720,11 @@ export const LIMITS = {
    * owners within 6 s.
    */
   homesKnownMs: 8_000,
+  /** The largest cluster that `holdfast capacity` plans. Nothing enforces these: each process has a link to every owner. */
+  ownersMax: 128,
+  gatewaysMax: 512,
   /** How long a dead gateway stays listed, and its sockets count towards quotas. It renews three times as often. */
   gatewayLeaseMs: 6_000,
-  /** Shards per place that have the record of a gateway, so that one may be down. */
-  gatewayRecordCopies: 2,
   /** How long `/v1/cluster` waits for the records of gateways, and a stopping gateway for the removal of its own. */
   gatewayListMs: 500,
   /** A gateway's call to an owner. It fits a query with all prefixes of a key, and the 16-bit size of a forward. */
