@@ -2,7 +2,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
-import { decodeResponse } from './grpc/failure.ts';
+import { decodeResponse, neverSent } from './grpc/failure.ts';
 import { Login } from './grpc/login.ts';
 import { decodeMember, decodeStatus, encodeEmpty, type Member } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
@@ -17,6 +17,7 @@ export class EtcdMember {
   readonly address: Address;
   private readonly login: Login;
   private session: Session | undefined;
+  private isClosed = false;
 
   constructor(access: Access, address: Address, login: Login) {
     this.access = access;
@@ -25,11 +26,19 @@ export class EtcdMember {
   }
 
   /** @throws ShardError */
-  async call(path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
+  async call(
+    path: string,
+    pieces: readonly Uint8Array[],
+    timeoutMs: number = LIMITS.adminCallMs,
+  ): Promise<Uint8Array> {
     if (!this.session?.usable)
       this.session = await Session.open(this.access, this.address, LIMITS.adminCallMs / 2);
     const { session } = this;
-    return this.login.withToken((token) => session.call(path, token, pieces, LIMITS.adminCallMs));
+    if (this.isClosed) {
+      session.cut('closed');
+      throw neverSent(`${this.access.shard}: closed`);
+    }
+    return this.login.withToken((token) => session.call(path, token, pieces, timeoutMs));
   }
 
   /** @throws ShardError */
@@ -51,6 +60,7 @@ export class EtcdMember {
   }
 
   close(): void {
+    this.isClosed = true;
     this.session?.cut('closed');
   }
 

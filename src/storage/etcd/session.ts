@@ -43,12 +43,17 @@ export class Session implements CallConnection {
   isStatusDenied = false;
   /** The peer has ended the connection on purpose, which does not mean that the member has failed. */
   isDismissed = false;
+  /** Called repeatedly while a call has had no response for LIMITS.lostWriteMs. */
+  onLate: (() => void) | undefined;
   private readonly pings: PingBackoff;
   private readonly transport: Transport;
   private readonly onReady: () => void;
   private readonly onEnd: (session: Session, reason: string) => void;
   private readonly calls = new Set<Call>();
-  private readonly writes = new LostWrites(() => this.queryTerm());
+  private readonly writes = new LostWrites(() => {
+    this.queryTerm();
+    this.onLate?.();
+  });
   /** The login token of the last call. */
   private token = '';
   /** The query of the Raft term that is in progress. */

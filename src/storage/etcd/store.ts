@@ -36,6 +36,7 @@ import {
   grpcPieces,
 } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
+import { LossyLeader } from './lossy-leader.ts';
 import { NearReader } from './near-reader.ts';
 import { PageSizer } from './page-sizer.ts';
 import {
@@ -75,6 +76,7 @@ export class EtcdStore implements ShardStore {
   /** Reused memory for the encoded changes of commits, one buffer for each commit that was in flight at once. */
   private readonly spareBuffers: Uint8Array[] = [];
   readonly leader: EtcdLeader | undefined;
+  readonly leaderLinks: LossyLeader;
   /** The watch that etcd cancelled last, until another one is started. */
   private cancelled: EtcdWatch | undefined;
   /** etcd rejected the last commit for lack of space, and has granted no lease since. */
@@ -93,6 +95,9 @@ export class EtcdStore implements ShardStore {
     });
     this.compactions = new Channel(access, access.limits.commitTimeoutMs);
     this.leader = byRegion && new EtcdLeader(access, this.channel.login, byRegion);
+    this.leaderLinks = new LossyLeader(access, this.channel);
+    // Between regions, late calls are normal, and the region decides the member and the leader.
+    if (byRegion === undefined || access.near === access.endpoints.length) this.channel.avoidSlowMembers();
   }
 
   async commit(commit: Commit): Promise<CommitResult> {
@@ -197,8 +202,8 @@ export class EtcdStore implements ShardStore {
     onReset: (reason: Error) => void,
   ): Watch {
     if (this.closed) throw neverSent(`${this.name}: closed`);
-    let member = Math.floor(Math.random() * this.access.endpoints.length);
-    const pick = (tries: number): number => (this.access.near > 0 ? this.channel.member + tries : member++);
+    // A watch can't tell that its member is slow or lags, so it uses the member of the calls.
+    const pick = (tries: number): number => this.channel.member + tries;
     const watch = new EtcdWatch(
       this.access,
       this.channel.login,

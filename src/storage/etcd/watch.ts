@@ -66,13 +66,15 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Reconnects if the watch uses this member, which is dead or frozen. HTTP/2
+   * Reconnects if the watch uses this member, which the calls have left. HTTP/2
    * alone would need 8 s to notice.
    */
   addressLost(lost: Address | Endpoint): void {
     const address = this.address;
     if (this.stream === undefined || address?.url !== lost.url || !this.access.addresses.areSeveral) return;
-    if (!('ip' in lost) || lost.ip === address.ip) this.reconnect();
+    if ('ip' in lost && lost.ip !== address.ip) return;
+    this.tries = 0;
+    this.reconnect();
   }
 
   close(): void {

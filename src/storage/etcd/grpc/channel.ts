@@ -10,6 +10,8 @@
  * Proxies and servers limit the age of connections with GOAWAY. The channel then reconnects to the same
  * member, and leaves it only if that fails.
  *
+ * If calls are late, the channel can move to a faster member (../slow-member.ts).
+ *
  * If some members are near, the connection returns to them: while it uses another
  * one, it tries them every nearCheckMs.
  *
@@ -38,7 +40,10 @@ import {
 import { Login } from './login.ts';
 import { readMemberState } from '../member-check.ts';
 import { grpcPieces } from './messages.ts';
+import { Method } from './methods.ts';
+import { encodeProbe } from './rare-messages.ts';
 import { Session } from '../session.ts';
+import { CheckPace, fasterMember } from '../slow-member.ts';
 import type { OpenTransport } from './transport.ts';
 
 const BACKOFF_MS_MIN = 50;
@@ -59,11 +64,14 @@ export interface CallTarget {
 
 export class Channel {
   readonly login: Login;
+  /** When a call was last seen to be late. Set only after `avoidSlowMembers`. */
+  lateAt = -Infinity;
+  private comparisons: CheckPace | undefined;
   private readonly openTransport: OpenTransport | undefined;
   private readonly access: Access;
   private readonly timeoutMs: number;
   /**
-   * Called when an address is unreachable or frozen, or a nearer member is available again, so that other
+   * Called when an address is unreachable or frozen, or the channel has chosen another member, so that other
    * connections switch too.
    */
   private readonly onAddressLost: ((address: Address | Endpoint) => void) | undefined;
@@ -98,6 +106,11 @@ export class Channel {
   /** The number of the endpoint that is in use, or that will be tried next. */
   get member(): number {
     return this.next % this.access.endpoints.length;
+  }
+
+  /** For a channel whose calls should all be quick. */
+  avoidSlowMembers(): void {
+    this.comparisons = new CheckPace();
   }
 
   /**
@@ -288,8 +301,35 @@ export class Channel {
     this.session = session;
     this.next = this.indexOf(session.address);
     before?.retire('another member is used');
+    session.onLate = () => this.callIsLate(session);
+    for (const endpoint of this.access.endpoints)
+      if (endpoint.url !== session.address.url) this.onAddressLost?.(endpoint);
     if (this.member >= this.access.near && this.access.near > 0) this.returnLater();
     return session;
+  }
+
+  private callIsLate(session: Session): void {
+    const { comparisons } = this;
+    if (comparisons === undefined || this.session !== session || !this.access.addresses.areSeveral) return;
+    this.lateAt = performance.now();
+    if (comparisons.isDue) void comparisons.run(() => this.leaveIfSlow(session));
+  }
+
+  private async leaveIfSlow(current: Session): Promise<void> {
+    const { endpoints, addresses, limits } = this.access;
+    const others: Address[] = [];
+    for await (const address of addresses.ofAll(endpoints, this.connectMs))
+      if (address.url !== current.address.url || address.ip !== current.address.ip) others.push(address);
+    const probe = encodeProbe({ serializable: false });
+    const faster = await fasterMember(
+      current,
+      others.map((address) => this.openMember(address)),
+      (session) =>
+        this.login.withToken((token) => session.call(Method.range, token, probe, limits.callTimeoutMs)),
+    );
+    if (faster === undefined || this.session !== current) return faster?.cut('not needed');
+    this.use(faster);
+    this.lost(current.address);
   }
 
   private returnLater(): void {
@@ -305,7 +345,6 @@ export class Channel {
       if (session?.hasLeader && !this.closed) {
         this.return = undefined;
         this.use(session);
-        for (const far of endpoints.slice(near)) this.onAddressLost?.(far);
         return;
       }
       session?.cut('not needed');

@@ -9,6 +9,7 @@ export const Method = {
   leaseKeepAlive: '/etcdserverpb.Lease/LeaseKeepAlive',
   status: '/etcdserverpb.Maintenance/Status',
   moveLeader: '/etcdserverpb.Maintenance/MoveLeader',
+  memberList: '/etcdserverpb.Cluster/MemberList',
   authenticate: '/etcdserverpb.Auth/Authenticate',
 } as const;
 

@@ -10,6 +10,7 @@
  *   CompactionRequest  { revision=1 physical=2 }
  *   LeaseGrantRequest  { TTL=1 }         LeaseGrantResponse { header=1 ID=2 error=4 }
  *   LeaseRevokeRequest { ID=1 }          MoveLeaderRequest { targetID=1 }
+ *   MemberListResponse { header=1 members=2* { ID=1 isLearner=5 } }
  *   WatchRequest       { create_request=1 { key=1 range_end=2 start_revision=3 } }
  *   WatchResponse      { header=1 created=3 canceled=4 compact_revision=5 cancel_reason=6 events=11* }
  *   Event              { type=1 kv=2 }                          type DELETE = 1
@@ -173,4 +174,26 @@ function decodeEvent(reader: WireReader): WatchEvent {
   }
   const { key = '', value, modRevision = 0 } = entry ?? {};
   return { key, value: isDeletion ? undefined : value, modRevision };
+}
+
+/** Returns the ids of the members that are not learners. */
+export function decodeVoters(response: Uint8Array): bigint[] {
+  const reader = new WireReader(response);
+  const voters: bigint[] = [];
+  while (reader.next()) {
+    if (reader.number === 2) voters.push(...voterOf(reader.message()));
+    else reader.skip();
+  }
+  return voters;
+}
+
+function voterOf(member: WireReader): bigint[] {
+  let id = 0n;
+  let isLearner = false;
+  while (member.next()) {
+    if (member.number === 1) id = member.bigint();
+    else if (member.number === 5) isLearner = member.int() !== 0;
+    else member.skip();
+  }
+  return isLearner ? [] : [id];
 }

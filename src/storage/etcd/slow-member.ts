@@ -1,0 +1,64 @@
+/**
+ * Finds a faster member when calls are late. A member that loses packets or lags still responds before most
+ * timeouts, so failed calls alone would keep a connection there for many seconds.
+ *
+ * It sends the same reads to both members. What delays both, such as a slow leader, changes nothing.
+ */
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { nextBackoffMs } from '../../platform/backoff.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Session } from './session.ts';
+
+/** Whether `work` succeeds in time. The extra turn finds a response that arrived while this thread was busy. */
+export function isPrompt(work: Promise<unknown>, withinMs: number = LIMITS.memberLateMs): Promise<boolean> {
+  const late = sleep(withinMs, undefined, { ref: false }).then(() => nextTurn(false));
+  return Promise.race([work.then(() => true).catch(() => false), late]);
+}
+
+/** Spaces out checks that new connections make costly, while a delay lasts that they can't remove. */
+export class CheckPace {
+  private pauseMs = 0;
+  private dueAt = -Infinity;
+
+  get isDue(): boolean {
+    return performance.now() >= this.dueAt;
+  }
+
+  async run<T>(check: () => Promise<T>): Promise<T> {
+    if (performance.now() - this.dueAt > LIMITS.memberCheckMsMax) this.pauseMs = 0;
+    this.dueAt = Infinity;
+    try {
+      return await check();
+    } finally {
+      this.pauseMs = nextBackoffMs(this.pauseMs, LIMITS.memberCheckMsMax, LIMITS.memberLateMs);
+      this.dueAt = performance.now() + this.pauseMs;
+    }
+  }
+}
+
+/**
+ * Returns the first of `others` to connect, if it is faster than `current`. Closes the rest.
+ *
+ * @param read makes a linearizable read, which needs the member's link to the leader too
+ */
+export async function fasterMember(
+  current: Session,
+  others: readonly Promise<Session>[],
+  read: (session: Session) => Promise<unknown>,
+): Promise<Session | undefined> {
+  const other = await Promise.any(others).catch(() => undefined);
+  let faster: Session | undefined;
+  for (
+    let i = 0;
+    other !== undefined && faster === undefined && current.usable && i < LIMITS.memberProbes;
+    i++
+  ) {
+    const own = read(current);
+    own.catch(() => undefined);
+    if (!(await isPrompt(read(other)))) break;
+    if (!(await isPrompt(own))) faster = other;
+  }
+  const closeUnused = (session: Session): void => void (session !== faster && session.cut('not needed'));
+  for (const opening of others) opening.then(closeUnused, () => undefined);
+  return faster;
+}
