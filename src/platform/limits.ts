@@ -128,6 +128,14 @@ export const LIMITS = {
   socketBackpressureBytesMax: 16 * MiB,
   /** A silent WebSocket is closed after this time, so that dead clients don't hold sockets. */
   socketIdleSecondsMax: 120,
+  /** A socket with queued waits is pinged after this much silence. The official clients ping sooner. */
+  waiterPingMs: 1_500,
+  /** Its waits are withdrawn after this much silence. A client that changes servers has moved them by then. */
+  waiterSilenceMs: 5_000,
+  /** After a grant, the limit is at most this share of the claim's TTL. The rest is for the withdrawal. */
+  waiterSilenceTtlShare: 0.7,
+  /** The most silence that one sweep counts, because a stall of this process says nothing about a client. */
+  waiterSilenceStepMsMax: 200,
   /** How long `node:http` waits for the next request, or for its headers. uWebSockets.js has the same limit built in. */
   httpIdleMsMax: 10_000,
   /** How long `node:http` waits for a whole request, so that a trickling body can't hold a connection. */
