@@ -772,18 +772,6 @@ export const LIMITS = {
   /** The first probation, which doubles with each further eviction, and the longest. */
   probationMsMin: 5_000,
   probationMsMax: 20_000,
-  /**
-   * Successors prefetch the checkpoints of a process after this long without a link in either direction. A
-   * broken link is retried sooner.
-   */
-  silentAfterMs: 300,
-  /**
-   * How long the prefetched checkpoints of a suspected process stay in memory while its terms are alive: a
-   * little over two leases.
-   */
-  readAheadKeepMs: 10_000,
-  /** Pause after an unnecessary prefetch, so that a flapping link costs little. */
-  readAheadRestMs: 30_000,
   /** Delay before a retry after `not_owner` from the owner that the map names. The map or the owner is out of date by about this much. */
   notOwnerRetryMs: 20,
   /** The `not_owner` retry delay doubles up to this value while the map is unchanged. */
