@@ -107,7 +107,7 @@ export async function failover(
 }
 
 /** A release, or a process with HOLDFAST_STANDBY=off, has neither copies nor a lag. */
-async function standbysLoaded({ places }: Processes): Promise<void> {
+export async function standbysLoaded({ places }: Processes): Promise<void> {
   const total = async (metric: string) =>
     sum(await Promise.all(places.map(({ url }) => scrapeSum(url, metric))));
   await until(async () => {
@@ -116,7 +116,7 @@ async function standbysLoaded({ places }: Processes): Promise<void> {
   }, STANDBY_POLL);
 }
 
-async function underLoad(
+export async function underLoad(
   { rate, seconds }: Load,
   url: string,
   strike: () => Promise<number>,

@@ -15,6 +15,7 @@ export const SCENARIOS = {
   scale: [new URL('../scale/main.js', import.meta.url), 'latency and CPU time as one setting grows'],
   processes: [new URL('../cluster/processes.js', import.meta.url), 'the cost of forwarding'],
   growth: [new URL('../cluster/growth.js', import.meta.url), 'simulated traffic as owners and shards grow'],
+  standby: [new URL('../cluster/standby.js', import.meta.url), 'failover with and without standby copies'],
   faults: [new URL('../cluster/faults.js', import.meta.url), 'pauses when processes and etcd members fail'],
   moves: [new URL('../cluster/moves.js', import.meta.url), 'pauses while slots move between shards'],
   regions: [new URL('../regions/main.js', import.meta.url), 'three simulated regions; needs root'],
