@@ -6,6 +6,7 @@ import type { PlaceRegions } from '../storage/slots/places.ts';
 import type { LeaseKeeper, ShardStore } from '../storage/store.ts';
 import type { ProcessIdentity, WorkerMessage } from './channel/messages.ts';
 import type { ShardPositions } from './maintenance/shard-positions.ts';
+import type { SiblingMessage } from './view/sibling-messages.ts';
 
 /** Sends a message to the main thread. */
 export type Emit = (message: WorkerMessage) => void;
@@ -34,6 +35,8 @@ export interface WorkerDependencies {
   readonly standbyMemory?: ProcessMemory | undefined;
   randomHex(bytes: number): string;
   readonly emit: Emit;
+  /** Sends a message to the other workers of the process, in order. Undefined if there are none. */
+  readonly broadcast?: ((message: SiblingMessage) => void) | undefined;
   /** Called while the worker makes progress, at least every LIMITS.workerIdleTickMs. */
   onProgress(): void;
   /** A number that rises while the main thread makes progress. All requests pass through that thread. */

@@ -27,6 +27,7 @@ import { ShardWorker } from './shard-worker.ts';
 import type { WorkerTtls } from './maintenance/worker-ttls.ts';
 import type { Emit, WorkerDependencies } from './dependencies.ts';
 import { Expiry } from './expiry.ts';
+import type { SiblingMessage } from './view/sibling-messages.ts';
 
 export class WorkerLoop {
   readonly host: WorkerHost;
@@ -171,6 +172,13 @@ export class WorkerLoop {
     this.endRest();
   }
 
+  /** Handles a broadcast of another worker, which may know of a new shard before this one does. */
+  receive(message: SiblingMessage): void {
+    if (!this.alive) return;
+    if ('shard' in message) this.shards.at(message.shard)?.receive(message);
+    else this.host.usage.receive(message);
+  }
+
   setQuotas(quotas: WorkerQuotas['quotas']): void {
     const elsewhere = this.host.quotas?.elsewhere;
     this.host.quotas = quotas.length === 0 ? undefined : new Quotas(quotas, elsewhere);
@@ -261,6 +269,7 @@ export class WorkerLoop {
     const more = this.host.expiry.advance(now);
     for (const shard of this.shards) shard.sweep(now);
     this.host.activity.tick(now);
+    this.host.usage.tick(now);
     this.publishDecided();
     this.reportRejected(now);
     this.host.dependencies.onProgress();

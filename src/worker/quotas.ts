@@ -1,7 +1,7 @@
 /**
  * Rejects acquires and new sessions of principals and namespaces that have used up a quota. This
  * worker's usage is exact; that of other workers and processes comes from their last report
- * (worker/maintenance/usage-exchange.ts).
+ * (worker/usage/process-usage.ts).
  */
 import type { Slot } from '../lock/slot.ts';
 import { findToken } from '../lock/transitions.ts';

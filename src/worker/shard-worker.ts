@@ -40,6 +40,7 @@ import { ShardReport } from './shard-report.ts';
 import { UndecidedOps } from './undecided-ops.ts';
 import { Checkpoints } from './maintenance/checkpoints.ts';
 import type { ServingShard } from './serving-shard.ts';
+import type { ShardMessage } from './view/sibling-messages.ts';
 
 const SETTLED_POLL_MS = 5;
 
@@ -258,6 +259,10 @@ export class ShardWorker implements ServingShard {
 
   suspectsChanged(): void {
     this.termLoop.suspectsChanged();
+  }
+
+  receive(message: ShardMessage): void {
+    this.termLoop.receive(message);
   }
 
   quotasChanged(): void {

@@ -3,6 +3,7 @@
  * the first one starts the worker, later ones carry notifications. Batches arrive on the worker's channel.
  */
 import { randomBytes } from 'node:crypto';
+import { BroadcastChannel } from 'node:worker_threads';
 import { systemClock } from '../platform/clock.ts';
 import type { PlaceSettings } from '../platform/config/places.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
@@ -18,6 +19,7 @@ import { WorkerLoop } from './loop.ts';
 import { ShardPositions } from './maintenance/shard-positions.ts';
 import { WorkerEnd } from './channel/channel.ts';
 import type { WorkerShards, WorkerStart, WorkerTask } from './channel/messages.ts';
+import type { SiblingMessage } from './view/sibling-messages.ts';
 
 let worker: WorkerLoop | undefined;
 const stores: ShardStore[] = [];
@@ -58,11 +60,21 @@ function start(task: WorkerStart): void {
     standbyMemory: task.hasStandby === true ? new SystemMemory(systemClock) : undefined,
     randomHex,
     emit: (message) => channel.send(message),
+    broadcast: task.workers > 1 ? connectSiblings(task.process.id) : undefined,
     onProgress: () => void Atomics.add(progress, task.worker, 1),
     mainHeartbeat: () => Atomics.load(progress, task.workers),
   });
   const channel: WorkerEnd = new WorkerEnd(task.channel, worker.buffers, worker);
   worker.start();
+}
+
+/** The channel ends with the thread. */
+function connectSiblings(process: string): (message: SiblingMessage) => void {
+  const siblings = new BroadcastChannel(`holdfast-workers-${process}`);
+  siblings.addEventListener('message', (event) =>
+    worker?.receive((event as MessageEvent).data as SiblingMessage),
+  );
+  return (message) => siblings.postMessage(message);
 }
 
 function open(shard: ShardSettings): ShardStore {

@@ -11,13 +11,13 @@ import { Rejected } from './channel/rejected.ts';
 import type { WorkerDependencies } from './dependencies.ts';
 import type { Expiry } from './expiry.ts';
 import type { ServedSlots } from './fast-path/served-slots.ts';
-import { UsageReads } from './maintenance/usage-reads.ts';
 import { WorkerTtls } from './maintenance/worker-ttls.ts';
 import type { Quotas } from './quotas.ts';
 import { Delivery } from './responses/delivery.ts';
 import { ResponseMessages } from './responses/response-messages.ts';
 import type { ServingShard } from './serving-shard.ts';
 import { SlotRegistry } from './slot-registry.ts';
+import { ProcessUsage } from './usage/process-usage.ts';
 
 export class WorkerHost {
   readonly dependencies: WorkerDependencies;
@@ -43,7 +43,7 @@ export class WorkerHost {
   readonly rejected: Rejected | undefined;
   /** undefined: no quotas are configured, and usage is not counted. */
   quotas: Quotas | undefined;
-  readonly usageReads = new UsageReads();
+  readonly usage: ProcessUsage;
   /** Slots that requests wait for. */
   wanted: ReadonlySet<number> = new Set();
   /** Ids of processes that have terms, but no link to or from this one. */
@@ -71,6 +71,7 @@ export class WorkerHost {
     this.bounced = new BouncedOps(this.buffers, dependencies.emit);
     this.activity = new Activity(this.clock);
     this.ttls = new WorkerTtls(dependencies, shards);
+    this.usage = new ProcessUsage(this);
     this.rejected = dependencies.hasTrail ? new Rejected() : undefined;
   }
 

@@ -18,6 +18,7 @@ import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
 import type { ShardsPlan } from '../../src/storage/slots/shards-plan.ts';
 import { type PositionFiles, ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
+import type { SiblingMessage } from '../../src/worker/view/sibling-messages.ts';
 import type { Callers } from './features/callers.ts';
 import { type AuditSettings, AuditThread } from './features/audit-thread.ts';
 import { checkTakeovers } from './features/takeover-check.ts';
@@ -355,6 +356,7 @@ export class SimProcess implements Station {
       cacheConnection: 2 ** 30,
       randomHex: (bytes) => random.hex(bytes),
       emit: (message) => this.emit(index, message),
+      broadcast: workers > 1 ? (message) => this.broadcast(index, message) : undefined,
       onProgress: () => void this.workers[index].progress++,
       mainHeartbeat: () => this.front.sweeps,
     });
@@ -430,6 +432,13 @@ export class SimProcess implements Station {
 
   private postToAll(what: string, task: (worker: WorkerLoop) => void): void {
     for (const to of this.workers) this.post(to, what, () => task(to.worker));
+  }
+
+  private broadcast(from: number, message: SiblingMessage): void {
+    for (const to of this.workers.filter((_, index) => index !== from)) {
+      const copy = structuredClone(message);
+      this.post(to, `receives ${message.kind} from worker ${from}`, () => to.worker.receive(copy));
+    }
   }
 
   private submit(index: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {

@@ -34,6 +34,7 @@ import { SimClock } from '../sim/world/sim-clock.ts';
 import { checkStores } from '../sim/checks/store-audit.ts';
 import { type WorkerOp, opOfWords, type ParsedResponse, parseResponse } from './words.ts';
 import type { WorkerDependencies } from '../../src/worker/dependencies.ts';
+import type { SiblingMessage } from '../../src/worker/view/sibling-messages.ts';
 
 export const SLOTS = 64;
 export const REQUEST_TIMEOUT_MS = 8_000;
@@ -50,6 +51,8 @@ type Ownership = Extract<WorkerMessage, { readonly kind: 'owned' | 'lost' }>;
 
 type ProcessSettings = Pick<WorkerDependencies, 'hasTrail' | 'trailsRenewals' | 'standbyMemory'> & {
   failureTimeoutMs?: number;
+  worker?: number;
+  workers?: number;
 };
 
 let lastId = 0;
@@ -103,6 +106,15 @@ export class WorkerRig {
     const worker = new RigWorker(this, process, this.random.fork(process), settings);
     this.workers.push(worker);
     return worker;
+  }
+
+  /** Starts a process with several workers. */
+  startWorkers(process: string, workers: number): RigWorker[] {
+    for (let worker = 0; worker < workers; worker++) {
+      const random = this.random.fork(`${process} ${worker}`);
+      this.workers.push(new RigWorker(this, process, random, { hasTrail: true, worker, workers }));
+    }
+    return this.workers.slice(-workers);
   }
 
   connect(
@@ -203,6 +215,9 @@ export class RigWorker {
   /** Responses that are not final. */
   readonly events: ParsedResponse[] = [];
   readonly bounced: number[] = [];
+  /** How long its messages take to the other workers of its process. */
+  broadcastDelayMs = 0.1;
+  private broadcastAt = 0;
   isDead = false;
   progress = 0;
   private readonly listeners = new Map<number, (said: ParsedResponse) => void>();
@@ -222,8 +237,8 @@ export class RigWorker {
     this.connection = connection;
     this.clock = clock;
     this.worker = new WorkerLoop({
-      worker: 0,
-      workers: 1,
+      worker: settings.worker ?? 0,
+      workers: settings.workers ?? 1,
       process: {
         id: process,
         address: `${process}:1`,
@@ -246,6 +261,7 @@ export class RigWorker {
       cacheConnection: CACHE,
       randomHex: (bytes) => random.hex(bytes),
       emit: (message) => this.receive(structuredClone(message)),
+      broadcast: settings.workers === undefined ? undefined : (message) => this.broadcast(message),
       onProgress: () => void this.progress++,
       mainHeartbeat: () => (this.mainStands ? this.heartbeat : ++this.heartbeat),
     });
@@ -255,7 +271,8 @@ export class RigWorker {
 
   /** The worker's living term; '' if it has none. */
   get term(): string {
-    for (const [id, { process }] of this.rig.terms()) if (process === this.name) return id;
+    for (const [id, { process, lane }] of this.rig.terms())
+      if (process === this.name && lane === this.worker.host.worker) return id;
     return '';
   }
 
@@ -335,6 +352,15 @@ export class RigWorker {
       for (const lease of this.leases) for (const store of this.rig.stores) store.keepAlive(lease);
       this.beat();
     });
+  }
+
+  private broadcast(message: SiblingMessage): void {
+    const { workers, scheduler, now } = this.rig;
+    this.broadcastAt = Math.max(this.broadcastAt + 1e-6, now + this.broadcastDelayMs);
+    for (const { worker, domain } of workers.filter((one) => one.name === this.name && one !== this)) {
+      const copy = structuredClone(message);
+      scheduler.after(this.broadcastAt - now, `${this.name} broadcasts`, () => worker.receive(copy), domain);
+    }
   }
 
   private receive(message: WorkerMessage): void {

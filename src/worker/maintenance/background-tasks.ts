@@ -11,7 +11,6 @@ import type { PlanRepair } from './plan-repair.ts';
 import type { BackgroundTask } from './scheduler.ts';
 import type { ShardTtls } from './shard-ttls.ts';
 import type { StorageSpace } from './storage-space.ts';
-import { UsageExchange } from './usage-exchange.ts';
 
 export interface TaskInputs {
   readonly shard: ServingShard;
@@ -47,18 +46,23 @@ export const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)
       run: () => janitor.sweep(),
     };
   },
-  ({ shard, view, space }) => ({
+  ({ shard, host, view, space }) => ({
     name: 'size_check',
     effect: 'the size of the store is unknown, so it can fill up without a warning',
+    // An owner reads the status itself, which also checks its connection while it is idle.
+    isActive: () => !view.isFed || shard.ownedSlots.size > 0,
     isDue: (sinceMs) => sinceMs > LIMITS.statusEveryMs,
     run: async () => {
-      const owners = Array.from(view.records.values(), ({ record }) => record.owner);
-      shard.report.sizeSeen(await space.check(owners));
+      const status = await shard.store.status();
+      space.update(status, view.slotOwners());
+      shard.report.sizeSeen(status);
+      if (host.worker === 0) host.dependencies.broadcast?.({ kind: 'status', shard: shard.index, status });
     },
   }),
-  ({ shard: { store } }) => ({
+  ({ shard: { store }, view }) => ({
     name: 'watch',
     effect: 'changes of slot owners are noticed late, so handovers are slow',
+    isActive: () => !view.isFed,
     run: () => (store.watchFailure === undefined ? Promise.resolve() : Promise.reject(store.watchFailure)),
   }),
   ({ shard, host, view, isOldest }) => ({
@@ -89,16 +93,13 @@ export const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)
       run: () => leader.check(owners()!),
     };
   },
-  ({ shard, host }) => {
-    const usage = new UsageExchange(shard, host);
-    return {
-      name: 'usage_exchange',
-      effect: 'quotas are checked against outdated counts of other workers',
-      isActive: () => usage.isActive,
-      pauseMs: LIMITS.usageEveryMs,
-      run: () => usage.exchange(),
-    };
-  },
+  ({ shard, host }) => ({
+    name: 'usage_exchange',
+    effect: 'quotas are checked against outdated counts of other processes',
+    isActive: () => host.usage.isActiveIn(shard),
+    pauseMs: LIMITS.usageEveryMs,
+    run: () => host.usage.exchange(shard),
+  }),
   ({ shard: { store, report }, host }) => ({
     name: 'leader_links',
     effect: 'the leader of etcd stays on a machine that loses packets, so all commits are slow',

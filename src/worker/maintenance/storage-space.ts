@@ -36,13 +36,12 @@ export class StorageSpace {
   }
 
   /**
-   * Reads the status of the store.
+   * Applies a status of the store.
    * @param owners the owner of each slot in the shard. Only they share its space, because other terms write nothing
    */
-  async check(owners: readonly (string | null)[]): Promise<ShardStatus> {
+  update(status: ShardStatus, owners: readonly (string | null)[]): void {
     const workers = Math.max(1, new Set(owners.filter((owner) => owner !== null)).size);
     this.slots = owners.length;
-    const status = await this.store.status();
     const { quotaBytes, bytesInUse, noSpace } = status;
     this.shareBytes = quotaBytes > 0 ? quotaBytes / 2 / workers : Infinity;
     this.warnOnce(this.store.engine.quotaWarning?.(status, workers));
@@ -51,7 +50,6 @@ export class StorageSpace {
     if (noSpace) this.enter('full');
     else if (quotaBytes > 0 && bytesInUse > quotaBytes / 2) this.enter('low', usage);
     else this.enter('enough', usage);
-    return status;
   }
 
   private enter(state: StorageSpace['state'], usage?: string): void {

@@ -97,6 +97,11 @@ export class SlotView {
     return now - this.heardAt > LIMITS.recordPollMs || now - this.readAt > LIMITS.recordPollWatchedMs;
   }
 
+  /** Returns the owner of each slot. */
+  slotOwners(): (string | null)[] {
+    return Array.from(this.records.values(), ({ record }) => record.owner);
+  }
+
   /** Makes the copy stale, because it may be wrong. */
   distrust(): void {
     this.doubts++;

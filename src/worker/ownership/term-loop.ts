@@ -40,9 +40,11 @@ import type { WorkerHost } from '../worker-host.ts';
 import { BACKGROUND_TASKS } from '../maintenance/background-tasks.ts';
 import { Scheduler } from '../maintenance/scheduler.ts';
 import { TaskHealth } from '../maintenance/task-health.ts';
+import { FeedSender } from '../view/feed.ts';
 import { Pause } from '../view/pause.ts';
 import { pollMsOf, termsByAge } from '../view/polling.ts';
 import { ShardView, type ViewObserver } from '../view/shard-view.ts';
+import type { ShardMessage } from '../view/sibling-messages.ts';
 
 /**
  * How long a worker waits for the other workers of its process, so that all get their share from the
@@ -144,6 +146,16 @@ export class TermLoop {
   wake(): void {
     this.shardView.wake();
     this.pause.end();
+  }
+
+  /** Handles a broadcast of another worker of the process. */
+  receive(message: ShardMessage): void {
+    if (this.stopped) return;
+    if (message.kind !== 'status') this.shardView.receive(message);
+    else if (this.view.isFed && this.shard.ownedSlots.size === 0) {
+      this.space.update(message.status, this.view.slotOwners());
+      this.shard.report.sizeSeen(message.status);
+    }
   }
 
   kill(): void {
@@ -248,7 +260,11 @@ export class TermLoop {
       },
       failed: (error) => this.failed(error),
     };
-    return this.shardView.follow(observer);
+    const { worker, broadcast } = this.host.dependencies;
+    if (worker !== 0 || broadcast === undefined) return this.shardView.follow(observer);
+    const shard = this.shard.index;
+    const sender = new FeedSender(term.id, clock, (message) => broadcast({ ...message, shard }));
+    return this.shardView.follow(observer, sender);
   }
 
   private async serve(term: Term): Promise<void> {

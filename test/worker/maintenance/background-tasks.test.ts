@@ -22,7 +22,7 @@ it('exchanges usage in one loop after quotas were removed and added during one s
   expect(await exchangesIn(0.5)).toBe(1);
   a.worker.setQuotas([]);
   a.worker.setQuotas([QUOTA]);
-  expect(await exchangesIn(4.75)).toBe(4);
+  expect(await exchangesIn(4.25)).toBe(4);
   a.worker.setQuotas([]);
   expect(await exchangesIn(5)).toBe(0);
   rig.check();

@@ -23,12 +23,12 @@ it('reports that the disk is full until there is space again', async ({ skip, on
   expect(() => writeFileSync(other, new Uint8Array(4 * 1024 * 1024))).toThrow('ENOSPC');
   await expect(write()).rejects.toMatchObject({ outcome: 'rejected', noSpace: true });
   space.writeRejected();
-  await space.check([]);
+  space.update(await store.status(), []);
   expect(space.state).toBe('full');
   expect(lines).toEqual([expect.stringMatching(/^the disk is full: .* "Disk space"$/)]);
 
   rmSync(other);
-  await space.check([]);
+  space.update(await store.status(), []);
   expect(space.state).toBe('enough');
   await write();
   expect(lines[1]).toMatch(/^there is enough space again/);
