@@ -16,6 +16,7 @@ export const SCENARIOS = {
   processes: [new URL('../cluster/processes.js', import.meta.url), 'the cost of forwarding'],
   growth: [new URL('../cluster/growth.js', import.meta.url), 'simulated traffic as owners and shards grow'],
   standby: [new URL('../cluster/standby.js', import.meta.url), 'failover with and without standby copies'],
+  idle: [new URL('../cluster/idle.js', import.meta.url), 'the cost of a cluster without clients'],
   faults: [new URL('../cluster/faults.js', import.meta.url), 'pauses when processes and etcd members fail'],
   moves: [new URL('../cluster/moves.js', import.meta.url), 'pauses while slots move between shards'],
   regions: [new URL('../regions/main.js', import.meta.url), 'three simulated regions; needs root'],
