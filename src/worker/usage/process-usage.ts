@@ -2,8 +2,7 @@
  * Tells a worker's quotas what is used elsewhere. The workers of a process broadcast their usage to each
  * other, and the first one exchanges the total with the other processes (usage-exchange.ts).
  */
-import { emptyReport, type Scope, type UsageReport } from '../../lock/table/usage.ts';
-import { SOCKETS } from '../../lock/table/usage-table.ts';
+import { emptyReport, type UsageReport } from '../../lock/table/usage.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import type { WorkerDependencies } from '../dependencies.ts';
@@ -11,6 +10,7 @@ import type { Quotas } from '../quotas.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { UsageMessage } from '../view/sibling-messages.ts';
 import { entriesOf, sumOf, type UsageEntries } from './records.ts';
+import { socketsElsewhere } from './socket-exchange.ts';
 import { UsageExchange } from './usage-exchange.ts';
 
 interface UsageHost {
@@ -82,10 +82,8 @@ export class ProcessUsage {
     this.updateQuotas();
     const usage = this.ofOtherProcesses;
     const { broadcast, emit } = this.host.dependencies;
-    const sockets = (scope: Scope): Map<string, number> =>
-      new Map(Array.from(usage[scope], ([name, counts]) => [name, counts[SOCKETS]]));
     broadcast?.({ kind: 'otherProcessesUsage', usage });
-    emit({ kind: 'socketsElsewhere', principals: sockets('principals'), namespaces: sockets('namespaces') });
+    emit(socketsElsewhere(usage));
   }
 
   /** All processes use the first working shards of each place, by name. */

@@ -15,6 +15,7 @@ import { REPORT_MUTATIONS } from './reports.ts';
 import { RESTORE_MUTATIONS } from './restores.ts';
 import { SENT_ONCE_MUTATIONS } from './sent-once.ts';
 import { STANDBY_MUTATIONS } from './standby.ts';
+import { VIEW_MUTATIONS } from './view.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
 
 export type { Mutation };
@@ -444,6 +445,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REPORT_MUTATIONS,
   ...RESTORE_MUTATIONS,
   ...STANDBY_MUTATIONS,
+  ...VIEW_MUTATIONS,
   ...SENT_ONCE_MUTATIONS,
   ...FEATURE_MUTATIONS,
 ];
