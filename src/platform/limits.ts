@@ -304,10 +304,12 @@ export const LIMITS = {
   slotsLoadedAtOnceMax: 1_024,
   /** Time after the last step of a takeover until its slots get new checkpoints. Waiting requests go first. */
   takeoverQuietMs: 500,
-  /** Rows whose TTLs a worker restarts at a time after a takeover, which takes about 2 ms. */
-  ttlRestartRowsMax: 16_384,
+  /** Rows whose TTLs a worker restarts at a time after a takeover, which takes 1 or 2 ms. */
+  ttlRestartRowsMax: 8_192,
   /** How often a standby checks its copies against the slot records, and loads the missing ones. */
   standbyCheckMs: 500,
+  /** The interval while all copies are current, and no term or slot record seems to have changed. */
+  standbySettledCheckMs: 3_000,
   /** Checkpoints and effects that a standby applies before it yields to requests: about 1 ms of work. */
   standbyStepBytes: 64 * KiB,
   /** Entries in a standby's first page of a journal: what a busy owner commits between two reads. */

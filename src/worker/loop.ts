@@ -158,10 +158,6 @@ export class WorkerLoop {
     this.host.wanted = new Set(slots);
   }
 
-  setSilent(processes: readonly string[]): void {
-    this.host.silent = new Set(processes);
-  }
-
   setSuspects(suspects: ReadonlyMap<string, EvictionCause>): void {
     this.host.suspects = suspects;
     for (const shard of this.shards) shard.suspectsChanged();

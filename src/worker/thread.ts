@@ -117,9 +117,6 @@ export default function run(task: WorkerTask): Promise<void> | null {
     case 'reachable':
       worker?.setReachable(task.reachable, task.place);
       return null;
-    case 'silent':
-      worker?.setSilent(task.processes);
-      return null;
     case 'suspects':
       worker?.setSuspects(task.suspects);
       return null;

@@ -46,8 +46,6 @@ export class WorkerHost {
   readonly usage: ProcessUsage;
   /** Slots that requests wait for. */
   wanted: ReadonlySet<number> = new Set();
-  /** Ids of processes that have terms, but no link to or from this one. */
-  silent: ReadonlySet<string> = new Set();
   /** The suspected processes, by id. Empty in all workers but the first. */
   suspects: ReadonlyMap<string, EvictionCause> = new Map();
   /** The names of the shards to probe. Empty in all workers but the first. */

@@ -412,8 +412,6 @@ export class SimProcess implements Station {
         this.postToAll(`receives reachable = ${reachable}`, (worker) =>
           worker.setReachable(reachable, place),
         ),
-      setSilent: (processes) =>
-        this.postToAll('receives the silent processes', (worker) => worker.setSilent(processes)),
       setProbes: (shards) => toFirst(`probes ${shards.join()}`, (worker) => worker.setProbes(shards)),
       setSuspects: (suspects) => {
         this.suspects = suspects;

@@ -89,8 +89,6 @@ export class Gateway {
 
   setReachable(): void {}
 
-  setSilent(): void {}
-
   setSuspects(): void {}
   setProbes(): void {}
 

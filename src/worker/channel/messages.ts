@@ -2,7 +2,7 @@
  * All messages between the main thread and the worker threads.
  *
  *   main → worker     on the worker's channel: batches, disconnected
- *                     piscina tasks: start, wanted, reachable, silent, suspects, probes, shards, quotas, sockets,
+ *                     piscina tasks: start, wanted, reachable, suspects, probes, shards, quotas, sockets,
  *                     note, leave, stop
  *   worker → main     on the worker's channel: responses, ownership, the map of owners, shard state,
  *                     shard delays, accusations, changed shards, sockets elsewhere, logs
@@ -87,15 +87,6 @@ export interface WorkerReachable {
   readonly place?: string | undefined;
 }
 
-/**
- * These processes have terms but seem to have died, so their successors read ahead. Replaces the
- * previous list.
- */
-export interface WorkerSilent {
-  readonly kind: 'silent';
-  readonly processes: readonly string[];
-}
-
 /** The processes to evict, with the evidence. Replaces the previous list. Only for worker 0. */
 export interface WorkerSuspects {
   readonly kind: 'suspects';
@@ -178,7 +169,6 @@ export type WorkerTask =
   | WorkerStart
   | WorkerWanted
   | WorkerReachable
-  | WorkerSilent
   | WorkerSuspects
   | WorkerProbes
   | WorkerShards

@@ -276,6 +276,7 @@ export class TermLoop {
       if (!this.isRefreshed && !this.wasGivenSlot) await this.pause.wait();
       else await this.act(term).catch((error: unknown) => this.failed(error));
     }
+    this.claimer.dropStandby();
   }
 
   private async act(term: Term): Promise<void> {

@@ -133,11 +133,6 @@ export class WorkerPool implements WorkerGate {
     this.sendToAll({ kind: 'reachable', reachable, place });
   }
 
-  /** Tells the workers which other processes seem to have died. */
-  setSilent(processes: readonly string[]): void {
-    this.sendToAll({ kind: 'silent', processes });
-  }
-
   /** Tells the first worker which other processes to evict. */
   setSuspects(suspects: WorkerSuspects['suspects']): void {
     endWarmUp();

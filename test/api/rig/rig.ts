@@ -200,7 +200,6 @@ function portOf(worker: GatedWorker, count: number, heard: Pick<Rig, 'reached' |
     setWantedSlots: (slots) => void heard.workersHear.push([...slots]),
     setReachable: (reachable) => void heard.reached.push(reachable),
     recordTtl: (ttlMs) => worker.recordTtl(ttlMs),
-    setSilent() {},
     setSuspects() {},
     setProbes() {},
     setQuotas() {},
