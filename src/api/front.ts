@@ -8,6 +8,7 @@ import type { Callers } from '../platform/config/access/keys.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { checkPlacesWith } from '../protocol/field-checks.ts';
 import type { KeyedTokens } from '../protocol/keyed-token.ts';
+import type { ClusterStorage } from '../protocol/subprotocols.ts';
 import type { Traces } from '../platform/traces/traces.ts';
 import type { Authenticator, KeyChanges } from './auth/auth.ts';
 import type { SocketContext } from './sockets/binary-socket.ts';
@@ -23,6 +24,7 @@ import { serveAuditCall } from './relay/audit-calls.ts';
 import { PeerSocket } from './sockets/peer-socket.ts';
 import type { Overload } from './admission/overload.ts';
 import { Stalls } from './admission/stalls.ts';
+import { SilentWaiters } from './sockets/silent-waiters.ts';
 import { WebSockets } from './sockets/web-sockets.ts';
 
 export interface FrontSettings {
@@ -67,6 +69,8 @@ export class Front {
   private readonly webSockets: WebSockets;
   private readonly stalls: Stalls;
   private readonly failures: Failures;
+  private readonly silentWaiters: SilentWaiters;
+  private readonly storage = (): ClusterStorage => (this.dependencies.acceptsPeers() ? 'etcd' : 'embedded');
   private socketsWarnedAt = -Infinity;
   private readonly requestIdPrefix = randomBytes(6).toString('base64url');
   private requestIds = 0;
@@ -81,6 +85,7 @@ export class Front {
     if (places !== undefined) checkPlacesWith((bytes, at, length) => places.check(bytes, at, length));
     this.stalls = new Stalls(core.settings.requestTimeoutMs);
     this.failures = new Failures(core.settings.log);
+    this.silentWaiters = new SilentWaiters(core.settings.log);
     this.httpSettings = this.createHttpSettings();
     this.http = new Http(this.httpSettings);
     this.webSockets = this.openWebSockets();
@@ -93,6 +98,7 @@ export class Front {
     return {
       requestTimeoutMs,
       clusterId: dependencies.clusterId,
+      storage: this.storage,
       hosts: settings.hosts,
       workers: workers.count,
       process: identity.id,
@@ -144,6 +150,7 @@ export class Front {
       sweep: (now) => {
         this.stalls.recordTurn(now);
         this.failures.sweep(now);
+        this.silentWaiters.sweep(now);
       },
       sweepConnections: () => this.webSockets.reauthenticate(),
     });
@@ -180,6 +187,8 @@ export class Front {
     };
     const context: SocketContext = {
       clusterId: this.dependencies.clusterId,
+      storage: this.storage,
+      silentWaiters: this.silentWaiters,
       connections: this.connections,
       routing: core.routing,
       clock,

@@ -1,5 +1,8 @@
 /** The WebSocket subprotocols of /v1/ws (docs/reference/protocol.md). */
 
+/** What a process tells clients and balancers about its shards: `embedded` if it has no others. */
+export type ClusterStorage = 'etcd' | 'embedded';
+
 export interface Subprotocol {
   readonly isBinary: boolean;
   /** Whether a release may say that its acquire was sent once (OpFlag.sentOnce). */

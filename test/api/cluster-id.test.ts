@@ -24,7 +24,9 @@ test('a JSON ping names the cluster since v1.2, even over the rate limit', async
     await open(limited, 'holdfast.v1.1.json'),
   ];
   for (const { ws } of [current, older]) ws.send('{"id":1,"op":"ping"}');
-  expect(await jsonResponses(current, 1)).toEqual([{ id: 1, status: 200, cluster: CLUSTER_ID }]);
+  expect(await jsonResponses(current, 1)).toEqual([
+    { id: 1, status: 200, cluster: CLUSTER_ID, storage: 'etcd' },
+  ]);
   expect(await jsonResponses(older, 1)).toMatchObject([{ code: 'rate_limited' }]);
 });
 
@@ -34,9 +36,9 @@ test('a binary ping names the cluster since v1.2, even over the rate limit', asy
     await open(limited, 'holdfast.v1.1.bin'),
   ];
   for (const { ws } of [current, older]) ws.send(frameOf({ kind: PING, id: 1 }));
-  const [{ status, response }] = await binaryResponses(current, 1);
+  const [{ status, detail, response }] = await binaryResponses(current, 1);
   const { tokenBytes, tokenAt, tokenLength } = response;
-  expect(status).toBe(200);
+  expect([status, detail]).toEqual([200, 'etcd']);
   expect(Buffer.from(tokenBytes).toString('utf8', tokenAt, tokenAt + tokenLength)).toBe(CLUSTER_ID);
   expect(await binaryResponses(older, 1)).toMatchObject([{ status: 429 }]);
 });

@@ -25,6 +25,7 @@ import type { HttpRequest, HttpResponse } from '../server/listener.ts';
 import { utf8 } from '../sockets/socket-writer.ts';
 import type { TokenRejection } from '../auth/access-tokens.ts';
 import type { Span } from '../../platform/traces/span.ts';
+import type { ClusterStorage } from '../../protocol/subprotocols.ts';
 import type { Traces } from '../../platform/traces/traces.ts';
 
 const JSON_TYPE = 'application/json';
@@ -42,6 +43,7 @@ export const UNKNOWN_ORIGIN =
 export interface ExchangeContext {
   /** undefined during startup, until the shards have been read. */
   readonly clusterId?: string;
+  readonly storage?: () => ClusterStorage;
   /** Whether the audit trail is on. It records client addresses. */
   readonly hasTrail?: boolean;
   /** undefined during startup, when the log already explains why all requests fail. */
@@ -441,10 +443,11 @@ export class Exchange {
   private headOf(status: number, caching: string, headers: Readonly<Record<string, string>>): string {
     let head = `${STATUS_LINES[status]}\r\nX-Request-Id: ${this.requestId}\r\nCache-Control: ${caching}`;
     if (this.context.clusterId !== undefined) head += `\r\nHoldfast-Cluster: ${this.context.clusterId}`;
+    if (this.context.storage !== undefined) head += `\r\nHoldfast-Storage: ${this.context.storage()}`;
     if (this.allowedOrigin !== '') {
       head += `\r\nAccess-Control-Allow-Origin: ${this.allowedOrigin}`;
       head +=
-        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster\r\nVary: Origin';
+        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster, Holdfast-Storage\r\nVary: Origin';
     }
     if (headers !== NO_HEADERS) for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
     return head;

@@ -25,7 +25,7 @@ import {
 import type { KeyedTokens } from '../../protocol/keyed-token.ts';
 import { countRequests, parseRequest, readRequestId } from '../../protocol/binary/request.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
-import type { Subprotocol } from '../../protocol/subprotocols.ts';
+import type { ClusterStorage, Subprotocol } from '../../protocol/subprotocols.ts';
 import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
 import type { Identity } from '../auth/identity.ts';
 import { BinaryRequest, type BinaryRequestHost } from './binary-request.ts';
@@ -34,6 +34,7 @@ import { FAILURE_STATUS_MIN, type Failures } from '../failures.ts';
 import type { Coordinator, OpenRequest, Responder } from '../multi-step/coordination.ts';
 import { type Coordinators, coordinatorOf } from '../multi-step/coordinators.ts';
 import { OpenSpans } from './open-spans.ts';
+import { QueuedWaits, type SilentWaiters } from './silent-waiters.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';
 import type { Traces } from '../../platform/traces/traces.ts';
@@ -45,6 +46,8 @@ export const NO_ID = 0xffff_ffff;
 
 export interface SocketContext {
   readonly clusterId: string;
+  readonly storage: () => ClusterStorage;
+  readonly silentWaiters: SilentWaiters;
   readonly connections: Connections;
   readonly routing: Routing;
   readonly clock: Clock;
@@ -77,7 +80,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly hasSentOnce: boolean;
   private readonly namesCluster: boolean;
   private readonly number: number;
-  readonly freshness: Freshness;
+  private readonly freshness: Freshness;
+  readonly queued: QueuedWaits;
   /** Number of open single-op requests. */
   private open = 0;
   /** The waits and the acquires in sessions among the single-op requests. */
@@ -115,10 +119,12 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.spans = context.traces && new OpenSpans(context.traces, requestId);
     this.number = context.connections.add(this);
     this.freshness = new Freshness(context.stalls);
+    this.queued = new QueuedWaits(context.silentWaiters, writer, requestId);
   }
 
   /** Handles a frame. Its memory is only valid during the call. */
   message(message: ArrayBuffer, isBinary: boolean): void {
+    this.queued.heard();
     if (this.identity.revoked) return this.writer.end(1008, this.identity.endReason);
     if (!isBinary) return this.rejectFrame('bad_request', 'this socket accepts only binary frames', 1003);
     if (message.byteLength > LIMITS.frameBytesMax) {
@@ -143,6 +149,11 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     if (isFull) this.rejectAll(length, view);
     else this.take(bytes, view, count, this.context.clock.now());
     this.flush();
+  }
+
+  ponged(payload: ArrayBuffer): void {
+    this.freshness.pong(payload);
+    this.queued.heard();
   }
 
   changeIdentity(identity: Identity): void {
@@ -242,6 +253,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
    */
   closed(): void {
     this.writer.gone();
+    this.queued.clear();
     this.untracked.trackAll();
     this.spans?.endAll();
     this.context.connections.remove(this.number);
@@ -290,8 +302,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   /** `token`: the lock token that the server generated, if the client needs to know it. */
-  fault(id: number, code: ErrorCode, token: Uint8Array): void {
-    writeRejection(this.own, id, code, token);
+  fault(id: number, code: ErrorCode, token: Uint8Array, detail = ''): void {
+    writeRejection(this.own, id, code, token, detail);
     this.flushLater();
   }
 
@@ -413,10 +425,12 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     response.id = id;
     response.status = 200;
     response.code = 0;
-    response.sections = this.namesCluster ? Section.token : 0;
+    response.sections = this.namesCluster ? Section.token | Section.detail : 0;
     if (this.namesCluster) {
       response.tokenBytes = Buffer.from(this.context.clusterId);
       response.tokenLength = response.tokenBytes.length;
+      response.detailBytes = Buffer.from(this.context.storage());
+      response.detailLength = response.detailBytes.length;
     }
     writeResponse(this.own, response);
   }

@@ -13,17 +13,25 @@ import type { JsonRequest } from '../../protocol/json/request.ts';
 import { FAILURE_STATUS_MIN } from '../failures.ts';
 import type { Identity } from '../auth/identity.ts';
 import type { OpenRequest, Responder } from '../multi-step/coordination.ts';
+import { type QueuedWait, type QueuedWaits, WITHDRAWN } from './silent-waiters.ts';
 
 export type ClientId = number | string;
 
 /** The socket that received the requests. */
 export interface RequestHost {
+  readonly queued: QueuedWaits;
   /** Called when the request completes, after which its id is free for reuse. */
   finished(request: CoordinatedRequest): void;
   /** The watch has ended. */
   unwatched(watch: WatchRequest): void;
   respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void;
-  fault(clientId: ClientId | null, code: ErrorCode, inArray: boolean, request: JsonRequest): void;
+  fault(
+    clientId: ClientId | null,
+    code: ErrorCode,
+    inArray: boolean,
+    request: JsonRequest,
+    detail?: string,
+  ): void;
   event(text: string): void;
   /** Logs a server error. Returns the `requestId` member to append to the response. */
   failed(clientId: ClientId | null, code: ErrorCode, request: JsonRequest): string;
@@ -48,7 +56,7 @@ export function renderFor(
   return members + host.failed(clientId, codeOfWire(response.code) ?? 'internal', request);
 }
 
-export class CoordinatedRequest implements Responder {
+export class CoordinatedRequest implements Responder, QueuedWait {
   handle: OpenRequest | undefined;
   readonly clientId: ClientId;
   readonly request: JsonRequest;
@@ -56,6 +64,7 @@ export class CoordinatedRequest implements Responder {
   protected readonly inArray: boolean;
   /** The API key no longer permits this request, so it is being cancelled. */
   protected isForbidden = false;
+  private isWithdrawn = false;
 
   constructor(host: RequestHost, clientId: ClientId, request: JsonRequest, inArray: boolean) {
     this.host = host;
@@ -73,15 +82,24 @@ export class CoordinatedRequest implements Responder {
     this.handle?.cancel();
   }
 
+  withdraw(): void {
+    this.isWithdrawn = true;
+    this.handle?.cancel();
+  }
+
   interim(source: ResponseBytes, at: number, _end: number): void {
     if (this.isForbidden) return;
     readResponse(source, at, response);
-    if (response.status === Event.queued) this.host.event(renderQueued(response, quoted(this.clientId)));
+    if (response.status !== Event.queued) return;
+    this.host.queued.add(this);
+    this.host.event(renderQueued(response, quoted(this.clientId)));
   }
 
   final(source: ResponseBytes, at: number): void {
     readResponse(source, at, response);
-    if (this.isForbidden && response.code === CODES.cancelled.wire) return this.rejected('cancelled');
+    if ((this.isForbidden || this.isWithdrawn) && response.code === CODES.cancelled.wire)
+      return this.rejected('cancelled');
+    this.host.queued.decided(this, source, at);
     const members = renderFor(this.host, this.clientId, source, response, this.request);
     this.host.finished(this);
     // HTTP returns 204 when there is no body, so the socket does the same.
@@ -91,6 +109,9 @@ export class CoordinatedRequest implements Responder {
 
   rejected(code: ErrorCode): void {
     this.host.finished(this);
+    this.host.queued.delete(this);
+    if (this.isWithdrawn && code === 'cancelled')
+      return this.host.fault(this.clientId, WITHDRAWN.code, this.inArray, this.request, WITHDRAWN.detail);
     const shown = this.isForbidden && code === 'cancelled' ? 'forbidden' : code;
     this.host.fault(this.clientId, shown, this.inArray, this.request);
   }

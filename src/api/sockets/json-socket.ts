@@ -43,6 +43,7 @@ import {
 import { OpenSpans } from './open-spans.ts';
 import { mayHoldLock } from '../orphans.ts';
 import { RequestTable } from './request-table.ts';
+import { QueuedWaits } from './silent-waiters.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';
 import { Freshness } from '../admission/stalls.ts';
@@ -66,7 +67,8 @@ export class JsonSocket implements Connection, RequestHost {
   private readonly hasSentOnce: boolean;
   private readonly namesCluster: boolean;
   private readonly number: number;
-  readonly freshness: Freshness;
+  private readonly freshness: Freshness;
+  readonly queued: QueuedWaits;
   /** Open single-op requests. */
   private readonly requests = new RequestTable();
   /** The waits among the single-op requests. */
@@ -104,9 +106,11 @@ export class JsonSocket implements Connection, RequestHost {
     this.spans = context.traces && new OpenSpans(context.traces, requestId);
     this.number = context.connections.add(this);
     this.freshness = new Freshness(context.stalls);
+    this.queued = new QueuedWaits(context.silentWaiters, writer, requestId);
   }
 
   message(message: ArrayBuffer, isBinary: boolean): void {
+    this.queued.heard();
     if (this.identity.revoked) return this.writer.end(1008, this.identity.endReason);
     this.flushing = true;
     this.receivedAt = this.context.clock.now();
@@ -115,6 +119,11 @@ export class JsonSocket implements Connection, RequestHost {
       : this.context.restriction(this.receivedAt);
     this.take(message, isBinary);
     this.flush();
+  }
+
+  ponged(payload: ArrayBuffer): void {
+    this.freshness.pong(payload);
+    this.queued.heard();
   }
 
   changeIdentity(identity: Identity): void {
@@ -187,6 +196,7 @@ export class JsonSocket implements Connection, RequestHost {
   /** The socket is closed: its waits and watches end. Its other requests continue. */
   closed(): void {
     this.writer.gone();
+    this.queued.clear();
     this.untracked.trackAll();
     this.spans?.endAll();
     // Claims with generated tokens must be released now, so keep waiting for these responses.
@@ -355,7 +365,9 @@ export class JsonSocket implements Connection, RequestHost {
       const problem = { pointer: `/${field.slice(0, 64)}`, detail: 'unknown field' };
       return this.rejected(clientId, 'the request is malformed', [problem], inArray);
     }
-    this.respond(clientId, 200, this.namesCluster ? `"cluster":"${this.context.clusterId}"` : '', inArray);
+    const { clusterId, storage } = this.context;
+    const members = this.namesCluster ? `"cluster":"${clusterId}","storage":"${storage()}"` : '';
+    this.respond(clientId, 200, members, inArray);
   }
 
   private finish(id: number): KeptRequest | undefined {

@@ -19,14 +19,13 @@ import { JsonSocket } from './json-socket.ts';
 import { PEER_FRAME_BYTES_MAX } from './peer-socket.ts';
 import { Backlog, SocketWriter } from './socket-writer.ts';
 import type { SocketQuotas } from '../admission/socket-quotas.ts';
-import type { Freshness } from '../admission/stalls.ts';
 
 interface Socket {
   /** Handles a frame. Its memory is only valid during the call. */
   message(message: ArrayBuffer, isBinary: boolean): void;
   closed(): void;
   /** Only for clients. */
-  readonly freshness?: Freshness;
+  ponged?(payload: ArrayBuffer): void;
   /** Only for clients: continues with different rights for the same principal and namespace. */
   changeIdentity?(identity: Identity): void;
 }
@@ -184,7 +183,7 @@ export class WebSockets {
     return {
       unsentBytesMax: LIMITS.socketBackpressureBytesMax,
       message: (ws, message, isBinary) => this.received(ws, message, isBinary),
-      pong: (ws, payload) => ws.getUserData().socket?.freshness?.pong(payload),
+      pong: (ws, payload) => ws.getUserData().socket?.ponged?.(payload),
       drain: (ws) => void ws.getUserData().writer?.drained(),
     };
   }

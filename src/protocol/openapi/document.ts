@@ -46,7 +46,14 @@ const CLUSTER_HEADER = {
     "The cluster's id, once the process has opened its shards. Any request may send this header too: " +
     'a process of another cluster then rejects it with wrong_cluster',
 };
-const RESPONSE_HEADERS = { 'Holdfast-Cluster': { $ref: '#/components/headers/Cluster' } };
+const STORAGE_HEADER = {
+  schema: { type: 'string', enum: ['etcd', 'embedded'] },
+  description: 'embedded if the cluster has no shard on etcd, and therefore only this process',
+};
+const RESPONSE_HEADERS = {
+  'Holdfast-Cluster': { $ref: '#/components/headers/Cluster' },
+  'Holdfast-Storage': { $ref: '#/components/headers/Storage' },
+};
 
 let cached: { version: string; text: string } | undefined;
 
@@ -69,7 +76,7 @@ function openApi(version: string): object {
     paths: paths(),
     components: {
       schemas: components,
-      headers: { Cluster: CLUSTER_HEADER },
+      headers: { Cluster: CLUSTER_HEADER, Storage: STORAGE_HEADER },
       securitySchemes: {
         key: { type: 'http', scheme: 'bearer', description: 'An API key, or an access token (JWT)' },
       },

@@ -1,0 +1,89 @@
+/** The waits of a socket whose client has stopped responding. */
+import fc from 'fast-check';
+import { afterEach, describe, expect, test } from 'vitest';
+import { QueuedWaits, SilentWaiters } from '../../../src/api/sockets/silent-waiters.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { OpResponse, ResponseBytes, Section, writeResponse } from '../../../src/protocol/binary/response.ts';
+import { until } from '../../patience.ts';
+import { setLimits } from '../../worker/rig.ts';
+import { call, TOKEN, withToken } from '../rig/calls.ts';
+import { start, stopProcesses } from '../rig/processes.ts';
+import type { Rig } from '../rig/rig.ts';
+import { binaryResponses, type Client, frameOf, jsonResponses, open } from '../rig/sockets.ts';
+
+const IDS = [1, 2, 3];
+
+afterEach(stopProcesses);
+
+describe.each(['json', 'bin'])('%s waits at another process', (format) => {
+  const responses = format === 'json' ? jsonResponses : binaryResponses;
+
+  async function queue(ttlMs: number): Promise<{ front: Rig; owner: Rig; client: Client }> {
+    const [front, owner] = await start(2);
+    await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN, ttlMs: 600_000 });
+    const client = await open(front, `holdfast.v1.${format}`);
+    for (const id of IDS) {
+      const wait = { id, name: 'a', ttlMs, waitMs: 100_000 };
+      client.ws.send(format === 'json' ? JSON.stringify({ op: 'acquire', ...wait }) : frameOf(wait));
+    }
+    await responses(client, IDS.length);
+    return { front, owner, client };
+  }
+
+  test('stay while the client responds to pings, and are then withdrawn with a retryable error', async () => {
+    setLimits({ waiterPingMs: 100, waiterSilenceMs: 400 });
+    const { front, owner, client } = await queue(30_000);
+    let pings = 0;
+    client.ws.on('ping', () => pings++);
+    await until(() => pings > 6);
+    expect(owner.worker.attached).toBe(IDS.length);
+
+    client.ws.pause();
+    await until(() => owner.worker.waiters.length === 0);
+    client.ws.resume();
+    const withdrawn = { status: 503, detail: expect.stringContaining('did not respond to a ping') };
+    expect(await responses(client, IDS.length)).toMatchObject(IDS.map(() => withdrawn));
+    expect(front.told).toContainEqual(expect.objectContaining({ waits: IDS.length }));
+  });
+
+  test('get one claim at most, which is not ended early', async () => {
+    setLimits({ waiterSilenceMs: 600_000 });
+    const { owner, client } = await queue(LIMITS.ttlMsMin);
+    const next = call(owner, 'POST', '/v1/locks/a', { waitMs: 100_000 });
+    await until(() => owner.worker.attached > IDS.length);
+    client.ws.pause();
+    await call(owner, 'DELETE', '/v1/locks/a', undefined, withToken);
+    expect((await next).body.waitedMs).toBeGreaterThanOrEqual(LIMITS.ttlMsMin);
+    client.ws.resume();
+    expect((await responses(client, IDS.length)).map(({ status }) => status)).toEqual([201, 503, 503]);
+  });
+});
+
+test('a client that responds within a sweep keeps its waits through any grants and stalls', () => {
+  const step = fc.record({ stallMs: fc.nat(20_000), claimMs: fc.option(fc.nat(5_000)) });
+  const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
+    const all = new SilentWaiters({ info() {} });
+    let pings = 0;
+    const socket = new QueuedWaits(all, { ping: () => pings++ }, '');
+    const waits = steps.map(() => ({ withdraw: () => expect.unreachable() }));
+    for (const wait of waits) socket.add(wait);
+    let now = 0;
+    for (const [i, { stallMs, claimMs }] of steps.entries()) {
+      const wasPinged = pings > 0;
+      pings = 0;
+      if (claimMs !== null) socket.decided(waits[i], grantOf(claimMs), 0);
+      all.sweep((now += stallMs));
+      if (wasPinged) socket.heard();
+    }
+    for (const wait of waits) socket.delete(wait);
+    all.sweep(now);
+    expect(all.sockets.size).toBe(0);
+  });
+  fc.assert(property, { seed: 78 });
+});
+
+function grantOf(expiresInMs: number): ResponseBytes {
+  const out = new ResponseBytes(new ArrayBuffer(64));
+  writeResponse(out, Object.assign(new OpResponse(), { status: 201, sections: Section.claim, expiresInMs }));
+  return out;
+}
