@@ -56,6 +56,7 @@ export interface HoldfastOptions {
   /**
    * The only cluster that the client may use: `cluster` in `holdfast shards status --json`. By default it
    * keeps to the first one that it finds, and starts over if its URLs lead only to another for 30 seconds.
+   * It never leaves a cluster on etcd for one with only embedded shards.
    */
   readonly clusterId?: string | undefined;
   /** Needed if the service has API keys. Pass a function, sync or async, for access tokens that expire. */

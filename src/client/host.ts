@@ -19,6 +19,8 @@ export interface Host {
   warn?(message: string): void;
   /** A random number from 0 to less than 1. */
   random(): number;
+  /** Request ids count on from here, so that a test can reach their wraparound. */
+  readonly lastRequestId?: number;
   readonly openSocket: OpenSocket;
   readonly sendHttp: SendHttp;
 }

@@ -18,6 +18,7 @@ import type { Link, LinkEvents, OpenTransport } from './transport/link.ts';
 import type { Host } from './host.ts';
 import { Silence } from './transport/silence.ts';
 import { isProblem, jsonOf, rejectionOf } from './transport/socket.ts';
+import type { ClusterReport } from './transport/web-socket.ts';
 import type { Timer } from './timers.ts';
 
 interface HttpRequest {
@@ -60,6 +61,7 @@ class HttpLink implements Link {
   readonly url: string;
   readonly lacksEvents = true;
   cluster: string | undefined;
+  storage: string | undefined;
   readonly #apiKey: ApiKey | undefined;
   /** Pings reuse this key, so that they don't call an `apiKey` function every second. */
   #lastKey: string | undefined;
@@ -222,21 +224,29 @@ class HttpLink implements Link {
     const content = body === undefined ? {} : { headers: JSON_HEADERS, body: JSON.stringify(body) };
     // Each request may reach another process. A browser could not send the header to an older server.
     const server = { url, apiKey: this.#lastKey, clusterId: this.cluster };
-    const { status, text, cluster } = await callHttp(
+    const { status, text, ...report } = await callHttp(
       server,
       path,
       { method, signal, ...content },
       this.#host.sendHttp,
     );
-    if (!this.#isOpen) this.cluster = cluster;
-    else if (cluster && cluster !== this.cluster)
-      throw new UnavailableError(`${url} leads to cluster ${cluster} now`);
+    this.#checkCluster(report);
     this.#isOpen = true;
     const json = jsonOf(text);
     const isSuccess = status < 300 && (field ? json?.[field] !== undefined : status === 204);
     if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, status, text);
     this.#silence.reset();
     return [status, json];
+  }
+
+  /** During an upgrade, the responses from behind one balancer come with and without a cluster, in any order. */
+  #checkCluster({ cluster, storage }: ClusterReport): void {
+    if (!cluster) return;
+    if (cluster !== (this.cluster ??= cluster))
+      throw new UnavailableError(`${this.url} leads to cluster ${cluster} now`);
+    this.storage = storage;
+    const mismatch = this.#isOpen && this.#events.identified(this);
+    if (mismatch) throw mismatch;
   }
 
   /** Returns whether the request was still open. */

@@ -91,7 +91,7 @@ export const MEASURE_MS = 60_000;
 export const NEAR_MS = 15;
 /** How long a new client waits for most of its URLs to name the same cluster. */
 export const VOTE_MS = 100;
-/** When a client gives up its cluster, if its addresses lead only to others. It outlasts a restart. */
+/** How long a client looks for its cluster while it finds only others. It outlasts a restart. */
 export const START_OVER_MS = 30_000;
 /** The head start that other servers get over a server that could not reach the locks. */
 export const AVOID_MS = 1_000;
@@ -102,6 +102,10 @@ export const LEAVE_MS = SILENCE_MS + AVOID_MS;
 /** A renewal is overdue after this fraction of the time that its lock had left, and OVERDUE_MS_MIN. */
 export const OVERDUE = 0.2;
 export const OVERDUE_MS_MIN = 500;
+/** Any other call is delayed after this time without a response, or after OVERDUE of a short timeout. */
+export const DELAY_MS = 1_500;
+/** That time doubles with each server that is left for a delay, until none was left for this long. */
+export const DELAY_MEMORY_MS = 30_000;
 /** Closing a link withdraws its waits. So a replaced link stays open until the next one has them. */
 export const OVERLAP_MS = 2_000;
 /** When a long wait is resent, well before the service would end it. */

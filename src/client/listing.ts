@@ -61,9 +61,8 @@ async function readPage(
     callOnce(keeper, { op: ping, name: '', giveUpAt: host.now() + ms }, () => {});
   let foundOtherCluster = false;
   const read = (): Promise<LockPage> =>
-    readJson(servers, path, timeoutMs, host.sendHttp, (url, named) => {
-      cluster.id ??= named;
-      const mismatch = cluster.mismatch(url, named);
+    readJson(servers, path, timeoutMs, host.sendHttp, (url, report) => {
+      const mismatch = cluster.join(url, report);
       if (mismatch) foundOtherCluster = true;
       return mismatch;
     });

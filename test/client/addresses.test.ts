@@ -1,5 +1,6 @@
 /** A client with addresses that lead to another cluster, or to a process that can't serve. */
 import { describe, expect, test } from 'vitest';
+import { http } from '../../src/client/http-link.ts';
 import { Holdfast, type HoldfastOptions, type Lock } from '../../src/client/index.ts';
 import { START_OVER_MS } from '../../src/client/limits.ts';
 import { Machine } from './model-machine.ts';
@@ -34,8 +35,8 @@ class Scene {
   }
 
   /** Puts a new process behind an address. */
-  install(index: number, cluster: string): ModelServer {
-    const server = Object.assign(new ModelServer(this.services[cluster]), { cluster });
+  install(index: number, cluster: string, storage?: string): ModelServer {
+    const server = Object.assign(new ModelServer(this.services[cluster]), { cluster, storage });
     this.byHost.get(`s${index}`)?.kill();
     this.byHost.set(`s${index}`, server);
     return server;
@@ -99,13 +100,78 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     await scene.acquire('a', 30_000);
   });
 
-  test('a client that only lists starts over too', async () => {
-    const scene = new Scene([OWN], { transport });
+  test('a client that only lists starts over too, but its idle time does not count', async () => {
+    const scene = new Scene([OWN], { transport, timeoutMs: 0.4 * START_OVER_MS });
+    scene.install(0, OWN, 'embedded');
     await scene.listedCluster();
-    scene.install(0, OTHER);
-    await expect(scene.listedCluster()).rejects.toThrow(`leads to cluster ${OTHER}`);
-    await scene.pass(START_OVER_MS);
+    scene.install(0, OTHER, 'embedded');
+    for (let i = 0; i < 2; i++) {
+      await expect(scene.listedCluster()).rejects.toThrow(`leads to cluster ${OTHER}`);
+      await scene.pass(10 * START_OVER_MS);
+    }
     expect(await scene.listedCluster()).toBe(OTHER);
+  });
+
+  test.each([
+    ['etcd', 'embedded', false],
+    ['etcd', undefined, false],
+    [undefined, 'embedded', false],
+    ['etcd', 'etcd', true],
+    ['embedded', 'etcd', true],
+  ])('from storage %s to %s, a client starts over: %s', async (from, to, startsOver) => {
+    const scene = new Scene([OWN], { transport });
+    scene.install(0, OWN, from);
+    await scene.acquire('a', 600_000);
+    void scene.holdfast.acquire('a', { waitMs: Infinity });
+    const other = scene.install(0, OTHER, to);
+    await scene.pass(4 * START_OVER_MS);
+    expect(other.requests > 0).toBe(startsOver);
+  });
+
+  test('a cluster on etcd wins a tie, and is the one to start over with', async () => {
+    const scene = new Scene([OTHER, OWN], { transport, timeoutMs: 2 * START_OVER_MS });
+    const stray = scene.install(0, OTHER, 'embedded');
+    scene.install(1, OWN, 'etcd');
+    await scene.acquire('a', 30_000);
+    scene.install(1, OWN, 'etcd').cluster = 'c'.repeat(16);
+    await scene.acquire('b', 30_000);
+    expect(stray.requests).toBe(0);
+  });
+
+  test.each(SEEDS)('a call gets past two processes that hold it (seed %i)', async (seed) => {
+    const scene = new Scene([OWN, OWN, OWN], { transport }, seed);
+    await settled(scene.world, scene.holdfast.get('a'));
+    const healthy = scene.servers.find(({ requests }) => requests === 0);
+    for (const server of scene.servers) if (server !== healthy) server.fault = 'holds';
+    await settled(scene.world, scene.holdfast.acquire('a'), 5_500);
+  });
+
+  test('a queued wait is no reason to leave a server', async () => {
+    const scene = new Scene([OWN, OWN], { transport });
+    await scene.acquire('a', 600_000);
+    void scene.holdfast.acquire('a', { waitMs: Infinity });
+    await scene.pass(50_000);
+    expect(scene.servers.map(({ requests }) => requests).sort()).toEqual([0, 2]);
+  });
+
+  test('a client moves ever more rarely while all processes hold its call', async () => {
+    const scene = new Scene([OWN], { transport, timeoutMs: 600_000 });
+    scene.servers[0].fault = 'holds';
+    void scene.holdfast.get('a');
+    await scene.pass(10_000);
+    expect(scene.servers[0].requests).toBe(3);
+  });
+
+  test.each(SEEDS)('a process that rejects a renewal is left even late (seed %i)', async (seed) => {
+    const scene = new Scene([OWN, OWN], { transport }, seed);
+    const lock = await scene.acquire('a', 10_000);
+    for (const server of scene.servers) server.fault = 'moving';
+    await scene.pass(7_000);
+    const last = scene.servers.map(({ requests }) => requests);
+    while (scene.servers.every(({ requests }, i) => requests === last[i])) await scene.pass(10);
+    scene.servers.find(({ requests }, i) => requests === last[i])!.fault = undefined;
+    await scene.pass(5_000);
+    expect(lock.signal.aborted).toBe(false);
   });
 
   test('a process that is not ready keeps the client from starting over', async () => {
@@ -158,6 +224,27 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     for (const server of scene.servers) if (server !== healthy) server.fault = 'holds';
     await scene.pass(45_000);
     expect(lock.signal.aborted).toBe(false);
+  });
+});
+
+describe('over HTTP, behind a balancer that alternates between an older and a newer process', () => {
+  function alternate(server: ModelServer, cluster: string): void {
+    server.onHttpRequest = () => (server.cluster = server.cluster ? undefined : cluster);
+  }
+
+  test('no request is sent twice, and the client learns its cluster', async () => {
+    const scene = new Scene([OWN], { transport: http });
+    alternate(scene.servers[0], OWN);
+    for (const name of ['a', 'b', 'c']) await scene.acquire(name, 600_000);
+    expect(scene.servers[0].requests).toBe(3);
+    scene.install(0, OTHER);
+    await expect(scene.acquire('d', 30_000)).rejects.toThrow(`not to cluster ${OWN}`);
+  });
+
+  test('the grant of a newer process from another cluster is not used', async () => {
+    const scene = new Scene([OTHER], { transport: http, clusterId: OWN });
+    alternate(scene.servers[0], OTHER);
+    await expect(scene.acquire('a', 30_000)).rejects.toThrow(`not to cluster ${OWN}`);
   });
 });
 

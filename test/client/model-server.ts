@@ -2,13 +2,19 @@
  * One server process in front of the model service. It speaks the binary protocol and HTTP, and can be
  * killed.
  */
-import type { HttpResponse } from '../../src/client/transport/web-socket.ts';
+import type { ClusterReport, HttpResponse } from '../../src/client/transport/web-socket.ts';
 import type { MemoryRequest, MemoryResponse, Respond } from '../../src/client/testing/messages.ts';
 import { PLAIN_TERMS } from '../../src/client/transport/call.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind, Op, PING } from '../../src/platform/op.ts';
-import { OpResponse, ResponseBytes, Section, writeResponse } from '../../src/protocol/binary/response.ts';
+import {
+  Event,
+  OpResponse,
+  ResponseBytes,
+  Section,
+  writeResponse,
+} from '../../src/protocol/binary/response.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
 import type { ModelService } from './model-service.ts';
@@ -39,6 +45,9 @@ export class ModelServer {
   proxyResponse: HttpResponse | undefined;
   /** Undefined for a version that does not name its cluster. */
   cluster: string | undefined;
+  storage: string | undefined;
+  /** For a balancer: called before each HTTP request. */
+  onHttpRequest: () => void = () => {};
   /** While it is set, this process responds to pings, but holds all other requests or rejects them. */
   fault: ErrorCode | 'holds' | undefined;
   /** The requests that have reached this process, except pings. */
@@ -79,12 +88,13 @@ export class ModelServer {
     const withdrawals = new Map<number, () => void>();
     const receive = (op: Op): void => {
       const { id, kind } = op;
-      if (kind === PING) return send(frameOf(id, { status: 200 }, this.cluster));
+      if (kind === PING) return send(frameOf(id, { status: 200 }, this));
       if (kind === Kind.cancel) return withdrawals.get(id)?.();
       const withdraw = this.handle(requestOf(op), (response) => {
         if (this.connections.has(close)) send(frameOf(id, response));
       });
       if (withdraw) withdrawals.set(id, withdraw);
+      if (withdraw && kind === Kind.acquire) send(frameOf(id, { status: Event.queued }));
     };
     return {
       received: (frame) => {
@@ -105,9 +115,10 @@ export class ModelServer {
     close: () => void,
   ): () => void {
     this.connections.set(close, false);
-    const { cluster } = this;
+    this.onHttpRequest();
+    const { cluster, storage } = this;
     const respond = (response: HttpResponse): unknown =>
-      this.connections.delete(close) && send({ ...response, cluster });
+      this.connections.delete(close) && send({ ...response, cluster, storage });
     const withdraw = this.route(path, init, respond);
     return () => {
       this.connections.delete(close);
@@ -190,7 +201,11 @@ function retryAfterMsOf(code: ErrorCode): number {
   return CODES[code].retryable ? LIMITS.retryAfterMs : 0;
 }
 
-function frameOf(id: number, response: MemoryResponse, cluster?: string): Uint8Array {
+function frameOf(
+  id: number,
+  response: MemoryResponse,
+  { cluster, storage = '' }: ClusterReport = {},
+): Uint8Array {
   const reply = Object.assign(new OpResponse(), { id });
   const code = response.code as ErrorCode | undefined;
   if (code) {
@@ -211,7 +226,9 @@ function frameOf(id: number, response: MemoryResponse, cluster?: string): Uint8A
     Object.assign(reply, { status }, claim, state, verdict);
     if (cluster)
       Object.assign(reply, {
-        sections: Section.token,
+        sections: Section.token | Section.detail,
+        detailBytes: Buffer.from(storage),
+        detailLength: storage.length,
         tokenBytes: Buffer.from(cluster),
         tokenLength: cluster.length,
       });

@@ -11,8 +11,8 @@ import { recipeSources } from '../cli/client/recipe-sources.ts';
 import { ROOT } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);
-const MINIFIED_BYTES_MAX = 48_300;
-const GZIPPED_BYTES_MAX = 18_200;
+const MINIFIED_BYTES_MAX = 49_500;
+const GZIPPED_BYTES_MAX = 18_700;
 let folder: string;
 
 /** The package as it is installed: package.json and dist/, without the sources. */

@@ -56,6 +56,8 @@ export class Call {
   firstSentAt = 0;
   /** How often the request was sent. If more than once, an earlier copy may have taken effect. */
   sends = 0;
+  /** How long the last copy has had no response or event, counted in ticks. Undefined once it has one. */
+  silentMs: number | undefined;
   /** The `waitMs` that was last sent. */
   waitMs = 0;
   /** The last response that made the client retry. */

@@ -31,7 +31,7 @@ import {
   TICK_MS,
   WAIT_MS_MAX,
 } from '../limits.ts';
-import { cannotServe, isOverdue, isRenewal } from './leaving.ts';
+import { cannotServe, Delays, isOverdue, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Timer } from '../timers.ts';
@@ -68,6 +68,7 @@ export class Connection {
   /** While the client looks for another server: the call that the current one could not serve. */
   #leavingFor: Call | undefined;
   #leftAt = -Infinity;
+  readonly #delays = new Delays();
   /** When the link was found to be silent; Infinity if it is not. */
   #silentSince = Infinity;
   /** By id, in the order in which the calls were made. */
@@ -75,7 +76,7 @@ export class Connection {
   #unsent: Call[] = [];
   /** Open calls that pause before they are sent again. */
   readonly #paused = new Map<Call, Timer>();
-  #nextId = 0;
+  #nextId: number;
   #ticker: Timer | undefined;
   #restTimer: Timer | undefined;
   /** When the connection rests if only background calls are open. */
@@ -94,6 +95,7 @@ export class Connection {
     this.#host = host;
     this.#settings = settings;
     this.#events = events;
+    this.#nextId = host.lastRequestId ?? 0;
     this.#dialer = new Dialer(host, settings, {
       found: (link) => this.#linked(link),
       rejected: (error) => this.#disconnected(error),
@@ -231,6 +233,8 @@ export class Connection {
       if (call.waitUntil > 0) {
         call.waitMs = Math.min(WAIT_MS_MAX, Math.max(0, Math.ceil(call.waitUntil - now)));
       }
+      // Without the event `queued`, no response is due before the end of the wait.
+      call.silentMs = link.reportsQueued ? 0 : 0 - call.waitMs;
     }
     link.send(calls);
   }
@@ -239,6 +243,7 @@ export class Connection {
     if (id === NO_REQUEST) return this.#events.event(response);
     const call = this.#open.get(id);
     if (call === undefined) return;
+    call.silentMs = undefined;
     this.#wasAccepted = true;
     this.#keyRejectedAt = -Infinity;
     this.#dialer.worked();
@@ -360,6 +365,8 @@ export class Connection {
         this.#stay();
       this.#silentSince = Infinity;
       this.#dialer.error = undefined;
+      const delayed = !this.#leavingFor && this.#delays.reasonToLeave(this.#calls(), now);
+      if (delayed) return this.#leave(delayed);
       return this.#dialer.measure();
     }
     const error = new UnavailableError(`No response from ${link.url}`);
@@ -423,6 +430,7 @@ export class Connection {
 
   #checkCall(call: Call, now: number): void {
     if (now >= call.giveUpAt) return this.#fail(call, this.timeoutOf(call));
+    if (call.silentMs !== undefined) call.silentMs += TICK_MS;
     // A late renewal loses the lock, so the reconnect delay shrinks with the lock's remaining time.
     if (isRenewal(call)) {
       this.#dialer.hurry(Math.max(TICK_MS, (call.giveUpAt - now) / 2));

@@ -1,5 +1,5 @@
 /** Tells when a server that responds can't serve the client, so that another one should be tried. */
-import { OVERDUE, OVERDUE_MS_MIN } from '../limits.ts';
+import { DELAY_MEMORY_MS, DELAY_MS, OVERDUE, OVERDUE_MS_MIN } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Call } from './call.ts';
 
@@ -16,12 +16,47 @@ export function cannotServe(call: Call, code: string): boolean {
 
 /**
  * A server may hold a renewal for longer than its lock lasts, and still respond to pings. The second half
- * of the lock's time is left to one server, so that a service which is merely slow can finish.
+ * of the lock's time is left to one server, so that a service which is merely slow can finish. A server
+ * that has rejected the renewal has nothing to finish.
  *
  * @param triedSince when the client last changed its server, or tried to
  */
-export function isOverdue({ sends, firstSentAt, giveUpAt }: Call, triedSince: number, now: number): boolean {
-  const spanMs = giveUpAt - firstSentAt;
-  const waitedMs = now - Math.max(firstSentAt, triedSince);
-  return sends > 0 && waitedMs >= Math.max(OVERDUE_MS_MIN, OVERDUE * spanMs) && giveUpAt - now >= spanMs / 2;
+export function isOverdue(call: Call, triedSince: number, now: number): boolean {
+  const waitedMs = now - Math.max(call.firstSentAt, triedSince);
+  return call.sends > 0 && waitedMs >= overdueMs(call) && !mustFinishHere(call, now);
+}
+
+/**
+ * Finds the calls other than renewals that a server delays. A move discards the responses that are on their
+ * way. So each one doubles the client's patience, and a service that is slow everywhere can still respond.
+ */
+export class Delays {
+  #factor = 1;
+  #leftAt = -Infinity;
+
+  /** Returns the call for which the client must leave its server now, if there is one. */
+  reasonToLeave(calls: readonly Call[], now: number): Call | undefined {
+    if (now - this.#leftAt > DELAY_MEMORY_MS) this.#factor = 1;
+    const delayed = calls.find((call) => this.#isDelayed(call) && !mustFinishHere(call, now));
+    // A second copy of a forced release could end the claim of the next holder.
+    const forbidsMove = (call: Call): boolean =>
+      call.op === Op.force || (isRenewal(call) && mustFinishHere(call, now));
+    if (!delayed || calls.some(forbidsMove)) return undefined;
+    this.#factor *= 2;
+    this.#leftAt = now;
+    return delayed;
+  }
+
+  #isDelayed(call: Call): boolean {
+    return !isRenewal(call) && (call.silentMs ?? 0) >= this.#factor * Math.min(DELAY_MS, overdueMs(call));
+  }
+}
+
+function overdueMs({ firstSentAt, giveUpAt }: Call): number {
+  return Math.max(OVERDUE_MS_MIN, OVERDUE * (giveUpAt - firstSentAt));
+}
+
+/** Whether the server has yet to respond to the call, and half of the call's time is over. */
+function mustFinishHere({ silentMs, firstSentAt, giveUpAt }: Call, now: number): boolean {
+  return silentMs !== undefined && giveUpAt - now < now - firstSentAt;
 }

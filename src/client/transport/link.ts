@@ -9,22 +9,29 @@ import { type HoldfastError, UnavailableError } from '../errors.ts';
 import type { Host } from '../host.ts';
 import { Silence } from './silence.ts';
 import type { Socket, SocketEvents } from './socket.ts';
+import type { ClusterReport } from './web-socket.ts';
 import { FRAME_BYTES } from '../limits.ts';
 import { NO_REQUEST, PROTOCOLS } from '../protocol/wire.ts';
 
 export interface LinkEvents {
   /** The server has sent its first response, so the link is ready. */
   opened(link: Link): void;
+  /**
+   * A later response has named the link's cluster, which an older process behind the same balancer may not.
+   * Returns an error if that cluster is not the client's.
+   */
+  identified(link: Link): HoldfastError | undefined;
   /** `response` is valid only during the call. The id NO_REQUEST means an event about a lock. */
   responded(id: number, response: OpResponse): void;
   /** Called once, even if the link never opened. */
   closed(link: Link, error: HoldfastError): void;
 }
 
-export interface Link {
+/** A link has its `cluster` and `storage` once it is ready. */
+export interface Link extends ClusterReport {
   readonly url: string;
-  /** The id of the server's cluster, once the link is ready. Undefined if the server is too old to tell. */
-  readonly cluster?: string | undefined;
+  /** True if a wait gets an event when it is queued. */
+  readonly reportsQueued?: boolean;
   /** True if the server can't send events about claims over it. */
   readonly lacksEvents?: boolean;
   send(calls: readonly Call[]): void;
@@ -56,7 +63,9 @@ export type OpenTransport = (
 
 export class WebSocketLink implements Link {
   readonly url: string;
+  readonly reportsQueued = true;
   cluster: string | undefined;
+  storage: string | undefined;
   readonly #host: Host;
   readonly #events: LinkEvents;
   /** Undefined until the API key is known. */
@@ -161,6 +170,7 @@ export class WebSocketLink implements Link {
   #greeted(): void {
     this.#isOpen = true;
     this.cluster = this.#response.token || undefined;
+    this.storage = this.#response.detail;
     this.#events.opened(this);
   }
 

@@ -84,7 +84,8 @@ async function sendThrough(
       .end(body);
   });
   const cluster = response.headers['holdfast-cluster'] as string | undefined;
-  return { status: response.statusCode!, text: await text(response), cluster };
+  const storage = response.headers['holdfast-storage'] as string | undefined;
+  return { status: response.statusCode!, text: await text(response), cluster, storage };
 }
 
 function moduleOf({ protocol }: URL): typeof http | typeof https {

@@ -3,7 +3,7 @@ import type { ApiKey } from './api-key.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
 import { SILENCE_MS } from '../limits.ts';
 import { callHttp, type HttpServer } from './http.ts';
-import type { SendHttp } from './web-socket.ts';
+import type { ClusterReport, SendHttp } from './web-socket.ts';
 import { jsonOf, rejectionOf } from './socket.ts';
 
 /**
@@ -15,7 +15,7 @@ export async function readJson<T>(
   path: string,
   timeoutMs: number,
   send?: SendHttp,
-  mismatch?: (url: string, cluster: string | undefined) => HoldfastError | undefined,
+  mismatch?: (url: string, report: ClusterReport) => HoldfastError | undefined,
 ): Promise<T> {
   const aborter = new AbortController();
   const { signal } = aborter;
@@ -29,8 +29,8 @@ export async function readJson<T>(
       open.add(server);
       timers.push(setTimeout(tryNext, Math.min(SILENCE_MS, timeoutMs / servers.length)));
       try {
-        const { status, text, cluster } = await callHttp(server, path, { signal }, send);
-        const error = cluster && mismatch?.(server.url, cluster);
+        const { status, text, ...report } = await callHttp(server, path, { signal }, send);
+        const error = report.cluster && mismatch?.(server.url, report);
         if (error) throw error;
         const json = status === 200 && text !== '' && jsonOf(text);
         if (!json) throw rejectionOf(server.url, status, text);

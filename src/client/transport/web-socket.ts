@@ -33,11 +33,17 @@ export const openAnySocket: OpenAnySocket = async (url, protocols, apiKey) => {
   return new WebSocket(url, apiKey === undefined ? protocols : [...protocols, `holdfast.bearer.${apiKey}`]);
 };
 
-export interface HttpResponse {
+/** What a server says about its cluster. An older server leaves out one field or both. */
+export interface ClusterReport {
+  /** The cluster's id. */
+  readonly cluster?: string | undefined;
+  /** `etcd` or `embedded`. */
+  readonly storage?: string | undefined;
+}
+
+export interface HttpResponse extends ClusterReport {
   readonly status: number;
   readonly text: string;
-  /** The header `Holdfast-Cluster`. */
-  readonly cluster?: string | undefined;
 }
 
 export type SendHttp = (url: string, request: RequestInit) => Promise<HttpResponse>;
@@ -45,5 +51,6 @@ export type SendHttp = (url: string, request: RequestInit) => Promise<HttpRespon
 export const sendHttp: SendHttp = async (url, request) => {
   const response = await fetch(url, request);
   const cluster = response.headers.get('holdfast-cluster') ?? undefined;
-  return { status: response.status, text: await response.text(), cluster };
+  const storage = response.headers.get('holdfast-storage') ?? undefined;
+  return { status: response.status, text: await response.text(), cluster, storage };
 };

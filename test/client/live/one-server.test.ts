@@ -8,5 +8,6 @@ await import('./suites/reentrancy.ts');
 await import('./suites/proxies.ts');
 await import('./suites/addresses.ts');
 await import('./suites/processes.ts');
+await import('./suites/wraparound.ts');
 await import('./suites/readme.ts');
 await import('../redlock/redlock.ts');

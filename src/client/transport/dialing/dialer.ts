@@ -38,7 +38,7 @@ export interface DialerEvents extends Pick<LinkEvents, 'closed'> {
   found(link: Link): void;
   /** No server accepts this client: `error` is not retryable. */
   rejected(error: HoldfastError): void;
-  /** The client has given up its cluster, and will join whichever it finds next. */
+  /** The client has given up its cluster for another. */
   startedOver(): void;
 }
 
@@ -48,7 +48,6 @@ interface Round {
   /** The attempts that have not failed. */
   pending: number;
   failure?: HoldfastError;
-  foundOtherCluster?: boolean;
   foundBusyServer?: boolean;
 }
 
@@ -138,6 +137,7 @@ export class Dialer {
   stop(): void {
     this.#endAttempts();
     this.#isIdle = true;
+    this.cluster.pause();
   }
 
   #endAttempts(): void {
@@ -171,6 +171,7 @@ export class Dialer {
     const events: LinkEvents = {
       responded: (id, response) => this.#events.responded(link, id, response),
       opened: (one) => this.#opened(one),
+      identified: (one) => this.cluster.join(url, one),
       closed: (one, error) => this.#closed(one, error),
     };
     const link = this.#servers.open(url, events, this.#turns.get(url) ?? 0);
@@ -192,10 +193,9 @@ export class Dialer {
   #opened(link: Link): void {
     const attempt = this.#attempts.get(link);
     if (!attempt) return;
-    const mismatch = this.cluster.mismatch(link.url, link.cluster);
+    const mismatch = this.cluster.mismatch(link.url, link);
     if (mismatch) {
       this.#turn(link.url);
-      this.#round.foundOtherCluster = true;
       link.close();
       return this.#closed(link, mismatch);
     }
@@ -217,6 +217,7 @@ export class Dialer {
     if (--round.pending > 0) return;
     if (!round.failure.retryable && !this.#used) {
       this.#endAttempts();
+      this.cluster.pause();
       this.#events.rejected(round.failure);
     } else if (round === this.#round) this.#nextRound();
   }
@@ -249,7 +250,7 @@ export class Dialer {
     const { cluster } = this;
     const candidates = this.#candidates();
     cluster.id ??= commonestCluster(candidates);
-    const own = candidates.filter(({ link }) => !cluster.mismatch(link.url, link.cluster));
+    const own = candidates.filter(({ link }) => !cluster.mismatch(link.url, link));
     // Without candidates the round goes on. They may have been given up meanwhile.
     if (own.length === 0) return;
     const link = choose(own, this.#used, this.#host.random());
@@ -262,9 +263,8 @@ export class Dialer {
   #nextRound(): void {
     if (this.#used) return this.#endAttempts();
     this.#endRound();
-    const { foundOtherCluster, foundBusyServer } = this.#round;
-    if (foundBusyServer || this.#candidates().length > 0) this.cluster.found();
-    else if (foundOtherCluster && this.cluster.missed()) {
+    if (this.#round.foundBusyServer || this.#candidates().length > 0) this.cluster.found();
+    else if (this.cluster.missed()) {
       this.#tries = 0;
       this.error = undefined;
       this.#events.startedOver();
