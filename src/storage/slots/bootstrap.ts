@@ -186,27 +186,32 @@ export async function respondsSoon<T>(store: ShardStore, read: Promise<T>): Prom
  * Two shards may be the same etcd under two names; each would then use the other's
  * records as its own. Different cluster ids prove that two etcds differ, but equal
  * ids do not prove that they are the same: every etcd with default settings has the
- * same id. So this writes a key to one shard and looks for it in the other.
+ * same id. So this writes a key to one shard and looks for it in the others.
  */
 async function checkDistinct(found: readonly Found[], randomHex: (bytes: number) => string): Promise<void> {
   for (const [i, a] of found.entries()) {
-    for (const b of found.slice(i + 1)) {
-      if (a.storeId === undefined || a.storeId !== b.storeId) continue;
-      if (!(await asUnreachable(b.store, isSameEtcd(a.store, b.store, randomHex(8))))) continue;
-      throw new ClusterMismatch(
-        `shards ${a.store.name} and ${b.store.name} are the same etcd cluster (${a.storeId}): each shard needs its own`,
-      );
-    }
+    const others = found.slice(i + 1).flatMap(({ store, storeId }) => (storeId === a.storeId ? [store] : []));
+    if (a.storeId === undefined || others.length === 0) continue;
+    const same = await asUnreachable(a.store, findSameEtcd(a.store, others, randomHex(8)));
+    if (same === undefined) continue;
+    throw new ClusterMismatch(
+      `shards ${a.store.name} and ${same.name} are the same etcd cluster (${a.storeId}): each shard needs its own`,
+    );
   }
 }
 
-async function isSameEtcd(a: ShardStore, b: ShardStore, nonce: string): Promise<boolean> {
+async function findSameEtcd(
+  a: ShardStore,
+  others: readonly ShardStore[],
+  nonce: string,
+): Promise<ShardStore | undefined> {
   const key = probeKey(nonce);
   // The lease removes the key even if this process dies.
   const lease = await a.grantLease(LIMITS.leaseTtlMs);
   await a.txn({ compares: [], changes: [{ put: key, value: new Uint8Array(0), lease }] });
   try {
-    return (await b.get(key)) !== undefined;
+    const probes = await Promise.all(others.map((store) => asUnreachable(store, store.get(key))));
+    return others.find((_, i) => probes[i] !== undefined);
   } finally {
     await a.revokeLease(lease).catch(() => undefined);
   }

@@ -12,6 +12,7 @@
  * JavaScript engines may differ. So the logarithm here uses only + − × ÷, whose results IEEE
  * 754 and ECMAScript define to the last bit.
  */
+import { LIMITS } from '../../platform/limits.ts';
 import { hashBytes, type HashKey } from './hash.ts';
 
 export interface Candidate {
@@ -37,12 +38,33 @@ const ADDRESS_HASH: HashKey = { k0: 0x72646461, k1: 0x736f7473 };
  * @throws RangeError when no shard has a weight above 0
  */
 export function shardOf(slot: number, shards: readonly Candidate[]): string {
-  return lowestWeightedDraw(slot, shards, SHARD_DRAW);
+  return lowestWeightedDraw(slot, shards, shardDraw);
 }
+
+/**
+ * The draws of each shard, by place. Every report on the shards needs all of them, and with a hundred shards,
+ * computing them each time would stall the main thread.
+ */
+const shardDraws = new Map<string, Float64Array[]>();
 
 /** Returns −ln(u), with u uniform in (0, 1). The shard with the smallest draw / weight should hold the slot. */
 export function shardDraw(slot: number, shard: string): number {
-  return exponentialDraw(slot, shard, SHARD_DRAW);
+  let byPlace = shardDraws.get(shard);
+  if (byPlace === undefined) {
+    // The shards in use and those of a proposed plan must both fit.
+    if (shardDraws.size >= 2 * LIMITS.shardsMax) shardDraws.clear();
+    shardDraws.set(shard, (byPlace = []));
+  }
+  const offset = slot % LIMITS.slots;
+  const first = slot - offset;
+  return (byPlace[first / LIMITS.slots] ??= drawsFrom(first, shard))[offset];
+}
+
+function drawsFrom(firstSlot: number, shard: string): Float64Array {
+  const length = writeName(shard);
+  return new Float64Array(LIMITS.slots).map((_, i) =>
+    exponential(hashWithName(firstSlot + i, length, SHARD_DRAW)),
+  );
 }
 
 /**
@@ -55,7 +77,7 @@ export function ownerOf(slot: number, terms: readonly string[]): string | undefi
 
 /** Like `ownerOf`, but the chance of each worker is its part of the sum of weights. */
 export function weightedOwnerOf(slot: number, workers: readonly Candidate[]): string {
-  return lowestWeightedDraw(slot, workers, WORKER_DRAW);
+  return lowestWeightedDraw(slot, workers, workerDraw);
 }
 
 /** Returns a number for each worker that depends only on its name and the shard's. */
@@ -91,16 +113,20 @@ function lowestDraw(number: number, names: readonly string[]): string | undefine
   return winner;
 }
 
-function exponentialDraw(slot: number, name: string, key: HashKey): number {
-  return 32 * LN2 - naturalLog(hashOf(slot, name, key) + 0.5);
+function workerDraw(slot: number, worker: string): number {
+  return exponential(hashOf(slot, worker, WORKER_DRAW));
 }
 
-function lowestWeightedDraw(slot: number, candidates: readonly Candidate[], key: HashKey): string {
+function exponential(hash: number): number {
+  return 32 * LN2 - naturalLog(hash + 0.5);
+}
+
+function lowestWeightedDraw(slot: number, candidates: readonly Candidate[], draw: typeof shardDraw): string {
   let winner: string | undefined;
   let smallest = Infinity;
   for (const { name, weight } of candidates) {
     if (!(weight > 0)) continue;
-    const cost = exponentialDraw(slot, name, key) / weight;
+    const cost = draw(slot, name) / weight;
     if (cost < smallest || (cost === smallest && name < winner!)) {
       smallest = cost;
       winner = name;
@@ -116,13 +142,21 @@ const encoder = new TextEncoder();
 
 /** Returns 32 bits that depend only on the slot (32 bits) and the name. */
 function hashOf(slot: number, name: string, key: HashKey): number {
+  return hashWithName(slot, writeName(name), key);
+}
+
+/** Writes the name into `scratch`, and returns its length in bytes. */
+function writeName(name: string): number {
   if (name.length > 64) throw new RangeError('a candidate has a name of at most 64 characters');
+  return encoder.encodeInto(name, nameBytes).written;
+}
+
+function hashWithName(slot: number, nameLength: number, key: HashKey): number {
   scratch[0] = slot;
   scratch[1] = slot >>> 8;
   scratch[2] = slot >>> 16;
   scratch[3] = slot >>> 24;
-  const { written } = encoder.encodeInto(name, nameBytes);
-  return hashBytes(scratch, 0, 4 + written, key);
+  return hashBytes(scratch, 0, 4 + nameLength, key);
 }
 
 const { LN2 } = Math;

@@ -2,6 +2,8 @@
  * Tracks the longest TTLs across all shards of a worker, and records new ones in those shards
  * (storage/slots/longest-ttl.ts).
  */
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { classOfDelays } from '../../storage/slots/longest-ttl.ts';
 import type { WorkerDependencies } from '../dependencies.ts';
@@ -16,10 +18,14 @@ export class WorkerTtls {
   foundAt = -Infinity;
   private readonly recorder: TtlRecorder;
   private readonly allShards: readonly ServingShard[];
+  private readonly clock: Clock;
+  /** By place. Each shard asks after each poll, and the check visits all terms of all shards. */
+  private readonly checked = new Map<string | undefined, { at: number; areComplete: boolean }>();
 
   constructor(dependencies: WorkerDependencies, shards: readonly ServingShard[]) {
     this.recorder = new TtlRecorder(dependencies);
     this.allShards = shards;
+    this.clock = dependencies.clock;
   }
 
   /**
@@ -37,6 +43,13 @@ export class WorkerTtls {
 
   /** Whether every process in the place records TTLs and has terms on all shards of that place. */
   areComplete(place: string | undefined): boolean {
+    const now = this.clock.now();
+    if (now - (this.checked.get(place)?.at ?? -Infinity) >= LIMITS.termPollMs)
+      this.checked.set(place, { at: now, areComplete: this.checkTerms(place) });
+    return this.checked.get(place)!.areComplete;
+  }
+
+  private checkTerms(place: string | undefined): boolean {
     const processes = new Set<string>();
     for (const { currentTerm, living } of this.shards().filter((shard) => shard.place === place)) {
       if (currentTerm === undefined || writableFormats(living.values()).ttls === 0) return false;

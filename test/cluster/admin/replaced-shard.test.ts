@@ -65,7 +65,7 @@ it('a process asks for a restart when it has no number left for a shard', () => 
   for (let i = 2; i <= LIMITS.shardsMax; i++) plans.push(next(plans.at(-1)!, S0, shardAt(`s${i}`, 'b')));
   const { list, events } = follow(plans);
   expect(list.names).toHaveLength(LIMITS.shardsMax);
-  expect(events).toContainEqual(expect.stringMatching(/s64 can't be used.*restart it/));
+  expect(events).toContainEqual(expect.stringMatching(/s128 can't be used.*restart it/));
 });
 
 it.each([

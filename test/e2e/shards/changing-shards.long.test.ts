@@ -192,7 +192,11 @@ test('a cluster grows to 128 shards, and keeps its locks over a restart', async 
     return new Set(responses.map(({ status }) => status));
   };
   expect(await acquireAll(await cluster.start({ s0: 1, s1: 1 }))).toEqual(new Set([201]));
-  expect(await cluster.apply(weights, FAST)).toMatchObject({ code: 0 });
+  expect(await cluster.apply(weights, [...FAST, '--detach'])).toMatchObject({ code: 0 });
+  await until(async () => expect((await cluster.get('/v1/shards?brief=true')).body.slotsToMove).toBe(0), {
+    timeout: 400_000,
+    interval: 1_000,
+  });
   const restarted = await cluster.start(weights);
   await until(async () => {
     const shards: { slots: number }[] = (await cluster.get('/v1/cluster')).body.shards;
