@@ -24,6 +24,7 @@ import type { ClientConnection, Frame } from './actors/client-connection.ts';
 import type { EventRecord, Rule, Violation } from './checks/history.ts';
 import { type Feature, type Features, NO_FEATURES } from './features/features.ts';
 import { type Layout, regionOf } from './features/layout.ts';
+import { ageStore } from './features/wraparound.ts';
 import { ModelBroker } from './world/model-broker.ts';
 import { CALM, ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import { INVALID, ModelStore } from './world/model-store.ts';
@@ -284,6 +285,9 @@ export class Cluster {
       hashKey: parseHashKey(bootstrapped.hashKey),
     };
     this.identity = { cluster: bootstrapped.id, secret: bootstrapped.secret };
+    // To the audit trail, a counter that doesn't begin at 0 is a gap.
+    for (const store of this.has('wraparound') ? this.listedStores : [])
+      ageStore(store, this.has('audit') ? [] : this.slots, this.random.fork(`age of ${store.name}`));
     for (let machine = 0; machine < this.options.machines; machine++) {
       if (machine < this.options.machinesAtFirst) this.start(machine);
       else this.machines[machine] = undefined;
@@ -323,6 +327,7 @@ export class Cluster {
       isOlder: this.random.fork(`version of ${id}`).chance(this.olderShare),
       positions: this.options.recordsPositions ? (this.positions[machine] ??= new Map()) : undefined,
       hasStandby: this.has('standby'),
+      wrapsAround: this.has('wraparound'),
       replacesStores: this.has('shardChanges'),
       complain: (text) => {
         if ((this.lost ?? this.restored) !== undefined && text.includes('the shard is halted')) return;

@@ -39,6 +39,7 @@ export class Front implements ConnectionHost {
   readonly honestClocks: boolean;
   /** Counts the sweeps. It shows that the front is not blocked. */
   sweeps = 0;
+  idsBeginAfter = 0;
   private readonly settings: FrontSettings;
   private readonly clients: ClientConnection[] = [];
   /** Age of the frame from another process that is being read. */

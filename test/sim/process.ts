@@ -22,6 +22,7 @@ import type { SiblingMessage } from '../../src/worker/view/sibling-messages.ts';
 import type { Callers } from './features/callers.ts';
 import { type AuditSettings, AuditThread } from './features/audit-thread.ts';
 import { checkTakeovers } from './features/takeover-check.ts';
+import { ageFront, drawUptimeMs } from './features/wraparound.ts';
 import { Front } from './front.ts';
 import { ModelConnection, type NetworkFaults } from './world/model-connection.ts';
 import type { ModelStore } from './world/model-store.ts';
@@ -65,6 +66,8 @@ export interface ProcessOptions {
   readonly positions: Map<string, ShardPosition> | undefined;
   /** Names may be given to new stores, so the position of a removed store must no longer be recorded. */
   readonly replacesStores: boolean;
+  /** Its clock and its ids are about to overflow 32 bits. */
+  readonly wrapsAround: boolean;
   /** Called for every error in the code under test. */
   readonly complain: (text: string) => void;
 }
@@ -138,12 +141,14 @@ export class SimProcess implements Station {
     this.keeperDomain = new Domain(`${options.id}.keeper`, this.process);
     // Two clocks differ by at most 500 ppm, which ttlPadMs allows for.
     this.clock = new SimClock(scheduler, random.fork('clock'), 1 + random.between(-250e-6, 250e-6));
+    if (options.wrapsAround) this.clock.jump(drawUptimeMs(random.fork('uptime')) - this.clock.now());
     const shards = options.plan.shards.map((shard): ShardSettings => {
       const place = options.places?.get(shard.name);
       return { ...shard, ...(place && { place }) };
     });
     this.list = new ShardList({ ...options.plan, shards });
     this.front = this.makeFront();
+    if (options.wrapsAround) ageFront(this.front, random.fork('ids'));
     options.network.attach(this);
     for (const store of options.stores()) this.keeperConnection(store);
     for (let worker = 0; worker < options.workers; worker++) this.workers.push(this.makeWorker(worker));

@@ -27,6 +27,8 @@ import {
 export interface ConnectionHost {
   readonly core: FrontCore;
   readonly callers: Callers;
+  /** The request ids of each new connection follow this one. */
+  readonly idsBeginAfter: number;
   /** True: the clocks of all processes drift but never jump. */
   readonly honestClocks: boolean;
   /** The end of the last pause. Responses may be late because of a pause, so lateness counts only from here. */
@@ -90,12 +92,13 @@ export class ClientConnection implements Connection {
   /** The tokens, as hex, whose events this connection has asked for. */
   private readonly listensTo = new Set<string>();
   private namespace = '';
-  private lastId = 0;
+  private lastId: number;
   private closed = false;
 
   constructor(host: ConnectionHost, onEvent: OnEvent) {
     this.onEvent = onEvent;
     this.host = host;
+    this.lastId = host.idsBeginAfter;
     this.core = host.core;
     this.number = this.core.connections.add(this);
   }
@@ -212,7 +215,8 @@ export class ClientConnection implements Connection {
   shutDown(): void {}
 
   private open(op: Op, pending: Pending): void {
-    op.id = ++this.lastId;
+    this.lastId = (this.lastId + 1) % NO_REQUEST;
+    op.id = this.lastId;
     op.connection = this.number;
     this.pending.set(op.id, pending);
     this.core.connections.open++;

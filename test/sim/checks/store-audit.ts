@@ -37,6 +37,7 @@ import { type Grant, JournalState } from './journal-state.ts';
 import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
 import { readTrail } from '../../../src/lock/journal/trail.ts';
 import { decodeClusterRecord, SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
+import { AGEING } from '../features/wraparound.ts';
 import type { Callers } from '../features/callers.ts';
 import { tokenHex } from '../actors/request.ts';
 import { checkWaits, type OwnersOf } from './waits-audit.ts';
@@ -125,7 +126,7 @@ class StoreAudit {
    * harmless: it has no slots, and the halt ends it.
    */
   private readonly halted = new Set<string>();
-  /** Slots that were recreated and have no effect yet. */
+  /** Slots that were recreated or aged, and have no effect yet. */
   private readonly raised = new Set<number>();
   private readonly locks: JournalState;
   private readonly callers: Callers | undefined;
@@ -166,6 +167,7 @@ class StoreAudit {
     const coming = new Set(applied.changes.filter(comes));
     for (const { key, value } of new Set([...coming, ...applied.changes])) {
       const [, kind, id, seq] = key.split('/');
+      if (applied.by === AGEING) this.raised.add(Number(id));
       if (kind === 'term') this.term(id, value);
       if (kind === 'slot' && value !== undefined) this.slot(Number(id), value, applied);
       if (kind === 'slot' && value === undefined) this.leave(Number(id), applied);

@@ -21,6 +21,8 @@ const CHANCES = {
   shardChanges: 0.3,
   /** Successors keep copies of the slots, and are sometimes short of memory for them. */
   standby: 0.8,
+  /** Clocks, revisions, fencing tokens and ids begin just below 2^31 or 2^32. */
+  wraparound: 0.3,
 } as const;
 
 export type Feature = keyof typeof CHANCES;
