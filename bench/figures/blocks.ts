@@ -108,24 +108,19 @@ function lead({ rows } = readResult('alternatives')): string[] {
 
 function audited(results = readAuditResults()): string[] {
   const { logEventsPerSecond, auditRates: rates } = refit(readResult('model'), results);
-  const published = (processes: number): string => whole(roughly(publishedPerSecond(rates, processes)));
+  const published = (owners: number): string => whole(roughly(publishedPerSecond(rates, owners, 1)));
   const [one, three] = results.publishers.rows.map(({ median: of }) => digits(of['cpuUsPerEvent']));
   const needs = (ops: number): string[] => {
     const { processes, partitions, sinks, postgresCores } = auditNeeds(rates, ops);
-    return [ops, processes, partitions, sinks, postgresCores].map((n) =>
-      n === Infinity ? 'several clusters' : whole(n),
-    );
+    return [ops, processes, partitions, sinks, postgresCores].map(whole);
   };
   return [
     table('stage | events/s', [
       ['`--audit`, with any number of processes', whole(logEventsPerSecond)],
-      [
-        '`--kafka`, from etcd into the broker, with 1 / 3 / 6 processes',
-        [1, 3, 6].map(published).join(' / '),
-      ],
+      ['`--kafka`, per shard with 1 / 2 / 4 owners', [1, 2, 4].map(published).join(' / ')],
       ['one sink, from the broker into PostgreSQL', whole(rates.sinkEventsPerSecond)],
     ]),
-    table('ops/s | processes | partitions | sinks | cores of PostgreSQL', [66_667, 600_000].map(needs)),
+    table('ops/s | owners | partitions | sinks | cores of PostgreSQL', [66_667, 600_000].map(needs)),
     `Publishing costs ${one} µs per event in one process, and ${three} µs in three together. ` +
       `${machineText([readResult('model'), ...Object.values(results)])} ${source(...Object.values(results))}`,
   ];

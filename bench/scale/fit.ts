@@ -4,8 +4,10 @@ import {
   chainsOf,
   commitLatencyMs,
   depthOf,
+  extraLinkFrames,
   predict,
   queueing,
+  shardsOfWorker,
   utilizationOf,
   type Coefficients,
   type Cores,
@@ -46,7 +48,7 @@ export function fit(observations: readonly Observation[]): Coefficients {
   const ops = (o: Observation): number => o.setting.opsPerSecond;
   const frames = (o: Observation): number => ops(o) / o.setting.opsPerFrame;
   const front = cost('front', (o) => [
-    ...[ops(o), frames(o), o.commitsPerSecond],
+    ...[ops(o), frames(o) + 2 * extraLinkFrames(o.setting), o.commitsPerSecond],
     ...[ops(o) * o.setting.forwarded, o.setting.processes],
   ]);
   const workers = cost('lanes', (o) => [ops(o), o.commitsPerSecond, o.setting.processes * o.setting.lanes]);
@@ -69,7 +71,7 @@ function fitRoundTrip(observations: readonly Observation[]): Coefficients['round
     .filter(({ commitsPerSecond }) => commitsPerSecond > 0)
     .map(({ setting, commitMs, commitsPerSecond, cores }) => {
       const neighbours = chainsOf(setting) / setting.shards - 1;
-      const opsOfWorker = (setting.opsPerSecond / commitsPerSecond) * setting.shards;
+      const opsOfWorker = (setting.opsPerSecond / commitsPerSecond) * shardsOfWorker(setting);
       const queue = queueing(utilizationOf(setting, cores, 1));
       return relative([1, opsOfWorker, neighbours, queue], commitMs - setting.distanceMs, MS_MIN);
     });

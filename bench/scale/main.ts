@@ -21,7 +21,7 @@ import { modelPoints } from './measure/observe.ts';
 import {
   DEFAULT_LIMITS,
   planFor,
-  planOneCell,
+  planWithShards,
   type Plan,
   reachableLimits,
 } from '../../src/cli/capacity/plan.ts';
@@ -131,7 +131,7 @@ function plan(options: Options, rates: readonly number[]): object {
   const costs = fit(points);
   const limits = { ...DEFAULT_LIMITS, p50Ms: options.p50 ?? reachableLimits(costs).p50Ms };
   const { shards } = options;
-  const single = shards === undefined ? [] : rates.map((rate) => planOneCell(costs, rate, shards, limits));
+  const single = shards === undefined ? [] : rates.map((rate) => planWithShards(costs, rate, shards, limits));
   const plans = [
     ...rates.map((rate) => planFor(costs, rate, limits)),
     ...single.filter((one): one is Plan => one !== undefined),

@@ -106,7 +106,7 @@ export function assumptions(limits = DEFAULT_LIMITS): string[] {
     `A shard has ${limits.membersPerShard} members, each of which costs what the single one that was measured costs.`,
     `A member's disk syncs up to ${limits.diskBytesPerSecond / 1e6} MB/s of journal at ${limits.bytesPerOp} bytes per op (assumed, not measured here).`,
     `Frames of ${limits.opsPerFrame} ops, names that any process may own, ${limits.distanceMs} ms added to the round trip to etcd, P50 up to ${limits.p50Ms} ms.`,
-    `At least ${limits.processesMin} processes in a cell; a cell is a separate Holdfast cluster that serves a share of the names.`,
+    `At least ${limits.processesMin} owners, and several clusters only if the largest supported one is too small.`,
   ];
 }
 

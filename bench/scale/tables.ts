@@ -186,19 +186,19 @@ export function coefficientTable(costs: Coefficients): Table {
 export function planTable(plans: readonly Plan[], limits: PlanLimits): Table {
   return {
     head: [
-      ...['ops/s', 'cells', 'shards / processes / workers per cell', 'total shards', 'total processes'],
+      ...['ops/s', 'clusters', 'shards / owners / workers / gateways', 'total shards', 'total processes'],
       ...['P50 / P95 ms', 'ops/commit', 'commits/s per shard', 'cores: Holdfast', 'cores: etcd'],
       ...['ops/s per core', 'first limit'],
     ],
     rows: plans.map((plan) => [
-      ...[whole(plan.opsPerSecond), whole(plan.cells)],
-      [plan.shards, plan.processes, plan.lanes].join(' / '),
-      `${plan.cells * plan.shards} (${plan.cells * plan.shards * limits.membersPerShard} members)`,
-      whole(plan.cells * plan.processes),
+      ...[whole(plan.opsPerSecond), whole(plan.clusters)],
+      [plan.shards, plan.processes, plan.lanes, plan.gateways].join(' / '),
+      `${plan.clusters * plan.shards} (${plan.clusters * plan.shards * limits.membersPerShard} members)`,
+      whole(plan.clusters * (plan.processes + plan.gateways)),
       `${ms(plan.prediction.p50Ms)} / ${ms(plan.prediction.p95Ms)}`,
       ...[whole(plan.prediction.opsPerCommit), whole(plan.prediction.commitsPerSecond / plan.shards)],
       ...[plan.holdfastCores.toFixed(1), plan.etcdCores.toFixed(1)],
-      ...[whole(plan.opsPerSecond / planCores(plan)), plan.limit],
+      ...[whole(plan.opsPerSecond / planCores(plan)), plan.limit.what],
     ]),
   };
 }

@@ -81,6 +81,11 @@ function addCapacity(program: Command): void {
       100_000,
     )
     .option('--regions <n>', 'number of regions, each with its own deployment', integer(1, REGIONS_MAX), 1)
+    .addOption(
+      new Option('--standby <mode>', 'whether owners keep standby copies')
+        .choices(['on', 'off'])
+        .default('on'),
+    )
     .option('--prices <file>', 'price list in YAML or JSON (default: deploy/prices.yaml in the package)')
     .option('--json', 'print JSON')
     .allowExcessArguments(false)

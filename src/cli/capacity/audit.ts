@@ -1,8 +1,9 @@
 /** What the audit trail's way from the shards through Kafka into PostgreSQL sustains, and what a load needs. Pure. */
+import { LIMITS } from '../../platform/limits.ts';
 
 /** Measured with a real broker and a real PostgreSQL. */
 export interface AuditRates {
-  /** CPU time per event, in µs: for reading it, in every process, and for publishing it, in one of them. */
+  /** CPU time per event, in µs: for reading it, in each publisher of its shard, and for publishing it, in one of them. */
   readonly readUs: number;
   readonly publishUs: number;
   readonly sinkEventsPerSecond: number;
@@ -10,7 +11,7 @@ export interface AuditRates {
 }
 
 export interface AuditNeeds {
-  /** Infinity if reading alone exceeds a thread, so that the load needs several clusters. */
+  /** Owners, if each has a shard of its own. */
   readonly processes: number;
   readonly partitions: number;
   readonly sinks: number;
@@ -22,17 +23,21 @@ export const AUDIT_SHARE = 0.8;
 /** The measurements have this many partitions, which also leaves room for more sinks. */
 const PARTITIONS_MIN = 6;
 
-/** The events per second that a cluster publishes if each process has a core for its audit thread. */
-export function publishedPerSecond({ readUs, publishUs }: AuditRates, processes: number): number {
-  return 1e6 / (readUs + publishUs / processes);
+/** The events per second that a cluster publishes if each owner has a core for its audit thread. */
+export function publishedPerSecond(
+  { readUs, publishUs }: AuditRates,
+  owners: number,
+  shards: number,
+): number {
+  const perShard = Math.min(LIMITS.publishersMax, Math.max(1, Math.round(owners / shards)));
+  return (1e6 * Math.min(owners, shards * perShard)) / (perShard * readUs + publishUs);
 }
 
 /** Each acquire and each release is one event. */
 export function auditNeeds(rates: AuditRates, opsPerSecond: number): AuditNeeds {
-  const spareUs = (1e6 * AUDIT_SHARE) / opsPerSecond - rates.readUs;
   const sinks = Math.ceil(opsPerSecond / (AUDIT_SHARE * rates.sinkEventsPerSecond));
   return {
-    processes: spareUs > 0 ? Math.ceil(rates.publishUs / spareUs) : Infinity,
+    processes: Math.ceil(opsPerSecond / (AUDIT_SHARE * publishedPerSecond(rates, 1, 1))),
     // A sink reads whole partitions, so all sinks should get the same number.
     partitions: sinks * Math.ceil(PARTITIONS_MIN / sinks),
     sinks,

@@ -1,7 +1,9 @@
 /** Machines, disks and the monthly bill for a load, from the model of plan.ts and a list of prices. Pure. */
+import { LIMITS } from '../../platform/limits.ts';
 import { AUDIT_SHARE, publishedPerSecond } from './audit.ts';
-import { AUDIT_RATES, EVENT_BYTES, MEMORY, PRODUCTION_COSTS } from './measured.ts';
-import { DEFAULT_LIMITS, planFor, type Plan, reachableLimits } from './plan.ts';
+import { AUDIT_RATES, EVENT_BYTES, MEMORY, PRODUCTION_COSTS, STANDBY_COSTS } from './measured.ts';
+import { withExtraCosts } from './model.ts';
+import { DEFAULT_LIMITS, OTHER_THREADS, planFor, type Plan, reachableLimits } from './plan.ts';
 import type { MachinePrice, Prices } from './prices.ts';
 
 export interface Load {
@@ -47,23 +49,19 @@ const HOURS_PER_MONTH = 730;
 const GIB = 1024 ** 3;
 /** The share of a machine's memory that may be used. */
 const MEMORY_SHARE = 0.7;
-/**
- * Cores that a process needs in addition to its workers: one for the front, and one for all other threads.
- */
-const OTHER_THREADS = 2;
 /** Kafka's replication factor. */
 const COPIES = 3;
-/** The most locks per shard that have been tested. */
-const LOCKS_OF_SHARD_MAX = 10_000_000;
 
-export function billFor(load: Load, prices: Prices): Bill {
+/** @param hasStandby whether each owner keeps a copy of another's locks */
+export function billFor(load: Load, prices: Prices, hasStandby = true): Bill {
   const { regions } = load;
-  // One process may be down.
-  const auditedOpsPerSecond = (processes: number): number =>
-    AUDIT_SHARE * publishedPerSecond(AUDIT_RATES, Math.max(1, processes - 1));
+  const costs = hasStandby ? withExtraCosts(PRODUCTION_COSTS, STANDBY_COSTS) : PRODUCTION_COSTS;
+  // One owner may be down.
+  const auditedOpsPerSecond = (owners: number, shards: number): number =>
+    AUDIT_SHARE * publishedPerSecond(AUDIT_RATES, owners - 1, shards);
   const limits = { ...reachableLimits(PRODUCTION_COSTS), auditedOpsPerSecond };
-  const plan = planFor(PRODUCTION_COSTS, load.opsPerSecond / regions, limits);
-  const lines = [...machines(load, plan, prices)];
+  const plan = planFor(costs, load.opsPerSecond / regions, limits, load.locks / regions);
+  const lines = [...machines(load, plan, prices, hasStandby)];
   const count = lines.reduce((sum, line) => sum + line.count, 0);
   const eventsGib = (load.opsPerSecond * 3_600 * prices.kafkaHours * EVENT_BYTES * COPIES) / GIB;
   lines.push(
@@ -78,23 +76,42 @@ export function billFor(load: Load, prices: Prices): Bill {
   return { load, plan, lines, monthly: lines.reduce((sum, { monthly }) => sum + monthly, 0) };
 }
 
-function* machines({ opsPerSecond, locks, regions }: Load, plan: Plan, prices: Prices): Generator<BillLine> {
+function* machines(
+  { opsPerSecond, locks, regions }: Load,
+  plan: Plan,
+  prices: Prices,
+  hasStandby: boolean,
+): Generator<BillLine> {
   const line = (what: string, ofRegion: number, { name, hourly }: MachinePrice, why: string): BillLine => {
     const [count, eachMonthly] = [ofRegion * regions, hourly * HOURS_PER_MONTH];
     return { what, count, unit: name, eachMonthly, monthly: count * eachMonthly, why };
   };
-  const { processes, lanes: workers, shards } = plan;
-  const clusters = Math.max(plan.cells, Math.ceil(locks / regions / shards / LOCKS_OF_SHARD_MAX));
+  const { clusters, processes, lanes: workers, shards, gateways } = plan;
   const locksOfCluster = locks / regions / clusters;
-  // One process may be down.
-  const processBytes = memoryFor(locksOfCluster / Math.max(1, processes - 1), 'process');
+  // One owner may be down.
+  const share = Math.min(1, (hasStandby ? 2 : 1) / (processes - 1));
+  const ownerBytes = memoryFor(share * locksOfCluster, 'process');
   const inClusters = `in ${counted(clusters, 'cluster')} per region`;
   yield line(
     'Holdfast',
     clusters * processes,
-    machineFor(prices, workers + OTHER_THREADS, processBytes),
-    `model: ${processes} processes with ${counted(workers, 'worker')} ${inClusters}; measured: ${gib(processBytes)} GiB`,
+    machineFor(
+      prices,
+      workers + OTHER_THREADS,
+      ownerBytes,
+      hasStandby ? LIMITS.standbyLoadMemoryShare : MEMORY_SHARE,
+    ),
+    `model: ${processes} owners with ${counted(workers, 'worker')} ${inClusters}; measured: ${gib(ownerBytes)} GiB${hasStandby ? ' with a standby copy' : ''}`,
   );
+  if (gateways > 0) {
+    const machine = machineFor(prices, OTHER_THREADS, MEMORY.processBytes);
+    yield line(
+      'Holdfast gateways',
+      clusters * gateways,
+      machine,
+      `model: ${gateways} gateways ${inClusters}`,
+    );
+  }
   const { membersPerShard, memberCores } = DEFAULT_LIMITS;
   const etcdBytes = memoryFor(locksOfCluster / shards, 'etcd');
   yield line(
@@ -125,14 +142,19 @@ function memoryFor(locks: number, of: 'process' | 'etcd'): number {
 }
 
 /** Returns the cheapest machine that is large enough. @throws NoMachine */
-function machineFor({ machines }: Prices, processors: number, bytes: number): MachinePrice {
+function machineFor(
+  { machines }: Prices,
+  processors: number,
+  bytes: number,
+  memoryShare = MEMORY_SHARE,
+): MachinePrice {
   const enough = machines.filter(
-    (one) => one.processors >= processors && one.memoryGib * GIB * MEMORY_SHARE >= bytes,
+    (one) => one.processors >= processors && one.memoryGib * GIB * memoryShare >= bytes,
   );
   const [cheapest] = enough.sort((a, b) => a.hourly - b.hourly);
   if (cheapest !== undefined) return cheapest;
   throw new NoMachine(
-    `no machine in the price list has ${processors} processors and ${gib(bytes / MEMORY_SHARE)} GiB of memory`,
+    `no machine in the price list has ${processors} processors and ${gib(bytes / memoryShare)} GiB of memory`,
   );
 }
 

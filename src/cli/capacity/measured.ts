@@ -1,7 +1,7 @@
 /** The measurements on which `holdfast capacity` is based. `npm run bench -- figures` fits them again. */
 import type { AuditRates } from './audit.ts';
 import { FITTED } from './fitted.ts';
-import { type Coefficients, withExtraCosts } from './model.ts';
+import { type Coefficients, type ExtraCosts, withExtraCosts } from './model.ts';
 
 export const MEASURED_AT = FITTED.at;
 
@@ -21,3 +21,6 @@ export const EVENT_BYTES = 245;
 export const LOG_EVENTS_PER_SECOND = FITTED.logEventsPerSecond;
 
 export const AUDIT_RATES: AuditRates = FITTED.auditRates;
+
+/** The CPU time per op that a standby adds by following the journal. */
+export const STANDBY_COSTS: ExtraCosts = { front: 0, lanes: 0.7, other: 0, etcd: 0.1 };

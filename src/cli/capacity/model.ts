@@ -1,8 +1,10 @@
 /**
  * Formulas for the CPU cost and the latency of a load. Pure.
  *
- * A chain is the sequence of one worker's commits on one shard. There are processes × workers × shards
- * chains. R is the round trip time of a commit, and v is the rate at which new ops reach a chain (a frame
+ * A chain is the sequence of one worker's commits on one shard. There are fewer than workers + shards
+ * chains (storage/slots/shares.ts).
+ *
+ * R is the round trip time of a commit, and v is the rate at which new ops reach a chain (a frame
  * with several ops for one chain counts once).
  *
  *   spacing of commits            S = R with one commit in flight, and R / (d − ½) with up to d of them
@@ -11,15 +13,17 @@
  *       A chain commits again after S if an op arrived meanwhile (1 − e^(−v·S)),
  *       and otherwise waits for the next arrival, 1 / v on average.
  *   ops per commit                k = ops/s of the chain / C
- *   round trip                    R = base + perOp · k · shards + perNeighbour · (chains of the shard − 1)
+ *   round trip                    R = base + perOp · k · s + perNeighbour · (chains of the shard − 1)
  *                                     + queue · u / (1 − u) + distance
- *       The commit's response waits while the worker processes k · shards ops for all its shards.
+ *       The commit's response waits while the worker processes k · s ops for its s shards.
  *       u is the utilization of the busiest thread, or of the cores if that is higher.
  *   latency, P50                  = overhead + overheadQueue · u / (1 − u) + hop · forwarded + R + wait · S · S·C
  *       An op waits for the rest of the spacing, if a commit has just left (S·C of the time), and then for
  *       its own commit. The rest is half of S for ops that arrive at random. With one commit in flight it is
  *       all of S for ops sent in reaction to responses, because the next commit starts before those are sent.
  *   CPU time per second           = Σ cost × rate, for each component
+ *       A client's frame becomes one frame for each owner that it has ops for, so an op costs the main threads
+ *       more as owners are added. Frames that share a link in one event-loop turn are merged, which is left out.
  *
  * R depends on k and u, both depend on C, and C depends on R, so they are solved by iteration.
  */
@@ -29,7 +33,10 @@ import { LIMITS } from '../../platform/limits.ts';
 export interface Setting {
   readonly opsPerSecond: number;
   readonly opsPerFrame: number;
+  /** The owners. */
   readonly processes: number;
+  /** Whether clients connect to gateways, so that every op is forwarded. */
+  readonly hasGateways?: boolean;
   /** Workers per process. */
   readonly lanes: number;
   readonly shards: number;
@@ -137,6 +144,8 @@ export interface Prediction {
   readonly p50Ms: number;
   readonly p95Ms: number;
   readonly cores: Cores;
+  /** What the load costs the gateways' main threads, in addition to `cores`. */
+  readonly gatewayCores: number;
   /** See `utilizationOf`. */
   readonly utilization: number;
   /** True if the load needs more CPU time than is available. */
@@ -167,7 +176,34 @@ export function withExtraCosts(costs: Coefficients, extra: ExtraCosts): Coeffici
 }
 
 export function chainsOf({ processes, lanes: workers, shards }: Setting): number {
-  return processes * workers * shards;
+  const all = processes * workers;
+  return all % shards === 0 || shards % all === 0 ? Math.max(all, shards) : all + shards - 1;
+}
+
+export function shardsOfWorker(setting: Setting): number {
+  return chainsOf(setting) / (setting.processes * setting.lanes);
+}
+
+/** Returns the frames per second on links, beyond the one per client frame that `FrontCosts.forward` includes. */
+export function extraLinkFrames({
+  opsPerSecond,
+  opsPerFrame,
+  processes,
+  hasGateways,
+  forwarded,
+}: Setting): number {
+  const owners = hasGateways ? processes : processes - 1;
+  if (owners <= 1) return 0;
+  const reached = owners * (1 - (1 - forwarded / owners) ** opsPerFrame);
+  return (opsPerSecond / opsPerFrame) * Math.max(0, reached - 1);
+}
+
+/** A gateway and an owner each pay half of a forwarded op, and their end of the link. */
+function gatewayUs({ op, frame, forward }: FrontCosts, setting: Setting): number {
+  const { opsPerSecond: ops, opsPerFrame, hasGateways } = setting;
+  return hasGateways
+    ? ((op + forward) / 2) * ops + frame * (ops / opsPerFrame + extraLinkFrames(setting))
+    : 0;
 }
 
 /** Returns how many times per second new ops reach one chain. */
@@ -220,9 +256,12 @@ export function coresOf(costs: Coefficients, setting: Setting, commits: number):
   const frames = ops / opsPerFrame;
   const { front, lanes: worker, other, etcd, load } = costs;
   const frontUs =
-    front.op * ops + front.frame * frames + front.round * commits + front.forward * forwarded * ops;
+    front.op * ops +
+    front.frame * (frames + 2 * extraLinkFrames(setting)) +
+    front.round * commits +
+    front.forward * forwarded * ops;
   return {
-    front: MICRO * (frontUs + front.second * processes),
+    front: MICRO * (frontUs - gatewayUs(front, setting) + front.second * processes),
     lanes: MICRO * (worker.op * ops + worker.commit * commits + worker.second * processes * workers),
     other: MICRO * (other.op * ops + other.second * processes),
     etcd: MICRO * (etcd.op * ops + etcd.commit * commits + etcd.second * shards),
@@ -254,7 +293,7 @@ export function predict(costs: Coefficients, setting: Setting, memberCores = 1):
     const commits = commitsOfChain(spacingMs(commitMs, depth) / 1000, arrivals);
     const utilization = utilizationOf(setting, coresOf(costs, setting, commits * chains), memberCores);
     const opsPerCommit = commits === 0 ? 0 : setting.opsPerSecond / chains / commits;
-    const next = fixedMs + perOpMs * opsPerCommit * setting.shards + queueMs * queueing(utilization);
+    const next = fixedMs + perOpMs * opsPerCommit * shardsOfWorker(setting) + queueMs * queueing(utilization);
     const step = DAMPING * (next - commitMs);
     commitMs += step;
     if (Math.abs(step) < CLOSE_MS) break;
@@ -275,6 +314,7 @@ export function predict(costs: Coefficients, setting: Setting, memberCores = 1):
     p50Ms,
     p95Ms: p50Ms * p95OfP50,
     cores,
+    gatewayCores: MICRO * gatewayUs(costs.front, setting),
     utilization,
     isSaturated: utilization >= UTILIZATION_MAX,
   };

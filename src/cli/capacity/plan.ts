@@ -1,14 +1,21 @@
 /**
- * Computes from the model how many shards, processes and cores a given rate of ops needs. Pure.
+ * Computes from the model how many shards, owners and gateways a load needs. Pure.
  *
- * A cell is a set of processes that share shards: a separate Holdfast cluster, which clients choose by a
- * function of the lock name. Every worker of a cell commits to each of its shards, so the commits per shard
- * grow with workers × processes. A single cell for a huge load would use up its etcd on small commits.
+ * A plan has one cluster unless the load exceeds the largest supported one. Only then is it divided among several
+ * independent clusters, between which the application must choose by the lock's name.
  */
-import { predict, type Coefficients, type Prediction, type Setting } from './model.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import {
+  coresOf as coresAt,
+  predict,
+  type Coefficients,
+  type Cores,
+  type Prediction,
+  type Setting,
+} from './model.ts';
 
 export interface PlanLimits {
-  /** The share of a front's or a worker's core that may be used. */
+  /** The share of a main thread's or a worker's core that may be used. */
   readonly threadUtilization: number;
   /** The cores of each etcd member, and the share of them that may be used. */
   readonly memberCores: number;
@@ -24,26 +31,45 @@ export interface PlanLimits {
   readonly p50Ms: number;
   readonly opsPerFrame: number;
   readonly distanceMs: number;
-  /** The minimum number of processes per cell, so that one can fail. */
+  /** The minimum number of owners, and of gateways if there are any, so that one can fail. */
   readonly processesMin: number;
-  /** The rate that a cell's audit trail may have with this many processes. Absent without a trail. */
-  readonly auditedOpsPerSecond?: (processes: number) => number;
+  /** The most held locks that have been tested in one shard, and in one owner. */
+  readonly locksMax: number;
+  /** The rate that a cluster's audit trail may have. Absent without a trail. */
+  readonly auditedOpsPerSecond?: (owners: number, shards: number) => number;
 }
 
-export interface Plan {
-  readonly opsPerSecond: number;
-  readonly cells: number;
-  /** Shards, processes and workers are per cell. */
+interface Shape {
   readonly shards: number;
+  /** The owners. */
   readonly processes: number;
   readonly lanes: number;
-  readonly cellOpsPerSecond: number;
+  readonly hasGateways: boolean;
+}
+
+interface Demand {
+  readonly opsPerSecond: number;
+  readonly locks: number;
+}
+
+/** What a cluster runs into first as its load grows. */
+export interface FirstLimit {
+  readonly what: string;
+  readonly atOpsPerSecond: number;
+}
+
+/** The shape and the gateways are those of one cluster. */
+export interface Plan extends Shape {
+  readonly opsPerSecond: number;
+  readonly clusters: number;
+  readonly gateways: number;
+  readonly clusterOpsPerSecond: number;
   readonly prediction: Prediction;
-  /** Cores are summed over all cells. */
+  /** Cores in use, summed over all clusters. */
   readonly holdfastCores: number;
   readonly etcdCores: number;
-  /** The limit that more load would exceed first. */
-  readonly limit: string;
+  /** The limit of the planned cluster or, if there are several, of the largest supported one. */
+  readonly limit: FirstLimit;
 }
 
 export const DEFAULT_LIMITS: PlanLimits = {
@@ -58,143 +84,178 @@ export const DEFAULT_LIMITS: PlanLimits = {
   opsPerFrame: 64,
   distanceMs: 0.5,
   processesMin: 2,
+  locksMax: 10_000_000,
 };
 
-const SHARDS = [1, 2, 3, 4, 6, 8, 12, 16];
-const PROCESSES_MAX = 16;
-const WORKERS = [1, 2, 4];
-const STEPS = 20;
+/** Cores that a process needs besides its workers: one for the main thread, and one for all others. */
+export const OTHER_THREADS = 2;
+/** One main thread can't feed more. */
+const WORKERS = [1, 2];
+/** The search tries every number up to 16, and then eight for each doubling. */
+const STEPS_PER_DOUBLING = 8;
+const BISECTIONS = 50;
+/** More than any cluster sustains. */
+const OPS_PER_SECOND_MAX = 1e10;
 
-interface Shape {
-  readonly shards: number;
-  readonly processes: number;
-  readonly lanes: number;
-}
-
-/** A plan may have this multiple of the smallest cell's P50 at this rate. */
+/** A plan may have this multiple of the smallest cluster's P50 at this rate. */
 const P50_HEADROOM = 1.25;
 const MODERATE_OPS_PER_SECOND = 50_000;
 
 /** The default limits, with a higher P50 if the measured machine was too slow for the default one. */
 export function reachableLimits(costs: Coefficients): PlanLimits {
-  const smallest = { shards: 1, processes: DEFAULT_LIMITS.processesMin, lanes: 1 };
-  const { p50Ms } = predictFor(costs, MODERATE_OPS_PER_SECOND, smallest, DEFAULT_LIMITS);
+  const smallest = { shards: 1, processes: DEFAULT_LIMITS.processesMin, lanes: 1, hasGateways: false };
+  const { p50Ms } = new Planner(costs, DEFAULT_LIMITS).predict(smallest, MODERATE_OPS_PER_SECOND);
   return { ...DEFAULT_LIMITS, p50Ms: Math.max(DEFAULT_LIMITS.p50Ms, Math.ceil(P50_HEADROOM * p50Ms)) };
 }
 
-/** Returns the plan with the fewest cores. Throws if even the smallest load exceeds a limit. */
-export function planFor(costs: Coefficients, opsPerSecond: number, limits = DEFAULT_LIMITS): Plan {
-  let best: Plan | undefined;
-  for (const shape of shapes(limits)) {
-    const plan = planOf(costs, opsPerSecond, shape, limits);
-    if (plan !== undefined && (best === undefined || coresOf(plan) < coresOf(best))) best = plan;
-  }
-  if (best === undefined) throw new Error('no cell stays within the limits, even at the smallest load');
-  return best;
+/** Returns the plan with the fewest clusters, and then the fewest cores. Throws if even the smallest load exceeds a limit. */
+export function planFor(costs: Coefficients, opsPerSecond: number, limits = DEFAULT_LIMITS, locks = 0): Plan {
+  const planner = new Planner(costs, limits);
+  const demand = { opsPerSecond, locks };
+  const shards = sizes(1, LIMITS.shardsMax);
+  const single = planner.cheapest(demand, 1, shards);
+  if (single !== undefined) return single;
+  const [limit] = [...shapes([LIMITS.shardsMax], [LIMITS.ownersMax])]
+    .map((shape) => planner.firstLimit(shape, demand))
+    .sort((a, b) => b.atOpsPerSecond - a.atOpsPerSecond);
+  const plan =
+    limit.atOpsPerSecond > 0 &&
+    planner.cheapest(demand, Math.ceil(opsPerSecond / limit.atOpsPerSecond), shards);
+  if (!plan) throw new Error('no cluster stays within the limits, even at the smallest load');
+  return { ...plan, limit };
 }
 
-/**
- * Plans a single cell with `shards` shards and the fewest processes that stay within the limits, if there is
- * such a plan.
- */
-export function planOneCell(
+/** Plans a single cluster with this many shards, if one stays within the limits. */
+export function planWithShards(
   costs: Coefficients,
   opsPerSecond: number,
   shards: number,
   limits = DEFAULT_LIMITS,
 ): Plan | undefined {
-  for (let processes = limits.processesMin; processes <= 1_024; processes = Math.ceil(processes * 1.25)) {
-    const shape = { shards, processes, lanes: 1 };
-    if (brokenLimit(predictFor(costs, opsPerSecond, shape, limits), opsPerSecond, shape, limits) === '') {
-      return complete(costs, opsPerSecond, 1, shape, limits, 'processes');
-    }
-  }
-  return undefined;
+  return new Planner(costs, limits).cheapest({ opsPerSecond, locks: 0 }, 1, [shards]);
 }
 
 export function coresOf({ holdfastCores, etcdCores }: Plan): number {
   return holdfastCores + etcdCores;
 }
 
-function* shapes(limits: PlanLimits): Generator<Shape> {
-  for (const shards of SHARDS) {
-    for (let processes = limits.processesMin; processes <= PROCESSES_MAX; processes++) {
-      for (const workers of WORKERS) yield { shards, processes, lanes: workers };
+class Planner {
+  private readonly costs: Coefficients;
+  private readonly limits: PlanLimits;
+
+  constructor(costs: Coefficients, limits: PlanLimits) {
+    this.costs = costs;
+    this.limits = limits;
+  }
+
+  /** Returns the plan whose machines have the fewest cores. @param shards the numbers to choose from */
+  cheapest(total: Demand, clusters: number, shards: readonly number[]): Plan | undefined {
+    const demand = scaled(total, 1 / clusters);
+    let best: { shape: Shape; prediction: Prediction; cores: number } | undefined;
+    for (const shape of shapes(shards, sizes(this.limits.processesMin, LIMITS.ownersMax))) {
+      if (this.machineCores(shape, 0) >= (best?.cores ?? Infinity)) continue;
+      // Most shapes lack CPU time even without commits, and a prediction takes far longer than this check.
+      if (this.busyPart(shape, coresAt(this.costs, this.settingOf(shape, demand.opsPerSecond), 0)) !== '')
+        continue;
+      const prediction = this.predict(shape, demand.opsPerSecond);
+      const cores = this.machineCores(shape, this.gatewaysFor(prediction));
+      if (cores < (best?.cores ?? Infinity) && this.brokenLimit(shape, demand, prediction) === '')
+        best = { shape, prediction, cores };
     }
+    if (best === undefined) return undefined;
+    const { shape, prediction } = best;
+    const { front, lanes: workers, other, etcd } = prediction.cores;
+    return {
+      ...{ ...shape, opsPerSecond: total.opsPerSecond, clusters, prediction },
+      gateways: this.gatewaysFor(prediction),
+      clusterOpsPerSecond: demand.opsPerSecond,
+      holdfastCores: clusters * (front + workers + other + prediction.gatewayCores),
+      etcdCores: clusters * etcd * this.limits.membersPerShard,
+      limit: this.firstLimit(shape, { ...demand, locks: 0 }),
+    };
+  }
+
+  /** The held locks and the gateways grow with the rate. */
+  firstLimit(shape: Shape, demand: Demand): FirstLimit {
+    const brokenAt = (ops: number): string =>
+      this.brokenLimit(shape, scaled(demand, ops / demand.opsPerSecond), this.predict(shape, ops));
+    let [low, high] = [0, OPS_PER_SECOND_MAX];
+    for (let i = 0; i < BISECTIONS; i++) {
+      const middle = (low + high) / 2;
+      if (brokenAt(middle) === '') low = middle;
+      else high = middle;
+    }
+    return { what: brokenAt(high), atOpsPerSecond: low };
+  }
+
+  predict(shape: Shape, opsPerSecond: number): Prediction {
+    return predict(this.costs, this.settingOf(shape, opsPerSecond), this.limits.memberCores);
+  }
+
+  /** Assumes that each component has its own machines, and that clients send at random times. */
+  private settingOf(shape: Shape, opsPerSecond: number): Setting {
+    const { opsPerFrame, distanceMs } = this.limits;
+    return {
+      ...{ opsPerSecond, opsPerFrame, ...shape, distanceMs, isLocal: false, sendTicks: Infinity },
+      forwarded: shape.hasGateways ? 1 : (shape.processes - 1) / shape.processes,
+      ...{ wait: 0.5, sharedCores: undefined, extraCores: 0 },
+    };
+  }
+
+  private gatewaysFor({ gatewayCores }: Prediction): number {
+    const { threadUtilization, processesMin } = this.limits;
+    const usable = threadUtilization - this.costs.front.second / 1e6;
+    return gatewayCores === 0 ? 0 : Math.max(processesMin, Math.ceil(gatewayCores / usable));
+  }
+
+  private machineCores({ shards, processes, lanes: workers }: Shape, gateways: number): number {
+    const { membersPerShard, memberCores } = this.limits;
+    return (
+      processes * workers + (processes + gateways) * OTHER_THREADS + shards * membersPerShard * memberCores
+    );
+  }
+
+  /** Returns the limit that is exceeded, or '' if none is. */
+  private brokenLimit(shape: Shape, { opsPerSecond, locks }: Demand, prediction: Prediction): string {
+    const { limits } = this;
+    const { shards, processes } = shape;
+    const { cores, opsPerCommit, p50Ms } = prediction;
+    const busy = this.busyPart(shape, cores);
+    if (busy !== '') return busy;
+    if (this.gatewaysFor(prediction) > LIMITS.gatewaysMax) return 'the number of gateways';
+    if ((opsPerSecond * limits.bytesPerOp) / shards > limits.diskBytesPerSecond) return "etcd's disk";
+    if (opsPerCommit * limits.bytesPerOp > limits.entryBytes) return "an entry's size";
+    if (opsPerSecond > (limits.auditedOpsPerSecond?.(processes, shards) ?? Infinity))
+      return 'the audit threads';
+    // One owner may be down.
+    if (locks > limits.locksMax * Math.min(shards, Math.max(1, processes - 1))) return 'the held locks';
+    // Far beyond saturation the round trip grows without bound, and the prediction is NaN.
+    return p50Ms <= limits.p50Ms ? '' : `the P50 of ${limits.p50Ms} ms`;
+  }
+
+  /** Returns the part that needs more CPU time than it may use, or '' if none does. */
+  private busyPart({ shards, processes, lanes: workers }: Shape, cores: Cores): string {
+    const { threadUtilization, memberCores, memberUtilization } = this.limits;
+    if (cores.front / processes > threadUtilization) return "the owners' main threads";
+    if (cores.lanes / (processes * workers) > threadUtilization) return 'the workers';
+    return cores.etcd / shards > memberCores * memberUtilization ? "etcd's CPU" : '';
   }
 }
 
-function planOf(
-  costs: Coefficients,
-  opsPerSecond: number,
-  shape: Shape,
-  limits: PlanLimits,
-): Plan | undefined {
-  const broken = (ops: number): string =>
-    brokenLimit(predictFor(costs, ops, shape, limits), ops, shape, limits);
-  const { capacity, limit } = capacityOf(broken, opsPerSecond);
-  if (capacity <= 0) return undefined;
-  const cells = Math.ceil(opsPerSecond / capacity);
-  return complete(costs, opsPerSecond, cells, shape, limits, limit);
+function scaled({ opsPerSecond, locks }: Demand, factor: number): Demand {
+  return { opsPerSecond: opsPerSecond * factor, locks: locks * factor };
 }
 
-/**
- * Returns the highest rate up to `most` that stays within the limits, and the limit that is exceeded above
- * it.
- */
-function capacityOf(broken: (ops: number) => string, most: number): { capacity: number; limit: string } {
-  if (broken(most) === '') return { capacity: most, limit: 'none: it has spare capacity' };
-  let [low, high] = [0, most];
-  for (let i = 0; i < STEPS; i++) {
-    const middle = (low + high) / 2;
-    if (broken(middle) === '') low = middle;
-    else high = middle;
-  }
-  return { capacity: Math.floor(low), limit: broken(high) };
+function sizes(least: number, most: number): number[] {
+  const all: number[] = [];
+  for (let n = least; n < most; n += Math.ceil(2 ** Math.floor(Math.log2(n)) / STEPS_PER_DOUBLING))
+    all.push(n);
+  return [...all, most];
 }
 
-function complete(
-  costs: Coefficients,
-  opsPerSecond: number,
-  cells: number,
-  shape: Shape,
-  limits: PlanLimits,
-  limit: string,
-): Plan {
-  const cellOpsPerSecond = opsPerSecond / cells;
-  const prediction = predictFor(costs, cellOpsPerSecond, shape, limits);
-  const { front, lanes: workers, other, etcd } = prediction.cores;
-  return {
-    ...{ opsPerSecond, cells, ...shape, cellOpsPerSecond, prediction, limit },
-    holdfastCores: cells * (front + workers + other),
-    etcdCores: cells * etcd * limits.membersPerShard,
-  };
-}
-
-/** Assumes that each component has its own machines, and that clients send at random times. */
-function predictFor(costs: Coefficients, opsPerSecond: number, shape: Shape, limits: PlanLimits): Prediction {
-  const { opsPerFrame, distanceMs, memberCores } = limits;
-  const setting: Setting = {
-    ...{ opsPerSecond, opsPerFrame, ...shape, distanceMs, isLocal: false, sendTicks: Infinity },
-    forwarded: (shape.processes - 1) / shape.processes,
-    ...{ wait: 0.5, sharedCores: undefined, extraCores: 0 },
-  };
-  return predict(costs, setting, memberCores);
-}
-
-/** Returns the limit that is exceeded, or '' if none is. */
-function brokenLimit(
-  { cores, opsPerCommit, p50Ms }: Prediction,
-  opsPerSecond: number,
-  { shards, processes, lanes: workers }: Shape,
-  limits: PlanLimits,
-): string {
-  if (cores.front / processes > limits.threadUtilization) return 'the fronts';
-  if (cores.lanes / (processes * workers) > limits.threadUtilization) return 'the workers';
-  if (cores.etcd / shards > limits.memberCores * limits.memberUtilization) return "etcd's processors";
-  if ((opsPerSecond * limits.bytesPerOp) / shards > limits.diskBytesPerSecond) return "etcd's disk";
-  if (opsPerCommit * limits.bytesPerOp > limits.entryBytes) return "an entry's size";
-  if (opsPerSecond > (limits.auditedOpsPerSecond?.(processes) ?? Infinity)) return 'the audit threads';
-  if (p50Ms > limits.p50Ms) return 'P50';
-  return '';
+function* shapes(shardCounts: readonly number[], ownerCounts: readonly number[]): Generator<Shape> {
+  for (const shards of shardCounts)
+    for (const processes of ownerCounts)
+      for (const workers of WORKERS)
+        for (const hasGateways of [false, true]) yield { shards, processes, lanes: workers, hasGateways };
 }

@@ -1,8 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { check, fit, type Observation } from '../../../bench/scale/fit.ts';
 import { fitNonNegative } from '../../../bench/scale/least-squares.ts';
-import { commitLatencyMs, commitsOfChain, predict, type Setting } from '../../../src/cli/capacity/model.ts';
-import { coresOf, DEFAULT_LIMITS, planFor, planOneCell } from '../../../src/cli/capacity/plan.ts';
+import {
+  chainsOf,
+  commitLatencyMs,
+  commitsOfChain,
+  predict,
+  type Setting,
+} from '../../../src/cli/capacity/model.ts';
+import { coresOf, DEFAULT_LIMITS, planFor, planWithShards } from '../../../src/cli/capacity/plan.ts';
+import { divideShards } from '../../../src/storage/slots/shares.ts';
 import { COSTS } from '../../cli/capacity/known-costs.ts';
 
 const SETTING: Setting = {
@@ -115,6 +122,26 @@ describe('the model', () => {
     growing([1, 10, 100, 1_000, 10_000], (arrivals) => commitsOfChain(0.002, arrivals));
   });
 
+  test('counts no fewer chains than the placement makes, and one per owner with as many shards', () => {
+    const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `n${i}`);
+    for (const processes of [1, 2, 3, 7, 12, 32])
+      for (const shards of [1, 2, 5, 8, 32]) {
+        const shares = divideShards(
+          names(processes),
+          names(shards).map((name) => ({ name, weight: 1 })),
+        );
+        expect(chainsOf({ ...SETTING, processes, shards })).toBeGreaterThanOrEqual(
+          [...shares.values()].flat().length,
+        );
+      }
+    expect(chainsOf({ ...SETTING, processes: 32, shards: 32 })).toBe(32);
+  });
+
+  test('an op costs the gateways more as its frame is split among more owners', () => {
+    const through = { ...SETTING, hasGateways: true, forwarded: 1, isLocal: false };
+    growing([1, 4, 32, 128], (processes) => predict(COSTS, { ...through, processes }).gatewayCores);
+  });
+
   test('a busy chain adds the remaining time of the commit in flight', () => {
     expect(commitLatencyMs(4, 250, 0.5)).toBeCloseTo(6, 9);
     expect(commitLatencyMs(4, 125, 1)).toBeCloseTo(6, 9);
@@ -153,14 +180,14 @@ describe('the model', () => {
 describe('a plan', () => {
   test('stays within its limits', () => {
     const {
-      cells,
+      clusters,
       processes,
       lanes: workers,
       shards,
       prediction,
-      cellOpsPerSecond,
+      clusterOpsPerSecond,
     } = planFor(COSTS, 10_000_000);
-    expect(cells * cellOpsPerSecond).toBeCloseTo(10_000_000, 0);
+    expect(clusters * clusterOpsPerSecond).toBeCloseTo(10_000_000, 0);
     expect(prediction.cores.front / processes).toBeLessThanOrEqual(DEFAULT_LIMITS.threadUtilization);
     expect(prediction.cores.lanes / processes / workers).toBeLessThanOrEqual(
       DEFAULT_LIMITS.threadUtilization,
@@ -173,17 +200,17 @@ describe('a plan', () => {
   });
 
   test.each([
-    ['the fronts', { ...COSTS, front: { ...COSTS.front, op: 30 } }, {}],
+    ["the owners' main threads", { ...COSTS, front: { ...COSTS.front, op: 30 } }, {}],
     ['the workers', { ...COSTS, lanes: { ...COSTS.lanes, op: 30 } }, {}],
-    ["etcd's processors", { ...COSTS, etcd: { ...COSTS.etcd, op: 60 } }, {}],
+    ["etcd's CPU", { ...COSTS, etcd: { ...COSTS.etcd, op: 60 } }, {}],
     ["etcd's disk", COSTS, { diskBytesPerSecond: 1e6 }],
     ["an entry's size", COSTS, { entryBytes: 1_000 }],
-    ['P50', COSTS, { p50Ms: 4 }],
-  ])('stops growing a cell at the limit of %s', (limit, costs, change) => {
+    ['the P50 of 3.8 ms', COSTS, { p50Ms: 3.8 }],
+  ])('stops growing a cluster at the limit of %s', (limit, costs, change) => {
     const limits = { ...DEFAULT_LIMITS, p50Ms: 1_000, ...change };
-    const plan = planFor(costs, 10_000_000, limits);
-    expect(plan.limit).toBe(limit);
-    expect(plan.cells).toBeGreaterThan(1);
+    const plan = planFor(costs, 100_000_000, limits);
+    expect(plan.limit.what).toBe(limit);
+    expect(plan.clusters).toBeGreaterThan(1);
   });
 
   test('needs more cores for more ops, and for costlier ones', () => {
@@ -195,13 +222,23 @@ describe('a plan', () => {
 
   test('is rejected if a single op exceeds a limit', () => {
     expect(() => planFor(COSTS, 1_000, { ...DEFAULT_LIMITS, p50Ms: 0.1 })).toThrow(
-      'no cell stays within the limits',
+      'no cluster stays within the limits',
     );
   });
 
-  test('one cell for everything costs etcd more than several', () => {
-    const cells = planFor(COSTS, 4_000_000);
-    const one = planOneCell(COSTS, 4_000_000, cells.cells * cells.shards, { ...DEFAULT_LIMITS, p50Ms: 100 });
-    expect(one?.etcdCores ?? Infinity).toBeGreaterThan(cells.etcdCores);
+  test('has one cluster up to the limit that it names', () => {
+    const { atOpsPerSecond } = planFor(COSTS, 1e9).limit;
+    expect([0.99, 1.2].map((share) => planFor(COSTS, share * atOpsPerSecond).clusters)).toEqual([1, 2]);
+  });
+
+  test('adds gateways when the owners alone cannot serve the clients', () => {
+    expect(planFor(COSTS, 10_000).gateways).toBe(0);
+    const { gateways, prediction } = planFor(COSTS, 0.99 * planFor(COSTS, 1e9).limit.atOpsPerSecond);
+    expect(prediction.gatewayCores / gateways).toBeLessThan(DEFAULT_LIMITS.threadUtilization);
+  });
+
+  test('can have a given number of shards', () => {
+    expect(planWithShards(COSTS, 600_000, 7)).toMatchObject({ clusters: 1, shards: 7 });
+    expect(planWithShards(COSTS, 1e8, 1)).toBeUndefined();
   });
 });

@@ -40,28 +40,45 @@ describe('the measurements', () => {
 describe('the bill', () => {
   it('gives no cluster more ops than its audit threads can publish while one is down', () => {
     const { plan } = billFor({ ...LOAD, opsPerSecond: 10_000_000 }, readPrices(PRICES));
-    expect(plan.cellOpsPerSecond).toBeLessThan(publishedPerSecond(AUDIT_RATES, plan.processes - 1));
+    expect(plan.clusterOpsPerSecond).toBeLessThan(
+      publishedPerSecond(AUDIT_RATES, plan.processes - 1, plan.shards),
+    );
   });
 
   it('counts the processes, partitions and sinks of the audit trail', () => {
     const rates = { readUs: 0.5, publishUs: 3, sinkEventsPerSecond: 100_000, postgresUs: 10 };
     expect(auditNeeds(rates, 66_667)).toEqual({ processes: 1, partitions: 6, sinks: 1, postgresCores: 1 });
-    expect(auditNeeds(rates, 600_000)).toEqual({ processes: 4, partitions: 8, sinks: 8, postgresCores: 8 });
-    expect(auditNeeds(rates, 2_000_000).processes).toBe(Infinity);
+    expect(auditNeeds(rates, 600_000)).toEqual({ processes: 3, partitions: 8, sinks: 8, postgresCores: 8 });
+    expect(publishedPerSecond(rates, 100, 100)).toBeCloseTo(100 * publishedPerSecond(rates, 1, 1));
+  });
+
+  it.each([100_000, 100_000_000])('has one cluster for 600,000 ops/s and %i locks', (locks) => {
+    const { plan } = billFor({ opsPerSecond: 600_000, locks, regions: 1 }, readPrices(PRICES));
+    expect(plan.clusters).toBe(1);
+    expect(plan.shards).toBeGreaterThanOrEqual(locks / 10_000_000);
+  });
+
+  it("counts the standby's memory and CPU time", () => {
+    const [on, off] = [true, false].map((hasStandby) =>
+      billFor({ ...LOAD, locks: 3e8 }, readPrices(PRICES), hasStandby),
+    );
+    const [gibOn, gibOff] = [on, off].map(({ lines }) => Number(/([\d.]+) GiB/.exec(lines[0].why)![1]));
+    expect(gibOn).toBeGreaterThan(1.5 * gibOff);
+    expect(on.plan.holdfastCores).toBeGreaterThan(off.plan.holdfastCores);
   });
 
   it('charges for TLS, quotas and the audit trail', () => {
-    const { cellOpsPerSecond, processes, prediction } = billFor(LOAD, readPrices(PRICES)).plan;
+    const { clusterOpsPerSecond, processes, prediction } = billFor(LOAD, readPrices(PRICES)).plan;
     const opUs = COSTS.other.op + FITTED.securedCosts.other + FITTED.auditCosts.other;
     expect(1e6 * prediction.cores.other).toBeCloseTo(
-      opUs * cellOpsPerSecond + COSTS.other.second * processes,
+      opUs * clusterOpsPerSecond + COSTS.other.second * processes,
     );
   });
 
   it('has a plan even if the costs come from a slow machine', () => {
     const slow = { ...COSTS, roundTrip: { ...COSTS.roundTrip, baseMs: 20 } };
-    expect(() => planFor(slow, 10_000)).toThrow('no cell stays within the limits');
-    expect(planFor(slow, 10_000, reachableLimits(slow)).cells).toBe(1);
+    expect(() => planFor(slow, 10_000)).toThrow('no cluster stays within the limits');
+    expect(planFor(slow, 10_000, reachableLimits(slow)).clusters).toBe(1);
   });
 
   it('is the sum of its lines, each a count times a price, and grows with the load', () => {
@@ -124,6 +141,11 @@ describe('holdfast capacity', () => {
     const { monthly } = billFor(LOAD, readPrices(PRICES));
     const response = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
     expect(response).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });
+  });
+
+  it('names the first limit of ten million ops/s, and what is extrapolated', async () => {
+    const { stdout } = await holdfast(['capacity', '--ops', '10M'], folder.path);
+    expect(stdout).toMatch(/^First limit: .+, at about [\d,]+ ops\/s.*\nExtrapolated: /m);
   });
 
   it.each([
