@@ -8,7 +8,7 @@ import { LIMITS } from './limits.ts';
 export interface ProcessMemory {
   /** The part of its tightest limit that the process uses, from 0 to 1. */
   usedShare(): number;
-  /** Returns a buffer to the system without waiting for a garbage collection. It must not be used again. */
+  /** Gives up a buffer. If memory is or becomes short, it is freed without waiting for a garbage collection. */
   free(buffer: ArrayBuffer): void;
 }
 
@@ -21,6 +21,7 @@ export class SystemMemory implements ProcessMemory {
   private readonly resourceLimits = Object.entries(RESOURCE_LIMITS)
     .map(([field, name]) => ({ field, bytes: numberAfter(`Max ${name}`, '/proc/self/limits') }))
     .filter(({ bytes }) => bytes > 0);
+  private garbage: WeakRef<ArrayBuffer>[] = [];
   private share = 0;
   private measuredAt = -Infinity;
 
@@ -43,14 +44,22 @@ export class SystemMemory implements ProcessMemory {
       ({ field, bytes }) => (1_024 * numberAfter(`${field}:`, '/proc/self/status')) / bytes,
     );
     this.share = Math.max(resident / Math.min(this.limitBytes, reachable), ...reserved);
+    this.freeGarbageIfShort();
     return this.share;
   }
 
-  /** Only for a shortage: after the first transfer, V8 checks every typed array access in this thread. */
   free(buffer: ArrayBuffer): void {
+    this.garbage = [...this.garbage.filter((one) => one.deref() !== undefined), new WeakRef(buffer)];
+    this.freeGarbageIfShort();
+  }
+
+  /** Only in a shortage, because after the first transfer V8 checks every typed array access in this thread. */
+  private freeGarbageIfShort(): void {
+    if (this.share < LIMITS.standbyLoadMemoryShare || this.garbage.length === 0) return;
+    const buffers = this.garbage.splice(0).flatMap((one) => one.deref() ?? []);
     const { port1, port2 } = new MessageChannel();
     // Closing the channel discards the message, which owns the memory by then.
-    port1.postMessage(undefined, [buffer]);
+    port1.postMessage(undefined, buffers);
     port2.close();
   }
 }

@@ -5,12 +5,13 @@ import { until } from '../patience.ts';
 
 const BYTES = 128 * 2 ** 20;
 
-it('sees memory being used, and gets it back while the buffer is still referenced', async () => {
+it('frees a buffer without a garbage collection, but only once it finds memory short', async () => {
   const memory = new SystemMemory(systemClock, BYTES);
   const { buffer } = new Uint8Array(BYTES).fill(1);
+  memory.free(buffer);
+  expect(buffer.byteLength).toBe(BYTES);
   const before = memory.usedShare();
   expect(before).toBeGreaterThan(1);
-  memory.free(buffer);
   await until(() => memory.usedShare() < before - 0.5);
   expect(buffer.byteLength).toBe(0);
 });

@@ -26,6 +26,8 @@ export interface FollowerHost {
   readonly ownTerm: string;
   readonly store: Reader;
   readonly clock: Clock;
+  /** The number of slots in the cluster. */
+  readonly slots: number;
   readonly endedKeepMs: number;
   /** Whether there is memory for more copies. */
   mayGrow(): boolean;
@@ -47,7 +49,7 @@ export class Follower {
   constructor(term: string, host: FollowerHost) {
     this.term = term;
     this.host = host;
-    this.copy = new TermCopy(host.endedKeepMs);
+    this.copy = new TermCopy(host.slots, host.endedKeepMs);
     this.behindSince = host.clock.now();
   }
 
@@ -98,7 +100,7 @@ export class Follower {
     const promoted: Recovered[] = [];
     for (const claim of copied) {
       const one = copy.slots.get(claim.slot);
-      if (one?.compareWith(claim.record) !== 'reached') {
+      if (one === undefined || copy.compareWith(claim) !== 'reached') {
         copy.drop(claim.slot);
         continue;
       }
@@ -161,15 +163,14 @@ export class Follower {
 
   /** Only slots without an effect since a new checkpoint need this read. */
   private async readCounters(store: Reader, slots: readonly StoredSlot[]): Promise<void> {
-    const copies = this.copy.slots;
     const { state } = this;
-    const unknown = slots.filter(({ slot, record }) => copies.get(slot)?.compareWith(record) === 'unknown');
+    const unknown = slots.filter((slot) => this.copy.compareWith(slot) === 'unknown');
     const reads = new CheckpointReads(store, unknown);
     for (const { slot, record } of unknown) {
       const chunks = await reads.chunksOf(slot);
       if (this.state !== state) return;
       if (chunks.length === record.checkpoint!.chunks)
-        copies.get(slot)?.checkpointRead(record.checkpoint!, readCheckpointCounter(chunks));
+        this.copy.slots.get(slot)?.checkpointRead(record.checkpoint!, readCheckpointCounter(chunks));
     }
   }
 
@@ -181,8 +182,7 @@ export class Follower {
     const comparable = kept.filter(({ record }) => record.segments[0].from <= copy.nextSeq);
     await this.readCounters(host.store, comparable);
     const valid = new Set(kept.map(({ slot }) => slot));
-    for (const { slot, record } of comparable)
-      if (copy.slots.get(slot)?.compareWith(record) === 'behind') valid.delete(slot);
+    for (const stored of comparable) if (copy.compareWith(stored) === 'behind') valid.delete(stored.slot);
     for (const { slot } of copy.slots.values()) {
       if (!this.isFollowing) return;
       if (valid.has(slot.number)) continue;

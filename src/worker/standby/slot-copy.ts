@@ -12,11 +12,11 @@
 import type { Slot } from '../../lock/slot.ts';
 import type { Position, SlotRecord } from '../../storage/slots/records.ts';
 
+export type Comparison = 'reached' | 'behind' | 'unknown';
+
 export class SlotCopy {
   readonly slot: Slot;
   readonly epoch: number;
-  /** The seq of the newest entry in which the follower has found an effect that the copy has. */
-  changedInSeq = 0;
   /** The last checkpoint that was read, and the slot's counter in it. */
   private known: (Position & { readonly counter: number }) | undefined;
 
@@ -39,9 +39,10 @@ export class SlotCopy {
   /**
    * Whether the copy has every effect up to the record's checkpoint. If that is unknown, the checkpoint's
    * counter will tell. The record's first segment must be in the followed journal.
+   * @param changedInSeq the newest entry of that journal that is known to have an effect that the copy has
    */
-  compareWith(record: SlotRecord): 'reached' | 'behind' | 'unknown' {
-    if (this.changedInSeq >= record.segments[0].from) return 'reached';
+  compareWith(record: SlotRecord, changedInSeq: number): Comparison {
+    if (changedInSeq >= record.segments[0].from) return 'reached';
     const counter = this.checkpointCounter(record);
     if (counter === undefined) return 'unknown';
     return this.slot.counter >= counter ? 'reached' : 'behind';

@@ -30,7 +30,7 @@ const SHORT_OF_MEMORY =
 export interface StandbyParts {
   readonly shard: ServingShard;
   readonly host: WorkerHost;
-  readonly view: Pick<SlotView, 'records'>;
+  readonly view: Pick<SlotView, 'records' | 'newest'>;
   readonly memory: ProcessMemory;
   readonly health: TaskHealth;
 }
@@ -39,16 +39,20 @@ export class Standby {
   readonly term: Term;
   private readonly shard: ServingShard;
   private readonly host: WorkerHost;
-  private readonly view: Pick<SlotView, 'records'>;
+  private readonly view: Pick<SlotView, 'records' | 'newest'>;
   private readonly memory: ProcessMemory;
   private readonly health: TaskHealth;
   /** By the followed term. */
   private readonly followers = new Map<string, Follower>();
+  /** A single process never has to measure its memory. */
+  private hasFollowed = false;
   private isFollowing = false;
   private isPublishing = false;
   private isClosed = false;
   /** The terms in this term's standby record; undefined if the last write has an unknown outcome. */
   private published: string | undefined = '';
+  /** The newest slot record and the living terms at the last check, serialised for comparison. */
+  private checkedFor = '';
   // Monotonic ms.
   private checkedAt = -Infinity;
   private agedAt = -Infinity;
@@ -87,12 +91,10 @@ export class Standby {
 
   /** Drops all copies if the process is short of memory, because the slots that it serves come first. */
   yieldMemory(): void {
+    if (!this.hasFollowed || this.memory.usedShare() < LIMITS.standbyDropMemoryShare) return;
     const followers = [...this.followers.values()].filter(({ copy }) => copy.slots.size > 0);
-    if (followers.length === 0 || this.memory.usedShare() < LIMITS.standbyDropMemoryShare) return;
-    for (const follower of followers) {
-      for (const arena of follower.close()) if (arena.hasOwnBuffer) this.memory.free(arena.bytes.buffer);
-      this.followers.delete(follower.term);
-    }
+    if (followers.length === 0) return;
+    for (const follower of followers) this.remove(follower);
     this.restUntil = this.host.clock.now() + LIMITS.standbyRestMs;
     this.warnOfMemory();
   }
@@ -133,6 +135,12 @@ export class Standby {
   private checkIfDue(living: Living): Map<string, StoredSlot[]> | undefined {
     const now = this.host.clock.now();
     if (now - this.checkedAt < LIMITS.standbyCheckMs) return undefined;
+    const states = Array.from(living, ([id, { state }]) => id + state);
+    const inputs = `${this.view.newest?.modRevision} ${states.join()}`;
+    const isSettled =
+      inputs === this.checkedFor && [...this.followers.values()].every((one) => one.isCurrent);
+    if (isSettled && now - this.checkedAt < LIMITS.standbySettledCheckMs) return undefined;
+    this.checkedFor = inputs;
     this.checkedAt = now;
     const owned = this.slotsToFollow(living);
     for (const follower of this.followers.values()) if (!owned.has(follower.term)) this.remove(follower);
@@ -169,14 +177,16 @@ export class Standby {
       ownTerm: this.term.id,
       store: newestReader(this.shard.store),
       clock: this.host.clock,
+      slots: this.host.dependencies.slots,
       endedKeepMs: 2 * this.host.requestTimeoutMs,
       mayGrow: () => this.mayGrow(),
     });
     this.followers.set(term, follower);
+    this.hasFollowed = true;
   }
 
   private remove(follower: Follower): void {
-    follower.close();
+    for (const arena of follower.close()) if (arena.hasOwnBuffer) this.memory.free(arena.bytes.buffer);
     this.followers.delete(follower.term);
   }
 

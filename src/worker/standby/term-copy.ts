@@ -9,8 +9,12 @@ import { readEffects } from '../../lock/journal/effects.ts';
 import { replayEntry } from '../../lock/journal/replay.ts';
 import { Slot } from '../../lock/slot.ts';
 import { type Arena, Arenas } from '../../lock/table/arena.ts';
+import { SummaryField } from '../../lock/table/slot-summary.ts';
 import type { StartingPoint } from '../takeover/starting-points.ts';
-import { SlotCopy } from './slot-copy.ts';
+import type { StoredSlot } from '../takeover/stored-slots.ts';
+import { type Comparison, SlotCopy } from './slot-copy.ts';
+
+const { SUMMARY_BYTES } = SummaryField;
 
 export class TermCopy {
   readonly slots = new Map<number, SlotCopy>();
@@ -22,8 +26,16 @@ export class TermCopy {
   private readonly allocator = new Arenas();
   /** The arenas that also hold slots that are served by now. */
   private readonly promotedArenas = new Set<Arena>();
+  // What a replay needs for each effect, by slot number. In the objects, it would cost several cache misses.
+  private readonly states: (Slot | undefined)[];
+  private readonly summaries: DataView;
+  private readonly changedInSeq: Float64Array;
 
-  constructor(endedKeepMs: number) {
+  /** @param slots the number of slots in the cluster */
+  constructor(slots: number, endedKeepMs: number) {
+    this.states = new Array<Slot | undefined>(slots).fill(undefined);
+    this.summaries = new DataView(new ArrayBuffer(slots * SUMMARY_BYTES));
+    this.changedInSeq = new Float64Array(slots);
     this.endedKeepMs = endedKeepMs;
   }
 
@@ -42,6 +54,14 @@ export class TermCopy {
     this.nextSeq = Math.min(this.nextSeq, from);
     this.newestSeq = Math.max(this.newestSeq, from - 1);
     this.slots.set(slot.number, copy);
+    this.states[slot.number] = slot;
+    this.changedInSeq[slot.number] = 0;
+    slot.moveSummary(this.summaries, slot.number * SUMMARY_BYTES);
+  }
+
+  /** See `SlotCopy.compareWith`. Returns undefined if the slot has no copy. */
+  compareWith({ slot, record }: StoredSlot): Comparison | undefined {
+    return this.slots.get(slot)?.compareWith(record, this.changedInSeq[slot]);
   }
 
   /**
@@ -49,15 +69,14 @@ export class TermCopy {
    * @throws JournalError; all copies must be dropped then
    */
   apply(seq: number, entry: Uint8Array, now: number): void {
-    const { slots } = this;
+    const { slots, states, changedInSeq } = this;
     const slotOf = (number: number): Slot | undefined => {
-      const copy = slots.get(number);
-      if (copy !== undefined && copy.changedInSeq < seq) copy.changedInSeq = seq;
-      return copy?.slot;
+      if (changedInSeq[number] < seq) changedInSeq[number] = seq;
+      return states[number];
     };
     if (replayEntry(entry, 0, entry.length, slotOf, now).early > 0) {
       readEffects(entry, 0, entry.length, ({ slot, number }) => {
-        if (number > (slots.get(slot)?.slot.counter ?? Infinity)) this.drop(slot);
+        if (number > (states[slot]?.counter ?? Infinity)) this.drop(slot);
       });
     }
     this.nextSeq = slots.size === 0 ? Infinity : seq + 1;
@@ -71,12 +90,14 @@ export class TermCopy {
   /** Removes a copy without freeing it, because the worker is going to serve it. */
   promote({ slot }: SlotCopy): void {
     this.slots.delete(slot.number);
+    this.states[slot.number] = undefined;
     this.promotedArenas.add(slot.arena);
   }
 
   drop(slot: number): void {
     this.slots.get(slot)?.slot.dispose();
     this.slots.delete(slot);
+    this.states[slot] = undefined;
     if (this.slots.size === 0) this.nextSeq = Infinity;
   }
 
@@ -85,6 +106,7 @@ export class TermCopy {
     const unused = this.arenas.filter((arena) => !this.promotedArenas.has(arena));
     for (const { slot } of this.slots.values()) if (this.promotedArenas.has(slot.arena)) slot.dispose();
     this.slots.clear();
+    this.states.fill(undefined);
     return unused;
   }
 }
