@@ -14,6 +14,7 @@ import { scrapeSum } from '../scrape.ts';
 
 interface Options {
   readonly processes: number;
+  readonly gateways: number;
   readonly workers: number;
   readonly shards: number;
   readonly turns: number;
@@ -24,6 +25,7 @@ interface Options {
 
 const command = scenarioCommand('idle')
   .option('--processes <n>', 'Holdfast processes', number, 6)
+  .option('--gateways <n>', 'further processes without slots; in the release, they own slots too', number, 0)
   .option('--workers <n>', 'workers per process', number, 8)
   .option('--shards <n>', 'etcd shards, one member each', number, 2)
   .option('--turns <n>', 'turns of each version', number, 3)
@@ -45,8 +47,9 @@ async function trafficOf({ cluster }: RunningSystem): Promise<{ requests: number
 }
 
 async function measure(cluster: Cluster, program: string): Promise<Metrics> {
-  const { processes, workers, shards, settle, seconds } = options;
-  const system = await startSystem(cluster, { program, processes, shards, lanes: workers });
+  const { processes, gateways, workers, shards, settle, seconds } = options;
+  const roles = program === ROOT ? { processes, gateways } : { processes: processes + gateways };
+  const system = await startSystem(cluster, { program, ...roles, shards, lanes: workers });
   await pause(1_000 * settle);
   const before = await trafficOf(system);
   const threads = ['holdfast', 'etcd'].map((prefix) =>

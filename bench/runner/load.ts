@@ -78,9 +78,20 @@ export async function measureLoad(
 }
 
 /** One driver for all processes or, if it matters who owns the names, one for each process. */
-async function driverRuns({ targets, cluster }: RunningSystem, load: SystemLoad): Promise<LoadRun[]> {
+async function driverRuns(
+  { targets, gateways, cluster }: RunningSystem,
+  load: SystemLoad,
+): Promise<LoadRun[]> {
   const { owner = 'any', names = 131_072, opsPerFrame = 64, sockets = 8 } = load;
   const count = targets.length;
+  if (gateways.length > 0)
+    return [
+      {
+        ...load,
+        url: gateways.map(({ wsUrl }) => wsUrl).join(','),
+        sockets: Math.max(sockets, gateways.length),
+      },
+    ];
   if (owner === 'any' || count === 1)
     return [{ ...load, url: targets.map(({ wsUrl }) => wsUrl).join(','), caFile: targets[0].caFile }];
   const wanted = Math.ceil(names / count / opsPerFrame) * opsPerFrame;

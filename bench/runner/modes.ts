@@ -19,6 +19,8 @@ export const MODES: Readonly<Record<string, Mode>> = {
   '1-worker': { lanes: 1 },
   '2-workers': { lanes: 2 },
   '8-workers': { lanes: 8 },
+  '1-gateway': { gateways: 1 },
+  '21-gateways': { gateways: 21 },
   'no-sent-once': { usesSentOnce: false },
 };
 

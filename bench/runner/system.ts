@@ -14,6 +14,8 @@ export interface Setup extends Pick<ServerOptions, 'program' | 'args' | 'nodeArg
   readonly shards?: number;
   readonly members?: Members;
   readonly processes?: number;
+  /** Further processes without slots. The load then goes through them. */
+  readonly gateways?: number;
   /** Workers per process. */
   readonly lanes?: number | undefined;
   /** Added to each round trip to etcd. */
@@ -30,6 +32,7 @@ export interface RunningSystem {
   /** Stopping it stops the system. */
   readonly cluster: Cluster;
   readonly targets: readonly Target[];
+  readonly gateways: readonly Target[];
   /** By a label that starts with "holdfast", "etcd" or "relay". */
   readonly pids: Map<string, number>;
   /** The mean measured distance of the shards. */
@@ -55,12 +58,22 @@ export async function startSystem(parent: Cluster, setup: Setup = {}): Promise<R
     setup,
     distanceMs > 0 ? far.map(({ url }) => [url]) : undefined,
   );
+  const gateways: Target[] = [];
+  while (gateways.length < (setup.gateways ?? 0))
+    gateways.push(plainTarget(await cluster.startHoldfast({ args: ['--role', 'gateway'] })));
   const pids = new Map([
-    ...targets.map(({ server }, i) => [`holdfast p${i}`, server.pid] as const),
+    ...[...targets, ...gateways].map(({ server }, i) => [`holdfast p${i}`, server.pid] as const),
     ...cluster.shards.flatMap(memberPids).map(([, pid], i) => [`etcd m${i}`, pid] as const),
     ...far.map(({ relayPid }, i) => [`relay s${i}`, relayPid] as const),
   ]);
-  return { setup, cluster, targets, pids, distanceMs: sum(far.map((one) => one.distanceMs)) / shards };
+  return {
+    setup,
+    cluster,
+    targets,
+    gateways,
+    pids,
+    distanceMs: sum(far.map((one) => one.distanceMs)) / shards,
+  };
 }
 
 /** Starts only the Holdfast processes, by default on the cluster's shards. */
