@@ -31,15 +31,17 @@ func (all candidates) choiceAt(voters int) time.Time {
 	return first.Add(wait)
 }
 
-// commonestCluster gives a tie to the earliest URL, so that clients with the same list agree.
+// commonestCluster gives a tie to a cluster on etcd, and then to the earliest URL, so that clients with
+// the same list agree.
 func (all candidates) commonestCluster() (id string, most int) {
 	votes := map[string]int{}
 	for _, c := range all {
 		votes[c.cluster]++
 	}
+	rank := 0
 	for _, c := range all {
-		if c.cluster != "" && votes[c.cluster] > most {
-			id, most = c.cluster, votes[c.cluster]
+		if count := votes[c.cluster]; c.cluster != "" && (count > most || (count == most && c.rank() > rank)) {
+			id, most, rank = c.cluster, count, c.rank()
 		}
 	}
 	return id, most

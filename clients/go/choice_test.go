@@ -13,7 +13,7 @@ import (
 var epoch = time.Now()
 
 func candidateOf(url string, after time.Duration, cluster string) candidate {
-	return candidate{link: &link{url: url, cluster: cluster, openedAt: epoch.Add(after)}}
+	return candidate{link: &link{url: url, clusterReport: clusterReport{cluster: cluster}, openedAt: epoch.Add(after)}}
 }
 
 func TestANewClientWaitsForAMajority(t *testing.T) {
@@ -21,7 +21,9 @@ func TestANewClientWaitsForAMajority(t *testing.T) {
 	equal(t, candidates{stray, first}.choiceAt(3).Sub(epoch), voteTime)
 	equal(t, candidates{stray, first, second}.choiceAt(3).Sub(epoch), nearness)
 	equal(t, candidates{stray}.choiceAt(0).Sub(epoch), nearness)
-	for _, all := range []candidates{{stray, first, second}, {first, stray}} {
+	embedded := candidateOf("d", 0, "other")
+	embedded.storage = "embedded"
+	for _, all := range []candidates{{embedded, first}, {stray, first, second}, {first, stray}} {
 		id, _ := all.commonestCluster()
 		equal(t, id, "own")
 	}

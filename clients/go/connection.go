@@ -27,6 +27,9 @@ type call struct {
 	retries   int
 	resendAt  time.Time // zero: never
 	rejection *Error    // the last response that caused a retry
+
+	isInFlight  bool          // the last copy has had no response or event
+	inFlightFor time.Duration // counted in ticks
 }
 
 // listener is the part of the client that keeps locks and watches. It is called with the mutex held.
@@ -76,6 +79,8 @@ type connection struct {
 	drainingURL string    // the last choice of this search only, so that a rolling restart crowds no server
 	leavingFor  *call     // the call that the server could not serve
 	kept        *link     // it stays in use if its server is among the nearest
+	delayMoves  int       // how many servers in a row were left for a delayed call
+	delayedAt   time.Time // when the last one was
 
 	isTicking    bool
 	idleAt       time.Time
@@ -118,7 +123,7 @@ func (c *connection) send(k *call) {
 		c.dial()
 		return
 	}
-	k.sentAt = time.Now()
+	k.sentAt, k.isInFlight, k.inFlightFor = time.Now(), true, 0
 	if k.sends++; k.sends == 1 {
 		k.firstSentAt = k.sentAt
 	}
@@ -207,6 +212,7 @@ func (c *connection) received(m *message) {
 	if k == nil {
 		return
 	}
+	k.isInFlight = false
 	if m.Code != "" {
 		c.reconsider(k, m.Code)
 	} else if k == c.leavingFor {
@@ -315,6 +321,7 @@ func (c *connection) stopDialing() {
 	}
 	c.cancelDial, c.searchUntil, c.leavingFor, c.kept = nil, time.Time{}, nil, nil
 	c.drainingURL = ""
+	c.cluster.pause()
 }
 
 // clusterMissed starts over if the client has found only other clusters for too long.
@@ -442,6 +449,7 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 		if !k.resendAt.IsZero() && !now.Before(k.resendAt) {
 			c.send(k)
 		}
+		k.inFlightFor += elapsed
 		if k.isRenewal() && k.sends > 0 {
 			c.checkRenewal(k, now)
 		}
@@ -449,6 +457,7 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 	if len(c.open) > 0 || c.lockTimeLeft < Forever {
 		c.idleAt = now.Add(linger)
 		if c.link != nil {
+			c.checkDelays(now)
 			c.checkLink(elapsed)
 		}
 	} else if now.After(c.idleAt) || c.ctx.Err() != nil {

@@ -23,8 +23,8 @@ type dialer struct {
 	opened        map[string]*link // by URL: the links that wait for the choice
 	finished      chan *attempt
 	keyRejectedAt time.Time
-	// What the current round has found.
-	foundOtherCluster, foundBusyServer bool
+	// Whether the current round has found a process that may belong to the cluster.
+	foundBusyServer bool
 }
 
 type attempt struct {
@@ -42,7 +42,7 @@ func (d *dialer) find(ctx context.Context) (rejection *Error) {
 		if d.collect(ctx, pause, nil); len(d.opened) > 0 {
 			return nil
 		}
-		d.foundOtherCluster, d.foundBusyServer = false, false
+		d.foundBusyServer = false
 		var round []*attempt
 		// The attempts that begin first tend to open first, so the clients must not all begin with the same.
 		for _, i := range rand.Perm(len(d.conn.urls)) {
@@ -51,7 +51,7 @@ func (d *dialer) find(ctx context.Context) (rejection *Error) {
 		if d.collect(ctx, roundMax, round); len(d.opened) > 0 {
 			return nil
 		}
-		if d.foundOtherCluster && !d.foundBusyServer {
+		if !d.foundBusyServer {
 			d.conn.clusterMissed(ctx)
 		}
 		if !slices.ContainsFunc(round, d.hasFailed) {
@@ -135,8 +135,7 @@ func (d *dialer) record(ctx context.Context, a *attempt) (choiceAt time.Time) {
 
 // admit makes the link of an attempt a candidate, or closes it. It needs the mutex.
 func (d *dialer) admit(a *attempt) {
-	if a.err = d.conn.cluster.mismatch(a.url, a.link.cluster); a.err != nil {
-		d.foundOtherCluster = true
+	if a.err = d.conn.cluster.mismatch(a.url, a.link.clusterReport); a.err != nil {
 		d.conn.turn(a.url)
 	} else if d.opened[a.url] == nil {
 		d.opened[a.url] = a.link
@@ -165,7 +164,7 @@ func (d *dialer) choose() *link {
 	if c.cluster.id == "" {
 		c.cluster.id, _ = all.commonestCluster()
 	}
-	all = slices.DeleteFunc(all, func(one candidate) bool { return c.cluster.mismatch(one.url, one.cluster) != nil })
+	all = slices.DeleteFunc(all, func(one candidate) bool { return c.cluster.mismatch(one.url, one.clusterReport) != nil })
 	if len(all) == 0 {
 		return nil
 	}

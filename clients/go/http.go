@@ -16,7 +16,10 @@ import (
 	"time"
 )
 
-const clusterHeader = "Holdfast-Cluster"
+const (
+	clusterHeader = "Holdfast-Cluster"
+	storageHeader = "Holdfast-Storage"
+)
 
 // Filter selects the locks of [Client.List]. The zero value selects all.
 type Filter struct {
@@ -154,7 +157,7 @@ func (c *connection) checkCluster(socketURL string, response *http.Response) *Er
 	if c.cluster.id == "" && response.StatusCode == http.StatusOK {
 		c.cluster.id = named
 	}
-	err := c.cluster.mismatch(socketURL, named)
+	err := c.cluster.mismatch(socketURL, clusterReport{named, response.Header.Get(storageHeader)})
 	if err != nil {
 		err.Code = "wrong_cluster"
 		c.turn(socketURL)

@@ -12,6 +12,16 @@ func (k *call) isRenewal() bool {
 	return k.Op == "renew" || k.Op == "session.keepalive"
 }
 
+func (k *call) overdueAfter() time.Duration {
+	return max(overdueMin, k.giveUpAt.Sub(k.firstSentAt)/overdueDivisor)
+}
+
+// mustFinishHere leaves the second half of a call's time to one server, so that a slow service can
+// finish. A server that has rejected the call has nothing to finish.
+func (k *call) mustFinishHere(now time.Time) bool {
+	return k.isInFlight && k.giveUpAt.Sub(now) < now.Sub(k.firstSentAt)
+}
+
 // reconsider looks for another server if the error says that this one can't serve.
 func (c *connection) reconsider(k *call, code string) {
 	isCutOff := code == "shard_unavailable" || code == "outcome_unknown" || code == "moving" ||
@@ -25,14 +35,34 @@ func (c *connection) reconsider(k *call, code string) {
 }
 
 // checkRenewal exists because a server may hold a renewal for longer than its lock lasts, and still
-// respond to pings. The second half of the lock's time is left to one server, so that a slow service
-// can finish.
+// respond to pings.
 func (c *connection) checkRenewal(k *call, now time.Time) {
-	span := k.giveUpAt.Sub(k.firstSentAt)
 	waited := min(now.Sub(k.firstSentAt), now.Sub(c.linkedAt), now.Sub(c.lastLeftAt))
-	if waited >= max(overdueMin, span/overdueDivisor) && k.giveUpAt.Sub(now) >= span/2 {
+	if waited >= k.overdueAfter() && !k.mustFinishHere(now) {
 		// Even a single URL may lead to another process next time.
 		c.leave(k, "a renewal is overdue")
+	}
+}
+
+// checkDelays leaves a server that delays any other call. A move discards the responses that are on their
+// way. So each one doubles the client's patience, and a service that is slow everywhere can still respond.
+func (c *connection) checkDelays(now time.Time) {
+	if now.Sub(c.delayedAt) > delayMemory {
+		c.delayMoves = 0
+	}
+	var delayed *call
+	for _, k := range c.open {
+		if k.isRenewal() && k.mustFinishHere(now) {
+			return
+		}
+		isDelayed := k.isInFlight && k.inFlightFor >= min(delayMax, k.overdueAfter())<<c.delayMoves
+		if isDelayed && !k.isRenewal() && !k.mustFinishHere(now) {
+			delayed = k
+		}
+	}
+	if delayed != nil && c.cancelDial == nil {
+		c.delayMoves, c.delayedAt = c.delayMoves+1, now
+		c.leave(delayed, "a response is overdue")
 	}
 }
 

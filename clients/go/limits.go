@@ -71,12 +71,16 @@ const (
 	nearness = 15 * time.Millisecond
 	// voteTime is how long a new client waits for most of its URLs to name the same cluster.
 	voteTime = 100 * time.Millisecond
-	// A client gives up its cluster if its addresses lead only to others for startOverAfter, which
+	// A client gives up its cluster if its searches find only others for startOverAfter, which
 	// outlasts a restart.
 	startOverAfter = 30 * time.Second
 	// A renewal is overdue after a fifth of the time that its lock had left, and overdueMin.
 	overdueDivisor = 5
 	overdueMin     = 500 * time.Millisecond
+	// Any other call is delayed after delayMax without a response, or after a fifth of a short timeout.
+	delayMax = 1500 * time.Millisecond
+	// That time doubles with each server that is left for a delay, until none was left for delayMemory.
+	delayMemory = 30 * time.Second
 	// headStart is that of the other servers over one that could not serve. They have it for avoidFor.
 	headStart = time.Second
 	avoidFor  = time.Minute

@@ -19,7 +19,7 @@ type link struct {
 	url    string
 	socket *websocket.Conn
 	// Both are set by the response to the first ping. An older server names no cluster.
-	cluster  string
+	clusterReport
 	openedAt time.Time
 	// close makes read and write return, and does not block.
 	close context.CancelFunc
@@ -55,7 +55,7 @@ func (l *link) greet(ctx context.Context) error {
 	if len(messages) == 0 || messages[0].Status == 0 {
 		return errors.New("it does not speak Holdfast's protocol")
 	}
-	l.cluster, l.openedAt = messages[0].Cluster, time.Now()
+	l.clusterReport, l.openedAt = clusterReport{messages[0].Cluster, messages[0].Storage}, time.Now()
 	return nil
 }
 

@@ -56,6 +56,7 @@ type message struct {
 	Name   string `json:"name"`
 
 	Cluster string `json:"cluster"`
+	Storage string `json:"storage"`
 
 	LockToken    string `json:"lockToken"`
 	FencingToken uint64 `json:"fencingToken"`

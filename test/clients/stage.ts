@@ -65,10 +65,10 @@ export interface Scene {
 }
 
 /** Declares one test per language. */
-export function scenario(title: string, play: (scene: Scene) => Promise<void>): void {
+export function scenario(title: string, play: (scene: Scene) => Promise<void>, isSkipped = false): void {
   describe.concurrent(title, () => {
     for (const { language, isMissing } of LANGUAGES) {
-      test.skipIf(isMissing)(language, async ({ task, onTestFinished }) => {
+      test.skipIf(isMissing || isSkipped)(language, async ({ task, onTestFinished }) => {
         const driver = stage.driverOf(language);
         const relay = await Relay.start(stage.server.port);
         const client = await driver.client({ urls: [relay.url] });

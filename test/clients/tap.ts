@@ -1,4 +1,4 @@
-/** A WebSocket proxy that reads a client's requests in either protocol, and can delay a frame or fail renewals. */
+/** A WebSocket proxy that reads a client's requests in either protocol, and can delay a frame or fail calls. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -13,7 +13,7 @@ export interface TappedRequest {
   readonly sentOnce?: boolean;
 }
 
-const BINARY_OPS = [undefined, 'acquire', 'renew', 'release'];
+const BINARY_OPS = [undefined, 'acquire', 'renew', 'release', 'get', 'verify', undefined, 'ping'];
 const SENT_ONCE = 16;
 
 export class Tap {
@@ -22,6 +22,8 @@ export class Tap {
   isOldServer = false;
   /** Acts as a process that responds to pings, but holds renewals or rejects them. */
   renewalFault: 'holds' | 'moving' | undefined;
+  /** Acts as a process that responds to nothing but pings. */
+  holdsCalls = false;
   private readonly server = createServer();
   private readonly sockets: WebSocket[] = [];
   private trap: { matches(request: TappedRequest): boolean; caught(deliver: () => void): void } | undefined;
@@ -72,6 +74,7 @@ export class Tap {
       const requests: TappedRequest[] = binary ? decode(frame) : [JSON.parse(String(frame))].flat();
       const deliver = (): void => far.send(frame, { binary });
       this.requests.push(...requests);
+      if (this.holdsCalls && requests.some(({ op }) => op !== 'ping')) return;
       const failed = requests.filter(({ op }) => op === 'renew' && this.renewalFault);
       if (this.renewalFault === 'moving')
         for (const { id } of failed) near.send(movingOf(id, binary), { binary });

@@ -12,7 +12,8 @@ from holdfast._link import Address, Link
 
 
 def candidate(url: str, opened_at: float, cluster: str = "own", left_at: float | None = None) -> Candidate:
-    return Candidate(cast(Link, SimpleNamespace(url=url, opened_at=opened_at, cluster=cluster)), left_at)
+    link = SimpleNamespace(url=url, opened_at=opened_at, cluster=cluster, rank=0)
+    return Candidate(cast(Link, link), left_at)
 
 
 def test_a_new_client_waits_for_a_majority() -> None:
@@ -21,6 +22,8 @@ def test_a_new_client_waits_for_a_majority() -> None:
     assert choice_at([stray, first, second], 3) == choice_at([stray], 0) == _limits.NEAR
     assert commonest_cluster([stray, first, second])[0] == "own"
     assert commonest_cluster([first, stray])[0] == "own"
+    stray.link.rank = -1
+    assert commonest_cluster([stray, first])[0] == "own"
 
 
 def test_a_server_that_could_not_serve_is_the_last_choice() -> None:

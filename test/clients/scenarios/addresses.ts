@@ -1,10 +1,15 @@
 /** Addresses that lead to another cluster or to a process that can't serve, and the choice among good ones. */
+import { mkdtemp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { Holdfast } from '../../../src/client/index.ts';
-import { START_OVER_MS } from '../../../src/client/limits.ts';
+import { BACKOFF_MS_MAX, DELAY_MS, START_OVER_MS } from '../../../src/client/limits.ts';
 import { Relay } from '../../client/live/relay.ts';
 import { until } from '../../patience.ts';
+import { type EtcdCluster, startTestEtcd } from '../../servers/etcd.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
 import type { Client, ClientOptions } from '../driver.ts';
 import { EVENTUALLY, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';
@@ -15,16 +20,23 @@ let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 /** A cluster of its own, as on a machine that was rebuilt. */
 let other: HoldfastServer;
 let otherWitness: Holdfast;
+let etcd: EtcdCluster;
+let onEtcd: HoldfastServer;
 
 beforeAll(async () => {
   folder = await temporaryFolder();
   other = await startHoldfast({ folder: folder.path });
   otherWitness = new Holdfast({ url: other.url, timeoutMs: 120_000 });
+  if (etcdMissing) return;
+  etcd = await startTestEtcd();
+  onEtcd = await startHoldfast({ folder: await mkdtemp(join(folder.path, 'etcd-')), etcd: [etcd.endpoints] });
 });
 
 afterAll(async () => {
   await otherWitness?.close();
   await other?.kill();
+  await onEtcd?.kill();
+  await etcd?.stop();
   await folder?.remove();
 });
 
@@ -79,6 +91,42 @@ scenario(
     await kept.release();
   },
 );
+
+scenario(
+  'a client never leaves a cluster on etcd for one with only embedded shards',
+  async (scene) => {
+    const { client, relay, name } = scene;
+    relay.toPort = onEtcd.port;
+    const leader = await client.acquire(name);
+    const waiting = client.acquire(name, WAIT);
+    relay.toPort = other.port;
+    relay.reset();
+    await untilWarned(scene, relay.url, 'leads to cluster');
+    await sleep(START_OVER_MS + BACKOFF_MS_MAX);
+    expect((await otherWitness.get(name)).held).toBe(false);
+
+    relay.toPort = onEtcd.port;
+    await leader.release();
+    expect((await waiting).fencingToken).toBeGreaterThan(leader.fencingToken);
+  },
+  etcdMissing,
+);
+
+scenario('idle time brings a client no closer to starting over', async (scene) => {
+  const { relay, name } = scene;
+  const client = await open(scene, { urls: [relay.url], timeoutMs: 2_000 });
+  const outcome = (): Promise<string> =>
+    client.get(name).then(
+      () => 'served',
+      ({ message }) => message,
+    );
+  await until(async () => (await outcome()) === 'served', EVENTUALLY);
+  relay.toPort = other.port;
+  relay.reset();
+  await until(async () => (await outcome()).includes('leads to cluster'), EVENTUALLY);
+  await sleep(START_OVER_MS);
+  for (let i = 0; i < 2; i++) expect(await outcome()).not.toBe('served');
+});
 
 scenario('an address that leads to another cluster is skipped, with a warning', async (scene) => {
   const { witness, name } = scene;
@@ -149,6 +197,34 @@ for (const fault of ['holds', 'moving'] as const) {
     expect(await Promise.race([first, second])).toBe('client');
   });
 }
+
+for (const [what, options] of [
+  ['an acquire', {}],
+  ['a wait', WAIT],
+] as const) {
+  scenario(`a client without locks leaves a process that holds ${what}`, async (scene) => {
+    const taps = await start(scene, Tap, 2);
+    const client = await open(scene, { urls: taps.map(({ url }) => url) });
+    await client.get(scene.name);
+    taps.find(({ requests }) => requests.some(({ op }) => op === 'get'))!.holdsCalls = true;
+    await (await client.acquire(scene.name, options)).release();
+  });
+}
+
+scenario('a queued wait and a watch are no reason to leave a process', async (scene) => {
+  const { witness, name } = scene;
+  const [tap] = await start(scene, Tap, 1);
+  const client = await open(scene, { urls: [tap.url] });
+  await witness.acquire(name);
+  void client.acquire(name, WAIT);
+  const readUntil = await client.watch(name);
+  await readUntil(({ queueLength }) => queueLength === 1);
+  // On a slow machine, a move may have begun before the wait was queued.
+  await sleep(2 * DELAY_MS);
+  tap.requests.length = 0;
+  await sleep(3 * DELAY_MS);
+  expect(tap.requests.filter(({ op }) => op !== 'ping')).toEqual([]);
+});
 
 scenario('clients spread among equally near addresses, and pass over a distant one', async (scene) => {
   const taps = await start(scene, Tap, 4);

@@ -180,3 +180,21 @@ for (const fault of ['fails', 'hangs']) {
     expect(await lock.lost()).toBe('not_held');
   });
 }
+
+scenario('a dead connection gets one grant at most, and its waits go on when it is back', async (scene) => {
+  const { client, relay, witness, name } = scene;
+  const holder = await witness.acquire(name);
+  const waits = [1, 2, 3].map(() => client.acquire(name, { ...WAIT, ttlMs: 4_000 }));
+  await untilQueued(name, waits.length);
+  relay.isCut = true;
+  await holder.release();
+  const grants = new Set<number>();
+  for await (const { holders, queueLength } of witness.watch(name)) {
+    for (const { fencingToken } of holders) grants.add(fencingToken);
+    if (holders.length + queueLength === 0) break;
+  }
+  expect(grants.size).toBeLessThanOrEqual(1);
+
+  relay.isCut = false;
+  await Promise.all(waits.map(async (wait) => (await wait).release()));
+});

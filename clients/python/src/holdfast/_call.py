@@ -22,6 +22,8 @@ class Call:
     first_sent_at = math.inf
     # If it was sent more than once, an earlier copy may have taken effect.
     sends = 0
+    # How long the last copy has had no response or event, counted in ticks. None once it has one.
+    silent_for: float | None = None
     retries = 0
     resend_at = math.inf
     # The last response that caused a retry.

@@ -29,8 +29,9 @@ def choice_at(candidates: list[Candidate], voters: int) -> float:
 
 
 def commonest_cluster(candidates: list[Candidate]) -> tuple[str | None, int]:
-    """Returns its id and votes. A tie goes to the earliest URL, so that clients with the same list agree."""
-    votes = Counter(link.cluster for link, _ in candidates if link.cluster)
+    """Returns its id and votes. A tie goes to a cluster on etcd, and then to the earliest URL."""
+    links = sorted((link for link, _ in candidates), key=lambda link: -link.rank)
+    votes = Counter(link.cluster for link in links if link.cluster)
     return votes.most_common(1)[0] if votes else (None, len(candidates))
 
 

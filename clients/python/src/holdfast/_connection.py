@@ -23,14 +23,14 @@ from . import _limits as limits
 from ._call import Call, Outcome
 from ._dialer import Dialer, Settings, backoff
 from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, subject_of, unavailable_error
+from ._leaving import RENEWALS, Delays, is_overdue
 from ._link import PING, Link
 from ._loop import now, settle
 from ._runtime import Runtime
 from ._values import Message
 
 _RELEASES = ("release", "session.end")
-_RENEWALS = ("renew", "session.keepalive")
-_WHILE_CLOSING = (*_RELEASES, *_RENEWALS)
+_WHILE_CLOSING = (*_RELEASES, *RENEWALS)
 # Errors that another server might not have.
 _CUT_OFF = ("shard_unavailable", "outcome_unknown", "moving", "unavailable")
 
@@ -73,6 +73,7 @@ class Connection:
         # Seconds for which open calls have made no progress.
         self._outage = 0.0
         self._left_at = -math.inf
+        self._delays = Delays()
         # While it dials although the link responds: for how long, and the call that the server can't serve.
         self._search_until: float | None = None
         self._leaving_for: Call | None = None
@@ -140,6 +141,7 @@ class Connection:
         call.wall_offset = wall - call.sent_at
         call.first_sent_at = min(call.first_sent_at, call.sent_at)
         call.sends += 1
+        call.silent_for = 0.0
         request = {"id": call.id, **call.request}
         if call.was_acquire_sent_once and self._link.has_sent_once:
             request["sentOnce"] = True
@@ -189,6 +191,7 @@ class Connection:
         call = self._open.get(message["id"])
         if call is None:
             return
+        call.silent_for = None
         code = message.get("code")
         if code is not None:
             self.reconsider(link, code, call)
@@ -225,23 +228,23 @@ class Connection:
 
     def reconsider(self, link: Link, code: str, call: Call | None = None) -> None:
         """Looks for another server if the error says that this one can't serve."""
-        is_cut_off = code in _CUT_OFF or (code == "internal" and call is not None and call.op in _RENEWALS)
+        is_cut_off = code in _CUT_OFF or (code == "internal" and call is not None and call.op in RENEWALS)
         if code == "draining":
             self._dialer.draining_url = link.url
             self._search(math.inf)
         elif is_cut_off and len(self._settings.urls) > 1 and now() - self._left_at > limits.AVOID_INTERVAL:
             self._leave(link, call, f"it responded with {code}")
 
-    def _check_renewal(self, link: Link, call: Call, moment: float) -> None:
-        """A server may hold a renewal for longer than its lock lasts, and still respond to pings.
-
-        The second half of the lock's time is left to one server, so that a slow service can finish.
-        """
-        span = call.give_up_at - call.first_sent_at
-        waited = moment - max(call.first_sent_at, self._linked_at, self._left_at)
-        if waited >= max(limits.OVERDUE_MIN, limits.OVERDUE * span) and call.give_up_at - moment >= span / 2:
-            # Even a single URL may lead to another process next time.
-            self._leave(link, call, "a renewal is overdue")
+    def _check_calls(self, link: Link, elapsed: float, moment: float) -> None:
+        """Leaves a server that holds calls. Even a single URL may lead to another process next time."""
+        calls, tried_since = self._open.values(), max(self._linked_at, self._left_at)
+        for call in calls:
+            if call.silent_for is not None:
+                call.silent_for += elapsed
+            if call.op in RENEWALS and call.sends > 0 and is_overdue(call, tried_since, moment):
+                self._leave(link, call, "a renewal is overdue")
+        if self._dialing is None and (delayed := self._delays.reason_to_leave(calls, moment)):
+            self._leave(link, delayed, "a response is overdue")
 
     def _leave(self, link: Link, call: Call | None, why: str) -> None:
         if link is self._link and self._dialing is None:
@@ -392,15 +395,13 @@ class Connection:
         for call in list(self._open.values()):
             if moment >= call.give_up_at:
                 self.finish(call, self.timeout_of(call))
-                continue
-            if moment >= call.resend_at:
+            elif moment >= call.resend_at:
                 self.send(call)
-            if call.op in _RENEWALS and call.sends > 0 and self._link is not None:
-                self._check_renewal(self._link, call, moment)
         self._check_progress(elapsed)
         if self._open or self._lock_time_left < math.inf:
             self._idle_at = moment + limits.LINGER
             if self._link is not None:
+                self._check_calls(self._link, elapsed, moment)
                 self._check_link(self._link, elapsed)
             elif self._open:
                 self._dial()

@@ -63,8 +63,8 @@ class Dialer:
         self._turns: Counter[str] = Counter()
         # The last choice of one search only, so that a rolling restart crowds no server.
         self.draining_url = ""
-        # What the current round has found.
-        self._found_other_cluster = self._found_busy_server = False
+        # Whether the current round has found a process that may belong to the cluster.
+        self._found_busy_server = False
         # Rounds since a server last worked. The first one begins at once.
         self.tries = 0
 
@@ -101,6 +101,7 @@ class Dialer:
                     key_rejected_at = key_rejected_at or now()
             return self._choose(opened, preferred_url)
         finally:
+            self.cluster.pause()
             self.draining_url = ""
             for attempt in attempts:
                 _discard(attempt)
@@ -111,14 +112,14 @@ class Dialer:
         self, attempts: dict[asyncio.Task[Link], str], opened: dict[str, Link]
     ) -> HoldfastError | None:
         """Returns an error if no attempt of the round leaves hope."""
-        self._found_other_cluster = self._found_busy_server = False
+        self._found_busy_server = False
         # The attempts that begin first tend to open first, so the clients must not all begin with the same.
         urls = jitter.sample(self._settings.urls, len(self._settings.urls))
         begun = [self._begin(attempts, url) for url in urls]
         await self._collect(attempts, opened, min(limits.SILENCE, self._pause_max()), begun)
         if opened:
             return None
-        if self._found_other_cluster and not self._found_busy_server and self.cluster.missed():
+        if not self._found_busy_server and self.cluster.missed():
             self.tries = 0
             self._started_over()
         return self._rejection_of(begun)
@@ -153,7 +154,6 @@ class Dialer:
         if mismatch := self.cluster.mismatch(link):
             link.close()
             self._turns[url] += 1
-            self._found_other_cluster = True
             raise mismatch
         return link
 

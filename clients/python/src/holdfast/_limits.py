@@ -72,11 +72,15 @@ RETRY_MIN: Final = 0.25
 NEAR: Final = 0.015
 # How long a new client waits for most of its URLs to name the same cluster.
 VOTE: Final = 0.1
-# When a client gives up its cluster, if its addresses lead only to others. It outlasts a restart.
+# How long a client looks for its cluster while it finds only others. It outlasts a restart.
 START_OVER: Final = 30.0
 # A renewal is overdue after this share of the time that its lock had left, and OVERDUE_MIN.
 OVERDUE: Final = 0.2
 OVERDUE_MIN: Final = 0.5
+# Any other call is delayed after this time without a response, or after OVERDUE of a short timeout.
+DELAY: Final = 1.5
+# That time doubles with each server that is left for a delay, until none was left for this long.
+DELAY_MEMORY: Final = 30.0
 # The head start of the other servers over one that could not serve, and for how long they have it.
 AVOID: Final = 1.0
 AVOID_FOR: Final = 60.0

@@ -30,6 +30,9 @@ PING: Message = {"id": 0, "op": "ping"}
 _encode = json.JSONEncoder(separators=(",", ":")).encode
 # v1.1 adds the option `sentOnce` of a release, and in v1.2 the response to a ping names the cluster.
 _PROTOCOLS = [Subprotocol(f"holdfast.{version}.json") for version in ("v1.2", "v1.1", "v1")]
+# A client never starts over with a cluster of a lower rank: a server with embedded shards at the address
+# of a cluster on etcd has only lost its settings. An older server, which does not tell, has the rank 0.
+_RANKS = {"embedded": -1, "etcd": 1}
 
 
 class _ConnectWithoutRedirects(connect):
@@ -39,8 +42,9 @@ class _ConnectWithoutRedirects(connect):
 
 
 class Link:
-    # Both are set by the response to the first ping. An older server names no cluster.
+    # These are set by the response to the first ping. An older server names no cluster.
     cluster: str | None = None
+    rank = 0
     opened_at = 0.0
 
     def __init__(self, url: str, socket: ClientConnection) -> None:
@@ -79,6 +83,7 @@ class Link:
             if "status" not in response:
                 raise ValueError("it does not speak Holdfast's protocol")
             link.cluster, link.opened_at = response.get("cluster"), now()
+            link.rank = _RANKS.get(response.get("storage"), 0)
         except InvalidStatus as error:
             raise problem_of(url, error.response.status_code, error.response.body) from None
         except BaseException as error:

@@ -51,6 +51,12 @@ final class Call {
   /** If it is above 1, an earlier copy may have taken effect, or may do so at any later time. */
   int sends;
 
+  /** Whether the last copy has had no response or event. */
+  boolean isInFlight;
+
+  /** The time since the last copy was sent, counted in ticks. */
+  long inFlightMs;
+
   int retries;
   long resendAt = NEVER;
 

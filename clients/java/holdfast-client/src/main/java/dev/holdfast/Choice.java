@@ -29,15 +29,16 @@ record Choice(List<Link> links, Map<Endpoint, Long> leftAt) {
     return votes > 0 && 2 * votes <= voters ? Math.max(dueAt, firstAt + Limits.VOTE_MS) : dueAt;
   }
 
-  /** A tie goes to the earliest URL, so that clients with the same list agree. */
+  /** A tie goes to a cluster on etcd, and then to the earliest URL, so that clients agree. */
   String commonestCluster() {
-    String commonest = "";
+    var commonest = new ClusterReport("", "");
     for (Link link : links) {
-      if (votesFor(link.cluster) > votesFor(commonest)) {
+      long lead = votesFor(link.cluster.id()) - votesFor(commonest.id());
+      if (lead > 0 || (lead == 0 && link.cluster.rank() > commonest.rank())) {
         commonest = link.cluster;
       }
     }
-    return commonest;
+    return commonest.id();
   }
 
   /** Draws one of the nearest servers, unless {@code preferred}, which may be null, is one. */
@@ -59,7 +60,7 @@ record Choice(List<Link> links, Map<Endpoint, Long> leftAt) {
 
   private long votesFor(String cluster) {
     return links.stream()
-        .filter(link -> !cluster.isEmpty() && link.cluster.equals(cluster))
+        .filter(link -> !cluster.isEmpty() && link.cluster.id().equals(cluster))
         .count();
   }
 

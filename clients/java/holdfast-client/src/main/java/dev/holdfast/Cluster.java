@@ -13,7 +13,7 @@ import java.util.Map;
  * Keeps a client with one cluster, because another would grant the same locks again.
  *
  * <pre>
- * unknown ─ first link ─► known ─ only other clusters respond for a long time ─► unknown
+ * unknown ─ first link ─► known ─ searches find only another for a long time ─► that one is known
  * pinned: known from the start, and for good
  * </pre>
  *
@@ -26,7 +26,16 @@ final class Cluster {
 
   private final boolean isPinned;
   private final Map<Endpoint, String> lastWarnings = new HashMap<>();
-  private long missingSince = Call.NEVER;
+  private int rank;
+
+  /** The cluster to start over with, or null if the current round of a search has found none. */
+  private ClusterReport successor;
+
+  /** For how long searches have found only other clusters, counted up to {@link #missedAt}. */
+  private long missingMs;
+
+  /** {@link Call#NEVER} while that time does not run. */
+  private long missedAt = Call.NEVER;
 
   Cluster(String pinnedId) {
     id = pinnedId;
@@ -34,12 +43,19 @@ final class Cluster {
   }
 
   /** Warns and returns an error if the server has reported another cluster, or else null. */
-  HoldfastException mismatch(Endpoint endpoint, String reported) {
+  HoldfastException mismatch(Endpoint endpoint, ClusterReport report) {
+    String reported = report.id();
+    if (reported.equals(id) && !report.storage().isEmpty()) {
+      rank = report.rank();
+    }
     if (reported.isEmpty() && isPinned) {
       warnOnce(endpoint, " does not report its cluster, so the cluster id can't be checked");
     }
     if (reported.isEmpty() || id.isEmpty() || reported.equals(id)) {
       return null;
+    }
+    if (!isPinned && report.rank() >= rank) {
+      successor = report;
     }
     String problem = " leads to cluster " + reported + ", not to cluster " + id;
     warnOnce(endpoint, problem + ". The client skips this address.");
@@ -48,13 +64,29 @@ final class Cluster {
 
   /** Records a response from a server that belongs to the cluster, or may belong to it. */
   void found() {
-    missingSince = Call.NEVER;
+    pause();
+    missingMs = 0;
   }
 
-  /** Records a round that found only other clusters. Returns whether to start over. */
-  boolean missed() {
-    missingSince = Math.min(missingSince, now());
-    if (isPinned || now() - missingSince < Limits.START_OVER_MS) {
+  /** Records that the client stops searching. The time until its next miss won't count. */
+  void pause() {
+    if (missedAt != Call.NEVER) {
+      // Rounds are never further apart, unless this process was paused.
+      missingMs += Math.min(now() - missedAt, Limits.BACKOFF_MAX_MS + Limits.SILENCE_MS);
+    }
+    missedAt = Call.NEVER;
+    successor = null;
+  }
+
+  /** Records a round that did not find the cluster. Returns whether the client has started over. */
+  boolean missed(Runnable giveUpLocks) {
+    ClusterReport next = successor;
+    pause();
+    if (next == null) {
+      return false;
+    }
+    missedAt = now();
+    if (missingMs < Limits.START_OVER_MS) {
       return false;
     }
     Log.write(
@@ -64,12 +96,12 @@ final class Cluster {
             + " for "
             + Limits.START_OVER_MS / 1_000
             + " s. The client gives up its locks and starts over.");
-    return true;
-  }
-
-  void forget() {
-    id = "";
+    // In this order, no lock outlives its cluster even if the task fails halfway.
+    giveUpLocks.run();
+    id = next.id();
+    rank = next.rank();
     found();
+    return true;
   }
 
   private void warnOnce(Endpoint endpoint, String problem) {

@@ -174,6 +174,8 @@ final class Connection implements Dialer.Listener {
       return;
     }
     call.sentAt = Moment.now();
+    call.isInFlight = true;
+    call.inFlightMs = 0;
     if (call.sends++ == 0) {
       call.firstSentAt = call.sentAt.monotonicMs();
     }
@@ -237,6 +239,7 @@ final class Connection implements Dialer.Listener {
       }
       return;
     }
+    call.isInFlight = false;
     leaving.responded(link, call, message.code());
     boolean isSuccess = message.code().isEmpty();
     if (isSuccess && !dialer.isDialing()) {
@@ -409,6 +412,7 @@ final class Connection implements Dialer.Listener {
       } else if (now >= call.resendAt && isOpen(call)) {
         resend(call);
       }
+      call.inFlightMs += elapsedMs;
       if (link != null && call.isRenewal() && call.sends > 0 && isOpen(call)) {
         leaving.checkRenewal(link, call);
       }
@@ -425,6 +429,7 @@ final class Connection implements Dialer.Listener {
     if (hasCalls() || lockMsLeft < Limits.FOREVER_MS) {
       idleAt = now + Limits.LINGER_MS;
       if (link != null) {
+        leaving.checkDelays(link, open.values());
         checkLink(elapsedMs);
       }
     } else if (isClosed || now > idleAt) {

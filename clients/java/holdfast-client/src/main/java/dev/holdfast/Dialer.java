@@ -64,7 +64,6 @@ final class Dialer {
 
   private List<Attempt> round = List.of();
   private EventLoop.Timer timer;
-  private boolean hasFoundOtherCluster;
   private boolean hasFoundBusyServer;
   private long keyRejectedAt;
   private boolean wasAccepted;
@@ -114,6 +113,7 @@ final class Dialer {
     opened.clear();
     preferred = null;
     draining = null;
+    cluster.pause();
   }
 
   private void scheduleRound() {
@@ -125,7 +125,6 @@ final class Dialer {
 
   private void beginRound() {
     timer = loop.after(Math.min(listener.pauseMaxMs(), Limits.SILENCE_MS), this::endRound);
-    hasFoundOtherCluster = false;
     hasFoundBusyServer = false;
     // The attempts that begin first tend to open first, so each client has another order.
     List<Endpoint> shuffled = new ArrayList<>(settings.endpoints());
@@ -170,7 +169,6 @@ final class Dialer {
   private HoldfastException admit(Link link) {
     HoldfastException mismatch = cluster.mismatch(link.endpoint, link.cluster);
     if (mismatch != null) {
-      hasFoundOtherCluster = true;
       turns.merge(link.endpoint, 1, Integer::sum);
       opened.remove(link.endpoint, link);
     }
@@ -211,10 +209,7 @@ final class Dialer {
   }
 
   private void endRound() {
-    if (hasFoundOtherCluster && !hasFoundBusyServer && cluster.missed()) {
-      // In this order, no lock outlives its cluster even if the task fails halfway.
-      listener.startOver();
-      cluster.forget();
+    if (!hasFoundBusyServer && cluster.missed(listener::startOver)) {
       rounds = 0;
       scheduleRound();
       return;

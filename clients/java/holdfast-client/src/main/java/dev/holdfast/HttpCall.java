@@ -125,7 +125,9 @@ final class HttpCall {
     HoldfastException rejection = Message.rejectionOf(link.endpoint, response);
     isUnaccountedFor = rejection instanceof UnavailableException || response.status() == 504;
     if (rejection.code().equals("wrong_cluster")) {
-      String reported = response.header("holdfast-cluster");
+      var reported =
+          new ClusterReport(
+              response.header("holdfast-cluster"), response.header("holdfast-storage"));
       connection.loop.post(() -> connection.cluster().mismatch(link.endpoint, reported));
       throw new UnavailableException(link.endpoint + ": " + rejection.getMessage(), rejection);
     }

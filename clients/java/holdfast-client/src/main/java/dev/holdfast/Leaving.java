@@ -5,6 +5,7 @@ import static dev.holdfast.internal.EventLoop.now;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
+import java.util.Collection;
 import java.util.Set;
 
 /** Decides when to look for another server although the link responds. It runs on the loop. */
@@ -21,6 +22,11 @@ final class Leaving {
 
   /** The call that the server could not serve, or null. */
   private Call cause;
+
+  /** How many servers in a row were left for a delayed call. */
+  private int delayMoves;
+
+  private long lastDelayAt;
 
   Leaving(Dialer dialer, Settings settings) {
     this.dialer = dialer;
@@ -54,17 +60,31 @@ final class Leaving {
     }
   }
 
-  /**
-   * A server may hold a renewal for longer than its lock lasts, and still respond to pings. The
-   * second half of the lock's time is left to one server, so that a slow service can finish.
-   */
+  /** A server may hold a renewal for longer than its lock lasts, and still respond to pings. */
   void checkRenewal(Link link, Call renewal) {
-    long spanMs = renewal.giveUpAt - renewal.firstSentAt;
     long waitedMs = now() - Math.max(renewal.firstSentAt, Math.max(link.openedAt, lastLeftAt));
-    if (waitedMs >= Math.max(Limits.OVERDUE_MIN_MS, spanMs / Limits.OVERDUE_DIVISOR)
-        && renewal.giveUpAt - now() >= spanMs / 2) {
+    if (waitedMs >= overdueMs(renewal) && !mustFinishHere(renewal)) {
       // Even a single URL may lead to another process next time.
       leave(link, renewal, "a renewal is overdue");
+    }
+  }
+
+  /**
+   * Leaves a server that delays any other call. A move discards the responses that are on their
+   * way. So each one doubles the client's patience, and a service that is slow everywhere can still
+   * respond.
+   */
+  void checkDelays(Link link, Collection<Call> calls) {
+    if (now() - lastDelayAt > Limits.DELAY_MEMORY_MS) {
+      delayMoves = 0;
+    }
+    Call delayed = calls.stream().filter(this::isDelayed).findFirst().orElse(null);
+    if (delayed != null
+        && !dialer.isDialing()
+        && calls.stream().noneMatch(call -> call.isRenewal() && mustFinishHere(call))) {
+      delayMoves++;
+      lastDelayAt = now();
+      leave(link, delayed, "a response is overdue");
     }
   }
 
@@ -78,6 +98,27 @@ final class Leaving {
       search(Limits.SEARCH_MS);
       dialer.preferred = link.endpoint;
     }
+  }
+
+  private boolean isDelayed(Call call) {
+    long patienceMs = Math.min(Limits.DELAY_MS, overdueMs(call)) << delayMoves;
+    return call.isInFlight
+        && call.inFlightMs >= patienceMs
+        && !call.isRenewal()
+        && !mustFinishHere(call);
+  }
+
+  private static long overdueMs(Call call) {
+    return Math.max(
+        Limits.OVERDUE_MIN_MS, (call.giveUpAt - call.firstSentAt) / Limits.OVERDUE_DIVISOR);
+  }
+
+  /**
+   * The second half of a call's time is left to one server, so that a slow service can finish. A
+   * server that has rejected the call has nothing to finish.
+   */
+  private static boolean mustFinishHere(Call call) {
+    return call.isInFlight && call.giveUpAt - now() < now() - call.firstSentAt;
   }
 
   private void leave(Link link, Call call, String reason) {

@@ -42,9 +42,7 @@ final class Link {
   private WebSocket socket;
   boolean knowsSentOnce;
   long openedAt;
-
-  /** The id of the server's cluster, or empty if the server is too old to report it. */
-  String cluster = "";
+  ClusterReport cluster;
 
   Link(EventLoop loop, Endpoint endpoint, InetAddress address) {
     this.loop = loop;
@@ -64,12 +62,12 @@ final class Link {
     knowsSentOnce = WITH_SENT_ONCE.contains(response.header("sec-websocket-protocol"));
     socket = new WebSocket(response.in(), stream.getOutputStream());
     socket.write(Json.write(List.of(PING)));
-    cluster =
+    Message greeting =
         read().stream()
             .filter(message -> message.status() != 0)
             .findFirst()
-            .orElseThrow(() -> new ProtocolException("it does not speak Holdfast's protocol"))
-            .string("cluster");
+            .orElseThrow(() -> new ProtocolException("it does not speak Holdfast's protocol"));
+    cluster = new ClusterReport(greeting.string("cluster"), greeting.string("storage"));
     openedAt = EventLoop.now();
   }
 

@@ -19,7 +19,7 @@ class ChoiceTest {
   private static Link link(String host, long openedAt, String cluster) {
     var link = new Link(null, Endpoint.parse("http://" + host), null);
     link.openedAt = openedAt;
-    link.cluster = cluster;
+    link.cluster = new ClusterReport(cluster, "");
     return link;
   }
 
@@ -48,6 +48,8 @@ class ChoiceTest {
     var tie = new Choice(List.of(link("old", 100, ""), first, near), Map.of());
     assertEquals("a", tie.commonestCluster());
     assertEquals(200, tie.dueAt(3));
+    near.cluster = new ClusterReport("b", "etcd");
+    assertEquals("b", tie.commonestCluster());
     var majority = new Choice(all, Map.of());
     assertEquals("b", majority.commonestCluster());
     assertEquals(115, majority.dueAt(3));

@@ -26,7 +26,8 @@ import java.util.function.Consumer;
  * thread-safe.
  */
 public final class EventLoop {
-  private static final long ORIGIN_NANOS = System.nanoTime();
+  /** Not final, so that a test can age the clock. */
+  private static volatile long originNanos = System.nanoTime();
 
   /** A task that runs at a time of {@link #now}. */
   public record Timer(long at, long sequence, Runnable task) {}
@@ -48,7 +49,7 @@ public final class EventLoop {
 
   /** Returns the milliseconds of a monotonic clock, which are never negative. */
   public static long now() {
-    return (System.nanoTime() - ORIGIN_NANOS) / 1_000_000;
+    return (System.nanoTime() - originNanos) / 1_000_000;
   }
 
   public void post(Runnable task) {

@@ -85,6 +85,12 @@ public final class Limits {
   public static final long OVERDUE_DIVISOR = 5;
   public static final long OVERDUE_MIN_MS = 500;
 
+  /** Any other call is delayed after this time without a response, or sooner if it is overdue. */
+  public static final long DELAY_MS = 1_500;
+
+  /** That time doubles with each server that is left for a delay, until none was for this long. */
+  public static final long DELAY_MEMORY_MS = 30_000;
+
   /** The head start of other servers over one that could not serve. */
   public static final long HEAD_START_MS = 1_000;
 
