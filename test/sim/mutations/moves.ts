@@ -162,4 +162,18 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     profile: 'regions',
     seeds: 10,
   },
+  {
+    name: 'owners ignore the weights of an applied plan',
+    file: 'src/worker/ownership/slot-planner.ts',
+    find: 'placeShards(this.cluster, this.shardsPlan)',
+    replace: 'placeShards(this.cluster, undefined)',
+    tests: 'test/sim/growth/settling.test.ts',
+  },
+  {
+    name: 'workers are aligned with shards while an older version lives',
+    file: 'src/storage/slots/placement.ts',
+    find: 'placement === 0 ||',
+    replace: 'placement < 0 ||',
+    tests: 'test/storage/slots/placement.test.ts',
+  },
 ];
