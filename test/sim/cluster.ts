@@ -62,6 +62,7 @@ export const CALM_CLIENTS: ClientNetwork = {
 const PROPAGATION_MS_MAX = 300;
 /** How long a client uses the same process, in ms. */
 const STAYS_MS = 4_000;
+const GATEWAYS = 2;
 
 export interface ClusterOptions extends Layout {
   /** None if not set. */
@@ -132,6 +133,8 @@ export class Cluster {
   readonly network: PeerNetwork;
   /** By machine: the process that runs there. */
   readonly machines: (SimProcess | undefined)[] = [];
+  /** The same for the machines of gateways, whose numbers follow those of the owners. */
+  readonly gateways: (SimProcess | undefined)[] = [];
   readonly violations: Violation[] = [];
   /** The store that has lost everything. */
   lost: ModelStore | undefined;
@@ -292,6 +295,7 @@ export class Cluster {
       if (machine < this.options.machinesAtFirst) this.start(machine);
       else this.machines[machine] = undefined;
     }
+    for (let i = 0; this.has('gateways') && i < GATEWAYS; i++) this.start(this.options.machines + i);
   }
 
   violate(rule: Rule, text: string): void {
@@ -302,6 +306,7 @@ export class Cluster {
 
   start(machine: number): void {
     const id = `p${machine}.${++this.incarnations}`;
+    const isGateway = machine >= this.options.machines;
     this.scheduler.note(`start ${id}`);
     // A real start does this while it opens embedded shards (cluster/admin/open-shards.ts).
     const oldUsage = { delete: USAGE_PREFIX, upTo: prefixEnd(USAGE_PREFIX) };
@@ -311,20 +316,20 @@ export class Cluster {
       id,
       machine,
       cluster: this.identity.cluster,
-      audit: this.broker && { broker: this.broker, identity: this.identity },
-      workers: this.options.workers,
+      audit: isGateway ? undefined : this.broker && { broker: this.broker, identity: this.identity },
+      workers: isGateway ? 0 : this.options.workers,
       stores: () => this.allStores,
       plan: this.planOf(id),
       callers: this.callers,
       network: this.network,
       places: this.options.places,
-      region: this.options.places && regionOf(machine),
+      region: this.options.places && regionOf(isGateway ? 2 * (machine - this.options.machines) : machine),
       layout: this.layout,
       faults: this.storeFaults,
       requestTimeoutMs: this.options.requestTimeoutMs,
       slowHop: this.options.slowHop,
       honestClocks: this.options.honestClocks,
-      isOlder: this.random.fork(`version of ${id}`).chance(this.olderShare),
+      isOlder: !isGateway && this.random.fork(`version of ${id}`).chance(this.olderShare),
       positions: this.options.recordsPositions ? (this.positions[machine] ??= new Map()) : undefined,
       hasStandby: this.has('standby'),
       wrapsAround: this.has('wraparound'),
@@ -339,9 +344,19 @@ export class Cluster {
         );
       },
     });
-    this.machines[machine] = process;
+    this.occupy(machine, process);
     this.setTargets(process);
     if (this.options.quotas !== undefined) process.front.core.setQuotas(this.options.quotas);
+  }
+
+  private occupy(machine: number, process: SimProcess | undefined): void {
+    if (machine < this.options.machines) this.machines[machine] = process;
+    else this.gateways[machine - this.options.machines] = process;
+  }
+
+  /** By machine: its owner or gateway. */
+  get allMachines(): (SimProcess | undefined)[] {
+    return [...this.machines, ...this.gateways];
   }
 
   /** The plan in the order of the process's own shards file. */
@@ -352,7 +367,7 @@ export class Cluster {
 
   /** Runs `work` on the main thread of a random process, as its HTTP handler would, if that process serves. */
   inFront(random: Random, work: (process: SimProcess) => void): void {
-    const process = random.pick(this.machines);
+    const process = random.pick(this.allMachines);
     if (process === undefined) return;
     const run = (): void => void (process.state === 'serving' && work(process));
     this.scheduler.after(0, `${process.id} receives a side request`, run, process.domain);
@@ -387,30 +402,30 @@ export class Cluster {
   }
 
   kill(machine: number): void {
-    const process = this.machines[machine];
+    const process = this.allMachines[machine];
     if (process === undefined) return;
     this.scheduler.note(`kill ${process.id}`);
     this.collect(process);
     process.kill();
     this.sever(process);
-    this.machines[machine] = undefined;
+    this.occupy(machine, undefined);
   }
 
   /** Sends SIGTERM. Calls `done` when the process is gone. */
   stop(machine: number, done: () => void): void {
-    const process = this.machines[machine];
+    const process = this.allMachines[machine];
     if (process === undefined || process.state !== 'serving') return;
     this.scheduler.note(`stop ${process.id}`);
     process.stop(() => {
       this.collect(process);
       this.sever(process);
-      if (this.machines[machine] === process) this.machines[machine] = undefined;
+      if (this.allMachines[machine] === process) this.occupy(machine, undefined);
       done();
     });
   }
 
   get processes(): SimProcess[] {
-    return this.machines.filter((process) => process !== undefined);
+    return this.allMachines.filter((process) => process !== undefined);
   }
 
   /** All connections of all living processes. */
@@ -463,12 +478,12 @@ export class Cluster {
     let staysUntil = -Infinity;
     return {
       send: (frame) => {
-        if (this.scheduler.now >= staysUntil || this.machines[home]?.state !== 'serving') {
+        if (this.scheduler.now >= staysUntil || this.allMachines[home]?.state !== 'serving') {
           home = this.pick(random);
           staysUntil = this.scheduler.now + random.delay(STAYS_MS);
         }
         const astray = random.chance(this.clientNetwork.astray);
-        const process = this.machines[astray ? this.pick(random) : home];
+        const process = this.allMachines[astray ? this.pick(random) : home];
         let wire = process === undefined ? undefined : wires.get(process);
         if (wire === undefined) {
           wire = this.newWire(process);
@@ -485,8 +500,8 @@ export class Cluster {
 
   /** Returns the machine of a serving process, like a load balancer, or a machine without a process. */
   private pick(random: Random): number {
-    const serving = [...this.machines.keys()].filter(
-      (machine) => this.machines[machine]?.state === 'serving',
+    const serving = [...this.allMachines.keys()].filter(
+      (machine) => this.allMachines[machine]?.state === 'serving',
     );
     return serving.length === 0 ? random.below(this.options.machines) : random.pick(serving);
   }
@@ -531,7 +546,7 @@ export class Cluster {
     };
     if (!random.chance(duplicate) || frame.requests.some(isReleasedIfAbandoned))
       return { wire: isLost ? 0 : wire.number, copies: 0, cancel };
-    const other = random.chance(0.5) ? usual.process : random.pick(this.machines);
+    const other = random.chance(0.5) ? usual.process : random.pick(this.allMachines);
     this.carry(random, client, this.newWire(other), frame, extraMs + random.between(0, lateMsMax));
     return { wire: wire.number, copies: 1, cancel };
   }

@@ -5,6 +5,7 @@
  */
 import type { FrontCoreSettings, WorkerPort } from '../../src/api/front-core.ts';
 import { ShardList } from '../../src/cluster/admin/shard-list.ts';
+import { Gateway } from '../../src/cluster/gateway/gateway.ts';
 import { Buffers } from '../../src/worker/channel/buffers.ts';
 import { WorkerLoop } from '../../src/worker/loop.ts';
 import type { WorkerMessage, WorkerShards } from '../../src/worker/channel/messages.ts';
@@ -41,6 +42,7 @@ export interface ProcessOptions {
   readonly id: string;
   readonly machine: number;
   readonly cluster: string;
+  /** 0 for a gateway. */
   readonly workers: number;
   /** All stores that exist by now. */
   readonly stores: () => readonly ModelStore[];
@@ -111,7 +113,8 @@ export class SimProcess implements Station {
 
   private readonly scheduler: Scheduler;
   private readonly random: Random;
-  private readonly list: ShardList;
+  readonly list: ShardList;
+  private readonly gateway: Gateway | undefined;
   private readonly audit: AuditThread | undefined;
   /** When the last message to the audit thread arrives. */
   private auditInboxAt = 0;
@@ -147,6 +150,7 @@ export class SimProcess implements Station {
       return { ...shard, ...(place && { place }) };
     });
     this.list = new ShardList({ ...options.plan, shards });
+    this.gateway = options.workers === 0 ? new Gateway() : undefined;
     this.front = this.makeFront();
     if (options.wrapsAround) ageFront(this.front, random.fork('ids'));
     options.network.attach(this);
@@ -154,6 +158,7 @@ export class SimProcess implements Station {
     for (let worker = 0; worker < options.workers; worker++) this.workers.push(this.makeWorker(worker));
     for (const { worker, domain } of this.workers)
       this.scheduler.after(0, `${domain.name} starts`, () => worker.start(), domain);
+    if (this.gateway !== undefined) this.startGateway(this.gateway);
     this.audit = options.audit && this.makeAudit(options.audit);
     this.postShardsToAudit(shards);
     const { log } = this.front.core.settings;
@@ -165,6 +170,7 @@ export class SimProcess implements Station {
   private changeShards({ shards, removed, targets }: Omit<WorkerShards, 'kind'>): void {
     const names = shards.map(({ name }) => name);
     const stores = shards.map((shard) => this.storeAt(shard));
+    this.gateway?.setShards({ shards, removed });
     for (const name of removed) this.front.core.shardRemoved(name);
     this.postShardsToAudit(shards.filter(({ name }) => name !== '' && !removed.includes(name)));
     for (const [index, to] of this.workers.entries())
@@ -235,6 +241,7 @@ export class SimProcess implements Station {
 
   /** Makes this process suspect another one without any evidence. Without a cause, that suspicion ends. */
   frame(process: string, cause?: EvictionCause): void {
+    if (this.gateway !== undefined) return;
     if (cause === undefined) this.framed.delete(process);
     else this.framed.set(process, cause);
     this.postSuspects();
@@ -370,6 +377,26 @@ export class SimProcess implements Station {
     return { domain, worker, connections, served, inboxAt: 0, outboxAt: 0, progress: 0 };
   }
 
+  private startGateway(gateway: Gateway): void {
+    const { list, front, domain } = this;
+    const openStore = (shard: ShardSettings) => this.openConnection(this.storeAt(shard), 'gateway', domain);
+    gateway.start(list.settings, {
+      process: front.core.settings.identity,
+      clock: this.clock.for(domain),
+      counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(LIMITS.shardsMax)), list.names),
+      emit: (message) => (message.kind === 'plan' ? list.follow(message.plan) : front.hear(0, message)),
+      shardOf: (slot) => front.core.routing.shardOf(slot),
+      openStore,
+      openRenewer: (shard) => {
+        const connection = openStore(shard);
+        return {
+          renew: async (lease) => ((await connection.keepAlive(lease)) ? LIMITS.gatewayLeaseMs : 0),
+          close: () => void connection.close(),
+        };
+      },
+    });
+  }
+
   // ---- front
 
   private makeFront(): Front {
@@ -380,6 +407,7 @@ export class SimProcess implements Station {
         id: this.id,
         address: addressOf(this.machine),
         version: 'sim',
+        ...(this.gateway && { isGateway: true }),
         ...(region !== undefined && { region }),
       },
       cluster,
@@ -394,7 +422,7 @@ export class SimProcess implements Station {
       // Most turns read one frame, some read several.
       defer: (run) =>
         this.inFront(random.chance(0.5) ? 0 : random.between(0, TURN_MS_MAX), `${this.id} ends a turn`, run),
-      workers: this.workerPort(),
+      workers: this.gateway ?? this.workerPort(),
       undisturbedSince: () => (this.isDisturbed ? this.clock.now() : this.disturbedAt),
       note: (text) => this.scheduler.note(text),
       complain: (text) => this.options.complain(`${this.id}: ${text}`),

@@ -12,6 +12,7 @@ import { checkArenas } from '../lock/table/arena-checks.ts';
 import { ShardChanger } from './actors/shard-changer.ts';
 import { drawLimits, setEvictionLimits, setPlaceLimits, widenLimits } from './drawn-limits.ts';
 import { drawFeatures, type Features } from './features/features.ts';
+import { disturbGateways } from './features/gateway-faults.ts';
 import { drawLayout } from './features/layout.ts';
 import { PublishedAudit } from './features/published-audit.ts';
 import { checkSessions } from './features/session-audit.ts';
@@ -23,6 +24,7 @@ import { LOSS } from './world/model-store.ts';
 import { Nemesis } from './nemesis.ts';
 import { PIPED_TTL_MS_MAX } from './actors/piper.ts';
 import { watchEvictions } from './checks/eviction-check.ts';
+import { checkGateways } from './checks/gateway-check.ts';
 import { checkAtRest } from './checks/placement-check.ts';
 import { type Evictions, type Faults, PROFILES, type Profile, type ProfileName } from './profiles.ts';
 import { Random } from './world/random.ts';
@@ -204,6 +206,7 @@ async function live(
   const { scheduler } = cluster;
   const faultsUntil = scheduler.now + random.between(8_000, 20_000);
   const nemesis = new Nemesis(cluster, random.fork('nemesis'), profile, faultsUntil);
+  disturbGateways(cluster, random.fork('gateways'), profile, faultsUntil);
   for (const client of clients) hangUpNowAndThen(client, faultsUntil);
   const replacedShare = cluster.has('shardChanges') ? REPLACED_SHARE : 0;
   if (profile.changesShards || replacedShare > 0)
@@ -215,10 +218,9 @@ async function live(
   scheduler.note('ALL HEALED');
   cluster.heal();
   widenLimits();
-  for (let machine = 0; machine < cluster.options.machines; machine++) {
-    const process = cluster.machines[machine];
+  for (const [machine, process] of cluster.allMachines.entries()) {
     if (process?.state === 'stopping' || process?.options.isOlder) cluster.kill(machine);
-    if (cluster.machines[machine] === undefined) cluster.start(machine);
+    if (cluster.allMachines[machine] === undefined) cluster.start(machine);
   }
   await replaced(cluster);
   const wellFrom = scheduler.now + SETTLE_MS;
@@ -236,6 +238,7 @@ async function live(
     cluster.violate('liveness', `${op} of ${session} by ${client} at ${sentAt.toFixed(1)}: ${status}`);
   }
   checkAtRest(cluster);
+  checkGateways(cluster);
   return wellFrom;
 }
 
@@ -258,9 +261,9 @@ async function replaced(cluster: Cluster): Promise<void> {
  * requests that wait for its slots would be late.
  */
 async function stopped(cluster: Cluster): Promise<void> {
-  const { scheduler, machines, options } = cluster;
+  const { scheduler, options } = cluster;
   const latest = scheduler.now + options.requestTimeoutMs;
-  const isStopping = () => machines.some((process) => process?.state === 'stopping');
+  const isStopping = () => cluster.processes.some((process) => process.state === 'stopping');
   while (isStopping() && scheduler.now < latest) await go(cluster, scheduler.now + STOP_LOOK_MS);
 }
 

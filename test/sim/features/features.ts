@@ -23,6 +23,8 @@ const CHANCES = {
   standby: 0.8,
   /** Clocks, revisions, fencing tokens and ids begin just below 2^31 or 2^32. */
   wraparound: 0.3,
+  /** Clients also use two gateways, which have their own faults. */
+  gateways: 0.4,
 } as const;
 
 export type Feature = keyof typeof CHANCES;
@@ -53,8 +55,8 @@ export function drawFeatures(seed: number, profile: Constraints): Features {
 }
 
 function fits(feature: Feature, { embedded, olderShare, faults }: Constraints): boolean {
-  // Places need etcd, and an embedded shard is the folder of its name.
-  if (embedded) return feature !== 'places' && feature !== 'shardChanges';
+  // Places and gateways need etcd, and an embedded shard is the folder of its name.
+  if (embedded) return feature !== 'gateways' && feature !== 'places' && feature !== 'shardChanges';
   if (feature !== 'shardChanges') return true;
   // Older versions can't follow a plan, and the simulated operator does one thing at a time.
   return olderShare === undefined && faults.lose === undefined && faults.restore === undefined;

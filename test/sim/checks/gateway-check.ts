@@ -1,0 +1,25 @@
+/** Checks that gateways stay out of the ownership of slots, and that exactly the running ones are registered. */
+import { GATEWAY_PREFIX, registryShards } from '../../../src/cluster/gateway/records.ts';
+import { isServedIn } from '../../../src/storage/slots/places.ts';
+import { prefixEnd } from '../../../src/storage/store.ts';
+import type { Cluster } from '../cluster.ts';
+
+const MAY_WRITE = /^holdfast\/(gateway\/|usage|longest-ttl$)/;
+
+/** Call this after a quiet period. */
+export function checkGateways(cluster: Cluster): void {
+  const running = cluster.gateways.filter((gateway) => gateway !== undefined);
+  if (running.length === 0) return;
+  const registry = registryShards(running[0].list.current);
+  for (const store of cluster.allStores) {
+    const written = store.log.filter(({ by }) => by.endsWith('.gateway')).flatMap(({ changes }) => changes);
+    for (const { key } of written)
+      if (!MAY_WRITE.test(key)) cluster.violate('defect', `a gateway wrote ${key}`);
+    const shard = registry.find(({ endpoints }) => endpoints[0] === store.address);
+    const expected = running.filter(({ options }) => shard && isServedIn(shard, options.region));
+    const { entries } = store.range(GATEWAY_PREFIX, prefixEnd(GATEWAY_PREFIX), Infinity, true);
+    const listed = entries.map(({ key }) => key.slice(GATEWAY_PREFIX.length)).join();
+    if (listed !== expected.map(({ id }) => id).join())
+      cluster.violate('liveness', `${store.address} lists the gateways [${listed}]`);
+  }
+}
