@@ -97,4 +97,12 @@ it('a killed process whose connection closes late counts as silent', () =>
 
 it('shards change while regions are cut off', () => expectSeedsPass(830_175, 1, 'regions'));
 
-it('a shard is removed after the first publisher was killed', () => expectSeedsPass(586_836_758, 1, 'kills'));
+it('a shard is removed after the first publisher was killed', () =>
+  expectSeedsPass(586_836_758, 1, 'kills', [
+    'codecs',
+    'keys',
+    'namespaces',
+    'places',
+    'audit',
+    'shardChanges',
+  ]));

@@ -90,6 +90,7 @@ export class Gateway {
   setReachable(): void {}
 
   setSuspects(): void {}
+
   setProbes(): void {}
 
   async handOverSlots(): Promise<void> {}
