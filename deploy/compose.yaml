@@ -163,7 +163,10 @@ services:
       AWS_ACCESS_KEY_ID: holdfast
       AWS_SECRET_ACCESS_KEY: holdfast
       AWS_REGION: us-east-1
-    healthcheck: { disable: true }
+    healthcheck:
+      test: [CMD, node, /holdfast/deploy/container/health.js, /readyz, '9420']
+      interval: 2s
+      start_period: 180s
 
 volumes:
   s0:

@@ -11,7 +11,7 @@ import type { Intake } from './intake.ts';
 import { SINK_STAGES, type SinkHealth } from './retries.ts';
 
 /**
- * Serves `GET /metrics` until it is closed.
+ * Serves `GET /metrics`, `/healthz` and `/readyz` until it is closed.
  *
  * @throws Error if it can't listen on the address
  */
@@ -24,6 +24,11 @@ export async function serveMetrics(
   const registry = registryOf(intake, health);
   addSecretMetrics(registry, secrets);
   const server = createServer((request, response) => {
+    if (request.url === '/healthz' || request.url === '/readyz') {
+      const waitingFor = request.url === '/readyz' ? health.unready : [];
+      response.writeHead(waitingFor.length === 0 ? 200 : 503, { 'content-type': 'application/json' });
+      return void response.end(JSON.stringify({ waitingFor }));
+    }
     if (request.url !== '/metrics') return void response.writeHead(404).end();
     void registry
       .metrics()

@@ -8,7 +8,7 @@ import type { Report } from '../stage.ts';
 export const SINK_STAGES = ['Kafka', 'PostgreSQL', 'archiving old days', 'archiving signed heads'] as const;
 export type SinkStage = (typeof SINK_STAGES)[number];
 
-/** What the metrics of a sink show. */
+/** What the metrics and the health check of a sink show. */
 export class SinkHealth {
   /** When each stage last failed, in ms since the epoch. */
   readonly failedAt = new Map<SinkStage, number>();
@@ -21,6 +21,13 @@ export class SinkHealth {
   readonly lost = new Map<string, number>();
   /** Days that are past their retention but still in PostgreSQL. */
   overdueDays = 0;
+  /** The stages without which no event is stored, until each has worked once. */
+  readonly starting = new Set<SinkStage>(['Kafka', 'PostgreSQL']);
+
+  /** The stages that are starting or stuck. */
+  get unready(): SinkStage[] {
+    return [...new Set([...this.starting, ...Array.from(this.stuck, ({ stage }) => stage)])];
+  }
 }
 
 /** What the parts of a sink share. */
@@ -44,6 +51,7 @@ export async function untilDone<Result>(
   let delayMs: number = LIMITS.sinkRetryMsMin;
   let stuck: { readonly stage: SinkStage; readonly since: number } | undefined;
   const onProgress = (): void => {
+    health.starting.delete(stage);
     if (stuck === undefined || stop.aborted) return;
     health.stuck.delete(stuck);
     [stuck, logged, delayMs] = [undefined, '', LIMITS.sinkRetryMsMin];

@@ -151,7 +151,7 @@ function addSink(audit: Command): void {
       )
       .option(
         '--metrics <address>',
-        `HOST:PORT on which to serve Prometheus metrics (${environmentName('metrics')})`,
+        `HOST:PORT on which to serve Prometheus metrics and /readyz (${environmentName('metrics')})`,
         variable('metrics'),
       )
       .addOption(
