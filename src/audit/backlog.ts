@@ -32,7 +32,7 @@ export class Backlog {
   readonly store: ShardStore;
   private readonly clock: Clock;
   private readonly finder: TermFinder;
-  private history = '';
+  private history: string | undefined;
   private revision = 0;
   /** A revision of the shard and when it was seen, to time how long the readers take to pass it. */
   private probe = { revision: Infinity, at: -Infinity };
@@ -81,10 +81,17 @@ export class Backlog {
     return { ratio: (bytes - droppedBytes) / bytesMax, droppedBytes, losers };
   }
 
+  /** Another process keeps the limit for now. The next `trim` therefore times the readers before it reads any sizes. */
+  suspend(): void {
+    this.probe = { revision: Infinity, at: Infinity };
+    this.isLagging = false;
+    this.stopMeasuring();
+  }
+
   /** Returns the position of each reader for which entries are kept, and deletes the records of abandoned logs. */
   private async findReaders(expected: readonly string[], revision: number): Promise<Map<string, number>> {
     const [records, history] = await Promise.all([readReaders(this.store), readHistory(this.store)]);
-    if (history !== this.history || revision < this.revision) {
+    if (history !== (this.history ?? history) || revision < this.revision) {
       this.probe = { revision: Infinity, at: -Infinity };
       this.droppedTo = 0;
       this.stopMeasuring();

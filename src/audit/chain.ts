@@ -26,6 +26,24 @@ export interface EventConsumer {
   append(event: CurrentEvent): void;
 }
 
+/** The records of a slot from `from` on are missing before the record `number`. */
+export interface Gap {
+  readonly slot: number;
+  readonly from: number;
+  readonly number: number;
+  /** Of the entry with that record. */
+  readonly revision: number;
+  readonly timeMs: number;
+}
+
+/** Selects the records that become events. */
+export interface SlotFilter {
+  /** By slot: 0 if its records are skipped. */
+  readonly slots: Uint8Array;
+  /** If this returns false, the chain removes the slot from `slots` instead of reporting the gap. */
+  admits(gap: Gap): boolean;
+}
+
 /** When the entry was committed, by its writer's clock. Undefined if it is malformed. */
 export function timeOf(entry: Uint8Array): number | undefined {
   if (entry.length < 9 || entry[0] !== TRAIL_VERSION) return undefined;
@@ -41,18 +59,15 @@ export class Chain {
   private checks = 0;
   /** By unfinished slot: the entries up to this revision were added before this chain was created. */
   private readonly skipUpTo: Map<number, number>;
-  private readonly share: Uint8Array;
+  private readonly filter: SlotFilter;
 
-  /**
-   * @param heads the head of each slot that has events
-   * @param share by slot: 1 if its records become events. Other records are skipped
-   */
+  /** @param heads the head of each slot that has events */
   constructor(
     { cluster, secret }: ChainIdentity,
     heads: ReadonlyMap<number, Head>,
-    share: Uint8Array = new Uint8Array(SLOTS).fill(1),
+    filter: SlotFilter = { slots: new Uint8Array(SLOTS).fill(1), admits: () => true },
   ) {
-    this.share = share;
+    this.filter = filter;
     this.heads = new Heads(heads);
     this.skipUpTo = new Map(this.heads.revisions);
     this.event = new EventWriter(cluster, secret, this.heads);
@@ -70,7 +85,7 @@ export class Chain {
     const check = ++this.checks;
     try {
       readTrail(entry, ({ slot, number }) => {
-        if (this.seenIn[slot] === check || this.share[slot] === 0) return;
+        if (this.seenIn[slot] === check) return;
         this.seenIn[slot] = check;
         if (number > numbers[slot] + 1 - unfinished[slot]) early.push(slot);
       });
@@ -88,8 +103,9 @@ export class Chain {
    * @throws JournalError after the events before the malformed record, which are part of the chain
    */
   stream(shard: string, entry: Uint8Array, consumer: EventConsumer, revision = Infinity): void {
+    const { slots } = this.filter;
     readTrail(entry, (record) => {
-      if (this.share[record.slot] === 1) this.addRecord(record, shard, revision, consumer);
+      if (slots[record.slot] === 1) this.addRecord(record, shard, revision, consumer);
     });
   }
 
@@ -100,6 +116,13 @@ export class Chain {
     const wasUnfinished = heads.unfinished[slot] === 1;
     const expected = wasUnfinished ? last : last + 1;
     if (number < expected) return;
+    if (
+      number > expected &&
+      !this.filter.admits({ slot, from: expected, number, revision, timeMs: record.timeMs })
+    ) {
+      this.filter.slots[slot] = 0;
+      return;
+    }
     if (wasUnfinished) {
       if (number === last && revision <= (this.skipUpTo.get(slot) ?? 0)) return;
       this.skipUpTo.delete(slot);

@@ -39,7 +39,6 @@ export const FIELD_COUNT = Object.keys(Field).length;
 export interface CurrentEvent {
   readonly slot: number;
   readonly json: Uint8Array;
-  readonly isGap: boolean;
   /**
    * The JSON members that can't be derived from the position in the chain, divided into fields: `fields[i]` is
    * `view[fieldStarts[i], fieldStarts[i + 1])`.
@@ -127,7 +126,6 @@ const NUL = 0;
 /** Each event takes its position and its `previous` from the slot's head, which the caller must set first. */
 export class EventWriter implements CurrentEvent {
   slot = 0;
-  isGap = false;
   fieldCount = 0;
   readonly fields = new Uint8Array(FIELD_COUNT);
   readonly fieldStarts = new Int32Array(FIELD_COUNT + 1);
@@ -173,7 +171,6 @@ export class EventWriter implements CurrentEvent {
   /** @param next the record after the gap */
   writeGap(next: TrailRecord, why: 'before' | 'missing', from: number): void {
     this.begin(next, GAP);
-    this.isGap = true;
     this.out.ascii(`,"why":"${why}","from":${from}`);
     this.end();
   }
@@ -248,7 +245,6 @@ export class EventWriter implements CurrentEvent {
       this.timeMs = timeMs;
     }
     this.slot = slot;
-    this.isGap = false;
     this.keyLength = 0;
     this.principal = undefined;
     this.by = undefined;

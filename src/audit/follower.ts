@@ -1,6 +1,6 @@
 /**
- * Follows the audit trail of all shards and delivers its events to one sink: this process's audit log, or its
- * share of Kafka.
+ * Follows the audit trail and delivers its events to one sink: those of all shards to this process's audit log, or
+ * a share of one shard to Kafka.
  *
  *   read ─► chain ─► deliver ─► settle ─► pause ─┐
  *    ▲                  └─ on failure: retry     │
@@ -20,15 +20,15 @@ import { decodeSlotRecord, slotKey } from '../storage/slots/records.ts';
 import { type KeyValue, ShardError, type ShardStore } from '../storage/store.ts';
 import { type Bookmark, bookmarkOf, type Position, positionIn } from '../storage/trail/readers.ts';
 import { JournalError } from '../lock/journal/codec.ts';
-import { Chain, type ChainIdentity, type EventConsumer, timeOf } from './chain.ts';
+import { Chain, type ChainIdentity, type EventConsumer, type SlotFilter, timeOf } from './chain.ts';
 import type { Head } from './heads.ts';
 import { Outbox } from './outbox.ts';
 import type { Stage } from './stage.ts';
 
 /** Copies each event into a buffer of its own, and calls `takeProgress` to learn what those events cover. */
 export interface Sink extends EventConsumer {
-  /** By slot: 1 if the sink wants its events. Undefined for all slots. */
-  readonly share?: Uint8Array;
+  /** Undefined if the sink wants all slots. */
+  readonly filter?: SlotFilter;
   /**
    * Ends a group of events, and returns the call that delivers it. That call is made once the previous group has
    * been delivered, and is retried until it succeeds.
@@ -88,7 +88,7 @@ export class Follower {
     clock: Clock,
     stage: Stage,
   ) {
-    this.chain = new Chain(identity, start.heads, sink.share);
+    this.chain = new Chain(identity, start.heads, sink.filter);
     this.sink = sink;
     this.clock = clock;
     this.stage = stage;

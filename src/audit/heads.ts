@@ -32,7 +32,7 @@ export class Heads {
   readonly unfinished = new Uint8Array(SLOTS);
   /** Only the slots that are unfinished. */
   readonly revisions = new Map<number, number>();
-  readonly shards: string[] = Array.from({ length: SLOTS }, () => '');
+  readonly shards: string[] = Array<string>(SLOTS).fill('');
   /** HASH_CHARACTERS bytes per slot; zeros if it has no event. */
   readonly hashes = Buffer.alloc(SLOTS * HASH_CHARACTERS);
   readonly hashesView = new DataView(this.hashes.buffer);

@@ -17,8 +17,12 @@ export class OpenShards {
     return this.current.map(({ store }) => store);
   }
 
-  get draining(): ShardStore[] {
-    return this.current.filter(({ shard }) => shard.weight === 0).map(({ store }) => store);
+  /** The shards that are least likely to go away: they are not being drained, and span the most regions. */
+  get lasting(): ShardStore[] {
+    const regionsOf = ({ place }: ShardSettings): number => place?.regions.length ?? 1;
+    const staying = this.current.filter(({ shard }) => shard.weight > 0);
+    const most = Math.max(...staying.map(({ shard }) => regionsOf(shard)));
+    return staying.filter(({ shard }) => regionsOf(shard) === most).map(({ store }) => store);
   }
 
   set(shards: readonly ShardSettings[]): void {

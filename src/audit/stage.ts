@@ -30,7 +30,9 @@ export class Stage {
   private readonly onUpdate: (update: StageUpdate) => void;
   /** The last error of each failing step. */
   private readonly causes = new Map<string, string>();
+  private readonly stuckParts = new Set<Stage>();
   private hasUpdated = false;
+  private isClosed = false;
 
   constructor(
     name: StageName,
@@ -44,8 +46,30 @@ export class Stage {
     this.onUpdate = onUpdate;
   }
 
+  /**
+   * Returns a stage with steps of its own, which keep this one stuck until they succeed or it is closed.
+   *
+   * @param fields added to the part's log lines
+   */
+  openPart(fields: Record<string, unknown>, reached?: (wallMs: number) => void): Stage {
+    const report: Report = (level, message, more) => this.report(level, message, { ...fields, ...more });
+    const onUpdate = ({ isStuck, isError }: StageUpdate): void => {
+      if (isStuck) this.stuckParts.add(part);
+      else this.stuckParts.delete(part);
+      this.update(isError);
+    };
+    const part = new Stage(this.name, report, onUpdate, reached);
+    return part;
+  }
+
+  /** Ends a part. Work that is still in flight no longer matters, so its failures are ignored. */
+  close(): void {
+    this.isClosed = true;
+    this.reset();
+  }
+
   /** Runs a step and records its outcome. Returns false if it failed. */
-  async attempt(step: string, message: string, run: () => Promise<void>): Promise<boolean> {
+  async attempt(step: string, message: string, run: () => Promise<unknown>): Promise<boolean> {
     try {
       await run();
     } catch (error) {
@@ -58,6 +82,7 @@ export class Stage {
 
   /** Logs `message`, unless the step failed for the same cause last time. */
   failed(step: string, message: string, error: unknown): void {
+    if (this.isClosed) return;
     const cause = (error as Error).message;
     if (this.causes.get(step) !== cause) this.report('warn', message, { to: this.name, step, err: error });
     this.causes.set(step, cause);
@@ -81,6 +106,6 @@ export class Stage {
 
   private update(isError: boolean): void {
     this.hasUpdated = true;
-    this.onUpdate({ stage: this.name, isStuck: this.causes.size > 0, isError });
+    this.onUpdate({ stage: this.name, isStuck: this.causes.size + this.stuckParts.size > 0, isError });
   }
 }

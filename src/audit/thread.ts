@@ -18,7 +18,7 @@ import { AuditLog, type Retention } from './log/log.ts';
 import { yieldToOtherThreads } from './priority.ts';
 import { OpenShards } from './open-shards.ts';
 import type { EventSender } from './kafka/event-batch.ts';
-import { Publisher } from './kafka/publisher.ts';
+import { Publisher, type PublisherDependencies } from './kafka/publisher.ts';
 import { type RejectionCode, Rejections, REJECTIONS_TOPIC } from './kafka/rejections.ts';
 import { AuditUnavailable, type Found, type Query } from './query.ts';
 import { type Report, Stage, type StageName, type StageUpdate } from './stage.ts';
@@ -86,11 +86,12 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
   );
   const history = data.log && (await openHistory(data.log, shards, identity, trimmer, stageOf('log')));
   trimmer.setStores(shards.stores);
+  let owned: ReadonlyMap<string, number> = new Map();
+  const slotsOwned = (shard: string): number => owned.get(shard) ?? 0;
+  const onSent = (events: number): void => post({ kind: 'sent', events });
   const { publisher, rejections, lossy } =
-    (kafka &&
-      (await openKafka(kafka, identity, trimmer, stageOf, (events) => post({ kind: 'sent', events })))) ??
-    {};
-  publisher?.setStores(shards.stores, shards.draining);
+    (kafka && (await openKafka(kafka, { identity, trimmer, slotsOwned, onSent }, stageOf))) ?? {};
+  publisher?.setStores(shards.stores, shards.lasting);
   const timer = setInterval(() => void rejections?.publish(Date.now()), LIMITS.rejectedEveryMs);
   const ended = Promise.all([history?.follower.run(), publisher?.run()]);
   main.on('message', (task: AuditTask) => {
@@ -99,9 +100,10 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
       shards.set(task.shards);
       trimmer.setStores(shards.stores);
       history?.follower.setStores(shards.stores);
-      publisher?.setStores(shards.stores, shards.draining);
+      publisher?.setStores(shards.stores, shards.lasting);
     } else if (task.kind === 'rejected') rejections?.add(task.code, task.rejected);
-    else if (task.kind === 'stop') void stop();
+    else if (task.kind === 'slots') ({ owned } = task);
+    else void stop();
   });
 
   async function respond(id: number, query: Query): Promise<void> {
@@ -147,22 +149,20 @@ async function openHistory(
 
 async function openKafka(
   settings: KafkaSettings,
-  identity: ChainIdentity,
-  trimmer: Trimmer,
+  host: Pick<PublisherDependencies, 'identity' | 'trimmer' | 'slotsOwned' | 'onSent'>,
   stageOf: (name: StageName) => Stage,
-  onSent: (events: number) => void,
 ): Promise<{ publisher: Publisher; rejections: Rejections; lossy: EventSender }> {
   // Only processes that publish load the Kafka library.
   const { KafkaProducer } = await import('./kafka/producer.ts');
+  const { KafkaProber } = await import('./kafka/probe.ts');
   const stages = { events: stageOf('kafka'), heads: stageOf('heads') };
   const publisher = new Publisher({
-    identity,
+    ...host,
     process: randomUUID(),
     clock: systemClock,
     stages,
-    onSent,
+    prober: new KafkaProber(settings),
     openSender: () => new KafkaProducer(settings, LIMITS.kafkaSendMs, stages.events.report),
-    onPublished: (bookmark) => trimmer.setBookmark(KAFKA_READER, bookmark),
   });
   const lossy = new KafkaProducer(settings);
   const stage = stageOf('refusals');

@@ -6,7 +6,14 @@
 import { type Clock, sleep } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { ShardStore } from '../storage/store.ts';
-import { type Bookmark, positionIn, type ReaderRecord, writeReader } from '../storage/trail/readers.ts';
+import {
+  type Bookmark,
+  KAFKA_READER,
+  type Position,
+  positionIn,
+  type ReaderRecord,
+  writeReader,
+} from '../storage/trail/readers.ts';
 import { Backlog, type Trimmed } from './backlog.ts';
 import type { Stage } from './stage.ts';
 
@@ -16,6 +23,10 @@ interface Shard {
   readonly backlog: Backlog;
   /** By reader: what this process has written last. */
   readonly recorded: Map<string, ReaderRecord>;
+  /** The position of Kafka, while this process speaks for the shard's publishers. */
+  published: Position | undefined;
+  /** Another process is known to trim the shard. */
+  isDelegated: boolean;
   trimmedAt: number;
   hasWarned: boolean;
   /** The pass that is running or was the last. */
@@ -49,11 +60,23 @@ export class Trimmer {
     for (const store of stores) if (!this.shards.has(store)) void this.run(store);
   }
 
-  /** @param bookmark how far the reader has delivered durably; undefined if another process speaks for it now */
-  setBookmark(reader: string, bookmark: Bookmark | undefined): void {
-    if (bookmark !== undefined) return void this.bookmarks.set(reader, bookmark);
-    this.bookmarks.delete(reader);
-    for (const { recorded } of this.shards.values()) recorded.delete(reader);
+  /** @param bookmark how far a reader of all shards has delivered durably */
+  setBookmark(reader: string, bookmark: Bookmark): void {
+    this.bookmarks.set(reader, bookmark);
+  }
+
+  /** @param position up to which Kafka needs no entry of the shard; undefined if another process records that */
+  setPublished(store: ShardStore, position: Position | undefined): void {
+    const shard = this.shards.get(store);
+    if (shard === undefined) return;
+    shard.published = position;
+    if (position === undefined) shard.recorded.delete(KAFKA_READER);
+  }
+
+  /** Leaves the shard to another process, so that its load doesn't grow with the cluster, or takes it back. */
+  setDelegated(store: ShardStore, isDelegated: boolean): void {
+    const shard = this.shards.get(store);
+    if (shard !== undefined) shard.isDelegated = isDelegated;
   }
 
   /** Records the last positions, and stops. */
@@ -67,6 +90,8 @@ export class Trimmer {
     const shard: Shard = {
       backlog: new Backlog(store, this.clock),
       recorded: new Map(),
+      published: undefined,
+      isDelegated: false,
       trimmedAt: -Infinity,
       hasWarned: false,
       pass: Promise.resolve(),
@@ -93,8 +118,12 @@ export class Trimmer {
 
   private async record(shard: Shard): Promise<void> {
     const { store } = shard.backlog;
-    for (const [reader, bookmark] of this.bookmarks) {
-      const record = { ...positionIn(bookmark, store.name), at: this.clock.wallMs() };
+    const positions = new Map(
+      Array.from(this.bookmarks, ([reader, bookmark]) => [reader, positionIn(bookmark, store.name)]),
+    );
+    if (shard.published !== undefined) positions.set(KAFKA_READER, shard.published);
+    for (const [reader, position] of positions) {
+      const record = { ...position, at: this.clock.wallMs() };
       const last = shard.recorded.get(reader);
       const isSame = last?.revision === record.revision && last.history === record.history;
       if (isSame && record.at - last.at < LIMITS.trailReaderMs / 24) continue;
@@ -107,6 +136,10 @@ export class Trimmer {
   private async trim(shard: Shard): Promise<void> {
     shard.trimmedAt = this.clock.now();
     const { name } = shard.backlog.store;
+    if (shard.isDelegated) {
+      shard.backlog.suspend();
+      return this.onTrimmed(name, { ratio: 0, droppedBytes: 0, losers: [] });
+    }
     const trimmed = await shard.backlog.trim([...this.expected, ...this.bookmarks.keys()]);
     const { ratio, droppedBytes: bytes, losers: readers } = trimmed;
     if (bytes > 0)

@@ -8,8 +8,15 @@ import { Trimmer } from '../../src/audit/trimmer.ts';
 import { ByteWriter } from '../../src/lock/journal/codec.ts';
 import { TRAIL_VERSION, TrailFlag, TrailKind } from '../../src/lock/journal/trail.ts';
 import { type Clock, sleep } from '../../src/platform/clock.ts';
-import { TRAIL_PREFIX, trailKey } from '../../src/storage/slots/records.ts';
-import { type KeyValue, prefixEnd } from '../../src/storage/store.ts';
+import {
+  encodeRecord,
+  movedKey,
+  NEW_SLOT,
+  slotKey,
+  TRAIL_PREFIX,
+  trailKey,
+} from '../../src/storage/slots/records.ts';
+import { type Change, type KeyValue, prefixEnd } from '../../src/storage/store.ts';
 import { KAFKA_READER } from '../../src/storage/trail/readers.ts';
 import { CALM, ModelConnection, type NetworkFaults } from '../sim/world/model-connection.ts';
 import { ModelStore } from '../sim/world/model-store.ts';
@@ -25,6 +32,9 @@ export interface TrailProcess {
   readonly clock: Clock;
   /** In this process's own order. */
   connections: ModelConnection[];
+  /** The shards in which it owns slots, in equal numbers. Undefined for all shards. */
+  owns?: readonly string[];
+  isCutOffFromKafka?: boolean;
   /** The process's side of Kafka. */
   send(texts: readonly string[]): Promise<void>;
   stageOf(name: StageName): Stage;
@@ -50,9 +60,11 @@ export class TrailCluster {
   readonly clock: SimClock;
   private readonly chain = new Chain(IDENTITY, new Map());
   private readonly numbers = new Map<number, number>();
+  private readonly homes = new Map<number, { readonly shard: ModelStore; readonly epoch: number }>();
+  private readonly seqs = new Map<string, number>();
   private draining: readonly string[] = [];
   private started = 0;
-  private seq = 0;
+  private commits = 0;
 
   constructor(seed: number, shards: readonly string[] = ['s0', 's1']) {
     this.random = new Random(seed);
@@ -76,7 +88,29 @@ export class TrailCluster {
     for (const { error } of this.scheduler.crashes) throw error;
   }
 
-  /** Commits a grant in each of the slots. An unfinished effect continues with the slot's next grant. */
+  /** Writes the records of a slot that begins in the shard or moves there. */
+  move(slot: number, shard: ModelStore): void {
+    const from = this.homes.get(slot);
+    if (from?.shard === shard) return;
+    const epoch = (from?.epoch ?? 0) + 1;
+    const write = (to: ModelStore | undefined, ...changes: Change[]): unknown =>
+      to?.txn({ compares: [], changes }, 'test');
+    const moved = encodeRecord({ epoch, shard: shard.name, term: '', checkpoint: null, pending: false });
+    write(from?.shard, { delete: slotKey(slot) }, { put: movedKey(slot), value: moved });
+    write(
+      shard,
+      { delete: movedKey(slot) },
+      { put: slotKey(slot), value: encodeRecord({ ...NEW_SLOT, epoch }) },
+    );
+    this.homes.set(slot, { shard, epoch });
+  }
+
+  /** Uses up a number of the slot without a record, as a process without an audit trail does. */
+  skipRecord(slot: number): void {
+    this.numbers.set(slot, (this.numbers.get(slot) ?? 1) + 1);
+  }
+
+  /** Commits a grant in each of the slots, which move to the shard first. An unfinished effect continues with the slot's next grant. */
   commit(
     shard: ModelStore,
     slots: readonly number[],
@@ -87,15 +121,19 @@ export class TrailCluster {
     out.u8(TRAIL_VERSION);
     for (const word of [now % 2 ** 32, now / 2 ** 32, 0]) out.u32(word);
     for (const slot of slots) {
+      this.move(slot, shard);
       const number = this.numbers.get(slot) ?? 1;
       this.numbers.set(slot, isUnfinished ? number : number + 1);
       out.u8(TrailKind.granted | (isUnfinished ? TrailFlag.unfinished : 0));
       // After the number: no flags, the fencing token is the number, a TTL that identifies the entry, the name.
-      for (const value of [slot, number, 0, 0, 1_000 + this.seq, name.length]) out.varint(value);
+      for (const value of [slot, number, 0, 0, 1_000 + this.commits, name.length]) out.varint(value);
       out.copy(Buffer.from(name), 0, name.length);
     }
     const entry = out.bytes.slice(0, out.at);
-    this.put(shard, trailKey(term, ++this.seq), entry);
+    const seq = (this.seqs.get(shard.name + term) ?? 0) + 1;
+    this.seqs.set(shard.name + term, seq);
+    this.commits++;
+    this.put(shard, trailKey(term, seq), entry);
     this.chain.stream(shard.name, entry, {
       append: ({ json }) => this.expected.push(Buffer.from(json).toString()),
     });
@@ -122,7 +160,8 @@ export class TrailCluster {
       connections: [],
       send: async (texts) => {
         await sleep(clock, this.random.between(1, 30));
-        const isLost = this.isKafkaDown || this.random.chance(this.faults.loseRequest);
+        const isLost =
+          this.isKafkaDown || process.isCutOffFromKafka || this.random.chance(this.faults.loseRequest);
         if (!isLost) for (const text of texts) this.sent.push({ text, by: id });
         await sleep(clock, this.random.between(1, 30));
         if (isLost || this.random.chance(this.faults.loseReply)) throw new Error('no response from Kafka');
@@ -186,9 +225,8 @@ export class TrailCluster {
     process.connections = [...process.connections, ...(random.chance(0.5) ? added : added.reverse())];
   }
 
-  private runCurrent(process: TrailProcess): void {
-    const { id, clock, stageOf } = process;
-    const sender: EventSender = {
+  senderOf(process: TrailProcess): EventSender {
+    return {
       send: ({ bytes, offsets, count }) =>
         process.send(
           Array.from({ length: count }, (_, i) =>
@@ -198,21 +236,28 @@ export class TrailCluster {
       sendHeads: (_, text) => process.send([]).then(() => void this.signatures.push(text)),
       close: async () => {},
     };
+  }
+
+  private runCurrent(process: TrailProcess): void {
+    const { id, clock, stageOf } = process;
     const trimmer = new Trimmer([KAFKA_READER], clock, stageOf('backlog'), () => {});
     const publisher = new Publisher({
       identity: IDENTITY,
       process: id,
       clock,
       stages: { events: stageOf('kafka'), heads: stageOf('heads') },
-      openSender: () => sender,
-      onPublished: (bookmark) => trimmer.setBookmark(KAFKA_READER, bookmark),
+      trimmer,
+      prober: { probe: () => process.send([]), close: async () => {} },
+      openSender: () => this.senderOf(process),
+      slotsOwned: (shard) => Number(process.owns?.includes(shard) ?? true),
+      onSent: () => {},
     });
     process.onShards = (draining) => {
       const { connections } = process;
       trimmer.setStores(connections);
       publisher.setStores(
         connections,
-        connections.filter(({ name }) => draining.includes(name)),
+        connections.filter(({ name }) => !draining.includes(name)),
       );
     };
     process.onShards(this.draining);

@@ -8,25 +8,30 @@ export const SLOTS = Array.from({ length: 24 }, (_, i) => 32 * i);
 const STEPS = 30;
 const FAULTS = { ...CALM, reject: 0.01, loseRequest: 0.01, loseReply: 0.02, late: 0.01, lateMsMax: 8_000 };
 
-/**
- * @param runRelease starts an older version in some of the processes. Slots then stay in their shards, because
- *   that version reports false gaps after some moves
- */
-export async function runWithFaults(
-  seed: number,
-  runRelease?: (process: TrailProcess) => void,
-): Promise<void> {
+/** An older version, which runs in some of the processes. */
+export interface OlderVersion {
+  run(process: TrailProcess, cluster: TrailCluster): void;
+  /** Before 0.4.0, some moves caused false gaps. */
+  readonly followsMoves: boolean;
+}
+
+export async function runWithFaults(seed: number, older?: OlderVersion): Promise<void> {
+  const hasMoves = older?.followsMoves ?? true;
   const cluster = new TrailCluster(seed, ['s0', 's1', 's2']);
   const { random, scheduler, shards } = cluster;
   const homes = new Map(SLOTS.map((slot) => [slot, random.pick(shards)]));
-  const start = (): unknown => cluster.start(runRelease && random.chance(0.4) ? runRelease : undefined);
+  const place = (process: TrailProcess): unknown =>
+    (process.owns = shards.filter(() => random.chance(0.4)).map(({ name }) => name));
+  const start = (): unknown =>
+    place(cluster.start(older && random.chance(0.4) ? (process) => older.run(process, cluster) : undefined));
   const write = (): void => {
     const shard = random.pick(shards);
     const slots = SLOTS.filter((slot) => homes.get(slot) === shard && random.chance(0.3));
     const term = random.pick(['a', 'b']);
     if (slots.length === 0) return;
+    if (older === undefined && random.chance(0.1)) cluster.skipRecord(random.pick(slots));
     cluster.commit(shard, slots, { term });
-    if (runRelease === undefined && random.chance(0.2)) homes.set(random.pick(slots), random.pick(shards));
+    if (hasMoves && random.chance(0.2)) homes.set(random.pick(slots), random.pick(shards));
   };
   const forAWhile = (begin: () => void, end: () => void): void => {
     begin();
@@ -51,7 +56,13 @@ export async function runWithFaults(
         () => (cluster.isKafkaDown = true),
         () => (cluster.isKafkaDown = false),
       ),
-    () => runRelease ?? cluster.setShards(shards, [random.pick(shards).name]),
+    (process) =>
+      forAWhile(
+        () => (process.isCutOffFromKafka = true),
+        () => (process.isCutOffFromKafka = false),
+      ),
+    place,
+    () => hasMoves && cluster.setShards(shards, [random.pick(shards).name]),
   ];
   cluster.setFaults(FAULTS);
   for (let i = 0; i < 3; i++) start();
@@ -67,11 +78,15 @@ export async function runWithFaults(
     }
     random.pick(faults)(random.pick(cluster.processes));
   }
+  await expectRecovery(cluster, older);
+}
+
+async function expectRecovery(cluster: TrailCluster, older: OlderVersion | undefined): Promise<void> {
   cluster.setFaults(CALM);
   await cluster.pass(45_000);
   expect(cluster.received).toEqual(bySlot(cluster.expected));
   // An older version leaves entries behind that it has read before a restart.
-  if (runRelease !== undefined) cluster.start();
+  if (older !== undefined) cluster.start();
   await cluster.pass(5_000);
-  expect(shards.flatMap((shard) => cluster.entriesIn(shard))).toEqual([]);
+  expect(cluster.shards.flatMap((shard) => cluster.entriesIn(shard))).toEqual([]);
 }

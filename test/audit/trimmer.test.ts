@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { Trimmer } from '../../src/audit/trimmer.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { PUBLISHER_KEY, RESTORES_KEY, trailKey, trailReaderKey } from '../../src/storage/slots/records.ts';
+import { PUBLISHING_KEY, RESTORES_KEY, trailKey, trailReaderKey } from '../../src/storage/slots/records.ts';
 import type { ReaderRecord } from '../../src/storage/trail/readers.ts';
 import type { ModelStore } from '../sim/world/model-store.ts';
 import { TrailCluster } from './trail-cluster.ts';
@@ -116,8 +116,7 @@ it('bounds the number of tiny entries, and does not walk them again while they w
 
 it.each([
   ['Kafka is down', () => (cluster.isKafkaDown = true)],
-  ['the shard with the publishers is down', () => (cluster.shards[0].down = true)],
-  ['the record of the publishers is damaged', () => cluster.put(cluster.shards[0], PUBLISHER_KEY, '{')],
+  ['the record of the publishers is damaged', () => cluster.put(shard, PUBLISHING_KEY, '{')],
 ])('warns, and then keeps the limit, while %s', async (_, fail) => {
   cluster.start();
   await cluster.pass(3_000);

@@ -162,6 +162,13 @@ export const STAGES: readonly Stage[] = [
     workers: 1,
   },
   {
+    name: 'brokers',
+    level: 'full',
+    purpose: 'the audit trail on three Kafka brokers, while each stops in turn',
+    paths: ['audit/live/brokers.audit'],
+    workers: 1,
+  },
+  {
     name: 'kafka',
     level: 'full',
     purpose: 'publishers and sinks through faults of a real broker',

@@ -54,10 +54,35 @@ export class TestKafka {
     this.secureAddress = `127.0.0.1:${securePort}`;
   }
 
-  static async start({ secure, lines = [] }: KafkaOptions = {}): Promise<TestKafka> {
+  static async start(options: KafkaOptions = {}): Promise<TestKafka> {
+    return (await TestKafka.startCluster(1, options))[0];
+  }
+
+  /** Every broker is also a controller. */
+  static async startCluster(count: number, { lines = [], ...options }: KafkaOptions): Promise<TestKafka[]> {
+    const controllers = await freePorts(count);
+    const voters = controllers.map((port, i) => `${i + 1}@127.0.0.1:${port}`);
+    const common = [
+      `controller.quorum.voters=${voters.join()}`,
+      `offsets.topic.replication.factor=${count}`,
+      ...lines,
+    ];
+    const brokers = await Promise.all(
+      controllers.map((port, i) =>
+        TestKafka.prepare(port, { ...options, lines: [`node.id=${i + 1}`, ...common] }),
+      ),
+    );
+    const starts = await Promise.allSettled(brokers.map((broker) => broker.restart()));
+    const failed = starts.find((start) => start.status === 'rejected');
+    if (failed === undefined) return brokers;
+    await Promise.all(brokers.map((broker) => broker.stop()));
+    throw failed.reason;
+  }
+
+  private static async prepare(controller: number, { secure, lines = [] }: KafkaOptions): Promise<TestKafka> {
     const { path } = await provideProgram('kafka');
     const folder = await mkdtemp(join(tmpdir(), 'holdfast-test-kafka-'));
-    const [broker, controller, secured, mutual] = await freePorts(4);
+    const [broker, secured, mutual] = await freePorts(3);
     const mutualAddress = `${HAS_IPV6 ? '[::1]' : '127.0.0.1'}:${mutual}`;
     // The default of 50 partitions delays the first consumer by seconds.
     const settings = ['offsets.topic.num.partitions=1', ...lines];
@@ -67,14 +92,7 @@ export class TestKafka {
       settings.push(...securely(folder, { broker, controller, secured }, mutualAddress, secure));
     }
     const server = new KafkaServer(path, folder, { broker, controller }, settings);
-    const kafka = new TestKafka(folder, server, secured, mutualAddress);
-    try {
-      await kafka.restart();
-      return kafka;
-    } catch (error) {
-      await kafka.stop();
-      throw error;
-    }
+    return new TestKafka(folder, server, secured, mutualAddress);
   }
 
   /** HOST:PORT of the listener without TLS and login. */
@@ -120,6 +138,11 @@ export class TestKafka {
   /** Simulates a crash. The data stays on disk. */
   kill(): Promise<void> {
     return this.server.kill();
+  }
+
+  /** Stops the broker after it has handed over its partitions. The data stays on disk. */
+  shutDown(): Promise<void> {
+    return this.server.stop();
   }
 
   /** Freezes the broker: connections stay open, but requests get no response. */

@@ -17,7 +17,7 @@ import {
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { withDeadline } from '../../platform/deadline.ts';
-import { closeClient, findBroker } from '../kafka/connection.ts';
+import { closeClient, findBroker, rememberBrokers } from '../kafka/connection.ts';
 import { errorsIn, explained } from '../kafka/errors.ts';
 import { supportFramedSnappy } from './framed-snappy.ts';
 import { type SinkRun, type SinkStage, untilDone } from './retries.ts';
@@ -70,6 +70,7 @@ export async function readTopic<Value>(
         heartbeatInterval: LIMITS.sinkSessionMs / 3,
         retries: 1,
       });
+      consumer.on('client:metadata', (metadata) => rememberBrokers(kafka, metadata));
       try {
         await readAsMember(consumer, reader, run, onProgress).catch((error: unknown) =>
           recover(error, consumer, reader, run),

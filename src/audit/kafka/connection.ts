@@ -1,12 +1,14 @@
 /**
  * How clients connect to Kafka. The library sends its metadata requests to the first broker that accepts a
- * connection, even if that broker is hung. So each new client gets a broker that has just responded.
+ * connection, even if that broker is hung. So each new client starts with a broker that has just responded.
  */
 import { isIP } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import {
   apiVersionsV3,
   type BaseOptions,
+  type Broker,
+  type ClusterMetadata,
   Connection,
   type ConnectionOptions,
   type ConnectionPool,
@@ -17,11 +19,13 @@ import { LIMITS } from '../../platform/limits.ts';
 import { withDeadline } from '../../platform/deadline.ts';
 import { readKafkaAgain } from '../../platform/secrets/outgoing.ts';
 import { causesOf, errorsIn } from './errors.ts';
+import { supportTaggedFields } from './tagged-fields.ts';
 import { forgetToken, tokenOf } from './token.ts';
 
 const CLIENT_ID = 'holdfast';
 
 const renewals = new WeakMap<KafkaSettings, KafkaSettings>();
+const discovered = new WeakMap<KafkaSettings, readonly Broker[]>();
 
 /** Returns the settings with the last usable content of their files. */
 function renewed(initial: KafkaSettings): KafkaSettings {
@@ -38,12 +42,24 @@ function renewed(initial: KafkaSettings): KafkaSettings {
   }
 }
 
-/** Returns the options of a new client. @throws Error: no broker responds; it has the cause for each */
+/** Lets later clients use the cluster's other brokers while the configured ones are down. */
+export function rememberBrokers(initial: KafkaSettings, { brokers }: ClusterMetadata): void {
+  discovered.set(
+    initial,
+    Array.from(brokers.values(), ({ host, port }) => ({ host, port })),
+  );
+}
+
+/** Returns the options of a new client. @throws Error: no broker responds; it has the cause for each configured one */
 export async function findBroker(initial: KafkaSettings): Promise<BaseOptions> {
+  supportTaggedFields();
   const settings = renewed(initial);
+  const configured = settings.brokers.map((address) => parseAddress(address)!);
+  const others = (discovered.get(initial) ?? []).filter(
+    ({ host, port }) => !configured.some((broker) => broker.host === host && broker.port === port),
+  );
   const connections: Connection[] = [];
-  const probe = async (address: string): Promise<BaseOptions> => {
-    const broker = parseAddress(address)!;
+  const probe = async (broker: Broker, address = broker.host): Promise<BaseOptions> => {
     const options = optionsOf(settings, broker.host);
     const connection = new Connection(CLIENT_ID, options);
     // The pending call fails too, which is what gets reported.
@@ -51,23 +67,32 @@ export async function findBroker(initial: KafkaSettings): Promise<BaseOptions> {
     connections.push(connection);
     await withDeadline(LIMITS.kafkaTimeoutMs, `no response within ${LIMITS.kafkaTimeoutMs} ms`, async () => {
       await connection.connect(broker.host, broker.port);
-      await apiVersionsV3.api.async(connection, CLIENT_ID, '1');
+      await ping(connection);
     }).catch((error: unknown) => {
       throw new Error(`${address}: ${causesOf(error)}${adviceFor(error)}`);
     });
     const common = { clientId: CLIENT_ID, autocreateTopics: true, timeout: LIMITS.kafkaTimeoutMs };
-    return { ...common, ...options, bootstrapBrokers: [broker] };
+    const fallbacks = [...configured, ...others].filter((other) => other !== broker);
+    return { ...common, ...options, bootstrapBrokers: [broker, ...fallbacks] };
   };
-  try {
-    return await Promise.any(settings.brokers.map(probe)).catch((error: unknown) => {
+  const tryOthers = (error: unknown): Promise<BaseOptions> =>
+    Promise.any(others.map((broker) => probe(broker))).catch(() => {
       throw new Error(`no Kafka broker can be used: ${causesOf(error)}`);
     });
+  try {
+    return await Promise.any(configured.map((broker, i) => probe(broker, settings.brokers[i]))).catch(
+      tryOthers,
+    );
   } finally {
     for (const connection of connections) {
       connection.close(() => {});
       connection.socket?.destroy();
     }
   }
+}
+
+export async function ping(connection: Connection): Promise<void> {
+  await apiVersionsV3.api.async(connection, CLIENT_ID, '1');
 }
 
 interface Client {

@@ -2,6 +2,7 @@
  * Explains errors of the Kafka library. Its own message is a summary such as "metadata failed 2 times"; the cause
  * is several levels down.
  */
+import { TopicUnavailable } from './event-batch.ts';
 
 interface KafkaError extends Error {
   readonly code?: unknown;
@@ -35,7 +36,22 @@ export function isTooLarge(error: unknown): boolean {
 
 /** Whether the same request may succeed later, as after a change of leader. */
 export function isTemporary(error: unknown): boolean {
+  if (error instanceof TopicUnavailable) return true;
   return errorsIn(error).some(({ canRetry }) => canRetry === true) && !isTooLarge(error);
+}
+
+export function noResponseWithin(ms: number): string {
+  return `no response from Kafka within ${ms} ms: check the brokers and their advertised.listeners`;
+}
+
+function isUnknownTopic(error: unknown): boolean {
+  return errorsIn(error).some(({ message }) => message.startsWith('Unknown topic'));
+}
+
+/** Whether the brokers report a state of the topic, which is the same for every client. */
+function concernsTopic(error: unknown): boolean {
+  const isPassing = errorsIn(error).some(({ apiId, canRetry }) => apiId !== undefined && canRetry === true);
+  return isPassing || isTooLarge(error) || isUnknownTopic(error);
 }
 
 /** Returns the distinct messages of the innermost errors. */
@@ -49,8 +65,9 @@ export function causesOf(error: unknown): string {
 export function explained(error: unknown, use: KafkaUse): Error {
   if (!String((error as KafkaError).code).startsWith('PLT_KFK')) return error as Error;
   const advice = adviceFor(error, use);
+  const message = advice === undefined ? causesOf(error) : `${advice} (${causesOf(error)})`;
   // No `cause`: the library's errors contain whole requests and responses.
-  return new Error(advice === undefined ? causesOf(error) : `${advice} (${causesOf(error)})`);
+  return concernsTopic(error) ? new TopicUnavailable(message) : new Error(message);
 }
 
 function adviceFor(error: unknown, { topic, group }: KafkaUse): string | undefined {
@@ -66,10 +83,12 @@ function adviceFor(error: unknown, { topic, group }: KafkaUse): string | undefin
   if (has('NOT_ENOUGH_REPLICAS'))
     return `the topic ${topic} has fewer replicas in sync than min.insync.replicas`;
   if (has('UNSUPPORTED_COMPRESSION_TYPE')) return 'the broker rejects the codec: change kafka-compression';
+  if (has('UNSUPPORTED_FOR_MESSAGE_FORMAT'))
+    return `the broker rejects the codec or the record format: change kafka-compression, or raise message.format.version of the topic ${topic}`;
   if (has('INVALID_SESSION_TIMEOUT')) return "the brokers' group.min.session.timeout.ms is above its default";
   if (errors.some(({ code }) => code === 'PLT_KFK_UNSUPPORTED_COMPRESSION'))
     return `the topic ${topic} has messages in zstd, which needs Node.js 22.15 or newer`;
-  if (errors.some(({ message }) => message.startsWith('Unknown topic')))
+  if (isUnknownTopic(error))
     return `the topic ${topic} does not exist: create it, or set auto.create.topics.enable on the brokers`;
   return undefined;
 }

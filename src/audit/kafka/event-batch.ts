@@ -17,6 +17,9 @@ interface KeyedEvent {
   readonly keyLength: number;
 }
 
+/** The brokers respond, but would accept these events from no process, as when too few replicas are in sync. */
+export class TopicUnavailable extends Error {}
+
 /** Where a publisher sends its messages. */
 export interface EventSender {
   /**

@@ -8,6 +8,7 @@ import {
   produceV9,
   produceV10,
   produceV11,
+  ResponseError,
   Writer,
 } from '@platformatic/kafka';
 import { LIMITS } from '../../platform/limits.ts';
@@ -16,7 +17,7 @@ const PRODUCE = 0;
 const ALL_REPLICAS = -1;
 /** From this version on, lengths are varints and structures end with tagged fields. */
 const COMPACT_FROM = 9;
-/** Newest first. */
+/** Newest first. Add a version only together with a test of its error responses. */
 const VERSIONS = [produceV11, produceV10, produceV9, produceV8, produceV7];
 
 export interface PartitionRecords {
@@ -24,12 +25,23 @@ export interface PartitionRecords {
   readonly records: Buffer;
 }
 
-/** Resolves when all in-sync replicas have the records. The broker must lead all of the partitions. */
+export interface ProduceResult {
+  /** The partitions whose in-sync replicas all have the records. */
+  readonly stored: readonly number[];
+  /** How long the broker wants no further request, because a quota is exceeded. */
+  readonly throttleMs: number;
+  /** Why the other partitions have failed. */
+  readonly error: Error | undefined;
+}
+
+/** Rejects only if there is no response. The broker must lead all of the partitions. */
 export type Produce = (
   broker: Connection,
   topic: string,
   partitions: readonly PartitionRecords[],
-) => Promise<unknown>;
+) => Promise<ProduceResult>;
+
+type Response = produceV11.ProduceResponse;
 
 interface ApiRange {
   readonly apiKey: number;
@@ -60,6 +72,23 @@ export function produceFor(apis: readonly ApiRange[]): Produce {
     return isCompact ? writer.appendTaggedFields() : writer;
   };
   type Arguments = [string, readonly PartitionRecords[]];
-  return createAPI<Arguments, unknown>(PRODUCE, version, write, found.parseResponse, isCompact, isCompact)
-    .async;
+  const api = createAPI<Arguments, Response>(
+    PRODUCE,
+    version,
+    write,
+    found.parseResponse,
+    isCompact,
+    isCompact,
+  );
+  return (broker, topic, partitions) =>
+    api.async(broker, topic, partitions).then(resultOf, (error: unknown) => {
+      if (error instanceof ResponseError) return resultOf(error['response'] as Response, error);
+      throw error;
+    });
+}
+
+function resultOf({ responses, throttleTimeMs }: Response, error?: Error): ProduceResult {
+  const partitions = responses.flatMap(({ partitionResponses }) => partitionResponses);
+  const stored = partitions.filter(({ errorCode }) => errorCode === 0).map(({ index }) => index);
+  return { stored, throttleMs: throttleTimeMs, error };
 }

@@ -12,9 +12,9 @@ import { type BaseOptions, Producer, type ProducerOptions } from '@platformatic/
 import { DEFAULT_COMPRESSION, type KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { withDeadline } from '../../platform/deadline.ts';
-import { closeClient, findBroker } from './connection.ts';
-import { explained, isTemporary, isTooLarge } from './errors.ts';
-import { AUDIT_TOPIC, type EventBatch, type EventSender } from './event-batch.ts';
+import { closeClient, findBroker, rememberBrokers } from './connection.ts';
+import { explained, isTemporary, isTooLarge, noResponseWithin } from './errors.ts';
+import { AUDIT_TOPIC, type EventBatch, type EventSender, TopicUnavailable } from './event-batch.ts';
 import { type PartitionRecords, type Produce, produceFor } from './produce.ts';
 import { encodeRecordBatch } from './record-batch.ts';
 import { HEADS_TOPIC } from '../signed-heads.ts';
@@ -57,6 +57,9 @@ export class KafkaProducer implements EventSender {
   private batchBytes: number = LIMITS.kafkaBatchBytes;
   /** The largest record batch of the last request. */
   private largest = { bytes: 0, count: 0 };
+  /** The `performance.now()` time before which the brokers want no request. */
+  private throttledUntil = -Infinity;
+  private isClosed = false;
 
   constructor(settings: KafkaSettings, timeoutMs: number = LIMITS.kafkaSendMs, report?: Report) {
     this.settings = settings;
@@ -67,6 +70,8 @@ export class KafkaProducer implements EventSender {
   /** Resolves when all in-sync replicas have all events. */
   async send(batch: EventBatch): Promise<void> {
     while (batch.count > 0 && batch.isSent.lastIndexOf(false, batch.count - 1) >= 0) {
+      // Outside the deadline: a broker doesn't read from a throttled connection, so the request would time out.
+      while (this.throttleMs > 0) await pause(this.throttleMs, undefined, { ref: false });
       try {
         await this.withSession((session, signal) => this.sendSome(session, batch, signal));
       } catch (error) {
@@ -101,27 +106,48 @@ export class KafkaProducer implements EventSender {
     }
   }
 
-  async close(): Promise<void> {
+  /** Later calls fail. */
+  close(): Promise<void> {
+    this.isClosed = true;
+    return this.endSession();
+  }
+
+  private get throttleMs(): number {
+    return Math.max(0, Math.ceil(this.throttledUntil - performance.now()));
+  }
+
+  private throttle(ms: number): void {
+    const now = performance.now();
+    if (now - this.throttledUntil > LIMITS.kafkaThrottleMsMax)
+      this.report?.('warn', 'Kafka throttles the audit trail: raise the quota of this client', {
+        throttleMs: ms,
+      });
+    this.throttledUntil = Math.max(this.throttledUntil, now + Math.min(ms, LIMITS.kafkaThrottleMsMax));
+  }
+
+  private async beginSession(): Promise<Session> {
+    const connection = await findBroker(this.settings);
+    if (this.isClosed) throw new Error('the Kafka producer was closed');
+    const producer = new Producer(optionsOf(connection, this.settings));
+    producer.on('client:metadata', (metadata) => rememberBrokers(this.settings, metadata));
+    return { producer, sequences: new Map(), produce: undefined, sent: 0 };
+  }
+
+  private async endSession(): Promise<void> {
     const { session } = this;
     this.session = undefined;
     if (session !== undefined) await closeClient(session.producer);
   }
 
   private async withSession(work: (session: Session, signal: AbortSignal) => Promise<void>): Promise<void> {
-    if ((this.session?.sent ?? 0) >= MESSAGES_PER_PRODUCER_MAX) await this.close();
-    const session = (this.session ??= {
-      producer: new Producer(optionsOf(await findBroker(this.settings), this.settings)),
-      sequences: new Map(),
-      produce: undefined,
-      sent: 0,
-    });
-    const late = `no response from Kafka within ${this.timeoutMs} ms: check the brokers and their advertised.listeners`;
+    if ((this.session?.sent ?? 0) >= MESSAGES_PER_PRODUCER_MAX) await this.endSession();
+    const session = (this.session ??= await this.beginSession());
     try {
-      await withDeadline(this.timeoutMs, late, (signal) => work(session, signal));
+      await withDeadline(this.timeoutMs, noResponseWithin(this.timeoutMs), (signal) => work(session, signal));
     } catch (error) {
       // The failed send may still reach a broker. If this producer reused its sequence numbers for other
       // events, the broker would drop them as duplicates.
-      await this.close();
+      await this.endSession();
       throw error;
     }
   }
@@ -142,8 +168,8 @@ export class KafkaProducer implements EventSender {
         if (performance.now() >= retryUntil || !isTemporary(error)) throw error;
       }
       // The first retry is immediate, because it usually just needs to find a new leader.
-      await pause(retries === 0 ? 0 : RETRY_DELAY_MS, undefined, { signal });
-      producer.clearMetadata();
+      await pause(Math.max(retries === 0 ? 0 : RETRY_DELAY_MS, this.throttleMs), undefined, { signal });
+      await producer.metadata({ topics: [AUDIT_TOPIC], forceUpdate: true });
       parts = parts.filter(({ indexes }) => !batch.isSent[indexes[0]]);
     }
   }
@@ -179,7 +205,7 @@ export class KafkaProducer implements EventSender {
     });
   }
 
-  /** Sends one request to each leader, and marks the events of those that succeed. */
+  /** Sends one request to each leader, and marks the events of the partitions that succeed. */
   private async sendParts(
     { producer, produce }: Session,
     parts: readonly Part[],
@@ -192,11 +218,18 @@ export class KafkaProducer implements EventSender {
       const own = parts.filter((part) => leaderOf(part) === leader);
       const broker = brokers.get(leader);
       if (broker === undefined)
-        throw new Error(`partition ${own[0].partition} of ${AUDIT_TOPIC} has no leader`);
-      await produce!(await producer.connections.get(broker), AUDIT_TOPIC, own);
+        throw new TopicUnavailable(`partition ${own[0].partition} of ${AUDIT_TOPIC} has no leader`);
+      const { stored, throttleMs, error } = await produce!(
+        await producer.connections.get(broker),
+        AUDIT_TOPIC,
+        own,
+      );
+      if (throttleMs > 0) this.throttle(throttleMs);
       // After the deadline, the batch may hold other events.
       signal.throwIfAborted();
-      for (const { indexes } of own) for (const index of indexes) batch.isSent[index] = true;
+      for (const { partition, indexes } of own)
+        if (stored.includes(partition)) for (const index of indexes) batch.isSent[index] = true;
+      if (error !== undefined) throw error;
     });
     for (const result of await Promise.allSettled(requests))
       if (result.status === 'rejected') throw result.reason;

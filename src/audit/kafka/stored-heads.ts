@@ -1,11 +1,16 @@
 /**
- * The heads of the published chains, as stored in the publishers' home. A head is stored only after Kafka has its
+ * The heads of the published chains, in a shard or in the summary. A head is stored only after Kafka has its
  * events, and never goes back. Every process derives the same events from the same records, so two processes that
  * publish a slot at the same time cause duplicates and nothing worse.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { PUBLISHER_HEADS_PREFIX, publisherHeadsKey } from '../../storage/slots/records.ts';
-import { type Change, eachEntry, type KeyValue, type ShardStore } from '../../storage/store.ts';
+import {
+  type Change,
+  eachChangedAfter,
+  eachEntry,
+  type KeyValue,
+  type ShardStore,
+} from '../../storage/store.ts';
 import { type Head, SLOTS } from '../heads.ts';
 
 /** `hash` is '' if the slot has no event yet. Older versions ignore `revision`. */
@@ -35,35 +40,56 @@ function keyOf(slot: number): number {
   return Math.floor(slot / LIMITS.publisherSlotsPerKey);
 }
 
-/** Returns the heads of all slots. @throws ShardError */
-export async function readHeads(home: ShardStore): Promise<Map<number, Head>> {
+/** @throws ShardError */
+export async function readHeads(store: ShardStore, prefix: string): Promise<Map<number, Head>> {
   const heads = new Map<number, Head>();
-  await eachEntry(home, PUBLISHER_HEADS_PREFIX, {}, ({ value }) => {
+  await eachEntry(store, prefix, {}, ({ value }) => {
     for (const [slot, head] of decode(value)) heads.set(slot, head);
   });
   return heads;
 }
 
-/** Splits keys of heads into groups that fit into one transaction. */
-export function inTransactions<Item>(items: readonly Item[]): Item[][] {
-  const size = LIMITS.publisherHeadsPerTxn;
+/** Returns the furthest head of each slot. */
+export function latestOf(all: readonly ReadonlyMap<number, Head>[]): Map<number, Head> {
+  const latest = new Map<number, Head>();
+  for (const heads of all) for (const [slot, head] of heads) keepIfLater(latest, slot, head);
+  return latest;
+}
+
+function keepIfLater(heads: Map<number, Head>, slot: number, head: Head): boolean {
+  const known = heads.get(slot);
+  const order =
+    known === undefined
+      ? 1
+      : head.number - known.number ||
+        head.place - known.place ||
+        Number(known.unfinished) - Number(head.unfinished);
+  if (order > 0) heads.set(slot, head);
+  return order > 0;
+}
+
+/** Splits items into groups that fit into one transaction. */
+export function inGroups<Item>(items: readonly Item[], size: number): Item[][] {
   return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
     items.slice(i * size, (i + 1) * size),
   );
 }
 
-/** The heads of one share. */
+/** The heads under one prefix of a shard. Several processes may write them at the same time. */
 export class StoredHeads {
   /** The furthest head of each slot that is known to be in Kafka. */
   readonly heads = new Map<number, Head>();
-  private readonly home: ShardStore;
+  private readonly store: ShardStore;
+  private readonly prefix: string;
   /** By key: the mod revision at which its stored heads were merged into `heads`. */
   private readonly revisions = new Map<string, number>();
   private readonly unrecorded = new Set<number>();
   private readonly unfinished = new Set<number>();
+  private refreshedTo = 0;
 
-  constructor(home: ShardStore) {
-    this.home = home;
+  constructor(store: ShardStore, prefix: string) {
+    this.store = store;
+    this.prefix = prefix;
   }
 
   /** Whether a head that is not recorded yet is in the middle of an effect. */
@@ -71,35 +97,37 @@ export class StoredHeads {
     return this.unfinished.size > 0;
   }
 
-  /** @throws ShardError */
-  async load(share: Uint8Array): Promise<void> {
-    await eachEntry(this.home, PUBLISHER_HEADS_PREFIX, {}, (entry) => {
-      const key = Number(entry.key.slice(PUBLISHER_HEADS_PREFIX.length));
-      if (share[firstSlotOf(key)] === 1) this.merge(entry);
-    });
+  /** Merges the heads that were stored since the last call. @throws ShardError */
+  async refresh(): Promise<void> {
+    const read = (after: number): Promise<number> =>
+      eachChangedAfter(this.store, this.prefix, after, (entry) => this.merge(entry));
+    const revision = await read(this.refreshedTo);
+    // A restore takes the revision back.
+    this.refreshedTo = revision < this.refreshedTo ? await read(0) : revision;
   }
 
   /** Takes heads whose events are in Kafka. */
   advance(heads: Iterable<readonly [number, Head]>): void {
     for (const [slot, head] of heads) {
-      if (!this.keepIfLater(slot, head)) continue;
+      if (!keepIfLater(this.heads, slot, head)) continue;
       this.unrecorded.add(keyOf(slot));
       if (head.unfinished) this.unfinished.add(slot);
       else this.unfinished.delete(slot);
     }
   }
 
-  /** For when the home may have been restored, and has lost heads that were recorded. */
+  /** For when the shard may have been restored, and has lost heads that were recorded. */
   recordAllAgain(): void {
     for (const slot of this.heads.keys()) this.unrecorded.add(keyOf(slot));
   }
 
-  /** @throws ShardError */
-  async record(): Promise<void> {
-    for (const keys of inTransactions([...this.unrecorded])) {
-      const names = keys.map(publisherHeadsKey);
+  /** Returns whether there was anything to write. Calls must not overlap with `advance`. @throws ShardError */
+  async record(): Promise<boolean> {
+    const groups = inGroups([...this.unrecorded], LIMITS.publisherHeadsPerTxn);
+    for (const keys of groups) {
+      const names = keys.map((key) => this.nameOf(key));
       for (let isWritten = false; !isWritten;) {
-        const { succeeded, revision, found } = await this.home.txn({
+        const { succeeded, revision, found } = await this.store.txn({
           compares: names.map((key) => ({ key, modRevision: this.revisions.get(key) ?? 0 })),
           changes: keys.map((key) => this.changeOf(key)),
           orElseGet: names,
@@ -111,23 +139,16 @@ export class StoredHeads {
       for (const key of keys) this.unrecorded.delete(key);
     }
     this.unfinished.clear();
+    return groups.length > 0;
   }
 
   private merge({ key, value, modRevision }: KeyValue): void {
-    for (const [slot, head] of decode(value)) this.keepIfLater(slot, head);
+    for (const [slot, head] of decode(value)) keepIfLater(this.heads, slot, head);
     this.revisions.set(key, modRevision);
   }
 
-  private keepIfLater(slot: number, head: Head): boolean {
-    const known = this.heads.get(slot);
-    const order =
-      known === undefined
-        ? 1
-        : head.number - known.number ||
-          head.place - known.place ||
-          Number(known.unfinished) - Number(head.unfinished);
-    if (order > 0) this.heads.set(slot, head);
-    return order > 0;
+  private nameOf(key: number): string {
+    return this.prefix + String(key).padStart(4, '0');
   }
 
   private changeOf(key: number): Change {
@@ -140,7 +161,7 @@ export class StoredHeads {
       if (revision !== undefined) row.push(revision);
       rows.push(row);
     }
-    return { put: publisherHeadsKey(key), value: Buffer.from(JSON.stringify(rows)), unwatched: true };
+    return { put: this.nameOf(key), value: Buffer.from(JSON.stringify(rows)), unwatched: true };
   }
 }
 

@@ -4,8 +4,8 @@ import { prefixEnd, type ShardStore } from '../../storage/store.ts';
 import { TRAIL_PREFIX } from '../../storage/slots/records.ts';
 import { TermFinder } from '../../storage/term-finder.ts';
 import { passEntries } from '../../storage/trail/entries.ts';
-import { readPublishers, sharingOf } from '../../storage/trail/publishers.ts';
 import { KAFKA_READER, passedIn, readHistory, readReaders } from '../../storage/trail/readers.ts';
+import { isHeldByOlder, readSummary } from '../../storage/trail/summary.ts';
 
 /**
  * Returns why the shard is still needed, or undefined if it is not.
@@ -23,19 +23,20 @@ export async function whyPublishersNeed(
   );
   const times = records.flatMap((record) => record?.at ?? []);
   const isPublishing =
-    times.length > 0 ? wallMs - Math.max(...times) < LIMITS.trailReaderMs : await hasHadLeader(stores);
+    times.length > 0 ? wallMs - Math.max(...times) < LIMITS.trailReaderMs : await hasSummary(stores);
   if (!isPublishing) return undefined;
   if (await hasEntriesAfter(removed, passedIn(await readHistory(removed), records[0])))
     return `shard ${removed.name} has audit events that are not in Kafka yet: try again when they are published`;
-  const record = (await readPublishers(removed)).record?.value;
-  // A running publisher of an older version moves its record only after the removal.
-  if (record === undefined || (record.process !== '' && sharingOf(record) === undefined)) return undefined;
+  const record = (await readSummary(removed)).record?.value;
+  // A running publisher from before 0.4.0 moves its record only after the removal.
+  if (record === undefined || (isHeldByOlder(record) && record.sharing?.leader !== record.process))
+    return undefined;
   return `shard ${removed.name} has the progress of publishing the audit trail to Kafka: give it weight 0 and apply that, while a process with --kafka runs`;
 }
 
-/** The first leader writes its own record before any position, and may die in between. */
-async function hasHadLeader(stores: readonly ShardStore[]): Promise<boolean> {
-  return (await Promise.all(stores.map(readPublishers))).some(({ record }) => record !== undefined);
+/** The first publisher writes the summary's record before any position, and may die in between. */
+async function hasSummary(stores: readonly ShardStore[]): Promise<boolean> {
+  return (await Promise.all(stores.map(readSummary))).some(({ record }) => record !== undefined);
 }
 
 async function hasEntriesAfter(store: ShardStore, revision: number): Promise<boolean> {

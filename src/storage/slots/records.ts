@@ -49,9 +49,12 @@ export const TRAIL_READER_PREFIX = `${PREFIX}trail-reader/`;
 export const USAGE_PREFIX = `${PREFIX}usage/`;
 /** The sum of those records, if there are many. */
 export const USAGE_SUM_KEY = `${PREFIX}usage-sum`;
-/** Exists in one shard only: the process that publishes the audit trail to Kafka, and its position. */
-export const PUBLISHER_KEY = `${PREFIX}publisher`;
-export const PUBLISHER_HEADS_PREFIX = `${PREFIX}publisher-heads/`;
+/** Who publishes this shard's audit trail to Kafka, and how far it has come. */
+export const PUBLISHING_KEY = `${PREFIX}publishing`;
+export const PUBLISHING_HEADS_PREFIX = `${PREFIX}publishing-heads/`;
+/** Exists in one shard only: what has been published from all shards. */
+export const SUMMARY_KEY = `${PREFIX}publisher`;
+export const SUMMARY_HEADS_PREFIX = `${PREFIX}publisher-heads/`;
 export const CLUSTER_KEY = `${PREFIX}cluster`;
 /** Exists only during the check whether two shards are the same etcd. */
 const PROBE_PREFIX = `${PREFIX}probe/`;
@@ -122,10 +125,6 @@ export function groupCheckpointKey(term: string, group: number): string {
 
 export function trailKey(term: string, seq: number): string {
   return `${TRAIL_PREFIX}${term}/${String(seq).padStart(SEQ_DIGITS, '0')}`;
-}
-
-export function publisherHeadsKey(key: number): string {
-  return PUBLISHER_HEADS_PREFIX + String(key).padStart(4, '0');
 }
 
 export function trailReaderKey(reader: string): string {

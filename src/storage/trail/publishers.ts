@@ -1,38 +1,33 @@
-/**
- * The records of the processes that publish the audit trail to Kafka (docs/internals/journal.md, "Publishers").
- * They are all in one shard, the publishers' home.
- */
-import { PUBLISHER_KEY } from '../slots/records.ts';
-import { type Change, prefixEnd, type ShardStore } from '../store.ts';
-import type { Bookmark } from './readers.ts';
+/** The records of the processes that publish one shard's audit trail (docs/internals/journal.md, "Publishers"). */
+import { LIMITS } from '../../platform/limits.ts';
+import { PUBLISHING_KEY } from '../slots/records.ts';
+import { type Change, type KeyValue, prefixEnd, type ShardStore } from '../store.ts';
+import type { Position } from './readers.ts';
 
-/** Sorts directly after PUBLISHER_KEY and before the heads, so that one read covers the record and all reports. */
-const REPORT_PREFIX = `${PUBLISHER_KEY}-active/`;
-/** Reports beyond this many are seen once those of dead processes have been deleted. */
-const REPORTS_MAX = 1_000;
+/** Sorts directly after PUBLISHING_KEY and before the heads, so that one read covers the record and all reports. */
+const REPORT_PREFIX = `${PUBLISHING_KEY}-active/`;
 
-/** How the slots are divided. */
-export interface Sharing {
-  /**
-   * The process that wrote this. An older version that takes over keeps members that it doesn't know, so the
-   * division holds only while this equals the record's `process`.
-   */
+/** The value of PUBLISHING_KEY. */
+export interface PublishingRecord {
+  /** The process that writes this record, or '' after it has resigned. */
   readonly leader: string;
-  /** Unique to this division. */
+  /** Changes whenever the members do. */
   readonly generation: string;
+  /** The processes that divide the shard's slots. */
   readonly members: readonly string[];
+  /** All events up to this position are in Kafka, and covered by stored heads. */
+  readonly position: Position;
+  /** No member can deliver to Kafka. */
+  readonly isStuck: boolean;
 }
 
-/** The value of PUBLISHER_KEY. All events up to its positions are in Kafka, and covered by the stored heads. */
-export interface PublisherRecord extends Bookmark {
-  /** The leader, or a process of an older version, which publishes alone. It is '' after that process has stopped. */
-  readonly process: string;
-  readonly sharing?: Sharing | undefined;
-}
-
-/** A process's heartbeat. While the process publishes, it has the positions of its share. */
-export interface PublisherReport extends Bookmark {
-  readonly generation?: string | undefined;
+/** The heartbeat of a process that offers to publish the shard. */
+export interface PublisherReport {
+  /** The fraction of the process's slots that are in this shard. */
+  readonly weight: number;
+  readonly canDeliver: boolean;
+  /** Present while the process publishes a share. */
+  readonly share?: { readonly generation: string; readonly position: Position } | undefined;
 }
 
 export interface Stored<Value> {
@@ -41,35 +36,54 @@ export interface Stored<Value> {
 }
 
 export interface Publishers {
-  readonly home: ShardStore;
-  readonly record: Stored<PublisherRecord> | undefined;
+  readonly record: Stored<PublishingRecord> | undefined;
   /** By process. */
   readonly reports: ReadonlyMap<string, Stored<PublisherReport>>;
 }
 
 /** @throws ShardError */
-export async function readPublishers(home: ShardStore): Promise<Publishers> {
+export async function readPublishers(store: ShardStore): Promise<Publishers> {
+  const limit = LIMITS.publisherReportsMax;
   const reports = new Map<string, Stored<PublisherReport>>();
   let record: Publishers['record'];
-  for (let from = PUBLISHER_KEY; ;) {
-    const { entries, more } = await home.range(from, prefixEnd(REPORT_PREFIX), { limit: REPORTS_MAX });
-    for (const { key, value: bytes, modRevision } of entries) {
-      const value = JSON.parse(Buffer.from(bytes).toString()) as PublisherRecord & PublisherReport;
-      if (key === PUBLISHER_KEY) record = { value, modRevision };
-      else reports.set(key.slice(REPORT_PREFIX.length), { value, modRevision });
+  for (let from = PUBLISHING_KEY; ;) {
+    const { entries, more } = await store.range(from, prefixEnd(REPORT_PREFIX), { limit });
+    for (const entry of entries) {
+      if (entry.key === PUBLISHING_KEY) record = decodeStored(entry);
+      else reports.set(entry.key.slice(REPORT_PREFIX.length), decodeStored(entry));
     }
-    if (!more || reports.size >= REPORTS_MAX) return { home, record, reports };
+    if (!more || reports.size >= limit) return { record, reports };
     from = `${entries.at(-1)!.key}\0`;
   }
 }
 
-/** Returns undefined if nobody leads, or if an older version publishes. */
-export function sharingOf(record: PublisherRecord | undefined): Sharing | undefined {
-  return record?.sharing?.leader === record?.process ? record?.sharing : undefined;
+/** Returns the position up to which the shard's events are in Kafka. @throws ShardError */
+export async function readPublished(store: ShardStore): Promise<Position> {
+  const entry = await store.get(PUBLISHING_KEY);
+  return entry === undefined ? { revision: 0 } : decodeStored<PublishingRecord>(entry).value.position;
 }
 
-export function putRecord(record: PublisherRecord): Change {
-  return { put: PUBLISHER_KEY, value: Buffer.from(JSON.stringify(record)), unwatched: true };
+export function decodeStored<Value>({ value, modRevision }: KeyValue): Stored<Value> {
+  return { value: JSON.parse(Buffer.from(value).toString()) as Value, modRevision };
+}
+
+/**
+ * Writes a record, with further changes. Returns undefined if another process has replaced `previous` first.
+ *
+ * @throws ShardError
+ */
+export async function replaceStored<Value>(
+  store: ShardStore,
+  key: string,
+  previous: Stored<Value> | undefined,
+  value: Value,
+  more: readonly Change[] = [],
+): Promise<Stored<Value> | undefined> {
+  const { succeeded, revision } = await store.txn({
+    compares: [{ key, modRevision: previous?.modRevision ?? 0 }],
+    changes: [{ put: key, value: Buffer.from(JSON.stringify(value)), unwatched: true }, ...more],
+  });
+  return succeeded ? { value, modRevision: revision } : undefined;
 }
 
 export function putReport(process: string, report: PublisherReport): Change {

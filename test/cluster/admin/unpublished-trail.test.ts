@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { whyPublishersNeed } from '../../../src/cluster/admin/unpublished-trail.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { PUBLISHER_KEY } from '../../../src/storage/slots/records.ts';
+import { SUMMARY_KEY } from '../../../src/storage/slots/records.ts';
 import { TrailCluster } from '../../audit/trail-cluster.ts';
 
 let cluster: TrailCluster;
@@ -42,7 +42,7 @@ it('needs a shard until Kafka has its events, or the publishers have been gone f
 });
 
 it('needs a shard if the first publisher died before it recorded a position', async () => {
-  cluster.put(cluster.shards[0], PUBLISHER_KEY, '{"process":"dead","positions":{}}');
+  cluster.put(cluster.shards[0], SUMMARY_KEY, '{"process":"dead","positions":{}}');
   cluster.commit(cluster.shards[1], [0]);
   expect(await whyNeeded('s1')).toMatch('shard s1 has audit events that are not in Kafka yet');
 });

@@ -2,6 +2,7 @@
  * The audit thread of a simulated process: the production publisher, follower and trimmer, connected as in
  * src/audit/thread.ts. The model broker replaces Kafka.
  */
+import { crc32 } from 'node:zlib';
 import type { ChainIdentity } from '../../../src/audit/chain.ts';
 import { Publisher } from '../../../src/audit/kafka/publisher.ts';
 import { type Report, Stage, type StageName } from '../../../src/audit/stage.ts';
@@ -13,6 +14,8 @@ import type { ShardStore } from '../../../src/storage/store.ts';
 import { KAFKA_READER } from '../../../src/storage/trail/readers.ts';
 import type { ModelBroker } from '../world/model-broker.ts';
 import type { Host } from '../world/model-connection.ts';
+
+const PLACEMENT_MS = 10_000;
 
 export interface AuditSettings {
   readonly broker: ModelBroker;
@@ -51,7 +54,10 @@ export class AuditThread {
       stages: { events: stageOf('kafka'), heads: stageOf('heads') },
       onSent: () => undefined,
       openSender: () => broker.openSender(domain),
-      onPublished: (bookmark) => this.trimmer.setBookmark(KAFKA_READER, bookmark),
+      prober: broker.openProber(domain),
+      trimmer: this.trimmer,
+      // Any placement must work, and this one changes more often than the real one.
+      slotsOwned: (shard) => crc32(`${domain.name} ${shard} ${Math.floor(clock.now() / PLACEMENT_MS)}`) % 3,
     });
   }
 
@@ -62,7 +68,7 @@ export class AuditThread {
     this.stores = new Map(shards.map((shard) => [shard.endpoints[0], storeOf(shard)]));
     const stores = [...this.stores.values()];
     this.trimmer.setStores(stores);
-    this.publisher.setStores(stores, shards.filter(({ weight }) => weight === 0).map(storeOf));
+    this.publisher.setStores(stores, shards.filter(({ weight }) => weight > 0).map(storeOf));
     this.ended ??= this.publisher.run();
   }
 

@@ -41,7 +41,7 @@ export const FEATURE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'the trail is trimmed up to the fastest publisher',
-    file: 'src/audit/kafka/leader.ts',
+    file: 'src/audit/kafka/shares/leader.ts',
     find: 'a.revision <= b.revision ? a : b',
     replace: 'a.revision <= b.revision ? b : a',
     profile: 'kills',
@@ -49,10 +49,10 @@ export const FEATURE_MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'the follower does not wait for the shard that a slot came from',
-    file: 'src/audit/follower.ts',
-    find: 'this.sources.length > 1 ? this.chain.earlySlots(value) : []',
-    replace: '[]',
+    name: 'a publisher does not wait for the shard that a slot came from',
+    file: 'src/audit/kafka/shares/parked-slots.ts',
+    find: 'admits: (gap) => this.admits(gap)',
+    replace: 'admits: () => true',
     profile: 'homes',
     features: ['codecs', 'audit'],
     seeds: 5,

@@ -1,4 +1,5 @@
 /** A model of Kafka: one log of messages. During faults it has outages, and loses acknowledgements. */
+import type { Prober } from '../../../src/audit/kafka/access.ts';
 import type { EventBatch, EventSender } from '../../../src/audit/kafka/event-batch.ts';
 import type { Domain, Scheduler } from './scheduler.ts';
 import type { Random } from './random.ts';
@@ -53,6 +54,10 @@ export class ModelBroker {
       sendHeads: (_, text) => this.call(domain, () => this.heads.push({ text, after: this.events.length })),
       close: () => Promise.resolve(),
     };
+  }
+
+  openProber(domain: Domain): Prober {
+    return { probe: () => this.call(domain, () => {}), close: () => Promise.resolve() };
   }
 
   /** @param store is told how much of the request has arrived, from 0 to 1 */

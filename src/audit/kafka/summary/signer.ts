@@ -1,15 +1,16 @@
 /**
- * Signs the stored heads of all shares together and sends them to Kafka. It works in the background, so that
+ * Signs the summary's heads and sends them to Kafka. It works in the background, so that
  * heartbeats never wait for Kafka.
  */
-import type { Clock } from '../../platform/clock.ts';
-import { LIMITS } from '../../platform/limits.ts';
-import type { ShardStore } from '../../storage/store.ts';
-import type { ChainIdentity } from '../chain.ts';
-import { signHeads } from '../signed-heads.ts';
-import type { Stage } from '../stage.ts';
-import type { EventSender } from './event-batch.ts';
-import { readHeads } from './stored-heads.ts';
+import type { Clock } from '../../../platform/clock.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import { SUMMARY_HEADS_PREFIX } from '../../../storage/slots/records.ts';
+import type { ShardStore } from '../../../storage/store.ts';
+import type { ChainIdentity } from '../../chain.ts';
+import { signHeads } from '../../signed-heads.ts';
+import type { Stage } from '../../stage.ts';
+import type { EventSender } from '../event-batch.ts';
+import { readHeads } from '../stored-heads.ts';
 
 export class Signer {
   /** Whether the heads may have changed since they were last signed. */
@@ -30,13 +31,13 @@ export class Signer {
     this.stage = stage;
   }
 
-  /** Signs the heads as they are before a new leader's first events. @throws ShardError */
+  /** Signs the heads as they are before a new holder collects more. @throws ShardError */
   async signStart(home: ShardStore): Promise<void> {
     this.unsent ??= await this.sign(home);
     this.dueAt = -Infinity;
   }
 
-  /** The leader calls this regularly. */
+  /** The holder of the summary calls this regularly. */
   poll(home: ShardStore): void {
     if (this.sending !== undefined || this.clock.now() < this.dueAt) return;
     this.sending = this.send(home).finally(() => (this.sending = undefined));
@@ -69,7 +70,7 @@ export class Signer {
   }
 
   private async sign(home: ShardStore): Promise<string> {
-    const heads = await readHeads(home);
+    const heads = await readHeads(home, SUMMARY_HEADS_PREFIX);
     return signHeads(this.identity, heads, this.clock.wallMs());
   }
 }
