@@ -10,6 +10,7 @@ import { type Clock, sleep, type Timer } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, Op } from '../platform/op.ts';
 import type { EvictionCause } from '../platform/metrics/counters.ts';
+import { TimerDelays } from '../platform/metrics/event-loop.ts';
 import { readTopQuery } from '../protocol/binary/top.ts';
 import type { HomeTargets } from '../storage/slots/home-plan.ts';
 import type { ShardStore } from '../storage/store.ts';
@@ -34,7 +35,9 @@ export class WorkerLoop {
   readonly shards: ShardWorker[] = [];
   private readonly clock: Clock;
   private readonly op = new Op();
+  private readonly delays: TimerDelays;
   private timer: Timer | undefined;
+  private tickDueAt = 0;
   /** A batch has arrived since the last tick. */
   private hadBatch = false;
   /** Total number of ops received. */
@@ -50,6 +53,7 @@ export class WorkerLoop {
       if (this.alive) dependencies.emit(message);
     };
     this.clock = dependencies.clock;
+    this.delays = new TimerDelays(dependencies.counters);
     const expiry = new Expiry(this.clock.now(), () => this.endRest());
     this.host = new WorkerHost({ ...dependencies, emit }, this.shards, expiry);
     for (const store of dependencies.stores) this.createShard(store);
@@ -262,6 +266,7 @@ export class WorkerLoop {
     this.resting = false;
     const now = this.clock.now();
     this.host.slots.restarts.sweep();
+    this.delays.fired(this.tickDueAt, now);
     const more = this.host.expiry.advance(now);
     for (const shard of this.shards) shard.sweep(now);
     this.host.activity.tick(now);
@@ -301,6 +306,7 @@ export class WorkerLoop {
   }
 
   private schedule(delayMs: number): void {
+    this.tickDueAt = this.clock.now() + delayMs;
     if (this.alive) this.timer = this.clock.after(delayMs, () => this.tick());
   }
 }

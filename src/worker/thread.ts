@@ -8,7 +8,6 @@ import { systemClock } from '../platform/clock.ts';
 import type { PlaceSettings } from '../platform/config/places.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { WorkerCounters } from '../platform/metrics/counters.ts';
-import { measureEventLoop } from '../platform/metrics/event-loop.ts';
 import { SystemMemory } from '../platform/process-memory.ts';
 import { openStore } from '../storage/open.ts';
 import { PortKeeper } from '../storage/keeper/keeper.ts';
@@ -39,7 +38,6 @@ function start(task: WorkerStart): void {
     task.counters,
     task.shards.map((shard) => shard.name),
   );
-  measureEventLoop(counters);
   ({ region } = task.process);
   for (const shard of task.shards) open(shard);
   worker = new WorkerLoop({

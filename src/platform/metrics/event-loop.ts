@@ -4,10 +4,28 @@
  */
 import { WorkerCounters } from './counters.ts';
 
-/** Ten wakeups per second have no measurable cost on an idle thread. */
 const EVERY_MS = 100;
 
-/** Records into `counters` and returns them. By default it creates counters without shards. */
+/** Samples the delay from a timer that the thread has anyway, because each wakeup of an idle thread has a cost. */
+export class TimerDelays {
+  private readonly counters: WorkerCounters;
+  private longestMs = 0;
+  private recordedAt = -Infinity;
+
+  constructor(counters: WorkerCounters) {
+    this.counters = counters;
+  }
+
+  fired(dueAt: number, now: number): void {
+    this.longestMs = Math.max(this.longestMs, now - dueAt);
+    if (now - this.recordedAt < EVERY_MS) return;
+    this.counters.recordLoopDelay(this.longestMs);
+    this.longestMs = 0;
+    this.recordedAt = now;
+  }
+}
+
+/** Samples the delay into `counters` with a timer of its own, and returns them. By default they have no shards. */
 export function measureEventLoop(
   counters = new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(0)), []),
 ): WorkerCounters {

@@ -452,9 +452,11 @@ export class TermLoop {
     if (this.stopped) return;
     publisher?.publishOwners(slots, this.view);
     let canHandOverMore = false;
-    this.claimer.request();
     for (const slot of slots) {
       const { record, modRevision = 0 } = this.view.records.get(slot) ?? {};
+      const named = record?.owner ?? record?.next ?? '';
+      // An attempt visits all records, which is wasted on a slot that passes between two other terms.
+      if (named === currentTerm?.id || !this.planned?.has(named)) this.claimer.request();
       if (record === undefined || currentTerm === undefined) continue;
       if (handovers.recordChanged(slot, record, currentTerm.id)) canHandOverMore = true;
       if (record.owner !== null || record.next !== currentTerm.id) continue;
@@ -462,7 +464,7 @@ export class TermLoop {
       this.givenAt = Math.max(this.givenAt, modRevision);
     }
     if (this.wasGivenSlot) this.pause.end();
-    this.shardView.reschedule();
+    if (this.claimer.isDue) this.shardView.reschedule();
     if (canHandOverMore) this.shard.sendDue();
   }
 

@@ -32,6 +32,8 @@ export class FeedSender {
   private readonly clock: Clock;
   private readonly send: (message: FeedMessage) => void;
   private sent = { living: NO_TERMS.living, at: -Infinity };
+  /** The revision of the first terms that were sent. Receivers read the keys up to it themselves. */
+  private startRevision = Infinity;
 
   constructor(term: string, clock: Clock, send: (message: FeedMessage) => void) {
     this.from = term;
@@ -45,11 +47,13 @@ export class FeedSender {
     const canWait = at + nextReadInMs - this.sent.at < LIMITS.termPollAloneMs + LIMITS.termPollMs / 2;
     if (living === this.sent.living && canWait) return;
     this.sent = { living, at };
+    this.startRevision = Math.min(this.startRevision, changes.revision);
     this.send({ kind: 'terms', from: this.from, changes, keysRevision });
   }
 
-  sendKeys(events: readonly WatchEvent[]): void {
-    this.send({ kind: 'keys', from: this.from, events });
+  sendKeys(all: readonly WatchEvent[]): void {
+    const events = all.filter(({ modRevision }) => modRevision > this.startRevision);
+    if (events.length > 0) this.send({ kind: 'keys', from: this.from, events });
   }
 
   sendDoubt(): void {
@@ -63,7 +67,10 @@ export class FeedReceiver {
   terms = NO_TERMS;
   private readonly slots: SlotView;
   private readonly clock: Clock;
-  private source: { readonly term: string; readonly heardAt: number } | undefined;
+  /** The term that feeds this worker, and when it last sent the terms. */
+  private source: string | undefined;
+  private heardAt = 0;
+  private isBehind = false;
 
   constructor(slots: SlotView, clock: Clock) {
     this.slots = slots;
@@ -72,23 +79,28 @@ export class FeedReceiver {
 
   /** When the feed counts as stopped (monotonic ms). Undefined while the worker reads for itself. */
   get expiresAt(): number | undefined {
-    return this.source && this.source.heardAt + LIMITS.feedSilenceMs;
+    return this.source === undefined ? undefined : this.heardAt + LIMITS.feedSilenceMs;
   }
 
   /** Returns what the worker should do now: use `terms`, or read them itself. */
   receive(message: FeedMessage): 'use' | 'read' | undefined {
     if (!this.terms.living.has(message.from)) return undefined;
-    const isSource = message.from === this.source?.term;
+    const isSource = message.from === this.source;
     if (message.kind === 'doubt') return isSource ? 'read' : undefined;
     if (message.kind === 'keys') {
       if (isSource) this.slots.apply(message.events);
       return undefined;
     }
-    if (message.changes.revision < this.terms.revision) return undefined;
+    const wasBehind = this.isBehind;
+    this.isBehind = message.changes.revision < this.terms.revision;
+    if (isSource) this.heardAt = this.clock.now();
+    // One of the worker's own reads may have overtaken the message, or the store has gone back.
+    if (this.isBehind) return wasBehind ? 'read' : undefined;
     const terms = withChanges(this.terms, message.changes);
     if (terms === undefined) return 'read';
     this.terms = terms;
-    this.source = { term: message.from, heardAt: this.clock.now() };
+    this.source = message.from;
+    this.heardAt = this.clock.now();
     if (isSource) this.slots.fedUpTo(message.keysRevision);
     else this.slots.setFed(true);
     return 'use';
@@ -97,7 +109,7 @@ export class FeedReceiver {
   /** Called with the result of the worker's own read. */
   termsRead(terms: SeenTerms): void {
     if (terms.revision >= this.terms.revision) this.terms = terms;
-    if (this.source !== undefined && !terms.living.has(this.source.term)) this.leave();
+    if (this.source !== undefined && !terms.living.has(this.source)) this.leave();
   }
 
   leaveIfSilent(): void {

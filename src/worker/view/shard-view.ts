@@ -48,6 +48,7 @@ export class ShardView {
   private refreshedAt = -Infinity;
   /** What the next refresh must read from the store, even if there is a feed. */
   private mustRead: 'changes' | 'all' | undefined;
+  private lastReadMs = 0;
   private cachedOwners: ReadonlySet<string> | undefined;
 
   constructor(store: ShardStore, clock: Clock, listener: Omit<SlotViewListener, 'received'>) {
@@ -161,11 +162,14 @@ export class ShardView {
     const known = this.mustRead === 'all' ? NO_TERMS : this.terms;
     this.mustRead = undefined;
     const sentAt = clock.now();
-    const slow = sender && clock.after(LIMITS.stallMs, () => this.probeConnections());
+    // A store that is always slow, because it is far away or overloaded, must not get more reads for that.
+    const stallMs = Math.max(LIMITS.stallMs, 3 * this.lastReadMs);
+    const slow = sender && clock.after(stallMs, () => this.probeConnections());
     observer.beforeRead?.();
     const { terms, changes } = await readTermChanges(store, known).finally(() => slow?.cancel());
     this.terms = terms;
     this.readAt = sentAt;
+    this.lastReadMs = clock.now() - sentAt;
     receiver.termsRead(terms);
     if (!(await observer.accept(terms))) return false;
     sender?.sendTerms(terms, changes, this.slots.revision, observer.pollMs());

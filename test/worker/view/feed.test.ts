@@ -1,5 +1,6 @@
 /** Processes with several workers, of which only the first follows the shard. */
 import { expect, it, vi } from 'vitest';
+import { sleep } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { encodeRecord, HALTED_KEY, NEW_SLOT, slotKey } from '../../../src/storage/slots/records.ts';
 import { acquire, type RigWorker, SLOTS, SOON_MS, WorkerRig } from '../rig.ts';
@@ -75,6 +76,19 @@ it('makes all workers try their connections when a read of the first one stalls'
   first.connections[1].partitioned = true;
   await rig.run(LIMITS.termPollMs + LIMITS.stallMs + 10);
   expect(requests()).toBe(1);
+  rig.check();
+});
+
+it('adds no reads because the store is slow', async () => {
+  const { rig, processes } = await settled('ab');
+  const [first, second] = processes[0];
+  const read = first.connections[1].changedAfter.bind(first.connections[1]);
+  first.connections[1].changedAfter = (...query) =>
+    sleep(first.worker.host.clock, 2 * LIMITS.stallMs).then(() => read(...query));
+  await rig.run(2_000);
+  const requests = requestsOf(second, 1);
+  await rig.run(5_000);
+  expect(requests()).toBe(0);
   rig.check();
 });
 
