@@ -320,6 +320,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     regionsOf: (shard) => list.settings.find(({ name }) => name === shard)?.place?.regions ?? [],
     sockets: () => core.socketQuotas.total,
     unownedSlots: () => core.routing.unowned.count,
+    health: () => core.health.decision,
     rejections: () => auth.rejections.entries(),
     leaseRenewalErrors: (shard) => keeper?.renewalErrors(shard) ?? 0,
     backupPollErrors: () => lock.failedBackupPolls,

@@ -22,6 +22,8 @@ export class ShardReport {
   private commitOutage: Outage | undefined;
   /** The outage detail that was last sent to the main thread. */
   private lastDetail = '';
+  /** When the open read of the terms was sent. */
+  private readSentAt: number | undefined;
 
   /** @param index the shard's number in this process */
   constructor(shard: string, index: number, dependencies: Dependencies) {
@@ -43,18 +45,30 @@ export class ShardReport {
     this.sendState();
   }
 
+  readSent(): void {
+    this.readSentAt = this.dependencies.clock.now();
+  }
+
+  /** For how long a read of the terms has been open; 0 if none is. */
+  readingMs(now: number): number {
+    return now - (this.readSentAt ?? now);
+  }
+
   readSucceeded(): void {
+    this.readSentAt = undefined;
     this.readOutage = undefined;
     this.sendState();
   }
 
   readFailed(error: unknown): void {
+    this.readSentAt = undefined;
     this.readOutage = outageOf(error);
     this.sendState();
   }
 
   /** Called while an accepted shard waits for its lost locks to expire, until `endsAt` (monotonic ms). */
   waiting(endsAt: number): void {
+    this.readSentAt = undefined;
     if (endsAt === this.readOutage?.endsAt) return;
     const until = new Date(this.dependencies.clock.wallMs() + endsAt - this.dependencies.clock.now());
     const reason = `waiting until ${until.toISOString()}, when all locks from before its recovery have expired`;

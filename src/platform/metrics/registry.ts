@@ -62,6 +62,11 @@ export interface MetricsSources {
   readonly slots: number;
   /** How many slots have had no owner for longer than a failover takes. */
   readonly unownedSlots?: () => number;
+  /** The places whose slots this process has yielded, and why it is cut off, if it is. */
+  readonly health?: () => {
+    readonly yielded: { readonly size: number };
+    readonly cutOff: string | undefined;
+  };
   /** A shard's regions, in the order in which workers number them. Empty if there are no places. */
   readonly regionsOf: (shard: string) => readonly string[];
   /** Open WebSockets. */
@@ -312,6 +317,7 @@ export class Metrics {
     );
     this.addLeaders();
     this.addShardFaults();
+    this.addHealth();
     this.addEvictions();
     this.addStandby();
     const series =
@@ -370,6 +376,18 @@ export class Metrics {
       'holdfast_commits_resent_total',
       'Pipelined commits that failed and had to be sent again, usually because etcd reordered them.',
       [{ read: (worker, shard) => worker.commitsResent(shard) }],
+    );
+  }
+
+  private addHealth(): void {
+    const { health } = this.sources;
+    this.addGauge(
+      'holdfast_yielded',
+      '1 while this process takes no slots because of failing links or shards.',
+      () => Math.min(1, health?.().yielded.size ?? 0),
+    );
+    this.addGauge('holdfast_cut_off', '1 while this process sends its clients to other processes.', () =>
+      Number(health?.().cutOff !== undefined),
     );
   }
 

@@ -3,7 +3,7 @@
  * round trips show that. Only while some process has trouble with the shard does the front ask for probes.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { begunKey } from '../../storage/slots/records.ts';
+import { probeKey } from '../../storage/slots/records.ts';
 import type { WorkerShardDelay } from '../channel/messages.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
@@ -31,21 +31,21 @@ export class ShardDelay {
     if (currentTerm === undefined || !this.host.probes.includes(store.name)) this.lastProbe = 'normal';
     else if (!this.isProbeOpen && now - this.probedAt >= LIMITS.shardProbeMs)
       void this.probe(currentTerm, now);
-    const waitedMs = Math.max(inFlightMs, this.isProbeOpen ? now - this.probedAt : 0);
+    const waitedMs = Math.max(inFlightMs, report.readingMs(now), this.isProbeOpen ? now - this.probedAt : 0);
     const state = waitedMs > LIMITS.stallMs || report.isFailing ? 'overdue' : this.lastProbe;
     if (state === this.reported) return;
     this.reported = state;
     this.host.dependencies.emit({ kind: 'shardDelay', shard: store.name, state });
   }
 
-  /** Rewrites an empty key of the term. A read would not show a slow or full disk. */
+  /** A probe writes, because a read would not show a slow or full disk. */
   private async probe({ id, lease }: Term, now: number): Promise<void> {
     this.probedAt = now;
     this.isProbeOpen = true;
     try {
       await this.shard.store.txn({
         compares: [],
-        changes: [{ put: begunKey(id), value: new Uint8Array(0), lease }],
+        changes: [{ put: probeKey(id), value: new Uint8Array(0), lease }],
       });
       // The margin keeps a shard that is almost too slow for everybody from seeming fine to some.
       this.lastProbe = this.host.clock.now() - now < LIMITS.stallMs / 2 ? 'prompt' : 'normal';

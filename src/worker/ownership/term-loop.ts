@@ -246,7 +246,10 @@ export class TermLoop {
     const observer: ViewObserver = {
       isWanted: () => this.isCurrent(term),
       pollMs: () => this.pollMs(),
-      beforeRead: () => olderCopy.recordOwnTerm(term),
+      beforeRead: () => {
+        olderCopy.recordOwnTerm(term);
+        this.shard.report.readSent();
+      },
       isPlausible: (terms) => {
         // The feed is always behind a busy term, whose own round trips would reveal an older copy.
         if (clock.now() - term.sentAt > LIMITS.termPollMs) olderCopy.recordOwnTerm(term);
