@@ -280,6 +280,7 @@ export class FrontCore {
       case 'ttlRecorded':
         return routing.ttlRecorded(message.ttlMs);
       case 'shard':
+        this.health.shardState(worker, message);
         return this.cluster.shardState(worker, message);
       case 'socketsElsewhere':
         return this.socketQuotas.setElsewhere(message);

@@ -273,8 +273,8 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
       for (const [i, { fencingToken }] of claims.entries())
         expect(fencingToken).toBeGreaterThan(old[i].fencingToken);
 
-      // A process with a running thread shows signs of life, so only its leases can end its terms.
-      if (title.includes('blocked')) expect(evictions()).toBe(evictedBefore);
+      // A process whose main thread runs responds to pings, so only its leases can end its terms.
+      if (title.includes('workers')) expect(evictions()).toBe(evictedBefore);
       await goOn(stalled);
       judge(pairs, claims, await pending);
       before.close();

@@ -62,18 +62,47 @@ class Load {
     expect([...scheduler.crashes, ...violations]).toEqual([]);
   }
 
-  private acquire({ machine }: SimProcess): void {
+  acquire({ machine }: SimProcess, waitMs = 0): void {
     const { client } = this;
     const record = { machine, sentAt: client.now, tookMs: Infinity };
     const name = `free/${this.acquires.push(record)}`;
     this.connections[machine].receive({
-      requests: [client.request({ op: 'acquire', name, claim: client.newClaim(name), ttlMs: 1_000 })],
+      requests: [
+        { ...client.request({ op: 'acquire', name, claim: client.newClaim(name), ttlMs: 1_000 }), waitMs },
+      ],
       reply: (_, { status }) => {
         if (status === 201) record.tookMs = client.now - record.sentAt;
       },
     });
   }
 }
+
+it('the last process stays ready although a shard that is down still lists the others', async () => {
+  const load = await Load.begin(0);
+  const { cluster } = load;
+  cluster.stores[1].down = true;
+  for (const machine of [0, 1]) cluster.kill(machine);
+  await load.run(15_000);
+  expect(load.disturbed).not.toContain(2);
+  expect(cluster.machines[2]!.front.core.health.decision.yielded.size).toBe(0);
+});
+
+it('an idle process that has lost etcd is evicted before its leases expire', async () => {
+  const load = await Load.begin(0);
+  const { cluster } = load;
+  beginPartialFault(cluster, 'it gets no replies from etcd', 0);
+  await cluster.scheduler.run(cluster.scheduler.now + 3_000, Infinity);
+  expect([load.evictions, isReady(cluster.processes[0])]).toEqual([cluster.stores.length, false]);
+});
+
+it('a process that is cut off ends the waits that it cannot forward', async () => {
+  const load = await Load.begin(0);
+  const { cluster } = load;
+  beginPartialFault(cluster, 'it is cut off from its peers', 0);
+  for (let i = 0; i < 10; i++) load.acquire(cluster.processes[0], 60_000);
+  await cluster.scheduler.run(cluster.scheduler.now + NORMAL_AGAIN_MS, Infinity);
+  expect(cluster.processes[0].front.withoutResponse).toEqual([]);
+});
 
 describe.each(SEEDS)('seed %i', (seed) => {
   it.each(PARTIAL_FAULT_NAMES)(

@@ -8,6 +8,7 @@ import type { ProcessIdentity } from '../../worker/channel/messages.ts';
 interface Process extends Member, PeerAddress {
   readonly places: Set<Place>;
   readonly servingIn: Set<Place>;
+  isCurrent: boolean;
   isLeaving: boolean;
   ownsSlots: boolean;
 }
@@ -23,6 +24,7 @@ export function membersOf(
   map: Pick<OwnerMap, 'living'>,
   own: ProcessIdentity,
   shards: readonly ShardSettings[],
+  unreadable: ReadonlySet<string>,
 ): Members {
   const processes = new Map([[own.id, withoutTerms(own.id, own)]]);
   const usedShards = new Set<ShardSettings>();
@@ -32,6 +34,7 @@ export function membersOf(
     const place = shards[shard].place?.name;
     process.places.add(place);
     if (info.state === 'serving') process.servingIn.add(place);
+    process.isCurrent ||= !unreadable.has(shards[shard].name);
     process.isLeaving ||= info.state === 'leaving';
     process.ownsSlots ||= slots > 0;
     if (slots > 0) usedShards.add(shards[shard]);
@@ -43,6 +46,12 @@ function withoutTerms(
   id: string,
   { address, tls = false, region, failureTimeoutMs }: ProcessIdentity,
 ): Process {
-  const terms = { places: new Set<Place>(), servingIn: new Set<Place>(), isLeaving: false, ownsSlots: false };
+  const terms = {
+    places: new Set<Place>(),
+    servingIn: new Set<Place>(),
+    isCurrent: false,
+    isLeaving: false,
+    ownsSlots: false,
+  };
   return { id, address, tls, region, failureTimeoutMs, ...terms };
 }

@@ -8,7 +8,7 @@ import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Log } from '../../platform/log.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
-import type { ProcessIdentity, WorkerShardDelay } from '../../worker/channel/messages.ts';
+import type { ProcessIdentity, WorkerShardDelay, WorkerShardState } from '../../worker/channel/messages.ts';
 import type { WorkerPool } from '../../worker/pool/pool.ts';
 import { DRAINING, type Restriction } from '../admission/admission.ts';
 import type { InboundPeers } from '../sockets/peer-socket.ts';
@@ -43,6 +43,8 @@ export class HealthMonitor {
   private readonly membership: Membership;
   /** By shard and worker. */
   private readonly delays = new Map<string, WorkerShardDelay['state'][]>();
+  /** The shards whose terms the first worker can't follow. */
+  private readonly unreadable = new Set<string>();
   /** Undefined if terms or owners have changed since it was computed. */
   private knownMembers: Members | undefined;
   /** Whether any slot can still be served through this process. */
@@ -59,7 +61,7 @@ export class HealthMonitor {
 
   get members(): Members {
     const { routing, identity, shards } = this.context;
-    return (this.knownMembers ??= membersOf(routing.map, identity, shards));
+    return (this.knownMembers ??= membersOf(routing.map, identity, shards, this.unreadable));
   }
 
   ownersChanged(): void {
@@ -76,7 +78,15 @@ export class HealthMonitor {
     this.delays.set(shard, states);
   }
 
+  shardState(worker: number, { shard, up }: WorkerShardState): void {
+    if (worker !== 0) return;
+    if (up) this.unreadable.delete(shard);
+    else this.unreadable.add(shard);
+    this.ownersChanged();
+  }
+
   shardRemoved(shard: string): void {
+    this.unreadable.delete(shard);
     this.delays.delete(shard);
   }
 

@@ -78,6 +78,8 @@ export class Evidence {
 
   /** Whether a witness gets good responses from the peer. */
   isVouchedFor(peer: Peer): boolean {
+    // A witness that started later may not know the peer at all.
+    if (!peer.member.isCurrent) return false;
     return this.peers.some(
       (other) => other !== peer && this.isWitness(other) && this.grade(other, peer) === 'good',
     );
@@ -85,9 +87,11 @@ export class Evidence {
 
   /** Whether the peer certainly runs. Nobody yields to a process that may be dead or frozen. */
   isRunning(peer: Peer): boolean {
-    if (peer.hasAccused || peer.mismatch !== undefined || peer.silentMs < this.times.silenceMs / 2)
-      return true;
-    return this.outlastsLease(peer, peer.silentMs) || this.isVouchedFor(peer);
+    if (peer.mismatch !== undefined || peer.silentMs < this.times.silenceMs / 2) return true;
+    if (peer.hasAccused && peer.member.isCurrent) return true;
+    // A process whose main thread is blocked renews its leases for half of their TTL.
+    const blockedMs = this.timesWith(peer.member).leaseMs / 2;
+    return this.outlastsLease(peer, peer.outlivedMs - blockedMs) || this.isVouchedFor(peer);
   }
 
   /** The few processes that probe a shard when somebody reports trouble with it. All select the same ones. */

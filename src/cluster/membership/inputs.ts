@@ -14,6 +14,8 @@ export interface Member {
   /** The places in which it has a term, and those in which it accepts slots. */
   readonly places: ReadonlySet<Place>;
   readonly servingIn: ReadonlySet<Place>;
+  /** False if only shards that can't be read list its terms, so that it may have ended long ago. */
+  readonly isCurrent: boolean;
   readonly isLeaving: boolean;
   readonly ownsSlots: boolean;
 }

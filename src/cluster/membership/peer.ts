@@ -35,6 +35,8 @@ export class Peer {
   /** For how long nothing has arrived on either link, and on the link that the peer opens. */
   silentMs = 0;
   inboundSilentMs = 0;
+  /** For how long it has been silent although a readable shard lists its terms. */
+  outlivedMs = 0;
   /** When it was last seen to have a term. */
   sampledAt = -Infinity;
   private readonly own: Identity;
@@ -78,6 +80,7 @@ export class Peer {
     // A barred link can't carry any message, so its silence means nothing.
     if (link.state !== 'barred') this.silentMs += stepMs;
     if (hasResponded || hasCalled) this.heard();
+    this.outlivedMs = member.isCurrent ? Math.min(this.silentMs, this.outlivedMs + stepMs) : 0;
     this.updateDeathCause(now - inboundAt <= LIMITS.peerSilenceMs);
   }
 

@@ -89,6 +89,13 @@ describe('a fault of one process', () => {
       expectDisturbed(model, a);
     }));
 
+  it('is tolerated if it loses 2 % of its packets', () =>
+    always(2, (model, a) => {
+      model.link = around(a, 0.02);
+      model.run(30_000);
+      expectDisturbed(model);
+    }));
+
   it('makes nobody yield to processes that are frozen', () =>
     always(2, (model, a, ...others) => {
       const frozen = others.slice(model.random.below(others.length));
@@ -239,7 +246,7 @@ describe('regions', () => {
       model.link = (from, to) => Number(isEu(from) !== isEu(to));
       model.run(LIMITS.isolatedAfterMs - 500);
       expectDisturbed(model);
-      model.run(DECIDED_MS);
+      model.run(2 * DECIDED_MS);
       expectDisturbed(model, a, b);
       expect([...a.decision.yielded.keys()]).toEqual(['global']);
     }));

@@ -60,7 +60,7 @@ export class Process {
     const { id, traits, ownsSlots } = this;
     const places = new Set(traits.isGateway ? [] : (traits.places ?? [undefined]));
     const servingIn = new Set([...places].filter((place) => !this.decision.yielded.has(place)));
-    return { ...traits, id, address: id, places, servingIn, isLeaving: false, ownsSlots };
+    return { ...traits, id, address: id, places, servingIn, isCurrent: true, isLeaving: false, ownsSlots };
   }
 }
 

@@ -18,7 +18,7 @@ const PEER: PeerContact = {
 
 function member(id: string, address: string): Member {
   const places = new Set([undefined]);
-  return { id, address, places, servingIn: places, isLeaving: false, ownsSlots: true };
+  return { id, address, places, servingIn: places, isCurrent: true, isLeaving: false, ownsSlots: true };
 }
 
 class Front {

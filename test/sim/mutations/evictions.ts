@@ -4,6 +4,8 @@ import type { Mutation } from './mutation.ts';
 const EVICTION = 'src/worker/takeover/eviction.ts';
 const DEFENCE = 'src/worker/ownership/eviction-defence.ts';
 const SUSPECTS = 'src/cluster/membership/peer.ts';
+const PARTIAL_TESTS = 'test/sim/partial-faults.test.ts';
+const MEMBERSHIP_TESTS = 'test/cluster/membership/membership.test.ts';
 const EVICTION_TESTS = 'test/worker/takeover/eviction.test.ts';
 const SUSPECTS_TESTS = 'test/cluster/membership/suspects.test.ts';
 
@@ -101,5 +103,54 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
     find: ' && !hasLinkHere',
     replace: '',
     tests: SUSPECTS_TESTS,
+  },
+  {
+    name: 'a dead process counts as running while a shard is down',
+    file: 'src/api/health/members.ts',
+    find: '!unreadable.has(shards[shard].name)',
+    replace: 'true',
+    tests: PARTIAL_TESTS,
+  },
+  {
+    name: 'a process that is cut off keeps the waits that it cannot forward',
+    file: 'src/api/front-core.ts',
+    find: 'if (isCutOff) this.routing.rejectUnreachable();',
+    replace: '',
+    tests: PARTIAL_TESTS,
+  },
+  {
+    name: 'an idle process does not report that it has lost a shard',
+    file: 'src/worker/ownership/shard-delay.ts',
+    find: 'report.readingMs(now)',
+    replace: '0',
+    tests: PARTIAL_TESTS,
+  },
+  {
+    name: 'both ends of a broken link yield',
+    file: 'src/cluster/membership/rules.ts',
+    find: 'decisive === undefined ? hasHigherId',
+    replace: 'decisive === undefined ? true',
+    tests: MEMBERSHIP_TESTS,
+  },
+  {
+    name: 'a shard counts as lost without a witness',
+    file: 'src/cluster/membership/evidence.ts',
+    find: '2 * witnesses.length > others.length',
+    replace: 'true',
+    tests: MEMBERSHIP_TESTS,
+  },
+  {
+    name: 'the recovery time does not grow',
+    file: 'src/cluster/membership/standing.ts',
+    find: '? this.recoveryMs : 0',
+    replace: '? 0 : 0',
+    tests: MEMBERSHIP_TESTS,
+  },
+  {
+    name: 'an unresponsive process can rebut its votes',
+    file: 'src/worker/takeover/eviction.ts',
+    find: "this.cause !== 'unresponsive'",
+    replace: 'true',
+    tests: EVICTION_TESTS,
   },
 ];

@@ -192,6 +192,26 @@ describe('a frozen process', () => {
   });
 });
 
+describe('an unresponsive process', () => {
+  it('is evicted once by a majority although it commits, and takes no slots if it has yielded', async () => {
+    const { rig, a, b, c } = await three();
+    const { term } = a;
+    suspect(b, a, 'unresponsive');
+    await rig.run(DECIDED_MS);
+    expect([a.term, a.said('accused')]).toMatchObject([term, [{ voter: 'b' }]]);
+    suspect(c, a, 'unresponsive');
+    a.worker.setReachable(false);
+    const states = new Set<string | undefined>();
+    for (let ms = 0; ms < DECIDED_MS; ms += 0.5, await rig.run(0.5))
+      if (a.term !== term && a.term !== '') states.add(rig.terms().get(a.term)?.state);
+    expect([...states]).toEqual(['isolated']);
+    expect([b, c].flatMap((voter) => logged(voter, 'evicted a process'))).toMatchObject([
+      { cause: 'unresponsive' },
+    ]);
+    rig.check();
+  });
+});
+
 describe('a wrong suspicion', () => {
   it.each(['silent', 'connection_refused'] as const)(
     '(%s) is rebutted, and not pursued again',
