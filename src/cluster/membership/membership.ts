@@ -19,6 +19,7 @@ import {
   blameOf,
   failingLinks,
   gatewayMissesOwner,
+  lostNetwork,
   lostShard,
   reachesNoOwner,
   rejectedByOwners,
@@ -147,7 +148,7 @@ export class Membership {
     if (this.places.size === 0) return ALL_WELL;
     const yielded = new Map<Place, string>();
     let cutOff: string | undefined;
-    const links = rejectedByOwners(evidence) ?? failingLinks(evidence);
+    const links = rejectedByOwners(evidence) ?? lostNetwork(evidence) ?? failingLinks(evidence);
     for (const [place, standing] of this.places) {
       const serves = ({ member }: Peer): boolean => member.servingIn.has(place);
       const names = shards.filter((shard) => shard.place === place).map(({ name }) => name);

@@ -74,7 +74,7 @@ export class Peer {
     this.link = link;
     this.sampledAt = now;
     for (const report of reports) this.reported(report);
-    const allowedMs = LIMITS.peerLateMs + Math.max(lagMs, this.lastReport?.lagMs ?? 0);
+    const allowedMs = LIMITS.peerLateMs + lagMs + (this.lastReport?.lagMs ?? 0);
     this.responses.sample(stepMs, now - link.pongDueAt > allowedMs, hasResponded);
     this.inboundSilentMs = hasCalled ? 0 : this.inboundSilentMs + stepMs;
     // A barred link can't carry any message, so its silence means nothing.

@@ -95,6 +95,12 @@ export function lostShard(
   return { reason, cutsOff: true, afterMs: evidence.times.graceMs };
 }
 
+/** A process that reaches no shard and no peer must not return as soon as the first of them responds. */
+export function lostNetwork({ self, near }: Evidence): Fault | undefined {
+  const isAlone = near.length > 0 && near.every((peer) => peer.responses.grade === 'down');
+  return isAlone && !self.member.isCurrent ? cannotReach(near, 0) : undefined;
+}
+
 /** The running peers with which this process fails. A newcomer with the wrong key displaces nobody. */
 function conflicts(evidence: Evidence, peers: readonly Peer[]): Peer[] {
   return peers.filter((peer) => isFailing(evidence.pair(peer)) && counts(evidence, peer));

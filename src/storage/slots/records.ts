@@ -75,6 +75,11 @@ export function begunKey(term: string): string {
   return BEGUN_PREFIX + term;
 }
 
+/** An empty key that a term writes to test the shard. Nobody watches it. */
+export function healthKey(term: string): string {
+  return `${PREFIX}health/${term}`;
+}
+
 export function usagePrefix(process: string): string {
   return `${USAGE_PREFIX}${process}-`;
 }

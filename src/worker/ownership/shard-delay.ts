@@ -3,7 +3,7 @@
  * round trips show that. Only while some process has trouble with the shard does the front ask for probes.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { PREFIX } from '../../storage/slots/records.ts';
+import { healthKey } from '../../storage/slots/records.ts';
 import type { WorkerShardDelay } from '../channel/messages.ts';
 import type { ServingShard } from '../serving-shard.ts';
 import type { WorkerHost } from '../worker-host.ts';
@@ -45,7 +45,7 @@ export class ShardDelay {
     try {
       await this.shard.store.txn({
         compares: [],
-        changes: [{ put: `${PREFIX}probe/${id}`, value: new Uint8Array(0), lease }],
+        changes: [{ put: healthKey(id), value: new Uint8Array(0), lease }],
       });
       // The margin keeps a shard that is almost too slow for everybody from seeming fine to some.
       this.lastProbe = this.host.clock.now() - now < LIMITS.stallMs / 2 ? 'prompt' : 'normal';

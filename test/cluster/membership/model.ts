@@ -66,8 +66,10 @@ export class Process {
 
 /** The link that one process has opened to another. */
 class Link {
-  pings: { readonly sentAt: number; readonly returnsAt: number }[] = [];
+  pings: { readonly sentAt: number; readonly returnsAt: number; isHandled?: true }[] = [];
   pingedAt = -Infinity;
+  /** When the acceptor last got a ping, and the opener a response. */
+  calledAt = -Infinity;
   heardAt = -Infinity;
   openerReport: Report | undefined;
   acceptorReport: Report | undefined;
@@ -104,7 +106,7 @@ export class Model {
       this.now += STEP_MS;
       each();
       const running = this.processes.filter(({ pausedUntil }) => pausedUntil <= this.now);
-      for (const from of running) for (const to of this.owners) if (to !== from) this.ping(from, to);
+      for (const from of this.processes) for (const to of this.owners) if (to !== from) this.ping(from, to);
       for (const process of running) this.step(process);
       if (this.now % RECORDS_MS === 0) for (const process of running) process.member = process.record();
       this.wasAlwaysReady &&= this.owners.some(({ isReady }) => isReady);
@@ -117,17 +119,24 @@ export class Model {
     const loss = this.link(from, to);
     const isOpen = typeof loss === 'number' && loss < 1;
     from.links.set(to, link);
-    if (now - link.pingedAt >= (from.traits.isGateway ? LIMITS.gatewayPingMs : LIMITS.peerPingMs)) {
+    const isRunning = from.pausedUntil <= now;
+    if (
+      isRunning &&
+      now - link.pingedAt >= (from.traits.isGateway ? LIMITS.gatewayPingMs : LIMITS.peerPingMs)
+    ) {
       const delayMs = isOpen ? resendDelayMs(random, loss) + resendDelayMs(random, loss) : 0;
       // A link that is silent for longer is opened again.
       link.pings.push({ sentAt: now, returnsAt: now + Math.min(delayMs, LIMITS.peerSilenceMs) });
       link.pingedAt = now;
     }
-    if (!isOpen || to.pausedUntil > now) return;
-    while (link.pings[0]?.returnsAt <= now) {
-      link.pings.shift();
-      Object.assign(link, { heardAt: now, openerReport: from.report, acceptorReport: to.report });
+    for (const ping of isOpen && to.pausedUntil <= now ? link.pings : []) {
+      if (ping.returnsAt > now) break;
+      if (!ping.isHandled) Object.assign(link, { calledAt: now, openerReport: from.report });
+      ping.isHandled = true;
     }
+    if (!isRunning || !link.pings[0]?.isHandled) return;
+    link.pings = link.pings.filter(({ isHandled }) => !isHandled);
+    Object.assign(link, { heardAt: now, acceptorReport: to.report });
   }
 
   private step(process: Process): void {
@@ -138,7 +147,7 @@ export class Model {
     const shards = process.traits.isGateway ? [] : SHARDS.map((name) => this.shardSample(process, name));
     const hasGateways = this.processes.some(
       ({ traits, links }) =>
-        traits.isGateway && now - (links.get(process)?.heardAt ?? -Infinity) <= LIMITS.peerSilenceMs,
+        traits.isGateway && now - (links.get(process)?.calledAt ?? -Infinity) <= LIMITS.peerSilenceMs,
     );
     const after = process.machine.step({ now, self: process.member, hasStarted, peers, shards, hasGateways });
     process.decision = process.traits.isOlder ? { ...ALL_WELL, suspects: after.suspects } : after;
@@ -169,7 +178,7 @@ export class Model {
         vacated: detail.includes('ECONNREFUSED') ? 'connection_refused' : undefined,
         report,
       },
-      inboundAt: inbound?.heardAt ?? -Infinity,
+      inboundAt: inbound?.calledAt ?? -Infinity,
       reports: [report, inbound?.openerReport].filter((one) => one !== undefined),
     };
   }
