@@ -71,7 +71,7 @@ export function separatedFromPlace(evidence: Evidence, place: Place): Fault | un
   );
   if (2 * separated.length <= members.length) return undefined;
   const serves = ({ member }: Party): boolean => member.servingIn.has(place);
-  if (!separated.some((peer) => !near.includes(peer) && yieldsTo(evidence, peer, members, serves)))
+  if (!separated.some((peer) => !near.includes(peer) && yieldsTo(evidence, peer, peers, serves)))
     return undefined;
   return { reason: 'this process cannot reach most other regions', cutsOff: false, afterMs: 0 };
 }

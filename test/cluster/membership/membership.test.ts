@@ -241,6 +241,20 @@ describe('regions', () => {
         expect([decision.yielded.has(traits.region), cutOffs]).toEqual([false, 0]);
     }));
 
+  it('of a place of two learn from a third which of them is separated', () =>
+    always(
+      [
+        { region: 'eu', places: ['west'] },
+        { region: 'us', places: ['west'] },
+        { region: 'asia', places: ['east'] },
+      ],
+      (model, a) => {
+        model.link = around(a);
+        model.run(15_000);
+        expectDisturbed(model, a);
+      },
+    ));
+
   it('give up a shared place after a long separation from most of its processes', () =>
     always(processes, (model, a, b) => {
       model.link = (from, to) => Number(isEu(from) !== isEu(to));
