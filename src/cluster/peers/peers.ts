@@ -103,8 +103,12 @@ export class Peers implements Forwarder {
     });
   }
 
+  /** Returns copies, so that whoever remembers a dead process doesn't keep its link's buffers. */
   contacts(): PeerContact[] {
-    return [...this.links.values()];
+    return [...this.links.values()].map((link) => {
+      const { process, address, state, detail, heardAt, pongDueAt, vacated, report } = link;
+      return { process, address, state, detail, heardAt, pongDueAt, vacated, report };
+    });
   }
 
   /** Closes all links and abandons the forwards in flight. */
