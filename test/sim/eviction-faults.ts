@@ -47,7 +47,8 @@ export class EvictionFaults {
     const { random } = this;
     const victim = this.cluster.machines[machine];
     if (victim === undefined) return;
-    const cause = random.pick(EVICTION_CAUSES);
+    // The victim must be able to rebut the votes.
+    const cause = random.pick(EVICTION_CAUSES.filter((one) => one !== 'unresponsive'));
     const accusers = this.cluster.processes.filter((process) => process !== victim && random.chance(0.8));
     const pairs = accusers.map((accuser) => [accuser, victim]);
     if (random.chance(0.5)) pairs.push(...accusers.map((accuser) => [victim, accuser]));

@@ -1,13 +1,16 @@
 /**
  * Checks each eviction when it is written: the evictor must not have been evicted by its victim since it
- * voted, and in some profiles the victim must really be dead or frozen.
+ * voted, and in some profiles the victim must really be dead, frozen or impaired.
  */
 import { decodeEvicted, EVICTED_PREFIX, voteKey } from '../../../src/storage/slots/records.ts';
 import type { Cluster } from '../cluster.ts';
+import type { SimProcess } from '../process.ts';
 import type { ModelStore } from '../world/model-store.ts';
 
 /** A process that has just resumed may not have rebutted the votes yet. */
 const RESUMED_MS = 50;
+/** After a fault, a link needs up to 3 s to reconnect, and as long again to lose the grade `slow`. */
+const IMPAIRED_MS = 6_500;
 
 /** @param mustBeJustified whether evicting a running process is a violation */
 export function watchEvictions(cluster: Cluster, mustBeJustified: boolean): void {
@@ -18,16 +21,18 @@ export function watchEvictions(cluster: Cluster, mustBeJustified: boolean): void
         const victim = key.slice(EVICTED_PREFIX.length);
         checkNotMutual(cluster, store, victim);
         const process = cluster.processes.find(({ id }) => id === victim);
-        // Its peers may also evict a running process that they can't use. partial-faults.test.ts checks when.
-        if (decodeEvicted(value).cause === 'unresponsive') continue;
+        const { cause } = decodeEvicted(value);
+        if (cause === 'unresponsive' && process !== undefined && wasImpaired(cluster, process)) continue;
         if (mustBeJustified && process !== undefined && process.ranForMs > RESUMED_MS)
-          cluster.violate(
-            'liveness',
-            `${victim} is running, but was evicted as ${decodeEvicted(value).cause}`,
-          );
+          cluster.violate('liveness', `${victim} is running, but was evicted as ${cause}`);
       }
     });
   }
+}
+
+/** Whether the process has just had a network fault or a paused thread. */
+function wasImpaired({ network }: Cluster, { machine, clock, front }: SimProcess): boolean {
+  return Math.min(network.untroubledMs(machine), clock.now() - front.undisturbedSince()) < IMPAIRED_MS;
 }
 
 function checkNotMutual(cluster: Cluster, { log, name }: ModelStore, victim: string): void {

@@ -84,6 +84,8 @@ export class PeerNetwork {
   private readonly closedPorts = new Set<string>();
   /** By direction: the share of packets that are lost. */
   private readonly losses = new Map<string, number>();
+  /** By machine: until when a fault last delayed or broke one of its connections. */
+  private readonly troubledUntil = new Map<number, number>();
   private readonly slowMachines = new Set<number>();
 
   constructor(scheduler: Scheduler, random: Random) {
@@ -126,6 +128,19 @@ export class PeerNetwork {
 
   forget(connection: Connection): void {
     this.connections.delete(connection);
+  }
+
+  recordTrouble(ends: readonly (Station | undefined)[], forMs = 0): void {
+    for (const { machine } of ends.filter((end) => end !== undefined))
+      this.troubledUntil.set(
+        machine,
+        Math.max(this.troubledUntil.get(machine) ?? 0, this.scheduler.now + forMs),
+      );
+  }
+
+  /** For how long no fault has affected a connection of the machine. */
+  untroubledMs(machine: number): number {
+    return this.scheduler.now - (this.troubledUntil.get(machine) ?? -Infinity);
   }
 
   isCut(from: number, to: number): boolean {
@@ -234,6 +249,9 @@ class Connection {
     const slow = random.chance(faults.slowConnect) ? random.between(0, faults.slowConnectMsMax) : 0;
     const wait = random.delay(2 * faults.delayMs) + slow;
     const isRejected = random.chance(faults.reject);
+    const target = find();
+    if (isRejected || slow > 0 || (target !== undefined && this.isCut(target)))
+      this.network.recordTrouble([station, target], slow);
     scheduler.after(wait, `${station!.id} calls`, () => {
       const called = find();
       // If the direction is cut, no response ever arrives.
@@ -272,6 +290,7 @@ class Connection {
   /** Both ends notice the break, each at its own time. Frames in flight are lost or arrive before that. */
   breakOff(): void {
     if (this.receiver === undefined) return;
+    this.network.recordTrouble([this.caller.station, this.called.station]);
     for (const stream of [this.there, this.back]) stream.end('connection reset', this.endOf(stream));
   }
 
@@ -398,7 +417,7 @@ class Stream {
   }
 
   goOn(): void {
-    if (this.cut()) return;
+    if (this.cut()) return this.network.recordTrouble([this.from.station, this.to.station]);
     const held = this.held;
     this.held = [];
     for (const item of held) this.carry(item);
@@ -429,6 +448,7 @@ class Stream {
     const isSlow = this.network.isSlow(from.machine) || this.network.isSlow(to.machine);
     const slow = isSlow ? random.between(0, SLOW_MS_MAX) : 0;
     const resent = this.network.lossDelayMs(from.machine, to.machine);
+    if (late + slow + resent > 0) this.network.recordTrouble([from, to], late + slow + resent);
     const at = scheduler.now + random.delay(faults.delayMs) + late + slow + resent;
     this.arrivesAt = Math.max(this.arrivesAt, at);
     const generation = this.generation;
