@@ -80,7 +80,7 @@ it('passes the first entries of a long trail without walking the others', async 
   const { model, store } = shardWith(keys);
   let next = '';
   for await (const key of passEntries(store, keys[0], model.modRevision(keys[700]))) next = key;
-  expect(next).toBe(`${keys[700]}\0`);
+  expect(next).toBe(keys[701]);
   expect(model.reads.keysWalked).toBeLessThan(700 + LIMITS.trailPageKeys);
 });
 

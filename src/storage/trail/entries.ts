@@ -19,8 +19,11 @@ export async function* passEntries(
   const term = prefix.slice(TRAIL_PREFIX.length, -1);
   for (let from = firstKey; ;) {
     const pageEnd = trailKey(term, seqOfJournalKey(from) + LIMITS.trailPageKeys);
+    // etcd walks every key of a range, so a wider one is read only after a gap.
     const first =
-      (await findFirst(store, from, pageEnd)) ?? (await findFirst(store, from, prefixEnd(prefix)));
+      (await findFirst(store, from, `${from}\0`)) ??
+      (await findFirst(store, from, pageEnd)) ??
+      (await findFirst(store, from, prefixEnd(prefix)));
     if (first === undefined || first.modRevision > revision) return;
     const seq = seqOfJournalKey(first.key);
     // Each commit of the term takes a revision.
