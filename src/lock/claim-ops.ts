@@ -8,7 +8,7 @@ import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
 import { countHolders, holdersOf } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
 import { detachWaiter, grantWaiting, leaveQueue } from './queue.ts';
-import { heldSince } from './table/held-time.ts';
+import { heldSince } from './held-time.ts';
 import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { mustRememberToken } from './table/rows.ts';
 import { endExpired } from './end-expired.ts';

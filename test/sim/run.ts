@@ -24,7 +24,7 @@ import { LOSS } from './world/model-store.ts';
 import { Nemesis } from './nemesis.ts';
 import { PIPED_TTL_MS_MAX } from './actors/piper.ts';
 import { watchEvictions } from './checks/eviction-check.ts';
-import { checkGateways } from './checks/gateway-check.ts';
+import { checkGateways } from './features/gateway-check.ts';
 import { checkAtRest } from './checks/placement-check.ts';
 import { type Evictions, type Faults, PROFILES, type Profile, type ProfileName } from './profiles.ts';
 import { Random } from './world/random.ts';

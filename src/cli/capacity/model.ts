@@ -2,7 +2,7 @@
  * Formulas for the CPU cost and the latency of a load. Pure.
  *
  * A chain is the sequence of one worker's commits on one shard. There are fewer than workers + shards
- * chains (storage/slots/shares.ts).
+ * chains (storage/slots/placement/shares.ts).
  *
  * R is the round trip time of a commit, and v is the rate at which new ops reach a chain (a frame
  * with several ops for one chain counts once).

@@ -15,7 +15,7 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
-import { heldSince } from '../table/held-time.ts';
+import { heldSince } from '../held-time.ts';
 import { ByteReader, JournalError } from './codec.ts';
 import { beginsLikeId } from './session-labels.ts';
 

@@ -33,7 +33,7 @@ export interface Formats {
   /** Group checkpoints. If missing or 0, the process replays the whole journal, and never deletes them. */
   readonly groups?: number;
   /**
-   * The rules for owners and successors (storage/slots/placement.ts). If missing or 0, the process spreads
+   * The rules for owners and successors (storage/slots/placement/placement.ts). If missing or 0, the process spreads
    * the slots of each shard over all workers.
    */
   readonly placement?: number;

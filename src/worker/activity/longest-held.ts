@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Slot } from '../../lock/slot.ts';
-import { heldSince } from '../../lock/table/held-time.ts';
+import { heldSince } from '../../lock/held-time.ts';
 import { RowKind } from '../../lock/table/row-kinds.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 

@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
 import { holdersOf, queueLength } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
-import { heldSince } from '../../lock/table/held-time.ts';
+import { heldSince } from '../../lock/held-time.ts';
 import { latin1 } from '../../lock/latin1.ts';
 import { MODE_NAMES, type Op } from '../../platform/op.ts';
 import { OpResponse, Section, writeResponse } from '../../protocol/binary/response.ts';

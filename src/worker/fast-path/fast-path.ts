@@ -29,7 +29,7 @@ import {
 import { TrailKind } from '../../lock/journal/trail.ts';
 import { sizeBytesBound } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
-import { heldSince } from '../../lock/table/held-time.ts';
+import { heldSince } from '../../lock/held-time.ts';
 import { RowFlag, RowKind } from '../../lock/table/row-kinds.ts';
 import { lockDelayAt, modeAt, stubAt } from '../../lock/table/row-options.ts';
 import { disarm, findRow, mustRememberToken, removeRow, setListener } from '../../lock/table/rows.ts';

@@ -3,13 +3,13 @@
  * slots that have no owner.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { candidates, servingElsewhere } from '../../storage/slots/candidates.ts';
+import { candidates, servingElsewhere } from '../../storage/slots/placement/candidates.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { placeShards, readMembership } from '../../storage/slots/membership.ts';
-import { type Placement, TargetOwners } from '../../storage/slots/placement.ts';
+import { type Placement, TargetOwners } from '../../storage/slots/placement/placement.ts';
 import type { ClusterRecord, TermRecord, TermState } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
-import { Successors } from '../../storage/slots/successors.ts';
+import { Successors } from '../../storage/slots/placement/successors.ts';
 import type { SlotView } from './slot-view.ts';
 import type { ServingShard } from '../serving-shard.ts';
 

@@ -20,7 +20,7 @@ import {
   type TermState,
 } from '../../storage/slots/records.ts';
 import { decodePlan } from '../../storage/slots/shards-plan.ts';
-import { newTermId } from '../../storage/slots/successors.ts';
+import { newTermId } from '../../storage/slots/placement/successors.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
 import { PlanRepair } from '../maintenance/plan-repair.ts';
 import { StorageSpace } from '../maintenance/storage-space.ts';

@@ -8,7 +8,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { ProcessMemory } from '../../platform/process-memory.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
-import { Successors } from '../../storage/slots/successors.ts';
+import { Successors } from '../../storage/slots/placement/successors.ts';
 import { newestReader, type Reader, ShardError } from '../../storage/store.ts';
 import type { TaskHealth } from '../maintenance/task-health.ts';
 import type { SlotView } from '../ownership/slot-view.ts';

@@ -3,7 +3,7 @@
  * the shard, and lets the worker serve them.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import type { Placement } from '../../storage/slots/placement.ts';
+import type { Placement } from '../../storage/slots/placement/placement.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
 import { newestReader } from '../../storage/store.ts';
 import { TaskHealth } from '../maintenance/task-health.ts';

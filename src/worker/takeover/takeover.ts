@@ -19,7 +19,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { Change, Compare, ShardStore } from '../../storage/store.ts';
 import { eachChangedAfter } from '../../storage/store.ts';
-import type { Placement } from '../../storage/slots/placement.ts';
+import type { Placement } from '../../storage/slots/placement/placement.ts';
 import {
   decodeTermRecord,
   encodeRecord,

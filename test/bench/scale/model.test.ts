@@ -9,7 +9,7 @@ import {
   type Setting,
 } from '../../../src/cli/capacity/model.ts';
 import { coresOf, DEFAULT_LIMITS, planFor, planWithShards } from '../../../src/cli/capacity/plan.ts';
-import { divideShards } from '../../../src/storage/slots/shares.ts';
+import { divideShards } from '../../../src/storage/slots/placement/shares.ts';
 import { COSTS } from '../../cli/capacity/known-costs.ts';
 
 const SETTING: Setting = {

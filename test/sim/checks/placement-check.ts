@@ -3,9 +3,9 @@
  * handover may be unfinished.
  */
 import { Buffer } from 'node:buffer';
-import { candidates } from '../../../src/storage/slots/candidates.ts';
+import { candidates } from '../../../src/storage/slots/placement/candidates.ts';
 import { placeShards } from '../../../src/storage/slots/membership.ts';
-import { TargetOwners } from '../../../src/storage/slots/placement.ts';
+import { TargetOwners } from '../../../src/storage/slots/placement/placement.ts';
 import {
   CLUSTER_KEY,
   decodeClusterRecord,

@@ -1,9 +1,9 @@
 /** Term records of made-up clusters, for the tests and counts of placement. */
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
-import { TargetOwners } from '../../../src/storage/slots/placement.ts';
+import { TargetOwners } from '../../../src/storage/slots/placement/placement.ts';
 import type { TermRecord } from '../../../src/storage/slots/records.ts';
 import type { Candidate } from '../../../src/storage/slots/rendezvous.ts';
-import { newTermId } from '../../../src/storage/slots/successors.ts';
+import { newTermId } from '../../../src/storage/slots/placement/successors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Random } from '../world/random.ts';
 

@@ -171,7 +171,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'workers are aligned with shards while an older version lives',
-    file: 'src/storage/slots/placement.ts',
+    file: 'src/storage/slots/placement/placement.ts',
     find: 'placement === 0 ||',
     replace: 'placement < 0 ||',
     tests: 'test/storage/slots/placement.test.ts',

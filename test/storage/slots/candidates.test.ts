@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { candidates, servingElsewhere } from '../../../src/storage/slots/candidates.ts';
+import { candidates, servingElsewhere } from '../../../src/storage/slots/placement/candidates.ts';
 import type { TermRecord, TermState } from '../../../src/storage/slots/records.ts';
 
 const A = 'a'.repeat(16);

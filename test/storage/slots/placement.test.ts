@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
-import { TargetOwners } from '../../../src/storage/slots/placement.ts';
+import { TargetOwners } from '../../../src/storage/slots/placement/placement.ts';
 import type { TermRecord } from '../../../src/storage/slots/records.ts';
 import { ownerOf, shardOf } from '../../../src/storage/slots/rendezvous.ts';
-import { divideShards } from '../../../src/storage/slots/shares.ts';
+import { divideShards } from '../../../src/storage/slots/placement/shares.ts';
 import { Random } from '../../sim/world/random.ts';
 import {
   equalShards,

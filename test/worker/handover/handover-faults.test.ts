@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import type { SlotRecord } from '../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../src/storage/store.ts';
-import { Successors } from '../../../src/storage/slots/successors.ts';
+import { Successors } from '../../../src/storage/slots/placement/successors.ts';
 import {
   acquire,
   allSlots,

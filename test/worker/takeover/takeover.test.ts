@@ -7,7 +7,7 @@ import { SlotClaimer } from '../../../src/worker/takeover/slot-claimer.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
 import type { ShardReport } from '../../../src/worker/shard-report.ts';
 import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
-import type { Placement } from '../../../src/storage/slots/placement.ts';
+import type { Placement } from '../../../src/storage/slots/placement/placement.ts';
 import { hashedSuccessorOf, ownerOf } from '../../../src/storage/slots/rendezvous.ts';
 import {
   encodeRecord,

@@ -11,9 +11,9 @@
  *   10 random digits · 4 for the position on the ring · 2 for the worker
  */
 import { candidates } from './candidates.ts';
-import { writableFormats } from './formats.ts';
-import type { TermRecord } from './records.ts';
-import { addressHash, hashedSuccessorOf } from './rendezvous.ts';
+import { writableFormats } from '../formats.ts';
+import type { TermRecord } from '../records.ts';
+import { addressHash, hashedSuccessorOf } from '../rendezvous.ts';
 
 export function newTermId(address: string, worker: number, randomHex: (bytes: number) => string): string {
   return randomHex(5) + addressHash(address).slice(0, 4) + worker.toString(16).padStart(2, '0');

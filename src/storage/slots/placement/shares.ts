@@ -6,7 +6,7 @@
  * fewer pairs than workers + shards. The rank of a pair does not depend on the other names, so most pairs
  * remain when a worker joins or leaves.
  */
-import { type Candidate, pairDraws } from './rendezvous.ts';
+import { type Candidate, pairDraws } from '../rendezvous.ts';
 
 /** By shard: its workers, each with a weight that is proportional to its part of the shard. */
 export type Shares = ReadonlyMap<string, readonly Candidate[]>;

@@ -5,9 +5,9 @@
  * may read the records at different times, which is harmless, because a transaction decides every change of
  * owner.
  */
-import { writableFormats } from './formats.ts';
-import type { TermRecord } from './records.ts';
-import { addressHash, type Candidate, ownerOf, shardOf, weightedOwnerOf } from './rendezvous.ts';
+import { writableFormats } from '../formats.ts';
+import type { TermRecord } from '../records.ts';
+import { addressHash, type Candidate, ownerOf, shardOf, weightedOwnerOf } from '../rendezvous.ts';
 import { divideShards } from './shares.ts';
 
 /** Determines which term may claim a slot that has no living owner. Both return undefined if no term lives. */

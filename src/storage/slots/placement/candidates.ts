@@ -1,5 +1,5 @@
 /** Selects the living terms of a shard that may get slots. */
-import type { TermRecord } from './records.ts';
+import type { TermRecord } from '../records.ts';
 
 /**
  * Returns the terms that may get slots: those that are serving, or all if none is.

@@ -2,7 +2,7 @@
  * Grant times are stored in 32 bits, in rows and in the audit trail, so they wrap around after 497 days. The
  * monotonic clock counts from the machine's boot, so even a new process can meet that.
  */
-import { GRANTED_UNIT_MS } from './row-layout.ts';
+import { GRANTED_UNIT_MS } from './table/row-layout.ts';
 
 const PERIOD_MS = 2 ** 32 * GRANTED_UNIT_MS;
 /** A grant time up to this far ahead of the caller's clock reading means "just now", not "a period ago". */
