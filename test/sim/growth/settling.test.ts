@@ -92,7 +92,8 @@ it('keeps shares even while moves are paused, and follows the weights afterwards
 });
 
 it('spreads each shard over all workers only while an older version lives', async () => {
-  const cluster = await settled(2, 2);
+  const cluster = await settled(3, 2);
+  cluster.kill(2);
   cluster.olderShare = 1;
   cluster.start(2);
   await expectToSettle(cluster);
