@@ -4,7 +4,7 @@ import { whole } from '../../loadtest/report/text.ts';
 import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { eachEntry } from '../../src/storage/store.ts';
 import type { HeldLocks } from '../../test/chaos/held-locks.ts';
-import { BinarySocket } from '../../test/e2e/sockets.ts';
+import { Line } from '../../test/chaos/line.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import type { Processes } from '../../test/servers/processes.ts';
 import { median } from '../runner/statistics.ts';
@@ -53,17 +53,17 @@ export async function aged(
 
 /** One caller acquires and releases one new lock after another. */
 async function trickle(wsUrl: string, prefix: string, ops: number): Promise<void> {
-  const socket = await BinarySocket.open(wsUrl);
+  const line = new Line({ wsUrl: () => wsUrl });
   try {
     for (let i = 0; i < ops / 2; i++) {
       const claim = { name: `${prefix}/${i}`, token: randomBytes(16) };
       for (const op of ['acquire', 'release'] as const) {
-        const { status } = await socket.ask({ op, ...claim });
+        const { status } = (await line.ask({ op, ...claim })).response;
         if (status >= 300) throw new Error(`${op} of ${claim.name}: ${status}`);
       }
     }
   } finally {
-    socket.close();
+    await line.close();
   }
 }
 

@@ -36,29 +36,28 @@ export class CheckPace {
   }
 }
 
-/**
- * Returns the first of `others` to connect, if it is faster than `current`. Closes the rest.
- *
- * @param read makes a linearizable read, which needs the member's link to the leader too
- */
+/** Makes a linearizable read, which needs the member's link to the leader too. */
+type Read = (session: Session) => Promise<unknown>;
+
+/** Returns the first of `others` to connect, if it is faster than `current`. Closes the rest. */
 export async function fasterMember(
   current: Session,
   others: readonly Promise<Session>[],
-  read: (session: Session) => Promise<unknown>,
+  read: Read,
 ): Promise<Session | undefined> {
   const other = await Promise.any(others).catch(() => undefined);
-  let faster: Session | undefined;
-  for (
-    let i = 0;
-    other !== undefined && faster === undefined && current.usable && i < LIMITS.memberProbes;
-    i++
-  ) {
-    const own = read(current);
-    own.catch(() => undefined);
-    if (!(await isPrompt(read(other)))) break;
-    if (!(await isPrompt(own))) faster = other;
-  }
+  const faster = other !== undefined && (await isFaster(other, current, read)) ? other : undefined;
   const closeUnused = (session: Session): void => void (session !== faster && session.cut('not needed'));
   for (const opening of others) opening.then(closeUnused, () => undefined);
   return faster;
+}
+
+async function isFaster(other: Session, current: Session, read: Read): Promise<boolean> {
+  for (let i = 0; i < LIMITS.memberProbes && current.usable; i++) {
+    const own = read(current);
+    own.catch(() => undefined);
+    if (!(await isPrompt(read(other)))) return false;
+    if (!(await isPrompt(own))) return true;
+  }
+  return false;
 }
