@@ -12,7 +12,7 @@ import {
   Section,
 } from '../../src/protocol/binary/response.ts';
 import { type GrowingBytes, readU64 } from '../../src/protocol/bytes.ts';
-import { writeRequest } from '../../src/protocol/binary/request.ts';
+import { writeRequest } from '../frames/write-request.ts';
 import { FLAGS_AT, SENT_ONCE } from '../frames/frames.ts';
 import { BINARY } from '../../src/protocol/masked-header.ts';
 import type { Call as CallKind } from '../workload.ts';

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { Kind, MODE_NAMES, Op, OpFlag } from '../../src/platform/op.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
-import { writeRequest } from '../../src/protocol/binary/request.ts';
+import { writeRequest } from './write-request.ts';
 import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../../src/protocol/masked-header.ts';
 import type { Names } from '../names.ts';
 import type { Lock, TokenFormat } from '../workload.ts';

@@ -19,7 +19,7 @@ import {
   findOptionConflict,
   OPTIONS_BY_NAME,
 } from '../../src/protocol/acquire-options.ts';
-import { writeRequest } from '../../src/protocol/binary/request.ts';
+import { writeRequest } from '../../loadtest/frames/write-request.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { acquireBody, batchItem } from '../../src/protocol/openapi/schemas.ts';
 import { opOf, SlotRig } from '../lock/slot-rig.ts';

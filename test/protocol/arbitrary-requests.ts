@@ -4,7 +4,8 @@ import { Kind, Mode, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import { type CallerBytes, ANONYMOUS } from '../../src/protocol/caller.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { KeyedTokens } from '../../src/protocol/keyed-token.ts';
-import { parseRequest, writeRequest } from '../../src/protocol/binary/request.ts';
+import { parseRequest } from '../../src/protocol/binary/request.ts';
+import { writeRequest } from '../../loadtest/frames/write-request.ts';
 
 export interface RequestFields {
   kind: number;

@@ -1,7 +1,7 @@
 /** Sends one request over any of the three protocols. Requests and responses have the fields of the JSON socket. */
 import { codeOfWire } from '../../../src/platform/errors.ts';
 import { Kind, MODE_NAMES } from '../../../src/platform/op.ts';
-import { writeRequest } from '../../../src/protocol/binary/request.ts';
+import { writeRequest } from '../../../loadtest/frames/write-request.ts';
 import {
   OpResponse,
   permitsOfEntry,

@@ -3,7 +3,7 @@ import { WebSocket } from 'ws';
 import { type Op, Kind, Op as OpCursor } from '../../../src/platform/op.ts';
 import { OpResponse, ResponseBytes, readResponse, Section } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
-import { writeRequest } from '../../../src/protocol/binary/request.ts';
+import { writeRequest } from '../../../loadtest/frames/write-request.ts';
 import { decodeText, tokenText } from '../../../src/protocol/field-checks.ts';
 import { until } from '../../patience.ts';
 

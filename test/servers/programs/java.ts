@@ -5,7 +5,8 @@ import { delimiter, dirname, join, relative, sep } from 'node:path';
 import { mustRun, works } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, printsVersion, provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { aptInstall } from '../../../src/cli/dev/programs/apt.ts';
-import { cachedInPlace, installed, requireJava } from '../../../src/cli/dev/programs/sources.ts';
+import { installed, requireJava } from '../../../src/cli/dev/programs/sources.ts';
+import { cachedInPlace } from './sources.ts';
 import { ROOT } from '../holdfast.ts';
 
 export const JAVA_DRIVER = 'test/clients/drivers/java';

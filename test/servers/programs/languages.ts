@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, printsVersion, provide } from '../../../src/cli/dev/programs/provisioner.ts';
-import { cachedInPlace, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
+import { goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
+import { cachedInPlace } from './sources.ts';
 
 /** The Python client's only dependency. */
 export const WEBSOCKETS = 'websockets==17.4';

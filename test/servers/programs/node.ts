@@ -4,7 +4,8 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, provide } from '../../../src/cli/dev/programs/provisioner.ts';
-import { cached, cachedInPlace, condaInstall } from '../../../src/cli/dev/programs/sources.ts';
+import { cached } from '../../../src/cli/dev/programs/sources.ts';
+import { cachedInPlace, condaInstall } from './sources.ts';
 
 /** The major versions that Holdfast supports besides 20. */
 export const OTHER_NODES = [22, 24, 26];

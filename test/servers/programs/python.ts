@@ -1,7 +1,7 @@
 /** Python packages for tests. Each is installed once, in its own folder in the cache. */
 import { mustRun, works } from '../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
-import { cachedInPlace } from '../../../src/cli/dev/programs/sources.ts';
+import { cachedInPlace } from './sources.ts';
 
 /**
  * Returns an environment in which Python finds the package. If the machine has no pip, returns undefined; in CI it

@@ -9,7 +9,8 @@ import {
   type Source,
 } from '../../../src/cli/dev/programs/provisioner.ts';
 import { aptInstall } from '../../../src/cli/dev/programs/apt.ts';
-import { condaForge, debian, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
+import { debian, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
+import { condaForge } from './sources.ts';
 import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
 
 /** For programs whose version does not matter, as long as `--version` succeeds. */

@@ -5,7 +5,8 @@
 import { Buffer } from 'node:buffer';
 import type { Identity } from '../../../src/api/auth/identity.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
-import { parseRequest, writeRequest } from '../../../src/protocol/binary/request.ts';
+import { parseRequest } from '../../../src/protocol/binary/request.ts';
+import { writeRequest } from '../../../loadtest/frames/write-request.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { type Fields, Place } from '../../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../../src/protocol/json/request.ts';

@@ -3,8 +3,7 @@
  * `$XDG_CACHE_HOME/holdfast/`. They use each tool's own configuration of registries and mirrors.
  */
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { aptInstall } from './apt.ts';
@@ -65,30 +64,6 @@ export function cached(
 }
 
 /**
- * A folder in the cache that can't be renamed, because its files contain its path. A marker records that the
- * installation is complete.
- *
- * @param program its path in the folder
- */
-export function cachedInPlace(
-  name: string,
-  program: string,
-  action: string,
-  make: (folder: string, say: Say) => Promise<void>,
-): Source {
-  const marker = (): string => join(cacheFolder(name), 'installed');
-  const run = async (say: Say): Promise<void> => {
-    await rm(cacheFolder(name), { recursive: true, force: true });
-    await make(cacheFolder(name), say);
-    await mkdir(marker());
-  };
-  return {
-    paths: () => (existsSync(marker()) ? [join(cacheFolder(name), program)] : []),
-    installer: { action, lock: () => `${cacheFolder(name)}.lock`, run },
-  };
-}
-
-/**
  * A program that Go builds.
  *
  * @param path the import path of its main package; with `main`, the path of its module
@@ -125,23 +100,6 @@ async function go(work: string, ...args: string[]): Promise<void> {
   }
 }
 
-/** A package of conda-forge with its dependencies, installed by micromamba. `program` is a file in its `bin/`. */
-export function condaForge(name: string, version: string, program = name): Source {
-  const action = `installing the conda-forge package ${name}`;
-  const source = cachedInPlace(`${name}-${version}`, join('bin', program), action, async (folder, say) => {
-    say(`installing ${name} ${version} from conda-forge, once; it is kept in ${folder}`);
-    await condaInstall(folder, `${name}==${version}`);
-  });
-  return { ...source, version };
-}
-
-/** Installs packages of conda-forge, each given as `name==version`, into a new folder. */
-export async function condaInstall(folder: string, ...packages: string[]): Promise<void> {
-  await requireTool('micromamba', '--version');
-  const channel = ['--override-channels', '--channel', 'conda-forge'];
-  await mustRun('micromamba', ['create', '--yes', '--quiet', '--prefix', folder, ...channel, ...packages]);
-}
-
 /** A folder with a Java library and its dependencies, downloaded by Maven. */
 export function maven(name: string, version: string, group: string, artifact: string): Source {
   const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0">
@@ -168,6 +126,6 @@ export async function requireJava(tool: 'java' | 'mvn', flag: string): Promise<v
   throw new Error(`${tool} is not in PATH: install default-jre-headless and maven`);
 }
 
-async function requireTool(tool: string, flag: string): Promise<void> {
+export async function requireTool(tool: string, flag: string): Promise<void> {
   if (!(await works(tool, [flag]))) throw new Error(`${tool} is not in PATH`);
 }

@@ -1,0 +1,48 @@
+/** The ways to obtain a program that only tests need. The others are in cli/dev/programs/sources.ts. */
+import { existsSync } from 'node:fs';
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { cacheFolder, mustRun, type Say } from '../../../src/cli/dev/programs/provide.ts';
+import type { Source } from '../../../src/cli/dev/programs/provisioner.ts';
+import { requireTool } from '../../../src/cli/dev/programs/sources.ts';
+
+/**
+ * A folder in the cache that can't be renamed, because its files contain its path. A marker records that the
+ * installation is complete.
+ *
+ * @param program its path in the folder
+ */
+export function cachedInPlace(
+  name: string,
+  program: string,
+  action: string,
+  make: (folder: string, say: Say) => Promise<void>,
+): Source {
+  const marker = (): string => join(cacheFolder(name), 'installed');
+  const run = async (say: Say): Promise<void> => {
+    await rm(cacheFolder(name), { recursive: true, force: true });
+    await make(cacheFolder(name), say);
+    await mkdir(marker());
+  };
+  return {
+    paths: () => (existsSync(marker()) ? [join(cacheFolder(name), program)] : []),
+    installer: { action, lock: () => `${cacheFolder(name)}.lock`, run },
+  };
+}
+
+/** A package of conda-forge with its dependencies, installed by micromamba. `program` is a file in its `bin/`. */
+export function condaForge(name: string, version: string, program = name): Source {
+  const action = `installing the conda-forge package ${name}`;
+  const source = cachedInPlace(`${name}-${version}`, join('bin', program), action, async (folder, say) => {
+    say(`installing ${name} ${version} from conda-forge, once; it is kept in ${folder}`);
+    await condaInstall(folder, `${name}==${version}`);
+  });
+  return { ...source, version };
+}
+
+/** Installs packages of conda-forge, each given as `name==version`, into a new folder. */
+export async function condaInstall(folder: string, ...packages: string[]): Promise<void> {
+  await requireTool('micromamba', '--version');
+  const channel = ['--override-channels', '--channel', 'conda-forge'];
+  await mustRun('micromamba', ['create', '--yes', '--quiet', '--prefix', folder, ...channel, ...packages]);
+}
