@@ -2,8 +2,9 @@
  * Grant times are stored in 32 bits, in rows and in the audit trail, so they wrap around after 497 days. The
  * monotonic clock counts from the machine's boot, so even a new process can meet that.
  */
-import { GRANTED_UNIT_MS } from './table/row-layout.ts';
 
+/** Grant times are used only for reporting, so they may be this coarse. */
+export const GRANTED_UNIT_MS = 10;
 const PERIOD_MS = 2 ** 32 * GRANTED_UNIT_MS;
 /** A grant time up to this far ahead of the caller's clock reading means "just now", not "a period ago". */
 const AHEAD_MS_MAX = 24 * 3_600_000;

@@ -22,6 +22,7 @@
  * Hot modules destructure these objects into their own constants: V8 folds a module's
  * own constants into the code, but loads imported ones at every use.
  */
+import { GRANTED_UNIT_MS } from '../held-time.ts';
 import { RowIndex } from './row-index.ts';
 import { NOT_PLAIN_FLAGS, RowFlag } from './row-kinds.ts';
 
@@ -60,9 +61,6 @@ export const RowBits = {
   /** With any of these flags, a copy of the row's acquire may exist whatever its client knows. */
   MAY_HAVE_COPY: (RowFlag.resent | RowFlag.keyed | RowFlag.bound) << 16,
 } as const;
-
-/** `grantedAt` is used only for reporting. In this unit, 32 bits last 497 days. */
-export const GRANTED_UNIT_MS = 10;
 
 const { PROMISED, FREE, HASH, TTL, ARMINGS, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;

@@ -7,11 +7,12 @@
  */
 import { copyWords, equalWords } from '../../platform/byte-ranges.ts';
 import { OpFlag } from '../../platform/op.ts';
+import { GRANTED_UNIT_MS } from '../held-time.ts';
 import type { Arena } from './arena.ts';
 import { BLOCK_CLASSES } from './block-classes.ts';
 import { homeOf } from './row-index.ts';
 import { RowFlag, RowKind } from './row-kinds.ts';
-import { GRANTED_UNIT_MS, RowBits, RowField } from './row-layout.ts';
+import { RowBits, RowField } from './row-layout.ts';
 
 const { PROMISED, FREE, HASH, TTL, ARMINGS, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, METADATA_CLASS, HEAD_BYTES } = RowField;
