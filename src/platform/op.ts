@@ -169,7 +169,7 @@ export class Op {
   metadataLength = 0;
   /**
    * For a verify, 0 means that the lock token is checked instead. For a forced release, 0 means all
-   * holders. A listing stores its first slot here. `Kind` describes the other uses.
+   * holders. `Kind` describes the other uses.
    */
   fencingToken = 0;
 

@@ -17,10 +17,7 @@
  * collected. The covers show whether all pages together have a gap, or whether two pages
  * include the same slot.
  *
- * The request is an Op of kind list, which reuses these fields: `hash` is the index of the shard in the
- * shards file, the key is the prefix, owner filters by owner (empty for no filter), ttlMs is the
- * maximum number of entries, fencingToken is the first slot, and metadata is the key after which to
- * resume in that slot (empty to start at its first key).
+ * The request is a list query (list-query.ts), whose `hash` is the index of the shard in the shards file.
  */
 import { copyBytes, type GrowingBytes, need, ProtocolError, type ByteSource } from '../bytes.ts';
 import {

@@ -6,7 +6,7 @@
  *
  *   token := order:u8 isHistory:u8 limit:u16      little-endian
  *
- * The key is the prefix of the locks to report. Version 0.1.0 ignores the token and, because `ttlMs` is
+ * The key is the prefix of the locks to report. Version 0.1.0 ignores the token and, because the listing's limit is
  * 0, returns an empty listing page (page.ts).
  *
  * The response is JSON, in the section that listings use for their page. JSON is fast enough, because

@@ -11,6 +11,7 @@ import type { Slot } from '../../lock/slot.ts';
 import type { Op } from '../../platform/op.ts';
 import { addClaimEntry, OpResponse, writeResponse } from '../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../protocol/bytes.ts';
+import { type ListQuery, readListQuery } from '../../protocol/binary/list-query.ts';
 import { beginListEntry, beginListPage, endListPage } from '../../protocol/binary/page.ts';
 import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
@@ -19,13 +20,7 @@ import type { Round } from './round.ts';
 const response = new OpResponse();
 const page = new GrowingBytes();
 
-/** The fields of a list op (protocol/binary/page.ts). */
-interface Query {
-  readonly fromSlot: number;
-  readonly prefix: Uint8Array;
-  readonly owner: Uint8Array;
-  readonly after: Uint8Array;
-  readonly limit: number;
+interface Query extends ListQuery {
   readonly now: number;
 }
 
@@ -37,15 +32,8 @@ export function list(
   slots: number,
   now: number,
 ): void {
-  const query: Query = {
-    fromSlot: op.fencingToken,
-    prefix: op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength),
-    owner: op.bytes.subarray(op.ownerAt, op.ownerAt + op.ownerLength),
-    after: op.bytes.subarray(op.metadataAt, op.metadataAt + op.metadataLength),
-    limit: op.ttlMs,
-    now,
-  };
-  const numbers = [...ownedSlots.keys()].filter((slot) => slot >= query.fromSlot).sort((a, b) => a - b);
+  const query: Query = { ...readListQuery(op), now };
+  const numbers = [...ownedSlots.keys()].filter((slot) => slot >= query.cursor.slot).sort((a, b) => a - b);
   beginListPage(page);
   let scanned = 0;
   let left = query.limit;
@@ -121,7 +109,7 @@ function keyOf(slot: Slot, row: number): Uint8Array {
   return claims.bytes.subarray(claims.keyAt(row), claims.keyAt(row) + claims.keyLength(row));
 }
 
-function hasWantedKey(slot: Slot, row: number, { prefix, fromSlot, after }: Query): boolean {
+function hasWantedKey(slot: Slot, row: number, { prefix, cursor }: Query): boolean {
   const { bytes } = slot;
   const at = slot.keyAt(row);
   const length = slot.keyLength(row);
@@ -129,7 +117,8 @@ function hasWantedKey(slot: Slot, row: number, { prefix, fromSlot, after }: Quer
   for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false;
   // A prefix without a namespace also matches keys of other namespaces, which have a 0 byte after it.
   for (let i = prefix.length; i < length; i++) if (bytes[at + i] === 0) return false;
-  return slot.number !== fromSlot || after.length === 0 || Buffer.compare(keyOf(slot, row), after) > 0;
+  if (slot.number !== cursor.slot || cursor.key.length === 0) return true;
+  return Buffer.compare(keyOf(slot, row), cursor.key) > 0;
 }
 
 function hasWantedHolder(slot: Slot, row: number, query: Query): boolean {

@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
+import { readListQuery } from '../../../src/protocol/binary/list-query.ts';
 import { SLOTS, startRig } from '../rig/rig.ts';
 
 const LIMIT = 20;
@@ -31,7 +32,7 @@ it.each([
     const listed: string[] = [];
     let [pages, queries, allowed] = [0, 0, 0];
     rig.worker.onOp = (op) => {
-      if (op.kind === Kind.list) [queries, allowed] = [queries + 1, allowed + op.ttlMs];
+      if (op.kind === Kind.list) [queries, allowed] = [queries + 1, allowed + readListQuery(op).limit];
     };
     for (let cursor: string | undefined = ''; cursor !== undefined; pages++) {
       const response = await fetch(`${rig.url}/v1/locks?limit=${LIMIT}${cursor}`);

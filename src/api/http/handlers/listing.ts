@@ -19,8 +19,8 @@ import type { Timer } from '../../../platform/clock.ts';
 import type { OwnerShare } from '../../../cluster/routing/owner-shares.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { Kind, Op } from '../../../platform/op.ts';
 import { nextBackoffMs } from '../../../platform/backoff.ts';
+import { listQueryOp } from '../../../protocol/binary/list-query.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../protocol/binary/response.ts';
 import { renderState } from '../../../protocol/json/response.ts';
 import { ListPage, readListCover, readListEntry, readListPage } from '../../../protocol/binary/page.ts';
@@ -176,22 +176,10 @@ class Listing implements Connection {
 
   private submit(shares: readonly OwnerShare[]): void {
     const { owner } = this.query;
-    const { from } = this;
-    const prefix = this.scope.keyPrefix;
     const { routing } = this.context;
-    const op = new Op();
-    op.bytes = Buffer.concat([prefix, owner, from.key]);
-    op.kind = Kind.list;
+    const op = listQueryOp({ prefix: this.scope.keyPrefix, owner, cursor: this.from, limit: this.termLimit });
     op.connection = this.number;
     op.receivedAt = this.receivedAt;
-    op.keyLength = prefix.length;
-    op.ownerAt = prefix.length;
-    op.ownerLength = owner.length;
-    op.metadataAt = op.ownerAt + owner.length;
-    op.metadataLength = from.key.length;
-    op.ttlMs = this.termLimit;
-    op.fencingToken = from.slot;
-    op.slot = from.slot;
     for (const [i, { here, worker, shard, term }] of shares.entries()) {
       op.id = i;
       op.hash = shard;
