@@ -39,6 +39,7 @@ import type { Listener } from './api/server/listener.ts';
 import { respondWhileStarting } from './api/health/starting.ts';
 import type { WorkerMessage } from './worker/channel/messages.ts';
 import { failureTimes } from './platform/failure-times.ts';
+import { validateLimits } from './platform/limit-relations.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
 import { ActivityRecorder } from './platform/metrics/activity-recorder.ts';
@@ -133,6 +134,7 @@ interface Parts extends Services {
  * @throws ConfigError, FolderLockError, ClusterMismatch, and errors of listening on the port
  */
 export async function serve(settings: Settings, log: Log, failed: (error: Error) => void): Promise<Server> {
+  validateLimits(LIMITS);
   const prepared = prepare(settings, log, failed);
   const { shardsFile, secrets, outages, listener, notice, lock, pool } = prepared;
   try {

@@ -1,6 +1,7 @@
 /**
  * All limits of the service. Each has its unit at the end of its name and its reason in the comment. A
- * request that exceeds a limit is rejected before any work is done for it.
+ * request that exceeds a limit is rejected before any work is done for it. limit-relations.ts checks what
+ * they assume about each other.
  */
 
 const KiB = 1024;
@@ -246,10 +247,9 @@ export const LIMITS = {
    * otherwise. At most a quarter of a buffer.
    */
   waitingBatchBytesMin: 16 * KiB,
-  /**
-   * Journal entry, audit records and checkpoint chunks of one commit. With its keys and framing it stays below
-   * 1 MiB, nginx's default limit. etcd's is 1.5 MiB.
-   */
+  /** With its keys and framing, this much stays below 1 MiB, nginx's default limit. etcd's is 1.5 MiB. */
+  txnPayloadBytesMax: 1_000 * KiB,
+  /** A commit is filled with checkpoint chunks up to this size. It may always carry one. */
   commitBytesMax: 1_000 * KiB,
   /** Size of the effects in one journal entry. The rest of a commit is for checkpoints. */
   entryBytesMax: 640 * KiB,
@@ -303,7 +303,7 @@ export const LIMITS = {
   /** Slots that a check or a repair has in memory at a time. Each such group reads the journals once. */
   slotsLoadedAtOnceMax: 1_024,
   /** Time after the last step of a takeover until its slots get new checkpoints. Waiting requests go first. */
-  takeoverQuietMs: 500,
+  takeoverQuietMs: 1_000,
   /** Rows whose TTLs a worker restarts at a time after a takeover, which takes 1 or 2 ms. */
   ttlRestartRowsMax: 8_192,
   /** How often a standby checks its copies against the slot records, and loads the missing ones. */
@@ -322,6 +322,8 @@ export const LIMITS = {
   standbyDropMemoryShare: 0.75,
   /** Pause in loading after copies were dropped for lack of memory or for damaged data. */
   standbyRestMs: 60_000,
+  /** Pause in loading after a term has ended, until its requests have been served. */
+  standbyQuietMs: 2_000,
   /** How often a standby warns that it lacks memory. */
   standbyWarnMs: 3_600_000,
   /** The process's memory is measured at most this often. A worker loads about 20 MB in this time. */

@@ -1,4 +1,5 @@
 /** The limits that each run of the simulation sets. */
+import { validateLimits } from '../../src/platform/limit-relations.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { PIPED_TTL_MS_MAX } from './actors/piper.ts';
 import type { Evictions, LimitChoices, Profile } from './profiles.ts';
@@ -27,6 +28,8 @@ const CHOICES: LimitChoices = {
   standbyCheckMs: [DEFAULTS.standbyCheckMs, 0, 0],
   standbyStepBytes: [DEFAULTS.standbyStepBytes, 200],
   standbyPageEntries: [DEFAULTS.standbyPageEntries, 2],
+  standbyQuietMs: [DEFAULTS.standbyQuietMs, 0, 0],
+  takeoverQuietMs: [500],
   standbyRestMs: [300],
   publisherMs: [DEFAULTS.publisherMs, 2_500],
   trailPageEntries: [DEFAULTS.trailPageEntries, 20],
@@ -46,7 +49,7 @@ export function drawLimits(
 ): void {
   Object.assign(limits, DEFAULTS);
   limits.journalBytesMax = random.pick([64 * 1024 * 1024, 20_000, 5_000, 1_000]);
-  limits.checkpointChunkBytes = random.pick([256 * 1024, 4_096]);
+  limits.checkpointChunkBytes = random.pick([DEFAULTS.checkpointChunkBytes, 4_096]);
   limits.sweepEveryMs = random.pick([30_000, 4_000, 700]);
   if (sweepEveryMs !== undefined) limits.sweepEveryMs = sweepEveryMs;
   limits.recordPollMs = random.pick([10_000, 2_000]);
@@ -61,13 +64,14 @@ export function drawLimits(
   limits.followMs = random.fork('follow').pick([2_000, 500]);
   limits.handoversOpenMax = random.pick([32, 2]);
   limits.peerSilenceMs = random.pick([2_000, 700]);
+  limits.gatewayPingMs = limits.peerSilenceMs / 2;
   limits.isolatedAfterMs = isolatedAfterMs ?? DEFAULTS.isolatedAfterMs;
   limits.notOwnerRetryMs = random.pick([20, 5, 200]);
   limits.peerRequestsMax = random.pick([131_072, 131_072, 6]);
   limits.peerBacklogBytesMax = random.pick([16 * 1024 * 1024, 2_000]);
   limits.reattachMs = random.pick([5_000, 1_500, 10_000]);
   if (reattachMs !== undefined) limits.reattachMs = reattachMs;
-  limits.waitingBatchBytesMin = random.fork('parked').pick([16 * 1024, 1]);
+  limits.waitingBatchBytesMin = random.fork('parked').pick([limits.batchSealBytes / 8, 1]);
   limits.movesAtOnceMax = random.fork('homes').pick([8, 1]);
   // With so few slots, one publisher would otherwise get all of them.
   limits.publisherSlotsPerKey = 2;
@@ -78,12 +82,14 @@ export function drawLimits(
   limits.pipelineStepMs = random.fork('pipeline').pick([5, 0.1]);
   for (const [name, values] of Object.entries({ ...CHOICES, ...own }))
     limits[name as keyof typeof LIMITS] = random.fork(name).pick(values);
+  validateLimits(limits);
 }
 
 /** Gives each place `slots` slots, with unused numbers between the places as in a real cluster. */
 export function setPlaceLimits(slots: number): void {
   limits.slotsOverRegions = slots;
   limits.slots = 2 * slots;
+  validateLimits(limits);
 }
 
 export function restoreLimits(): void {
@@ -99,6 +105,7 @@ export function setEvictionLimits(evictions: Evictions): void {
   // A probation must end within SETTLE_MS.
   limits.probationMsMin = 300;
   limits.probationMsMax = 600;
+  validateLimits(limits);
 }
 
 /**

@@ -200,10 +200,6 @@ it('an acquire that is older than the request timeout takes no lock', async () =
   rig.check();
 });
 
-it('the minimum size for queueing without a copy is a fraction of a batch', () => {
-  expect(LIMITS.waitingBatchBytesMin).toBeLessThanOrEqual(LIMITS.batchSealBytes / 4);
-});
-
 it('a worker rejects a newer claim format if an older process has joined since the front checked it', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const [a, b] = workers;
