@@ -11,8 +11,15 @@ const LOCATION = /(file:\S+\/bundle\/[\w-]+\.js):(\d+):(\d+)/;
 
 const maps = new Map<string, SourceMap>();
 
-Error.prepareStackTrace = (error, frames) =>
-  [headOf(error), ...frames.map((frame) => `    at ${String(frame).replace(LOCATION, sourceOf)}`)].join('\n');
+Error.prepareStackTrace = (error, frames) => {
+  const lines = frames.map((frame) => `    at ${String(frame)}`);
+  // Node formats the trace of every failed write, as to a peer that has died. Reading a map would delay the failover.
+  const isFailedWrite = (error as NodeJS.ErrnoException).syscall === 'write';
+  return [
+    headOf(error),
+    ...(isFailedWrite ? lines : lines.map((line) => line.replace(LOCATION, sourceOf))),
+  ].join('\n');
+};
 
 /** An error can have any `message`, even one that can't be converted to a string. */
 function headOf(error: Error): string {

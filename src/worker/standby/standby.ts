@@ -44,6 +44,7 @@ export class Standby {
   private readonly health: TaskHealth;
   /** By the followed term. */
   private readonly followers = new Map<string, Follower>();
+  private living: Living = new Map();
   /** A single process never has to measure its memory. */
   private hasFollowed = false;
   private isFollowing = false;
@@ -70,6 +71,9 @@ export class Standby {
 
   /** Call this after each read of the living terms. */
   update(living: Living): void {
+    // A takeover changes who follows whom, and new copies must not compete with it.
+    if ([...this.living.keys()].some((term) => !living.has(term))) this.rest(LIMITS.standbyQuietMs);
+    this.living = living;
     this.yieldMemory();
     this.report();
     if (!this.isFollowing) void this.follow(living);
@@ -95,7 +99,7 @@ export class Standby {
     const followers = [...this.followers.values()].filter(({ copy }) => copy.slots.size > 0);
     if (followers.length === 0) return;
     for (const follower of followers) this.remove(follower);
-    this.restUntil = this.host.clock.now() + LIMITS.standbyRestMs;
+    this.rest(LIMITS.standbyRestMs);
     this.warnOfMemory();
   }
 
@@ -120,7 +124,7 @@ export class Standby {
         errors.push(error);
         if (error instanceof ShardError || error instanceof RecoveryError) return;
         this.discard(follower, error);
-        this.restUntil = this.host.clock.now() + LIMITS.standbyRestMs;
+        this.rest(LIMITS.standbyRestMs);
       }
     });
     await Promise.all(runs);
@@ -195,6 +199,10 @@ export class Standby {
     this.remove(follower);
     const message = 'standby copies were dropped, so their slots have to be loaded again';
     this.shard.report.log('warn', message, error, { owner: follower.term });
+  }
+
+  private rest(ms: number): void {
+    this.restUntil = Math.max(this.restUntil, this.host.clock.now() + ms);
   }
 
   private mayGrow(): boolean {

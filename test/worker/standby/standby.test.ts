@@ -188,6 +188,21 @@ describe('a standby', () => {
     expect(await failOver()).toBe(slots.length);
   });
 
+  it('loads no copies while the slots of a dead process are being taken over', async () => {
+    const { rig, standby, memory } = await pair();
+    const third = rig.start('c');
+    memory.usedShare.mockReturnValue(1);
+    setLimits({ standbyRestMs: 0, standbyQuietMs: 2 * COPIED_MS });
+    await rig.run(LIMITS.rebalanceDelayMs + COPIED_MS);
+    third.killWithLease();
+    await rig.run(LIMITS.termPollAloneMs);
+    memory.usedShare.mockReturnValue(0);
+    await rig.run(COPIED_MS);
+    expect(standby.counters.standby(0).slots).toBe(0);
+    await rig.run(2 * COPIED_MS);
+    expect(standby.counters.standby(0).slots).toBe(SLOTS - standby.served.size);
+  });
+
   it('frees its copies when memory is short, and loads them only when there is enough again', async () => {
     setLimits({ standbyRestMs: 1_000 });
     const { rig, standby, memory, slots, failOver, warnings } = await pair();
