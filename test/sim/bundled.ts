@@ -19,14 +19,15 @@ export function bundled(path: string): unknown {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-sim-'));
   const outfile = join(folder, 'run.mjs');
   try {
-    const entryPoints = [fileURLToPath(new URL(path, import.meta.url))];
-    // For dependencies in CommonJS.
-    const banner = {
-      js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);",
-    };
-    buildSync({ entryPoints, outfile, banner, bundle: true, format: 'esm', platform: 'node' });
+    writeBundle(fileURLToPath(new URL(path, import.meta.url)), outfile);
     return createRequire(import.meta.url)(outfile);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+export function writeBundle(entry: string, outfile: string): void {
+  // For dependencies in CommonJS.
+  const banner = { js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);" };
+  buildSync({ entryPoints: [entry], outfile, banner, bundle: true, format: 'esm', platform: 'node' });
 }

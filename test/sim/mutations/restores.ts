@@ -3,6 +3,15 @@ import type { Mutation } from './mutation.ts';
 
 export const RESTORE_MUTATIONS: readonly Mutation[] = [
   {
+    name: 'a gateway does not register again after its shard was lost',
+    file: 'src/cluster/gateway/registration.ts',
+    find: '(await this.renewer.renew(this.lease)) > 0',
+    replace: '(await this.renewer.renew(this.lease)) >= 0',
+    profile: 'lostStore',
+    features: ['codecs', 'gateways'],
+    seeds: 5,
+  },
+  {
     name: 'a restored store keeps its counters',
     file: 'src/cluster/admin/restored-shard.ts',
     find: 'slot.counter < floor ? floor : slot.counter + RAISE',

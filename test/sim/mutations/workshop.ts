@@ -1,29 +1,19 @@
 /** Tests mutations in a copy of the source tree in a temporary folder, by running seeds or tests there. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execPath } from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { writeBundle } from '../bundled.ts';
 import { featuresText, NO_FEATURES } from '../features/features.ts';
 import type { Mutation } from './mutations.ts';
 import type { ProfileName } from '../profiles.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const execute = promisify(execFile);
-/** The flags of a normal build, but without type checks, because a mutation may break the types. */
-const COMPILER_FLAGS = [
-  [
-    '--ignoreConfig',
-    '--noCheck',
-    '--skipLibCheck',
-    '--rewriteRelativeImportExtensions',
-    '--verbatimModuleSyntax',
-  ],
-  ['--target', 'ES2023', '--lib', 'ES2023,ESNext.Disposable', '--module', 'nodenext', '--types', 'node'],
-].flat();
 
 export interface Finding {
   /** The rules that were broken. Empty: the mutation was not detected. */
@@ -56,11 +46,7 @@ export class Workshop {
     for (const part of PARTS) {
       await cp(join(ROOT, part), join(folder, 'tree', part), { recursive: true });
     }
-    await mkdir(join(folder, 'built'), { recursive: true });
-    await cp(join(ROOT, 'package.json'), join(folder, 'built', 'package.json'));
-    for (const place of ['tree', 'built']) {
-      await symlink(join(ROOT, 'node_modules'), join(folder, place, 'node_modules'));
-    }
+    await symlink(join(ROOT, 'node_modules'), join(folder, 'tree/node_modules'));
     return new Workshop(folder);
   }
 
@@ -83,20 +69,8 @@ export class Workshop {
 
   /** Compiles the current tree and runs seeds until one fails. */
   async run(profile: ProfileName, seeds: number, features = NO_FEATURES): Promise<Finding> {
-    const tree = join(this.folder, 'tree');
-    const built = join(this.folder, 'built');
-    const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
-    const compile = [
-      compiler,
-      ...COMPILER_FLAGS,
-      '--rootDir',
-      tree,
-      '--outDir',
-      built,
-      join(tree, 'test/sim/command.ts'),
-    ];
-    await execute(execPath, compile, { cwd: tree });
-    const command = join(built, 'test/sim/command.js');
+    const command = join(this.folder, 'command.mjs');
+    writeBundle(join(this.folder, 'tree/test/sim/command.ts'), command);
     // The timeout stops endless loops that a mutation causes.
     const options = { timeout: seeds * SEED_MS };
     const { stdout } = await execute(
