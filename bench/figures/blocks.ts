@@ -1,14 +1,19 @@
 /** The generated blocks of the docs. Each lies between `<!-- figures:NAME -->` and `<!-- /figures -->`. */
+import { join } from 'node:path';
 import { digits, whole } from '../../loadtest/report/text.ts';
 import { auditNeeds, publishedPerSecond } from '../../src/cli/capacity/audit.ts';
-import { holdfastCores } from '../runner/load.ts';
-import { median, sum } from '../runner/statistics.ts';
+import { billFor } from '../../src/cli/capacity/bill.ts';
+import { readPrices } from '../../src/cli/capacity/prices.ts';
+import { ROOT } from '../../test/servers/holdfast.ts';
+import { sum } from '../runner/statistics.ts';
 import { check, errorsOf } from '../scale/fit.ts';
 import { modelPoints } from '../scale/measure/observe.ts';
-import { headline, levels } from './levels.ts';
+import { headline } from './headline.ts';
+import { levels } from './levels.ts';
 import { type PartName, PARTS, readAuditResults, readResult } from './parts.ts';
+import { availability, failover, PAUSE_PARTS } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
-import { machineText, percent, source, table, times, verdict, withRange } from './text.ts';
+import { against, machineText, percent, source, table, times, verdict, withRange } from './text.ts';
 
 export const PAGES = [
   'README.md',
@@ -18,7 +23,8 @@ export const PAGES = [
 ];
 
 function machine(): string[] {
-  return [machineText((Object.keys(PARTS) as PartName[]).map(readResult))];
+  const names = (Object.keys(PARTS) as PartName[]).filter((name) => !PAUSE_PARTS.includes(name));
+  return [machineText(names.map(readResult))];
 }
 
 function cases(): string[] {
@@ -39,15 +45,11 @@ function cases(): string[] {
         `${whole(queue.handOffsPerSecond)} handoffs/s, ${latency(queue)} from release to grant. ${source(queue)}`,
       `- **${whole(held.held)} held locks** use ${digits(held.bytes / 1e9)} GB, and ${digits(held.etcdBytes / 1e9)} GB in two etcd shards. ` +
         `Beside them, \`steady\` completes ${whole(held.achieved)} ops/s at ${latency(held)}. ` +
-        `A takeover of all lasts ${digits(held.allMs / 1_000)} s. ${source(held)}`,
+        `Loading all without a standby takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,
       `- **Three simulated regions**, with round trips of ${roundTrips} ms. ${source(regions)}`,
       ...regions.figures.map(({ what, value, max }) => `  - ${what}: ${against(whole(value), value, max)}`),
     ].join('\n'),
   ];
-}
-
-function against(shown: string, ms: number, maxMs: number): string {
-  return `${shown} ms; objective ${whole(maxMs)}, ${verdict(ms <= maxMs)}`;
 }
 
 function saturation(result = readResult('saturation')): string[] {
@@ -62,27 +64,6 @@ function saturation(result = readResult('saturation')): string[] {
   ];
 }
 
-function failover(): string[] {
-  const parts = [readResult('failover'), readResult('loaded')];
-  const lines = parts
-    .flatMap(({ rows }) => rows)
-    .map(
-      ({ name, times: ms, target }) => `- ${name}: ${against(withRange(median(ms), ms), median(ms), target)}`,
-    );
-  return [lines.join('\n'), source(...parts)];
-}
-
-/** Held locks have their own figure among the cases. */
-function scaling(result = readResult('model')): string[] {
-  const rows = result.samples
-    .filter(({ point }) => !point.held)
-    .map(({ point, achieved, p50Ms, p95Ms, cores, memory }) => [
-      ...[point.series, whole(achieved), times(p50Ms, p95Ms)],
-      ...[digits(holdfastCores(cores)), digits(cores.etcd), whole(memory.holdfast / 1e6)],
-    ]);
-  return [table('setup | ops/s | P50 / P95 ms | cores | etcd cores | MB', rows), source(result)];
-}
-
 function alternatives(result = readResult('alternatives')): string[] {
   const rows = result.rows.map(({ name, failed, ratio, target, ...row }) => [
     name + (failed > 0 ? ` (**${whole(failed)} requests failed**)` : ''),
@@ -93,16 +74,6 @@ function alternatives(result = readResult('alternatives')): string[] {
   return [
     table('service | ops/s | first row ÷ this | P50 / P95 ms at 500 ops/s', rows),
     `${machineText([result])} ${source(result)}`,
-  ];
-}
-
-function lead({ rows } = readResult('alternatives')): string[] {
-  const rate = (key: string): number => rows.find((row) => row.key === key)!.opsPerSecond;
-  const ratio = (key: string): number => Number((rate(key) / rate('etcd-lock')).toPrecision(2));
-  const { achieved } = readResult('saturation').rows[0].median;
-  return [
-    `One process saturates at ${whole(achieved)} ops/s. In a closed loop, it completes ${ratio('holdfast')} times the operations of etcd's own lock service, ` +
-      `${ratio('holdfast-1')} times with one operation per frame, and ${ratio('holdfast-http')} times over HTTP.`,
   ];
 }
 
@@ -146,12 +117,18 @@ function costs(model = readResult('model')): string[] {
   ];
 }
 
+function bill(prices = readPrices(join(ROOT, 'deploy/prices.yaml'))): string[] {
+  const { monthly, plan } = billFor({ opsPerSecond: 66_667, locks: 100_000, regions: 1 }, prices, true);
+  return [
+    `66,667 ops/s cost **${whole(monthly)} ${prices.currency} per month** in one region, with ${plan.processes} owners, ` +
+      'etcd, Redis and Kafka, but without traffic and PostgreSQL.',
+  ];
+}
+
 /** Each returns its paragraphs. */
 const BLOCKS: Readonly<Record<string, () => string[]>> = {
-  ...{ cases, saturation, failover, scaling, alternatives, audited, costs },
-  headline: () => [...machine(), ...headline(), ...lead()],
+  ...{ cases, saturation, failover, availability, alternatives, audited, costs, bill, headline },
   levels: () => [...machine(), ...levels()],
-  pauses: () => failover().slice(0, 1),
 };
 
 export function withFigures(page: string): string {

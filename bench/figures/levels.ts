@@ -6,13 +6,6 @@ import { source, table, times, verdict } from './text.ts';
 
 type Row = Result<'gate'>['rows'][number];
 
-const HEADLINES: Readonly<Record<string, string>> = {
-  steady: 'the example above',
-  production: 'TLS, keys, quotas, audit',
-  peak: 'acquires without options',
-  cluster: 'three processes',
-};
-
 /** The objective and the verdict. A missed target has its value, which the table may not show. */
 export function judged({ rate, checks, died }: Row): string[] {
   const bounds = checks.filter(({ target }) => target.endsWith('Ms')).map(targetText);
@@ -26,23 +19,6 @@ export function judged({ rate, checks, died }: Row): string[] {
   return [
     [`${whole(rate)}/s`, ...bounds].join(', ').replaceAll(' ms,', ','),
     verdict(died === 0 && checks.every(({ met }) => met)) + (causes && `: ${causes}`),
-  ];
-}
-
-export function headline(): string[] {
-  const parts = [readResult('gate'), readResult('cluster')];
-  const cells = (row: Row, { figures: of, name } = row): string[] => [
-    `\`${name}\`: ${HEADLINES[name]}`,
-    ...(of ? [whole(of.achieved), times(of.p50Ms, of.p95Ms)] : ['', '']),
-    ...judged(row),
-  ];
-  const runs = Math.min(...parts.map((part) => part.runs));
-  const head = `${runs === 1 ? 'one run' : `median of ${runs} runs`} | ops/s | P50 / P95 ms | objective | verdict`;
-  return [
-    table(
-      head,
-      parts.flatMap(({ rows }) => rows.map((row) => cells(row))),
-    ),
   ];
 }
 

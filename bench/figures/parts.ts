@@ -21,7 +21,7 @@ const ALTERNATIVES = 'holdfast,holdfast-1,holdfast-http,etcd-lock,redis-always,r
 
 /**
  * `args` are for `npm run bench`. `keep` selects from the scenario's results, and throws if they are unusable.
- * Every run lasts at least ten seconds. Only headline and noisy figures have three runs, so all parts take 40 minutes.
+ * Every run lasts at least ten seconds. Only headline and noisy figures have three runs, so all parts take 45 minutes.
  */
 export const PARTS = {
   gate: { args: 'slo --only steady,production,peak --warmup 8', keep: profiles },
@@ -43,6 +43,8 @@ export const PARTS = {
   sink: { args: 'sink 2500000 10', keep: moved },
   failover: { args: 'faults --only kill,freeze --runs 3', keep: pauses },
   loaded: { args: 'faults --only loaded --runs 3', keep: pauses },
+  million: { args: 'standby on --runs 3', keep: survived },
+  'ten-million': { args: 'standby on --held 10000000 --shards 2 --runs 1', keep: survived },
   alternatives: {
     args: `peers --only ${ALTERNATIVES} --runs 1 --sweep-seconds 0.5 --rate-seconds 10 --warmup-seconds 1.5`,
     keep: services,
@@ -123,6 +125,11 @@ function pauses({ options, figures }: { options: { runs: number }; figures: Figu
     fault && times ? [{ name: fault, times, target }] : [],
   );
   return { runs: options.runs, rows };
+}
+
+function survived({ rows: [{ runs }] }: { rows: Compared[] }) {
+  if (runs.some(({ lost }) => lost > 0)) throw new Error('a client lost a lock');
+  return { runs: runs.length, times: runs.map(({ pauseMs }) => pauseMs) };
 }
 
 function services({ rows }: { rows: Figures[] }) {

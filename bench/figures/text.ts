@@ -13,6 +13,10 @@ export function withRange(value: number, runs: readonly number[]): string {
   return whole(value) + (least === most ? '' : ` (${whole(least)}–${whole(most)})`);
 }
 
+export function against(shown: string, ms: number, maxMs: number): string {
+  return `${shown} ms; objective ${whole(maxMs)}, ${verdict(ms <= maxMs)}`;
+}
+
 /** The number of runs and the command of each result. */
 export function source(...results: Context[]): string {
   const commands = results.map(({ runs, command }, i) => {

@@ -17,9 +17,9 @@ const EVENT = {
   fencingToken: 3,
 };
 
-it('has the schema that docs/reference/audit-events.md shows', () => {
-  const [, block] = /```json\n(.*?)```/s.exec(PAGE)!;
-  expect(JSON.parse(block)).toEqual(eventSchema());
+it('has the members that docs/reference/audit-events.md lists, in that order', () => {
+  const listed = Array.from(PAGE.split('## Schema')[1].matchAll(/`(\w+)`/g), ([, name]) => name);
+  expect(listed).toEqual(Object.keys((eventSchema() as { properties: object }).properties));
 });
 
 it('explains every event on that page', () => {

@@ -39,13 +39,14 @@ const NAMES = {
   12: 'downgraded',
 } as const;
 const page = readFileSync(new URL('../../../docs/internals/journal.md', import.meta.url), 'utf8');
+const vectors = readFileSync(new URL('vectors.txt', import.meta.url), 'utf8');
 
 /**
  * Reads the bytes of the examples: groups of hex digits at the start of a line, up
  * to two spaces and a word.
  */
 function examples(): Buffer[] {
-  const blocks = page.split('```').filter((block, i) => i % 2 === 1 && block.startsWith('\n01'));
+  const blocks = (page + vectors).split('```').filter((block, i) => i % 2 === 1 && block.startsWith('\n01'));
   return blocks.map((block) => {
     const lines = block
       .trim()
@@ -166,7 +167,7 @@ function recordInWords(record: RecordRead): object {
 
 describe('docs/internals/journal.md', () => {
   it('has examples that match their descriptions', () => {
-    const [entry, another, checkpoint, handOver, handOverOfMore] = examples();
+    const [entry, checkpoint, another, handOver, handOverOfMore] = examples();
     expect(describeEntry(entry)).toMatchObject([
       { effect: 'granted', slot: 18, number: 300, name: 'order-1', owner: 'me', ttlMs: 30_000 },
       { effect: 'renewed', slot: 18, number: 301, fencingToken: 300, ttlMs: 60_000 },
@@ -223,7 +224,7 @@ describe('docs/internals/journal.md', () => {
     const handOver = encodeCheckpoint(rig.slot, 9_000, rig.now);
     rig.run({ kind: 'stubEnd', name: '', session });
     rig.seal();
-    const [, another, , , handOverOfMore] = examples();
+    const [, , another, , handOverOfMore] = examples();
     expect(Buffer.from(rig.entries[0]).toString('hex')).toBe(another.toString('hex'));
     expect(handOver.map((chunk) => Buffer.from(chunk).toString('hex'))).toEqual([
       handOverOfMore.toString('hex'),

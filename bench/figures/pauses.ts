@@ -1,0 +1,46 @@
+/** The blocks that show how long a failover takes, and what that means for availability. */
+import { whole } from '../../loadtest/report/text.ts';
+import { median } from '../runner/statistics.ts';
+import { type PartName, readResult } from './parts.ts';
+import { roughly } from './refit.ts';
+import { against, machineText, source, withRange } from './text.ts';
+
+export interface Pause {
+  readonly name: string;
+  readonly times: readonly number[];
+  readonly target: number;
+}
+
+export const PAUSE_PARTS: readonly PartName[] = ['failover', 'loaded', 'million', 'ten-million'];
+/** What 99.99 % leaves of 30 days. */
+const DOWNTIME_MS = 30 * 86_400_000 * 0.0001;
+
+export function readPauses(): Record<'kill' | 'freeze' | 'loaded' | 'million' | 'tenMillion', Pause> {
+  const [kill, freeze] = readResult('failover').rows;
+  return {
+    kill,
+    freeze,
+    loaded: readResult('loaded').rows[0],
+    million: { name: 'kill -9 with a million locks', times: readResult('million').times, target: 500 },
+    tenMillion: { name: 'kill -9 with ten million', times: readResult('ten-million').times, target: 2_000 },
+  };
+}
+
+export function failover(): string[] {
+  const parts = PAUSE_PARTS.map(readResult);
+  const lines = Object.values(readPauses()).map(
+    ({ name, times, target }) =>
+      `- ${name}: ${against(withRange(median(times), times), median(times), target)}`,
+  );
+  return [lines.join('\n'), `${machineText(parts)} ${source(...parts)}`];
+}
+
+export function availability(): string[] {
+  const { kill, freeze, loaded } = readPauses();
+  const allowed = ({ times }: Pause): string => whole(roughly(DOWNTIME_MS / median(times)));
+  return [
+    `99.99 % allows ${whole(DOWNTIME_MS / 1_000)} s of downtime in 30 days. If each [measured pause](../reference/performance.md#failover) ` +
+      `counts as a full outage, that is about ${allowed(kill)} crashes while idle, ${allowed(loaded)} under load, or ` +
+      `${allowed(freeze)} frozen processes. One lost quorum or [restore](recovery.md#how-long-lost-locks-last) can use it all.`,
+  ];
+}
