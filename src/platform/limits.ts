@@ -457,6 +457,8 @@ export const LIMITS = {
   memberCheckMsMax: 4_000,
   /** How often a process may move etcd's leader away from its machine, so that a wrong diagnosis costs little. */
   leaderMoveEveryMs: 60_000,
+  /** etcd abandons a transfer of leadership after one election timeout, but keeps the caller waiting. */
+  leaderTransferMs: 1_000,
   /**
    * Interval between pings on a silent connection to etcd, which allows one per 5 s by default. After
    * `too_many_pings` it doubles, until it exceeds the 5 minutes that other gRPC servers demand.

@@ -146,6 +146,8 @@ export class ShardWorker implements ServingShard {
     this.intake.rejectExpired(before);
     this.roundTrips.failExpired(before, now);
     this.delay.sweep(now, this.roundTrips.inFlightMs(now));
+    // Other tasks wait for a read of the terms, which such a leader delays.
+    if (this.store.leaderLinks?.areSuspect) this.termLoop.tasks.runIfDue('leader_links');
     this.attached.cachedNames.sweep(now);
     this.moves.refill(now);
     this.handovers.pace.advance(this.host.counters.decided, now);

@@ -215,8 +215,10 @@ export function blameOf(evidence: Evidence, peer: Peer): Blame | undefined {
 
 function failsForMajority(evidence: Evidence, peer: Peer): boolean {
   const { near, self } = evidence;
+  // If only its own links fail, the peer can serve its slots until it has handed them over. That needs its shards.
+  const isStuck = [...(peer.report?.shards.values() ?? [])].includes('down');
   const failsFor = (party: Party): boolean =>
-    evidence.grade(party, peer) !== 'good' && isFailing(evidence.between(party, peer));
+    (isStuck || evidence.grade(party, peer) !== 'good') && isFailing(evidence.between(party, peer));
   if (!failsFor(self) || evidence.isBusy(self)) return false;
   const accusers = [self, ...near.filter((other) => evidence.isWitness(other) && failsFor(other))];
   return accusers.length > 1 && 2 * accusers.length > near.length && accusers.some(isServing);

@@ -21,7 +21,6 @@ export class LossyLeader implements LeaderLinks {
   private readonly channel: Pick<Channel, 'lateAt' | 'login'>;
   private readonly pace = new CheckPace();
   private movedAt = -Infinity;
-  private attempts = 0;
 
   constructor(access: Access, channel: Pick<Channel, 'lateAt' | 'login'>) {
     this.access = access;
@@ -56,13 +55,20 @@ export class LossyLeader implements LeaderLinks {
     const { id, leader } = await member.status();
     if (id !== leader) return false;
     const voters = decodeResponse(decodeVoters, await member.call(Method.memberList, [encodeEmpty()]));
-    const others = voters.filter((voter) => voter !== id);
-    if (others.length === 0) return false;
-    const request = grpcPieces(encodeMoveLeader(others[this.attempts++ % others.length]));
-    // etcd abandons a transfer after one election timeout, but keeps the caller waiting.
-    await member.call(Method.moveLeader, request, this.access.limits.commitTimeoutMs);
-    this.movedAt = performance.now();
-    return true;
+    let failure: unknown;
+    // A lost packet can stall one link for seconds, so the next member is tried without new probes.
+    for (const target of voters.filter((voter) => voter !== id)) {
+      const request = grpcPieces(encodeMoveLeader(target));
+      failure = await member.call(Method.moveLeader, request, LIMITS.leaderTransferMs).then(
+        () => undefined,
+        (error: unknown) => error,
+      );
+      if (failure !== undefined && (await member.status()).leader === id) continue;
+      this.movedAt = performance.now();
+      return true;
+    }
+    if (failure !== undefined) throw failure;
+    return false;
   }
 }
 

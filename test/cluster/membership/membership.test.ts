@@ -66,6 +66,16 @@ describe('a fault of one process', () => {
     }),
   );
 
+  it('does not wait for an election before it blames a process that reaches no peer and no shard', () =>
+    always(3, (model, a) => {
+      model.link = (from) => Number(from === a);
+      model.isOverdue = () => true;
+      model.run(DECIDED_MS + LIMITS.suspectSilenceMs);
+      expect(a.suspectedAs).toContain('unresponsive');
+      expectRecovery(model);
+      expectDisturbed(model, a);
+    }));
+
   it('costs it its slots if it loses 30 % of its packets', () =>
     always(3, (model, a) => {
       model.link = around(a, 0.3);

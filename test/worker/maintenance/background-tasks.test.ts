@@ -55,3 +55,14 @@ it('publishes exactly the documented task names to the main thread', async () =>
   expect(counters.tasks().sort()).toEqual(documented.sort());
   expect(() => counters.setFailing(0, 'x'.repeat(LIMITS.taskNamesBytesMax), true)).toThrow('no space');
 });
+
+it('checks a suspect leader even while the terms cannot be read through it', async () => {
+  const { rig, workers } = await WorkerRig.resolved('a');
+  const [{ connection }] = workers;
+  vi.spyOn(connection, 'changedAfter').mockReturnValue(new Promise(() => {}));
+  await rig.run(2_000);
+  const moveIfLossy = vi.fn(async () => true);
+  Object.assign(connection, { leaderLinks: { areSuspect: true, moveIfLossy } });
+  await rig.run(500);
+  expect(moveIfLossy).toHaveBeenCalled();
+});
