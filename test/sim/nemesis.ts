@@ -117,7 +117,7 @@ export class Nemesis {
         this.cluster.kill(machine);
         return this.restartLater(machine);
       case 'stop':
-        return this.cluster.stop(machine, () => this.restartLater(machine));
+        return this.stop(machine);
       case 'join':
       case 'reweigh':
       case 'killMover':
@@ -491,4 +491,12 @@ function recordsOf<T>(store: ModelStore, kind: string): [string, T][] {
     key.slice(prefix.length),
     JSON.parse(Buffer.from(value).toString()) as T,
   ]);
+
+  /** Gateways outlive the last owner, and their requests then wait, which a profile without outages rules out. */
+  private stop(machine: number): void {
+    const { machines, gateways } = this.cluster;
+    const isLast = machines.every((process, other) => other === machine || process?.state !== 'serving');
+    if (isLast && gateways.length > 0 && this.profile.prompt) return;
+    this.cluster.stop(machine, () => this.restartLater(machine));
+  }
 }

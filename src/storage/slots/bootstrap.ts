@@ -397,8 +397,12 @@ async function createSomeSlotRecords(
 
 /** Prevents versions that can't move slots from starting on these shards. @throws ShardError */
 export async function raiseFormat(stores: readonly ShardStore[]): Promise<void> {
-  for (const store of stores)
+  for (const store of stores) {
+    // Opening the cluster passes over a new shard that does not respond.
+    if ((await store.get(CLUSTER_KEY)) === undefined)
+      throw new ShardError('rejected', `shard ${store.name} has not joined the cluster yet: try again`);
     await changeRecord(store, (record) => (record.format > 1 ? record : { ...record, format: 2 }));
+  }
 }
 
 async function markBootstrapped(store: ShardStore): Promise<void> {
