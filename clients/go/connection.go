@@ -75,6 +75,7 @@ type connection struct {
 
 	leftAt      map[string]time.Time // by URL: when the client left a server that could not serve
 	lastLeftAt  time.Time
+	rejectedAt  time.Time // when the client last left a server because of a rejection
 	searchUntil time.Time // zero unless it dials although the link responds
 	drainingURL string    // the last choice of this search only, so that a rolling restart crowds no server
 	leavingFor  *call     // the call that the server could not serve

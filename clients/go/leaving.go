@@ -29,7 +29,8 @@ func (c *connection) reconsider(k *call, code string) {
 	if code == "draining" {
 		c.search(Forever)
 		c.kept, c.drainingURL = nil, c.link.url
-	} else if isCutOff && len(c.urls) > 1 && time.Since(c.lastLeftAt) > avoidInterval {
+	} else if isCutOff && len(c.urls) > 1 && c.cancelDial == nil && time.Since(c.rejectedAt) > avoidInterval {
+		c.rejectedAt = time.Now()
 		c.leave(k, "it responded with "+code)
 	}
 }

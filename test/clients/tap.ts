@@ -24,6 +24,8 @@ export class Tap {
   renewalFault: 'holds' | 'moving' | undefined;
   /** Acts as a process that responds to nothing but pings. */
   holdsCalls = false;
+  /** Rejects everything except pings with `moving`. */
+  rejectsCalls = false;
   private readonly server = createServer();
   private readonly sockets: WebSocket[] = [];
   private trap: { matches(request: TappedRequest): boolean; caught(deliver: () => void): void } | undefined;
@@ -75,8 +77,10 @@ export class Tap {
       const deliver = (): void => far.send(frame, { binary });
       this.requests.push(...requests);
       if (this.holdsCalls && requests.some(({ op }) => op !== 'ping')) return;
-      const failed = requests.filter(({ op }) => op === 'renew' && this.renewalFault);
-      if (this.renewalFault === 'moving')
+      const failed = requests.filter(({ op }) =>
+        this.rejectsCalls ? op !== 'ping' : op === 'renew' && this.renewalFault,
+      );
+      if (this.rejectsCalls || this.renewalFault === 'moving')
         for (const { id } of failed) near.send(movingOf(id, binary), { binary });
       if (failed.length > 0) return;
       if (!this.trap || !requests.some(this.trap.matches)) return deliver();

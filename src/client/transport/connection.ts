@@ -68,6 +68,8 @@ export class Connection {
   /** While the client looks for another server: the call that the current one could not serve. */
   #leavingFor: Call | undefined;
   #leftAt = -Infinity;
+  /** When the client last left a server because of a rejection. */
+  #rejectedAt = -Infinity;
   readonly #delays = new Delays();
   /** When the link was found to be silent; Infinity if it is not. */
   #silentSince = Infinity;
@@ -254,7 +256,7 @@ export class Connection {
     if (response.code === '') {
       if (call === this.#leavingFor) this.#stay();
     } else {
-      if (cannotServe(call, response.code) && this.#mayLeave()) this.#leave(call);
+      if (cannotServe(call, response.code)) this.#leaveForRejection(call);
       if (this.#retry(call, response)) return;
     }
     this.#open.delete(id);
@@ -339,8 +341,13 @@ export class Connection {
     this.#dialer.stop();
   }
 
-  #mayLeave(): boolean {
-    return this.#settings.urls.length > 1 && this.#host.now() - this.#leftAt > LEAVE_INTERVAL_MS;
+  /** Moves for delays don't count towards the interval, because one may have led to this server. */
+  #leaveForRejection(call: Call): void {
+    const now = this.#host.now();
+    if (this.#settings.urls.length < 2 || now - this.#rejectedAt <= LEAVE_INTERVAL_MS || this.#leavingFor)
+      return;
+    this.#rejectedAt = now;
+    this.#leave(call);
   }
 
   /** The link is kept until a new one is ready, because it may yet serve the call. */

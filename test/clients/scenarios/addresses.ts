@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { Holdfast } from '../../../src/client/index.ts';
-import { BACKOFF_MS_MAX, DELAY_MS, START_OVER_MS } from '../../../src/client/limits.ts';
+import { BACKOFF_MS_MAX, DELAY_MS, LEAVE_INTERVAL_MS, START_OVER_MS } from '../../../src/client/limits.ts';
 import { Relay } from '../../client/live/relay.ts';
 import { until } from '../../patience.ts';
 import { type EtcdCluster, startTestEtcd } from '../../servers/etcd.ts';
@@ -210,6 +210,22 @@ for (const [what, options] of [
     await (await client.acquire(scene.name, options)).release();
   });
 }
+
+scenario(
+  'a client that has just moved because of a delay still leaves a process that rejects its calls',
+  async (scene) => {
+    const taps = await start(scene, Tap, 2);
+    // The call ends before the interval between two moves for rejections.
+    const client = await open(scene, { urls: taps.map(({ url }) => url), timeoutMs: LEAVE_INTERVAL_MS });
+    await client.get(scene.name);
+    const [slow, cutOff] = taps[0].requests.some(({ op }) => op === 'get') ? taps : taps.toReversed();
+    slow.holdsCalls = cutOff.rejectsCalls = true;
+    const acquiring = client.acquire(scene.name);
+    await until(() => cutOff.requests.some(({ op }) => op === 'acquire'), EVENTUALLY);
+    slow.holdsCalls = false;
+    await (await acquiring).release();
+  },
+);
 
 scenario('a queued wait and a watch are no reason to leave a process', async (scene) => {
   const { witness, name } = scene;

@@ -73,6 +73,7 @@ class Connection:
         # Seconds for which open calls have made no progress.
         self._outage = 0.0
         self._left_at = -math.inf
+        self._left_for_rejection_at: float = -math.inf
         self._delays = Delays()
         # While it dials although the link responds: for how long, and the call that the server can't serve.
         self._search_until: float | None = None
@@ -229,10 +230,12 @@ class Connection:
     def reconsider(self, link: Link, code: str, call: Call | None = None) -> None:
         """Looks for another server if the error says that this one can't serve."""
         is_cut_off = code in _CUT_OFF or (code == "internal" and call is not None and call.op in RENEWALS)
+        may_leave = self._dialing is None and now() - self._left_for_rejection_at > limits.AVOID_INTERVAL
         if code == "draining":
             self._dialer.draining_url = link.url
             self._search(math.inf)
-        elif is_cut_off and len(self._settings.urls) > 1 and now() - self._left_at > limits.AVOID_INTERVAL:
+        elif is_cut_off and len(self._settings.urls) > 1 and link is self._link and may_leave:
+            self._left_for_rejection_at = now()
             self._leave(link, call, f"it responded with {code}")
 
     def _check_calls(self, link: Link, elapsed: float, moment: float) -> None:

@@ -16,6 +16,7 @@ final class Leaving {
   private final Dialer dialer;
   private final boolean hasOthers;
   private long lastLeftAt = -Limits.FOREVER_MS;
+  private long leftForRejectionAt = -Limits.FOREVER_MS;
 
   /** 0 unless such a search is under way. */
   private long searchUntil;
@@ -55,7 +56,11 @@ final class Leaving {
       search(Limits.FOREVER_MS);
       dialer.preferred = null;
       dialer.draining = link.endpoint;
-    } else if (isCutOff && hasOthers && now() - lastLeftAt >= Limits.AVOID_INTERVAL_MS) {
+    } else if (isCutOff
+        && hasOthers
+        && !dialer.isDialing()
+        && now() - leftForRejectionAt >= Limits.AVOID_INTERVAL_MS) {
+      leftForRejectionAt = now();
       leave(link, call, "it responded with " + code);
     }
   }
