@@ -482,6 +482,14 @@ export class Nemesis {
       if (this.cluster.machines[machine] === undefined) this.cluster.start(machine);
     });
   }
+
+  /** Gateways outlive the last owner, and their requests then wait, which a profile without outages rules out. */
+  private stop(machine: number): void {
+    const { machines, gateways } = this.cluster;
+    const isLast = machines.every((process, other) => other === machine || process?.state !== 'serving');
+    if (isLast && gateways.length > 0 && this.profile.prompt) return;
+    this.cluster.stop(machine, () => this.restartLater(machine));
+  }
 }
 
 function recordsOf<T>(store: ModelStore, kind: string): [string, T][] {
@@ -491,12 +499,4 @@ function recordsOf<T>(store: ModelStore, kind: string): [string, T][] {
     key.slice(prefix.length),
     JSON.parse(Buffer.from(value).toString()) as T,
   ]);
-
-  /** Gateways outlive the last owner, and their requests then wait, which a profile without outages rules out. */
-  private stop(machine: number): void {
-    const { machines, gateways } = this.cluster;
-    const isLast = machines.every((process, other) => other === machine || process?.state !== 'serving');
-    if (isLast && gateways.length > 0 && this.profile.prompt) return;
-    this.cluster.stop(machine, () => this.restartLater(machine));
-  }
 }
