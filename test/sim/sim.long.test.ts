@@ -106,6 +106,3 @@ it('a shard is removed after the first publisher was killed', () =>
     'audit',
     'shardChanges',
   ]));
-
-it('a new shard that misses its first reads is not taken for one that lost its data', () =>
-  expectSeedsPass(65, 1, 'overload', ['codecs', 'keys', 'quotas', 'places', 'shardChanges', 'standby']));

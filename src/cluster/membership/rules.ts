@@ -205,12 +205,23 @@ export function blameOf(evidence: Evidence, peer: Peer): Blame | undefined {
   if (!member.ownsSlots || member.isLeaving || lastReport === undefined) return undefined;
   const isLost = ([shard, grade]: [string, Grade]): boolean =>
     grade === 'down' && evidence.hasLostShard(peer, shard);
+  if (handsOverSlowly(evidence, peer))
+    return { cause: 'unresponsive', afterMs: evidence.timesWith(member).graceMs };
   if (failsForMajority(evidence, peer)) {
     const { silenceMs } = evidence.timesWith(member);
     // The peer was graded by this process's timeout, which may be the shorter one.
     return { cause: 'unresponsive', afterMs: 2 * silenceMs - evidence.times.silenceMs };
   }
   return [...(report?.shards ?? [])].some(isLost) ? { cause: 'lost_shard', afterMs: 0 } : undefined;
+}
+
+/** The peer has yielded, and itself reports packet loss. A handover then takes far longer than a takeover. */
+function handsOverSlowly(evidence: Evidence, peer: Peer): boolean {
+  const { peers, shards } = peer.lastReport!;
+  if (isServing(peer) || ![...peers.values(), ...shards.values()].includes('slow')) return false;
+  return (
+    isServing(evidence.self) && evidence.near.some((other) => other !== peer && evidence.isWitness(other))
+  );
 }
 
 function failsForMajority(evidence: Evidence, peer: Peer): boolean {

@@ -52,12 +52,14 @@ export async function fasterMember(
   return faster;
 }
 
+/** The other member must pass every probe, because one that loses packets passes most. */
 async function isFaster(other: Session, current: Session, read: Read): Promise<boolean> {
+  let wasLate = false;
   for (let i = 0; i < LIMITS.memberProbes && current.usable; i++) {
-    const own = read(current);
-    own.catch(() => undefined);
+    const own: Promise<unknown> | undefined = wasLate ? undefined : read(current);
+    own?.catch(() => undefined);
     if (!(await isPrompt(read(other)))) return false;
-    if (!(await isPrompt(own))) return true;
+    if (own !== undefined) wasLate = !(await isPrompt(own));
   }
-  return false;
+  return wasLate;
 }

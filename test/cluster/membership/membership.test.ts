@@ -99,6 +99,15 @@ describe('a fault of one process', () => {
       expectDisturbed(model, a);
     }));
 
+  it('has it evicted if it must hand its slots over through a shard that is slow only for it', () =>
+    always(3, (model, a) => {
+      model.isOverdue = (process) => process === a && model.now % 1_000 < 700;
+      model.run(5_000);
+      expect([a.hasYielded, [...a.suspectedAs]]).toEqual([true, ['unresponsive']]);
+      expectRecovery(model);
+      expectDisturbed(model, a);
+    }));
+
   it('is tolerated if it loses 2 % of its packets', () =>
     always(2, (model, a) => {
       model.link = around(a, 0.02);

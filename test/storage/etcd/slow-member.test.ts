@@ -64,6 +64,14 @@ it.each([
   expect(closed).toEqual(['other']);
 });
 
+it('the member stays if the other responds promptly only at first, as with packet loss', async () => {
+  const [current, other]: any[] = [0, 1].map(() => ({ usable: true, cut: () => {} }));
+  let promptReads = 2;
+  const read = (session: unknown) =>
+    session === other && promptReads-- > 0 ? Promise.resolve() : new Promise(() => {});
+  expect(await fasterMember(current, [Promise.resolve(other)], read)).toBeUndefined();
+});
+
 it('a leader that is the only prompt member hands over to a voter', async () => {
   const { store, seen } = await startMembers([0, SLOW_MS, SLOW_MS]);
   await until(async () => (await store.leaderLinks.moveIfLossy()) === true);
