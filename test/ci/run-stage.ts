@@ -10,7 +10,7 @@ import type { Level, Stage, TestFile } from './stages.ts';
 import { VITEST } from './test-files.ts';
 
 /** The reporter ends a file that hangs much sooner. These limits end whatever else hangs. */
-const STAGE_MS: Record<Level, number> = { ci: 20 * 60_000, full: 120 * 60_000 };
+const STAGE_MS: Record<Level, number> = { ci: 30 * 60_000, full: 120 * 60_000 };
 const REPORTERS = ['--reporter=default', `--reporter=${join(ROOT, 'test/ci/reporter.ts')}`];
 
 export interface Outcome {

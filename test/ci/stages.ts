@@ -144,6 +144,7 @@ export const STAGES: readonly Stage[] = [
       'client/examples.long',
       'cli/keys.long',
       'any-request.long',
+      'e2e/age.long',
     ],
     workers: WAITING_WORKERS,
   },
@@ -231,7 +232,14 @@ export const STAGES: readonly Stage[] = [
     name: 'simulation',
     level: 'full',
     purpose: 'more fixed seeds of the simulations and the models, and the specification',
-    paths: ['sim/sim.long', 'simulation/simulation.long', 'coordinators.long', 'model.long', 'quint.long'],
+    paths: [
+      'sim/sim.long',
+      'simulation/simulation.long',
+      'coordinators.long',
+      'model.long',
+      'quint.long',
+      'age/levelling.long',
+    ],
     workers: 2,
   },
   {
