@@ -268,7 +268,7 @@ export class WorkerLoop {
     this.host.slots.restarts.sweep();
     this.delays.fired(this.tickDueAt, now);
     const more = this.host.expiry.advance(now);
-    for (const shard of this.shards) shard.sweep(now);
+    for (const shard of this.shards) shard.sweep(now, now - this.tickDueAt);
     this.host.activity.tick(now);
     this.host.usage.tick(now);
     this.publishDecided();

@@ -140,12 +140,12 @@ export class ShardWorker implements ServingShard {
     return this.attached.expire(owned, row, now, this.roundTrips.slotChanged);
   }
 
-  /** Ends the requests whose timeout has passed. Call every few tens of milliseconds. */
-  sweep(now: number): void {
+  /** Ends the requests whose timeout has passed. Call at each tick. @param lateMs how late the tick is */
+  sweep(now: number, lateMs: number): void {
     const before = now - this.host.requestTimeoutMs;
     this.intake.rejectExpired(before);
     this.roundTrips.failExpired(before, now);
-    this.delay.sweep(now, this.roundTrips.inFlightMs(now));
+    this.delay.sweep(now, this.roundTrips.inFlightMs(now), lateMs);
     // Other tasks wait for a read of the terms, which such a leader delays.
     if (this.store.leaderLinks?.areSuspect) this.termLoop.tasks.runIfDue('leader_links');
     this.attached.cachedNames.sweep(now);

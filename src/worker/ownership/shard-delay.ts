@@ -16,14 +16,18 @@ export class ShardDelay {
   private probedAt = -Infinity;
   private isProbeOpen = false;
   private lastProbe: WorkerShardDelay['state'] = 'normal';
+  private readonly stalls: { readonly at: number; readonly ms: number }[] = [];
 
   constructor(shard: ServingShard, host: WorkerHost) {
     this.shard = shard;
     this.host = host;
   }
 
-  /** @param inFlightMs the age of the worker's oldest round trip */
-  sweep(now: number, inFlightMs: number): void {
+  /**
+   * @param inFlightMs the age of the worker's oldest round trip
+   * @param lateMs how late this tick of the worker is
+   */
+  sweep(now: number, inFlightMs: number, lateMs: number): void {
     const { store, regions, report, currentTerm } = this.shard;
     // Only leases end the terms of a running process in a shard over several regions.
     const isJudged = regions.every((region) => region === this.host.process.region);
@@ -32,10 +36,20 @@ export class ShardDelay {
     else if (!this.isProbeOpen && now - this.probedAt >= LIMITS.shardProbeMs)
       void this.probe(currentTerm, now);
     const waitedMs = Math.max(inFlightMs, report.readingMs(now), this.isProbeOpen ? now - this.probedAt : 0);
-    const state = waitedMs > LIMITS.stallMs || report.isFailing ? 'overdue' : this.lastProbe;
+    const isLate = waitedMs - this.busyMs(now, waitedMs, lateMs) > LIMITS.stallMs;
+    const state = isLate || report.isFailing ? 'overdue' : this.lastProbe;
     if (state === this.reported) return;
     this.reported = state;
     this.host.dependencies.emit({ kind: 'shardDelay', shard: store.name, state });
+  }
+
+  /** How much of its wait the worker was too busy to read a response. That is overload, and no fault of a link. */
+  private busyMs(now: number, waitedMs: number, lateMs: number): number {
+    const { stalls } = this;
+    if (lateMs >= 1) stalls.push({ at: now, ms: lateMs });
+    while (stalls.length > 0 && now - stalls[0].at > Math.min(waitedMs, LIMITS.commitTimeoutMs))
+      stalls.shift();
+    return stalls.reduce((sum, { ms }) => sum + ms, 0);
   }
 
   /** A probe writes, because a read would not show a slow or full disk. */

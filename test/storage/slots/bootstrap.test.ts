@@ -6,7 +6,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ShardsFile } from '../../../src/platform/config/shards.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { eachEntry, ShardError, type ShardStore } from '../../../src/storage/store.ts';
-import { ClusterMismatch, ClusterUnreachable, openCluster } from '../../../src/storage/slots/bootstrap.ts';
+import {
+  ClusterMismatch,
+  ClusterUnreachable,
+  openCluster,
+  raiseFormat,
+} from '../../../src/storage/slots/bootstrap.ts';
 import {
   CLUSTER_KEY,
   decodeClusterRecord,
@@ -55,6 +60,11 @@ describe('openCluster', () => {
   afterEach(async () => {
     await Promise.all(opened.splice(0).map((store) => store.close()));
     rmSync(folder, { recursive: true, force: true });
+  });
+
+  it('a new shard that was passed over is a reason to retry, not a loss of data', async () => {
+    await openCluster([a], targetFor(a.name), randomHex);
+    await expect(raiseFormat([a, b])).rejects.toThrow(ShardError);
   });
 
   it('gives every slot one home, once', async () => {
