@@ -43,7 +43,6 @@ import {
   checkReason,
   checkSessionId,
   checkTtl,
-  isSessionKind,
   packToken,
 } from '../field-checks.ts';
 
