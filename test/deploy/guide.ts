@@ -1,4 +1,4 @@
-/** The shell commands of "Three machines" in docs/operating/deploy.md, and the command of etcd's unit. */
+/** The shell commands of the guides in docs/operating, and the command of etcd's unit. */
 import { execFile } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,14 +6,26 @@ import { promisify } from 'node:util';
 import { ROOT } from '../servers/holdfast.ts';
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
-const SECTION = read('docs/operating/deploy.md').split('## Three machines')[1];
-const [ON_EACH, ON_FIRST, START] = SECTION.match(/(?<=```sh\n)[^`]+/g)!;
-const [, ETCD_FLAGS] = /^ExecStart=\S+ etcd (.*?[^\\])$/ms.exec(
-  read('deploy/systemd/holdfast-etcd.service'),
-)!;
+
+/** Returns the text of a guide from a heading up to the next one. */
+export function sectionOf(page: string, heading: string): string {
+  const sections = read(`docs/operating/${page}.md`).split(/(?:^|\n\n)#+ /);
+  const section = sections.find((text) => text.startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`${page}.md has no heading "${heading}"`);
+  return section;
+}
+
+export function commandsOf(page: string, heading: string): string[] {
+  return sectionOf(page, heading).match(/(?<=```sh\n)[^`]+/g)!;
+}
+
+const [ON_EACH, ON_FIRST, START] = commandsOf('deploy', 'Three machines');
+const ETCD_UNIT = read('deploy/systemd/holdfast-etcd.service');
+const UNSET = /^UnsetEnvironment=(.*)/m.exec(ETCD_UNIT)?.[1] ?? '';
+const [, ETCD_FLAGS] = /^ExecStart=\S+ etcd (.*?[^\\])$/ms.exec(ETCD_UNIT)!;
 
 export const MACHINES = [1, 2, 3];
-export const START_ETCD = `set -a; . /etc/holdfast/etcd.env; exec "$HOLDFAST_ETCD" ${ETCD_FLAGS}`;
+export const START_ETCD = `set -a; . /etc/holdfast/etcd.env; unset ${UNSET}; exec "$HOLDFAST_ETCD" ${ETCD_FLAGS}`;
 
 /** Adapts a script of the guide to one machine. */
 export type Localize = (machine: number, script: string) => string;

@@ -1,4 +1,4 @@
-/** Checks the Docker Compose files of deploy/. */
+/** Checks the Docker Compose files and the systemd units of deploy/. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -7,6 +7,12 @@ import { readSettings } from '../../src/platform/config/settings.ts';
 import { ROOT } from '../servers/holdfast.ts';
 
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+
+it("starts Holdfast's unit after etcd's, but without waiting for a quorum", () => {
+  const unit = textOf('deploy/systemd/holdfast-etcd.service');
+  expect(unit).toMatch(/^Before=holdfast\.service$/m);
+  expect(unit).toMatch(/^Type=exec$/m);
+});
 
 describe('the files of Docker Compose', () => {
   const files = ['compose.yaml', 'compose.observe.yaml'].map((name) =>

@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Agent, fetch } from 'undici';
 import { expect, onTestFinished, test } from 'vitest';
@@ -19,7 +19,7 @@ import { configureMachines, inFolder, MACHINES, START_ETCD } from './guide.ts';
 const folder = useFolder();
 
 test.skipIf(etcdMissing)(
-  'the guide sets up an etcd that serves only clients with its certificate',
+  'the guide sets up an etcd that serves only clients with its certificate, and can replace a member',
   async () => {
     const ports = await freePorts(6);
     const on = (machine: number, script: string): string =>
@@ -30,14 +30,17 @@ test.skipIf(etcdMissing)(
           (_, i, port) => `127.0.0.1:${ports[2 * (i - 1) + (port - 2379)]}`,
         );
     await configureMachines(folder, on);
-    for (const machine of MACHINES) {
+    const startMember = (machine: number): (() => Promise<void>) => {
       const etcd = spawn('bash', ['-ec', on(machine, START_ETCD)], { stdio: 'ignore' });
       const ended = once(etcd, 'exit');
-      onTestFinished(async () => {
+      const kill = async (): Promise<void> => {
         etcd.kill('SIGKILL');
         await ended;
-      });
-    }
+      };
+      onTestFinished(kill);
+      return kill;
+    };
+    const [, , killThird] = MACHINES.map(startMember);
 
     const server = await startHoldfast({ folder, args: ['--shards', join(folder, 'm3/shards.yaml')] });
     onTestFinished(() => server.kill());
@@ -49,5 +52,32 @@ test.skipIf(etcdMissing)(
       await until(async () => (await get({ ca, cert, key })).ok);
       await expect(get({ ca })).rejects.toThrow('fetch failed');
     }
+
+    const dispatcher = new Agent({ connect: { ca, cert, key } });
+    const call = (port: number, path: string, body?: object): Promise<any> =>
+      until(async () => {
+        const request = { dispatcher, ...(body && { method: 'POST', body: JSON.stringify(body) }) };
+        const response = await fetch(`https://127.0.0.1:${port}${path}`, request);
+        return response.ok && response.json();
+      });
+    await call(ports[4], '/health');
+    const { members } = await call(ports[0], '/v3/cluster/member/list', { linearizable: true });
+    const { ID, peerURLs } = members.find(({ name }: any) => name === 'm3');
+    await killThird();
+    // etcd never responds to a change that it has forwarded to a dead leader.
+    await call(ports[0], '/health');
+    await call(ports[0], '/v3/cluster/member/remove', { ID });
+    await call(ports[0], '/v3/cluster/member/add', { peerURLs });
+    await call(ports[2], '/health');
+    rmSync(join(folder, 'm3/holdfast-etcd'), { recursive: true });
+    const printedByEtcdctl = [
+      'ETCD_NAME="m3"',
+      `ETCD_INITIAL_CLUSTER="${members.map((one: any) => `${one.name}=${one.peerURLs}`)}"`,
+      `ETCD_INITIAL_ADVERTISE_PEER_URLS="${peerURLs}"`,
+      'ETCD_INITIAL_CLUSTER_STATE="existing"',
+    ];
+    appendFileSync(join(folder, 'm3/etcd.env'), printedByEtcdctl.join('\n'));
+    startMember(3);
+    expect(await call(ports[4], '/health')).toMatchObject({ health: 'true' });
   },
 );
