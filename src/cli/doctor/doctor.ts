@@ -17,6 +17,7 @@ import { checkDisks } from './disk.ts';
 import { checkFiles } from './files.ts';
 import { checkFront, checkResources, readResources } from './machine.ts';
 import { checkRunning } from './running.ts';
+import { checkService, serviceToCheck } from './service.ts';
 import { readSetup, type Setup } from './setup.ts';
 import { loadShardChecks } from './shards.ts';
 
@@ -48,6 +49,8 @@ export async function runDoctor(flags: Flags, { offline, strict, json }: Switche
 }
 
 async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly Finding[]> {
+  const unit = await serviceToCheck(flags);
+  if (unit !== undefined) return yield checkService(unit, offline);
   const { setup, findings } = readSetup(flags);
   yield findings;
   if (setup === undefined) return;
