@@ -35,10 +35,12 @@ x-settings: &settings
 
 x-process: &process
   <<: *holdfast
-  healthcheck:
+  healthcheck: &healthcheck
     test: [CMD, node, /holdfast/deploy/container/health.js, /readyz]
-    interval: 2s
-    start_period: 60s
+    # Each check starts Node, which is slow on a small machine while all services start.
+    interval: 10s
+    timeout: 10s
+    start_period: 180s
 
 services:
   machine:
@@ -164,9 +166,8 @@ services:
       AWS_SECRET_ACCESS_KEY: holdfast
       AWS_REGION: us-east-1
     healthcheck:
+      <<: *healthcheck
       test: [CMD, node, /holdfast/deploy/container/health.js, /readyz, '9420']
-      interval: 2s
-      start_period: 180s
 
 volumes:
   s0:
