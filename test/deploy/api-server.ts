@@ -1,4 +1,4 @@
-/** A real kube-apiserver on its own etcd. It has no nodes and no controllers, so nothing ever runs on it. */
+/** A real kube-apiserver on its own etcd. It comes without nodes and controllers, so nothing runs on it. */
 import { execFile } from 'node:child_process';
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,12 @@ export interface ApiServer {
 const POLL_MS = 250;
 
 /** @param folder receives the server's keys, log and kubeconfig */
-export async function startApiServer(program: string, kubectl: string, folder: string): Promise<ApiServer> {
+export async function startApiServer(
+  program: string,
+  kubectl: string,
+  folder: string,
+  moreFlags: Readonly<Record<string, string>> = {},
+): Promise<ApiServer> {
   const etcd = await startTestEtcd();
   const [port] = await freePorts(1);
   const [key, tokens, log, kubeconfig] = ['key.pem', 'tokens.csv', 'log', 'kubeconfig'].map((name) =>
@@ -45,6 +50,7 @@ export async function startApiServer(program: string, kubectl: string, folder: s
     'service-cluster-ip-range': '10.96.0.0/16',
     // No controller creates the default service accounts.
     'disable-admission-plugins': 'ServiceAccount',
+    ...moreFlags,
   };
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
   const output = openSync(log, 'w');

@@ -54,11 +54,16 @@ export async function provideBaseImages(): Promise<string[]> {
   return ['--volume', `${await outputOf('npm', 'config', 'get', 'cache')}:/npm-cache`];
 }
 
-async function makeStandIns(): Promise<void> {
+/** Returns a folder with a minimal system of the image's Debian release. */
+export async function provideDebian(): Promise<string> {
   const source = cached(`debian-${DEBIAN_SUITE}`, 'running debootstrap', debootstrap);
-  const debian = await provide({ title: `Debian ${DEBIAN_SUITE}`, sources: [source] });
+  return (await provide({ title: `Debian ${DEBIAN_SUITE}`, sources: [source] })).path;
+}
+
+async function makeStandIns(): Promise<void> {
+  const debian = await provideDebian();
   const base = await buildah('from', 'scratch');
-  await buildah('add', base, debian.path, '/');
+  await buildah('add', base, debian, '/');
   await buildah('config', '--env', 'PATH=/usr/local/bin:/usr/sbin:/usr/bin', base);
   await buildah('commit', '--rm', base, DEBIAN_IMAGE);
 

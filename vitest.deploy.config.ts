@@ -1,0 +1,12 @@
+import { defineConfig } from 'vitest/config';
+
+/** `npm run test:deploy`: follows the deployment guides in a virtual machine. */
+export default defineConfig({
+  test: {
+    include: ['test/deploy/guest/*.check.ts'],
+    fileParallelism: false,
+    reporters: 'verbose',
+    testTimeout: 3_600_000,
+    hookTimeout: 3_600_000,
+  },
+});
