@@ -13,6 +13,8 @@ const check = new Check('service', UNIT_NAME);
 const SECOND_RUN = 'HOLDFAST_DOCTOR_AS_SERVICE';
 /** A shell may have these for other commands, so they don't describe a server. */
 const SHARED_SETTINGS = ['cluster-id', 'log', 'log-level'];
+/** setpriv starts as root, and the service's user may be able to put PATH or LD_PRELOAD into the unit's files. */
+const PASSED_ON = /^(HOLDFAST|NODE|UV|SSL|OPENSSL|GRPC|OTEL|AWS)_/;
 
 /** Returns the installed service, unless the user has described another setup. */
 export async function serviceToCheck(flags: Flags): Promise<Unit | undefined> {
@@ -31,7 +33,8 @@ export function checkService(unit: Unit, offline: boolean): Finding[] {
   }
   try {
     // systemd reads the files as root too.
-    const environment = { ...environmentOf(unit), [SECOND_RUN]: 'true' };
+    const variables = Object.entries(environmentOf(unit)).filter(([name]) => PASSED_ON.test(name));
+    const environment = { ...Object.fromEntries(variables), [SECOND_RUN]: 'true' };
     const message = `${unit.state}; checking its settings as the user ${unit.user}`;
     return [
       offline || unit.state === 'active'
