@@ -1,6 +1,6 @@
 /**
  * All limits of the service. Each has its unit at the end of its name and its reason in the comment. A
- * request that exceeds a limit is rejected before any work is done for it. limit-relations.ts checks what
+ * request that exceeds a limit is rejected before any work is done for it. config/limit-relations.ts checks what
  * they assume about each other.
  */
 

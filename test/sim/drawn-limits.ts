@@ -1,5 +1,5 @@
 /** The limits that each run of the simulation sets. */
-import { validateLimits } from '../../src/platform/limit-relations.ts';
+import { validateLimits } from '../../src/platform/config/limit-relations.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { PIPED_TTL_MS_MAX } from './actors/piper.ts';
 import type { Evictions, LimitChoices, Profile } from './profiles.ts';

@@ -53,8 +53,8 @@ export const REPORT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a listing repeats the lock at its cursor',
     file: 'src/worker/responses/listing.ts',
-    find: 'after) > 0',
-    replace: 'after) >= 0',
+    find: 'cursor.key) > 0',
+    replace: 'cursor.key) >= 0',
     profile: 'calmSide',
     seeds: 30,
   },

@@ -1,5 +1,5 @@
 /** What the limits assume about each other. A server checks this when it starts, and so does each simulation run. */
-import type { LIMITS } from './limits.ts';
+import type { LIMITS } from '../limits.ts';
 
 type Name = keyof typeof LIMITS;
 export type Limits = Readonly<Record<Name, number>>;

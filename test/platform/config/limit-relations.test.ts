@@ -1,9 +1,9 @@
 import { afterEach, expect, it } from 'vitest';
-import { validateLimits } from '../../src/platform/limit-relations.ts';
-import { LIMITS } from '../../src/platform/limits.ts';
-import { drawLimits, restoreLimits } from '../sim/drawn-limits.ts';
-import { PROFILES } from '../sim/profiles.ts';
-import { Random } from '../sim/world/random.ts';
+import { validateLimits } from '../../../src/platform/config/limit-relations.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { drawLimits, restoreLimits } from '../../sim/drawn-limits.ts';
+import { PROFILES } from '../../sim/profiles.ts';
+import { Random } from '../../sim/world/random.ts';
 
 afterEach(restoreLimits);
 
