@@ -21,7 +21,12 @@ export interface OwnerShare {
 }
 
 /** Counts the slots from `from` on. */
-export function sharesOf(slots: number, localOwnership: LocalOwnership, owners: OwnerMap, from: number): OwnerShare[] {
+export function sharesOf(
+  slots: number,
+  localOwnership: LocalOwnership,
+  owners: OwnerMap,
+  from: number,
+): OwnerShare[] {
   const shares = new Map<string, OwnerShare>();
   for (let slot = from; slot < slots; slot++) {
     const worker = localOwnership.workerOf[slot];
