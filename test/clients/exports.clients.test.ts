@@ -43,7 +43,7 @@ test.skipIf(goMissing)('Go, where a new field breaks unkeyed literals', async ()
     return page
       .replaceAll(/\/\/(?! Has unexported).*/g, '')
       .match(/^type \w+ struct \{[^]*?^\}|^(func|type|const|var) .*|^\tErr\w+/gm)!
-      .map((one) => one.replaceAll(/\s+/g, ' '));
+      .map((one) => one.replaceAll(/\s+/g, ' ').replace(/^(const Version = )"[\d.]+"$/, '$1"…"'));
   });
   // A struct that embeds a handle would inherit the method, and lose its other fields.
   expect(declarations.join('\n')).not.toMatch(/Handle\) (Unm|M)arshal/);
