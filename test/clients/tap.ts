@@ -22,8 +22,8 @@ export class Tap {
   isOldServer = false;
   /** Acts as a process that responds to pings, but holds renewals or rejects them. */
   renewalFault: 'holds' | 'moving' | undefined;
-  /** Acts as a process that responds to nothing but pings. */
-  holdsCalls = false;
+  /** The next so many frames with anything but pings never get a response. */
+  callsToHold = 0;
   /** Rejects everything except pings with `moving`. */
   rejectsCalls = false;
   private readonly server = createServer();
@@ -76,7 +76,10 @@ export class Tap {
       const requests: TappedRequest[] = binary ? decode(frame) : [JSON.parse(String(frame))].flat();
       const deliver = (): void => far.send(frame, { binary });
       this.requests.push(...requests);
-      if (this.holdsCalls && requests.some(({ op }) => op !== 'ping')) return;
+      if (this.callsToHold > 0 && requests.some(({ op }) => op !== 'ping')) {
+        this.callsToHold--;
+        return;
+      }
       const failed = requests.filter(({ op }) =>
         this.rejectsCalls ? op !== 'ping' : op === 'renew' && this.renewalFault,
       );

@@ -206,7 +206,7 @@ for (const [what, options] of [
     const taps = await start(scene, Tap, 2);
     const client = await open(scene, { urls: taps.map(({ url }) => url) });
     await client.get(scene.name);
-    taps.find(({ requests }) => requests.some(({ op }) => op === 'get'))!.holdsCalls = true;
+    taps.find(({ requests }) => requests.some(({ op }) => op === 'get'))!.callsToHold = Infinity;
     await (await client.acquire(scene.name, options)).release();
   });
 }
@@ -219,11 +219,10 @@ scenario(
     const client = await open(scene, { urls: taps.map(({ url }) => url), timeoutMs: LEAVE_INTERVAL_MS });
     await client.get(scene.name);
     const [slow, cutOff] = taps[0].requests.some(({ op }) => op === 'get') ? taps : taps.toReversed();
-    slow.holdsCalls = cutOff.rejectsCalls = true;
-    const acquiring = client.acquire(scene.name);
-    await until(() => cutOff.requests.some(({ op }) => op === 'acquire'), EVENTUALLY);
-    slow.holdsCalls = false;
-    await (await acquiring).release();
+    slow.callsToHold = 1;
+    cutOff.rejectsCalls = true;
+    await (await client.acquire(scene.name)).release();
+    expect(cutOff.requests.map(({ op }) => op)).toContain('acquire');
   },
 );
 
