@@ -9,6 +9,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { Child, killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { until } from '../../patience.ts';
@@ -19,10 +20,9 @@ export const ADDRESS = '10.0.2.15';
 /** For `until`. A busy emulated guest is about ten times slower than its clock says. */
 export const SLOWLY = { timeout: 20 * 60_000, interval: 3_000 };
 
+const KVM = '-accel kvm -cpu host -smp 2';
 /** With -icount the clock follows the executed instructions, so default leases and probes hold on any host. */
-const CPU = existsSync('/dev/kvm')
-  ? '-accel kvm -cpu host -smp 2'
-  : '-accel tcg,tb-size=1024 -cpu Nehalem -icount shift=0';
+const EMULATION = '-accel tcg,tb-size=1024 -cpu Nehalem -icount shift=0';
 const KERNEL_FLAGS = [
   'root=/dev/vda rw init=/start console=ttyS0 quiet net.ifnames=0 systemd.ssh_auto=no',
   // These only save time. With fixed addresses, QEMU translates each program once.
@@ -40,6 +40,7 @@ export class Guest {
   readonly hostEnvironment: NodeJS.ProcessEnv = {};
   private system = '';
   private network = '';
+  private cpu = existsSync('/dev/kvm') ? KVM : EMULATION;
   private qemu: Child | undefined;
 
   constructor(folder: string, log: string) {
@@ -91,7 +92,7 @@ export class Guest {
   }
 
   async boot(): Promise<void> {
-    const flags = `${CPU} -m 4G -nodefaults -display none -serial stdio -kernel system/kernel -initrd system/initrd
+    const flags = `${this.cpu} -m 4G -nodefaults -display none -serial stdio -kernel system/kernel -initrd system/initrd
       -drive if=virtio,file=root.disk,format=qcow2,cache=unsafe
       -drive if=virtio,file=opt.disk,format=raw,cache=unsafe
       -drive if=virtio,file=system/disk,format=raw,readonly=on
@@ -101,8 +102,14 @@ export class Guest {
     this.qemu = qemu;
     for (const output of [qemu.process.stdout!, qemu.process.stderr!])
       output.on('data', (data: Buffer) => appendFileSync(this.log, data));
+    // After such an error QEMU only pauses the guest. Nested virtual machines can have a KVM that runs no kernel.
+    qemu.process.stderr!.on('data', (data: Buffer) => data.includes('KVM internal error') && this.cutPower());
     await until(async () => !qemu.isRunning || this.run('true'), SLOWLY);
-    if (!qemu.isRunning) throw new Error(`QEMU ended with ${await qemu.ended}; see ${this.log}`);
+    if (qemu.isRunning) return;
+    if (this.cpu === EMULATION) throw new Error(`QEMU ended with ${await qemu.ended}; see ${this.log}`);
+    printToStderr(`!! KVM does not work, so the guest is EMULATED; see ${this.log}`);
+    this.cpu = EMULATION;
+    await this.boot();
   }
 
   /** The guest loses its page cache. Unlike a real disk, QEMU's loses nothing that it has received. */
