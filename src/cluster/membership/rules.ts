@@ -219,9 +219,11 @@ export function blameOf(evidence: Evidence, peer: Peer): Blame | undefined {
 function handsOverSlowly(evidence: Evidence, peer: Peer): boolean {
   const { peers, shards } = peer.lastReport!;
   if (isServing(peer) || ![...peers.values(), ...shards.values()].includes('slow')) return false;
-  return (
-    isServing(evidence.self) && evidence.near.some((other) => other !== peer && evidence.isWitness(other))
-  );
+  const { self, near } = evidence;
+  const witnesses = near.filter((other) => other !== peer && evidence.isWitness(other));
+  if (isServing(self)) return witnesses.length > 0;
+  // The peer's first failing link can make a healthy process yield, and the majority may need its vote.
+  return witnesses.some(isServing) && ![...self.report.shards.values()].some(isFailing);
 }
 
 function failsForMajority(evidence: Evidence, peer: Peer): boolean {

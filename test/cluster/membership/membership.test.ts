@@ -108,6 +108,17 @@ describe('a fault of one process', () => {
       expectDisturbed(model, a);
     }));
 
+  it('has it evicted even if its first failing link has made a healthy process yield', () =>
+    always([{}, {}, {}], (model, a, b, c) => {
+      model.link = (from, to) => Number(from === a && to === b);
+      model.run(DECIDED_MS);
+      model.isOverdue = (process) => process === a && model.now % 1_000 < 700;
+      model.run(5_000);
+      expect([a.hasYielded, b.hasYielded]).toEqual([true, true]);
+      const blamed = ({ decision }: Process): string[] => [...decision.suspects.keys()];
+      expect([a, b, c].map(blamed)).toEqual([[], [a.id], [a.id]]);
+    }));
+
   it('is tolerated if it loses 2 % of its packets', () =>
     always(2, (model, a) => {
       model.link = around(a, 0.02);
