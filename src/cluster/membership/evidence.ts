@@ -118,6 +118,6 @@ export class Evidence {
   }
 }
 
-function failingShards({ report }: Party): number {
+export function failingShards({ report }: Party): number {
   return [...report!.shards.values()].filter(isFailing).length;
 }

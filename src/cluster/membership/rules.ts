@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
-import type { Evidence, Party } from './evidence.ts';
+import { type Evidence, failingShards, type Party } from './evidence.ts';
 import type { Place } from './inputs.ts';
 import type { Peer } from './peer.ts';
 import { type Grade, isFailing } from './report.ts';
@@ -223,7 +223,7 @@ function handsOverSlowly(evidence: Evidence, peer: Peer): boolean {
   const witnesses = near.filter((other) => other !== peer && evidence.isWitness(other));
   if (isServing(self)) return witnesses.length > 0;
   // The peer's first failing link can make a healthy process yield, and the majority may need its vote.
-  return witnesses.some(isServing) && ![...self.report.shards.values()].some(isFailing);
+  return witnesses.some(isServing) && failingShards(self) === 0;
 }
 
 function failsForMajority(evidence: Evidence, peer: Peer): boolean {
