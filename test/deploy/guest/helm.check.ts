@@ -117,9 +117,7 @@ it("keeps the client's lock when the pods of an owner and a member are deleted",
 
 it("keeps the client's lock through an upgrade that replaces every server", async () => {
   const before = await readyServers();
-  // Only the id matters. On the node's one core, etcd can lose its leader meanwhile, which doctor reports.
-  const findings = await shell(`${kubectlIn("The cluster's id")} || true`);
-  const [, clusterId] = /etcd\.data.*\b([\da-f]{16})\b/.exec(findings)!;
+  const [, clusterId] = /etcd\.data.*\b([\da-f]{16})\b/.exec(await shell(kubectlIn("The cluster's id")))!;
   appendFileSync(values, `clusterId: '${clusterId}'\nbackup: { enabled: true }\n`);
   await shell(UPGRADE);
   await readyServers(before);
