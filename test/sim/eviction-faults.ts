@@ -66,16 +66,12 @@ export class EvictionFaults {
     if (process === undefined || scheduler.now < this.nextFailoverAt) return;
     this.nextFailoverAt = scheduler.now + EVICTED_MS + RECOVERY_MS;
     const how = this.random.pick(['freeze', 'kill', 'restart']);
-    // Only leases end the terms of a silent process in a place of several regions.
-    let listed = how === 'freeze' && cluster.has('places') ? [] : cluster.listedStores;
+    // With places, each machine is its own region, and nobody evicts a process in another region.
+    const listed = how !== 'restart' && cluster.has('places') ? [] : cluster.listedStores;
     const { version } = cluster.plan;
     if (how === 'freeze') process.pause(process.process);
     else cluster.kill(machine);
     if (how === 'restart') cluster.start(machine);
-    if (how === 'kill' && cluster.has('places'))
-      scheduler.after(EVICTED_MS / 2, 'nemesis checks the connections', () => {
-        if (cluster.network.hidesDeathOf(process)) listed = [];
-      });
     scheduler.after(EVICTED_MS, 'nemesis checks the failover', () => {
       if (this.isOver()) return;
       // Nobody evicts from a shard while it is removed, even if it has been added again since.

@@ -110,12 +110,6 @@ export class PeerNetwork {
     for (const connection of [...this.connections]) connection.died(station, silent);
   }
 
-  /** Whether a dead process looks like a frozen one: its machine is lost, or a connection has not closed yet. */
-  hidesDeathOf(station: Station): boolean {
-    if (this.lostAddresses.has(addressOf(station.machine))) return true;
-    return [...this.connections].some((connection) => connection.seemsOpenTo(station));
-  }
-
   /** Returns the function with which `caller` opens connections. */
   openFrom(caller: Station): OpenWire {
     return (address, events) => {
@@ -265,15 +259,6 @@ class Connection {
         called.domain,
       );
     });
-  }
-
-  /** Whether the other end still takes this for an open connection to `station`. */
-  seemsOpenTo(station: Station): boolean {
-    const { caller, called } = this;
-    return (
-      (caller.station === station && !called.over && this.receiver !== undefined) ||
-      (called.station === station && !caller.over)
-    );
   }
 
   isBetween(one: number, other: number): boolean {
