@@ -90,6 +90,8 @@ export interface ClusterOptions extends Layout {
 export interface RestoredStore {
   readonly store: ModelStore;
   isAccepted: boolean;
+  /** Called when a process logs that the store is halted. */
+  sawHalt(process: string): void;
 }
 
 /** Starts a fault-free cluster on two stores, with one single-worker process on each machine. */
@@ -343,7 +345,7 @@ export class Cluster {
       wrapsAround: this.has('wraparound'),
       replacesStores: this.has('shardChanges'),
       complain: (text) => {
-        if ((this.lost ?? this.restored) !== undefined && text.includes('the shard is halted')) return;
+        if (!this.hasAllData && text.includes('the shard is halted')) return this.restored?.sawHalt(id);
         // A term may resign because of a fault, but never because of its own invalid commit.
         if (text.includes('the worker begins a new term') && !text.includes(INVALID)) return;
         this.violate(

@@ -7,9 +7,9 @@
  * some, the copy gets a higher revision, so that only its content reveals it.
  */
 import { decodePosition, positionKey } from '../../src/storage/slots/positions.ts';
-import { journalKey } from '../../src/storage/slots/records.ts';
+import { decodeHalted, HALTED_KEY, journalKey } from '../../src/storage/slots/records.ts';
 import { acceptStore } from './actors/operator.ts';
-import type { Cluster } from './cluster.ts';
+import type { Cluster, RestoredStore } from './cluster.ts';
 import type { ModelStore } from './world/model-store.ts';
 import type { Random } from './world/random.ts';
 
@@ -28,7 +28,19 @@ export function restoreOlderCopy(
   isOver: () => boolean,
 ): void {
   const { scheduler, machines, stores } = cluster;
-  const restored = { store, isAccepted: false };
+  /** The processes that ran when the copy started, and have not seen the halt. Each may halt the store again. */
+  const unaware = new Set<string>();
+  const restored: RestoredStore = {
+    store,
+    isAccepted: false,
+    sawHalt: (process) => {
+      if (!unaware.delete(process) || !restored.isAccepted) return;
+      const halted = store.get(HALTED_KEY);
+      if (halted === undefined || decodeHalted(halted.value).waitMs !== undefined) return;
+      restored.isAccepted = false;
+      acceptStore(cluster, restored, random.fork(`operator after ${process}`));
+    },
+  };
   const goBack = store.snapshot();
   const { revision } = store;
   const isOutdatedBy = (other: ModelStore): boolean => {
@@ -46,6 +58,7 @@ export function restoreOlderCopy(
       cluster.kill(machine);
       cluster.start(machine);
     }
+    for (const { id } of cluster.processes) unaware.add(id);
     up();
     acceptStore(cluster, restored, random.fork('operator'));
   };

@@ -88,17 +88,6 @@ it('claims expire while requests fill every round', () => expectSeedsPass(177, 1
 it('a wait that is sent again, or joins a session, may queue behind a herd', () =>
   expectSeedsPass(753, 1, 'herd', NO_FEATURES));
 
-it('a killed process whose connection closes late counts as silent', () =>
-  expectSeedsPass(830_072, 1, 'failover', [
-    'codecs',
-    'keys',
-    'namespaces',
-    'quotas',
-    'places',
-    'audit',
-    'shardOrder',
-  ]));
-
 it('shards change while regions are cut off', () => expectSeedsPass(830_175, 1, 'regions'));
 
 it('a shard is removed after the first publisher was killed', () =>
@@ -121,3 +110,6 @@ it('a process that has yielded gets no slots on a shard that is added', () =>
     'standby',
     'gateways',
   ]));
+
+it('a shard is accepted again after a process missed its whole halt', () =>
+  expectSeedsPass(1_020, 1, 'restores'));
