@@ -166,6 +166,9 @@ export const LIMITS = {
   shedCalmMs: 200,
   /** Waiting ops of one term that are rejected in one step, which takes about 10 ms. */
   shedStepOps: 16_384,
+  /** The share of its timeout for which an op may wait for admission, usually and during an outage. */
+  queuedTimeoutShare: 1 / 2,
+  stalledTimeoutShare: 7 / 8,
   /** Until a process has routed this many ops, its speed says little about its capacity. */
   warmOps: 131_072,
   /** Callers with fewer requests per second are light. As much of any caller's usual rate is never held against it. */

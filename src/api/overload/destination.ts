@@ -48,6 +48,8 @@ export class Destination implements InFlightObserver {
   private turn = 0;
   private lightOps = 0;
   private completedAt = -Infinity;
+  /** When a sweep last found that no ops were being completed. */
+  private stalledAt = -Infinity;
   /** Whether the last sweep found an op that had waited for `saturatedAfterMs`. */
   private isFarBehind = false;
   /** When the owner last rejected a forward. It counts as crowded until ops get through freely again. */
@@ -124,14 +126,17 @@ export class Destination implements InFlightObserver {
     return isAtFullSpeed && waiting.isOld(now) ? waiting.aheadOf(Infinity) : 0;
   }
 
-  sweep(now: number, { isOverloaded, isProbeTime, overdueAt }: SweepFacts): void {
+  sweep(now: number, { isOverloaded, isProbeTime, overdueAt, expiringAt }: SweepFacts): void {
+    if (!this.isWorking(now)) this.stalledAt = now;
+    // The backlog of an outage stays here, where renewals can overtake it afterwards.
+    const receivedBefore = this.stalledAt > overdueAt ? expiringAt : overdueAt;
     this.isProbeTime = isProbeTime;
     this.lightOps = 0;
     this.inFlight.markNext();
     for (const [priority, waiting] of this.waiting.entries()) {
       waiting.sweep(now, isOverloaded[priority] || (this.isCrowded && priority === Priority.newWork));
       if (waiting.isShedding) this.trim(waiting, now - LIMITS.shedAgeMs);
-      for (const queue of waiting.queues) this.endOverdue(queue, overdueAt, now);
+      for (const queue of waiting.queues) this.endOverdue(queue, receivedBefore, now);
     }
     this.isFarBehind = this.waiting.some((waiting) => waiting.isOld(now, LIMITS.saturatedAfterMs));
     this.capacity.update(now);
@@ -206,4 +211,6 @@ export interface SweepFacts {
   readonly isProbeTime: boolean;
   /** Ops that were received before this time wait no longer. */
   readonly overdueAt: number;
+  /** The same for ops that a stall has delayed. */
+  readonly expiringAt: number;
 }

@@ -200,7 +200,8 @@ export class Overload implements OpGate, ResponseObserver, DestinationHost {
       isOverloaded: this.backlogs.map(({ isOverloaded }) => isOverloaded),
       // By the wall clock, so that all processes let an owner's queue run empty together.
       isProbeTime: clock.wallMs() % LIMITS.latencyProbeEveryMs < LIMITS.latencyProbeMs,
-      overdueAt: now - requestTimeoutMs / 2,
+      overdueAt: now - requestTimeoutMs * LIMITS.queuedTimeoutShare,
+      expiringAt: now - requestTimeoutMs * LIMITS.stalledTimeoutShare,
     };
     this.expected = 0;
     this.isShedding = false;

@@ -186,6 +186,31 @@ describe('under a flood', () => {
   });
 });
 
+describe('after an outage', () => {
+  it.each(['acquire', 'release'] as const)('renewals overtake its backlog of the op %s', (kind) => {
+    const model = warmModel(CAPACITY);
+    const load = model.call(CAPACITY / 2, { kind: Kind[kind] });
+    const small = model.call(SMALL, { kind: Kind.renew });
+    model.run(1_000);
+    model.owners[0].perMs = 0;
+    model.run(6_000);
+    model.owners[0].perMs = CAPACITY;
+    model.run(200);
+    expect(small.completed).toBeGreaterThanOrEqual(SMALL * 6_000);
+    model.run(7_000);
+    expect(load.rejected).toBe(0);
+  });
+
+  it('that outlasts their timeout, ops have been passed on, so that they get its error', () => {
+    const model = warmModel(CAPACITY);
+    const burst = model.call(0);
+    model.owners[0].perMs = 0;
+    for (let i = 0; i < 10_000; i++) burst.send();
+    model.run(7_500);
+    expect([burst.rejected, model.entries[0].gate.state.queued]).toEqual([0, 0]);
+  });
+});
+
 describe('nothing is rejected', () => {
   it.each([70, 300])('with a shard that is %i ms away, and no latency is added', (latencyMs) => {
     const model = new Model(200);
