@@ -364,10 +364,10 @@ const KEYS_PER_PAGE = 1_000;
 export async function eachEntry(
   store: ShardStore,
   prefix: string,
-  options: { keysOnly?: boolean },
+  { keysOnly = false, pageKeys = KEYS_PER_PAGE }: { keysOnly?: boolean; pageKeys?: number },
   visit: (entry: KeyValue) => void,
 ): Promise<void> {
-  await eachPage(pagerOf(store, prefix, prefixEnd(prefix), options), KEYS_PER_PAGE, visit);
+  await eachPage(pagerOf(store, prefix, prefixEnd(prefix), { keysOnly }), pageKeys, visit);
 }
 
 /** This many slot records, the largest values that are read this way, take a few hundred KB. */

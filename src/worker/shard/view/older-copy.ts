@@ -34,7 +34,7 @@ import {
   type TermRecord,
 } from '../../../storage/slots/records.ts';
 import { compareMarks, readMark } from '../../../storage/slots/restore-mark.ts';
-import { eachChangedAfter, type KeyValue, ShardError, type ShardStore } from '../../../storage/store.ts';
+import { eachEntry, type KeyValue, ShardError, type ShardStore } from '../../../storage/store.ts';
 import type { ShardPositions } from '../shard-positions.ts';
 import type { SlotView } from './slot-view.ts';
 import type { SeenTerms } from './term-changes.ts';
@@ -270,12 +270,18 @@ export class OlderCopyDetector {
     // The record of a slot that has moved to another shard is gone; in an older copy it is there.
     const seen = [...this.view.records, ...this.view.moved];
     const known = new Map(seen.map(([slot, { modRevision }]) => [slot, modRevision]));
-    await eachChangedAfter(this.store, SLOT_PREFIX, 0, ({ key, modRevision }) => {
-      const slot = Number(key.slice(SLOT_PREFIX.length));
-      const before = known.get(slot) ?? 0;
-      if (modRevision < before)
-        this.report(`the record of slot ${slot} went back from revision ${before} to ${modRevision}`);
-    });
+    // After an outage, requests wait for every round trip here.
+    await eachEntry(
+      this.store,
+      SLOT_PREFIX,
+      { keysOnly: true, pageKeys: LIMITS.slots },
+      ({ key, modRevision }) => {
+        const slot = Number(key.slice(SLOT_PREFIX.length));
+        const before = known.get(slot) ?? 0;
+        if (modRevision < before)
+          this.report(`the record of slot ${slot} went back from revision ${before} to ${modRevision}`);
+      },
+    );
   }
 
   private halt(reason: string, servedAt?: number): never {
