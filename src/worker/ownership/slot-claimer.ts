@@ -129,6 +129,8 @@ export class SlotClaimer {
     const mayShare = phase === 'share' && writableFormats(living.values()).placement > 0;
     return {
       term: term.id,
+      // After an outage, leases expire one by one. A late claim would make another worker drop its kept slots.
+      onlyIf: term.whileLeased,
       living,
       placement,
       onlyHandedOver: areWorkersMissing || phase === 'wait',

@@ -95,6 +95,8 @@ export class Term {
   readonly id: string;
   readonly key: string;
   readonly lease: string;
+  /** Conditions that hold until the lease ends. Unlike the term key's revision, no commit changes them. */
+  readonly whileLeased: readonly Compare[];
   /** Seq of the last entry known to be committed. */
   seq = 0;
   /** When the last successful round trip was sent (monotonic ms). */
@@ -130,6 +132,7 @@ export class Term {
     this.id = id;
     this.key = termKey(id);
     this.lease = lease;
+    this.whileLeased = lease === '' ? [] : [{ key: begunKey(id), modRevision: revision }];
     this.value = value;
     this.revision = revision;
   }

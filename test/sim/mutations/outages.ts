@@ -106,6 +106,13 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
     ...BY_KEPT,
   },
   {
+    name: 'a term claims slots after its lease has expired',
+    file: 'src/worker/ownership/slot-claimer.ts',
+    find: 'term.whileLeased',
+    replace: '[]',
+    ...BY_KEPT,
+  },
+  {
     name: 'the first process to start loads all slots',
     file: 'src/worker/ownership/takeover/takeover.ts',
     find: 'me.shares?.(slot)',

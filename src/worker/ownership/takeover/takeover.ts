@@ -53,6 +53,8 @@ const SLOTS_PER_TXN = LIMITS.txnOpsMax / 2 - 1;
 
 export interface Claimant {
   readonly term: string;
+  /** Further conditions of every claim. */
+  readonly onlyIf: readonly Compare[];
   readonly living: ReadonlyMap<string, TermRecord>;
   readonly placement: Placement;
   /** Claim no slots as a successor or as their first owner, since other workers are about to begin. */
@@ -150,7 +152,7 @@ async function claimGroup(
   slots: readonly Claimable[],
 ): Promise<Claim[] | undefined> {
   const from = me.nextSeq();
-  const compares: Compare[] = [];
+  const compares = [...me.onlyIf];
   const changes: Change[] = [];
   const claimed: Claimed[] = [];
   const dead = new Set<string>();

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { haltShard } from '../../../../src/storage/slots/halt.ts';
-import { HALTED_KEY, JOURNAL_PREFIX } from '../../../../src/storage/slots/records.ts';
+import { HALTED_KEY, JOURNAL_PREFIX, SLOT_PREFIX } from '../../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../../src/storage/store.ts';
 import { ContractViolation } from '../../../../src/worker/shard/contract.ts';
 import { checkTakeovers } from '../../../sim/features/takeover-check.ts';
@@ -230,4 +230,26 @@ it.each(['a halt', 'a violated contract'])('nothing is kept after %s', async (ca
   expect(lastTakeover(a).claims).toBe(SLOTS);
   expect(lastTakeover(a)).not.toHaveProperty('fromLastTerm');
   a.kill();
+});
+
+it('a term whose lease expires just after another does not claim the slots of that one', async () => {
+  const {
+    rig,
+    workers: [a, b],
+    check,
+  } = await cluster('a', 'b');
+  const before = new Set(a.served);
+  const txn = b.connection.txn.bind(b.connection);
+  const spy = vi.spyOn(b.connection, 'txn').mockImplementation((request) => {
+    if (request.compares.some(({ key }) => key.startsWith(SLOT_PREFIX))) {
+      spy.mockRestore();
+      b.endLeases();
+    }
+    return txn(request);
+  });
+  a.endLeases();
+  await rig.run(4_000);
+  expect(b.said('log').map(({ message }) => message)).toContain('term lost');
+  expect(lastTakeover(a).fromLastTerm).toBe(before.size);
+  check();
 });

@@ -69,6 +69,7 @@ async function scene(
   const living = new Map(knows.map((term) => [term, termRecord(term)]));
   const me: Claimant = {
     term: ME,
+    onlyIf: [],
     living,
     placement: placed(...knows),
     onlyHandedOver: false,
