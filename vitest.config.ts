@@ -49,12 +49,15 @@ const HEAVY = [
   'test/sim/**/!(sim).test.ts',
   'test/{api/waits/waits-truth,api/multi-step/coordinators.property,audit/publisher}.test.ts',
   'test/{cluster/membership/membership,lock/table/arena,lock/reference/invariants}.test.ts',
-  'test/worker/{ops/fast-path,ownership/handover/move-races}.test.ts',
+  'test/lock/{machine-bench,journal/{undo,trail,durable},table/ended-tokens}.test.ts',
+  'test/{api/sockets/request-table,audit/trimmer,cli/capacity/bill,storage/embedded/crash}.test.ts',
+  'test/worker/{maintenance/shard-ttls,ops/fast-path,ownership/handover/{leaving,move-races}}.test.ts',
 ];
 /** They spend long waiting for commands, servers and timeouts. CI runs them beside the tests on etcd. */
 const WAITING = [
   'test/cli/{client/with-server,dev/*,doctor/doctor}.test.ts',
   'test/{deploy/machine,e2e/incidents,storage/etcd/channel}.test.ts',
+  'test/{client/live/one-server,e2e/access/access,storage/etcd/http2/connection}.test.ts',
 ];
 /** They use the listener, so they run once more with `--front node`. */
 const API = [
