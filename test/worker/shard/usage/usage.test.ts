@@ -33,10 +33,12 @@ it.each([2, 8])('counts each other worker once, with a sum above %d records', as
   setLimits({ usageRecordsMax });
   const rig = await begin();
   expect(rig.workers.map(locksElsewhere)).toEqual([7, 7, 7, 7, 7, 7, 7, 7]);
-  const last = rig.workers[7];
-  await take(last, 'second');
-  expect(await rig.until(() => locksElsewhere(last) !== 7, EXCHANGED_MS, 10)).toBe(false);
-  expect(rig.workers.map(locksElsewhere)).toEqual([8, 8, 8, 8, 8, 8, 8, 7]);
+  // Each in turn, because the process that writes the sum never reads it.
+  for (const [i, worker] of rig.workers.entries()) {
+    await take(worker, 'second');
+    expect(await rig.until(() => locksElsewhere(worker) !== 7 + i, EXCHANGED_MS, 10)).toBe(false);
+  }
+  expect(rig.workers.map(locksElsewhere)).toEqual([14, 14, 14, 14, 14, 14, 14, 14]);
   rig.checkRun();
 });
 
