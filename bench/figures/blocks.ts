@@ -59,7 +59,7 @@ function saturation(result = readResult('saturation')): string[] {
     ),
   );
   return [
-    `One process saturates at **${plain} ops/s**. TLS, keys, a rate limit and quotas leave ${secured}. ${source(result)}`,
+    `While it rejects most of a flood, one process completes **${plain} ops/s**. TLS, keys, a rate limit and quotas leave ${secured}. ${source(result)}`,
   ];
 }
 

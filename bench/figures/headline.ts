@@ -6,6 +6,7 @@ import { type Pause, readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';
 
 const SUBJECTS: Readonly<Record<string, string>> = {
+  peak: 'the higher of these rates',
   cluster: 'three processes on those two cores',
   rollout: 'a rolling restart',
 };
@@ -35,14 +36,15 @@ function missedLevels(): string[] {
   const rows = (['gate', 'cluster', 'quorum', 'stretch'] as const).flatMap((part) => readResult(part).rows);
   const missed = rows
     .filter(({ died, checks }) => died > 0 || checks.some(({ met }) => !met))
-    .map(({ name, figures }) => {
-      const subject = SUBJECTS[name] ?? `the profile \`${name}\``;
+    .map(({ name, members, figures }) => {
+      const subject = members > 1 ? `${members} etcd members` : (SUBJECTS[name] ?? `the profile \`${name}\``);
       return figures
         ? `${subject} (median ${roughly(figures.p50Ms)} ms, P95 ${roughly(figures.p95Ms)} ms)`
         : subject;
     });
   const objectives = '[latency objectives](docs/reference/performance.md#service-levels)';
-  return missed.length === 0 ? [] : [`The ${objectives} are **missed** with ${missed.join(', and with ')}.`];
+  const list = new Intl.ListFormat('en').format(missed);
+  return missed.length === 0 ? [] : [`The ${objectives} are **missed** with ${list}.`];
 }
 
 function pauses(): string {

@@ -55,7 +55,7 @@ export const PARTS = {
   overload: { args: 'overload single,owners,gateways,busy-loop,kill,one-op,http --seconds 12', keep: floods },
   reads: { args: 'cache reads --names 4096', keep: compared },
   'region-loss': { args: 'regions --only other-lost,home-lost --at-once 1', keep: distances },
-  'quorum-saturation': { args: 'audit 1800000 10 1 quorum --warmup 7', keep: compared },
+  'quorum-saturation': { args: 'audit 600000 10 1 quorum --warmup 7', keep: compared },
 };
 
 export type PartName = keyof typeof PARTS;
