@@ -156,13 +156,35 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
 
   it('succeeds if the response arrives while the thread is busy beyond the deadline', async () => {
     const timeoutMs = 1_500;
-    // After its ping, the call's next timer checks the deadline. Server and client share this thread, which
-    // blocks when the response has left, before the client reads it.
-    const port = await startMember(async (stream) => {
-      await once(stream.session!, 'ping');
+    const END = Buffer.from('complete');
+    let held: Buffer | undefined;
+    const member = await startMember(async (stream) => {
+      const session = stream.session!;
+      // After its ping, the call's next timer checks the deadline.
+      await once(session, 'ping');
+      await new Promise((resolve) => session.ping(resolve));
+      held = Buffer.alloc(0);
       respond(stream);
-      setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, timeoutMs));
+      await once(stream, 'close');
+      session.ping(END, () => undefined);
     });
+    // The relay sends the whole response and blocks in one step, so the client can't read it before.
+    const relay = createServer({ noDelay: true }, (client) => {
+      const server = client.pipe(connect({ port: member, host: '127.0.0.1', noDelay: true }));
+      for (const one of [client, server]) one.on('error', () => undefined);
+      client.on('close', () => server.destroy());
+      server.on('data', (bytes: Buffer) => {
+        if (held === undefined) return void client.write(bytes);
+        held = Buffer.concat([held, bytes]);
+        if (!held.includes(END)) return;
+        setImmediate((response: Buffer) => {
+          client.write(response);
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, timeoutMs);
+        }, held);
+        held = undefined;
+      });
+    });
+    const port = await listen(relay);
     const started = performance.now();
     expect(await callConnected(port, timeoutMs, message(10))).toEqual(RESPONSE);
     expect(performance.now() - started).toBeGreaterThan(timeoutMs);
