@@ -15,7 +15,7 @@ import { curve, overload } from './overload.ts';
 import { type PartName, PARTS, readAuditResults, readResult, type Result } from './parts.ts';
 import { availability, failover, PAUSE_PARTS, regionLoss } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
-import { against, machineText, percent, source, table, times, verdict, withRange } from './text.ts';
+import { machineText, percent, source, table, times, withRange } from './text.ts';
 
 export const PAGES = [
   'README.md',
@@ -46,7 +46,7 @@ function cases(): string[] {
         `Beside them, \`steady\` completes ${whole(held.achieved)} ops/s at ${latency(held)}. ` +
         `Loading all without a standby takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,
       `- **Three simulated regions**, with round trips of ${roundTrips} ms. ${source(regions)}`,
-      ...regions.figures.map(({ what, value, max }) => `  - ${what}: ${against(whole(value), value, max)}`),
+      ...regions.figures.map(({ what, value }) => `  - ${what}: ${whole(value)} ms`),
     ].join('\n'),
   ];
 }
@@ -86,10 +86,10 @@ function reads(result: Result<'reads'>): string[] {
 }
 
 function alternatives(result = readResult('alternatives')): string[] {
-  const rows = result.rows.map(({ name, failed, ratio, target, ...row }) => [
+  const rows = result.rows.map(({ name, failed, ratio, ...row }) => [
     name + (failed > 0 ? ` (**${whole(failed)} requests failed**)` : ''),
     withRange(row.opsPerSecond, [row.slowest, row.fastest]),
-    digits(ratio!) + (target === undefined ? '' : `; objective ${target}, ${verdict(ratio! >= target)}`),
+    digits(ratio!),
     times(row.pacedP50Ms, row.pacedP95Ms),
   ]);
   return [
