@@ -17,7 +17,7 @@ const ARTIFACT = /holdfast(?:-[a-z]+)?[-:]/;
 const COPIES = {
   Dockerfile: /image\.version="/,
   'README.md': ARTIFACT,
-  'bench/clients/java/pom.xml': MAVEN,
+  'bench/alternatives/clients/java/pom.xml': MAVEN,
   'clients/go/version.go': /Version = "/,
   'clients/java/holdfast-client/pom.xml': MAVEN,
   'clients/java/holdfast-shedlock/pom.xml': MAVEN,

@@ -9,7 +9,7 @@
  * Names are acquired and released one block at a time. For most alternatives a block is one name; for those
  * that can batch, it is one frame, pipeline or transaction.
  */
-import type { Members } from '../etcd-members.ts';
+import type { Members } from '../system/etcd-members.ts';
 
 /** clients.ts maps these names to modules. */
 export type ClientName =

@@ -3,10 +3,10 @@ import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { CpuSampler } from '../../loadtest/cpu.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { CoresSampler } from './cores.ts';
+import { CoresSampler } from '../system/cores.ts';
 import type { LoadOrder } from './load.ts';
 import type { LoopResult } from './measure.ts';
-import { stealFromNow } from '../runner/steal.ts';
+import { stealFromNow } from '../report/steal.ts';
 
 export interface Measured extends LoopResult {
   /** By label; `load` is the load process. */

@@ -6,7 +6,7 @@
  * prints its LoopResult as one line of JSON.
  */
 import { randomBytes } from 'node:crypto';
-import { CLIENTS } from './clients.ts';
+import { CLIENTS } from './connect.ts';
 import { closedLoop, openModel, type LoopResult, type LoopTime } from './measure.ts';
 import { NAME_BYTES, type ClientName, type Shape } from './alternative.ts';
 

@@ -14,7 +14,7 @@ import { machine } from '../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { serverRuntime } from '../../test/servers/runtime.ts';
-import { membersOption, membersText, type Members } from '../etcd-members.ts';
+import { membersOption, membersText, type Members } from '../system/etcd-members.ts';
 import { FRONT_P95_MS, FRONT_TIMES, FRONTS, frontVerdicts } from './fronts.ts';
 import { NOT_COMPARED, ALTERNATIVES, REFERENCE } from './list.ts';
 import type { Alternative } from './alternative.ts';

@@ -1,7 +1,7 @@
 /** The report of a comparison: one self-contained file with a chart, the tables and the machine. */
 import { barChart } from '../../loadtest/report/charts.ts';
 import { figure, page, pairs, paragraphs, table } from '../../loadtest/report/page.ts';
-import { membersText, type Members } from '../etcd-members.ts';
+import { membersText, type Members } from '../system/etcd-members.ts';
 import { NOT_COMPARED } from './list.ts';
 import type { Alternative } from './alternative.ts';
 import { figureCells, guaranteeCells, verdicts, type Cells, type Figures } from './table.ts';

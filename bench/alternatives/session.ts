@@ -4,7 +4,7 @@
  *   (first time: the sweep) ─► saturation, closed loop ─► the common rate, open model ─► stopped, data removed
  */
 import { mkdir, rm } from 'node:fs/promises';
-import type { Members } from '../etcd-members.ts';
+import type { Members } from '../system/etcd-members.ts';
 import { runLoad, type Measured } from './child.ts';
 import type { LoadOrder } from './load.ts';
 import { NAMES, Unavailable, type Alternative, type RunningAlternative } from './alternative.ts';

@@ -3,7 +3,7 @@ import { aligned as alignedBy, digits, whole } from '../../loadtest/report/text.
 import type { Measured } from './child.ts';
 import type { Alternative } from './alternative.ts';
 import type { AlternativeRuns } from './session.ts';
-import { median } from '../runner/statistics.ts';
+import { median } from '../report/statistics.ts';
 
 /** One row of the table. Each number is the median over the runs. */
 export interface Figures {

@@ -5,9 +5,9 @@ import { auditNeeds, publishedPerSecond } from '../../src/cli/capacity/audit.ts'
 import { billFor } from '../../src/cli/capacity/bill.ts';
 import { readPrices } from '../../src/cli/capacity/prices.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
-import { sum } from '../runner/statistics.ts';
-import { check, errorsOf } from '../scale/fit.ts';
-import { modelPoints } from '../scale/measure/observe.ts';
+import { sum } from '../report/statistics.ts';
+import { check, errorsOf } from '../costs/scale/fit.ts';
+import { modelPoints } from '../costs/scale/measure/observe.ts';
 import { clients } from './clients.ts';
 import { headline } from './headline.ts';
 import { levels } from './levels.ts';

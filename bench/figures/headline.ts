@@ -1,6 +1,6 @@
 /** The README's answers to an evaluator's questions. Every objective that was missed is named. */
 import { whole } from '../../loadtest/report/text.ts';
-import { median } from '../runner/statistics.ts';
+import { median } from '../report/statistics.ts';
 import { readResult } from './parts.ts';
 import { type Pause, readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';

@@ -1,8 +1,8 @@
 /** The README's plot of rising load, and the table of floods. */
 import { lineChart, type Series } from '../../loadtest/report/charts.ts';
 import { digits, whole } from '../../loadtest/report/text.ts';
-import type { FloodFigures } from '../overload/flood.ts';
-import { sum } from '../runner/statistics.ts';
+import type { FloodFigures } from '../costs/overload/flood.ts';
+import { sum } from '../report/statistics.ts';
 import type { Result } from './parts.ts';
 import { machineText, source, table, times } from './text.ts';
 

@@ -4,19 +4,19 @@ import { join } from 'node:path';
 import { processors } from '../../loadtest/report/machine.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import type { Figures } from '../alternatives/table.ts';
-import type { Figure } from '../cluster/failover.ts';
-import type { FloodFigures } from '../overload/flood.ts';
-import type { Report } from '../regions/report.ts';
+import type { Figure } from '../costs/cluster/failover.ts';
+import type { FloodFigures } from '../costs/overload/flood.ts';
+import type { Report } from '../costs/regions/report.ts';
 import type { Compared } from '../runner/interleave.ts';
-import { median, mediansOf } from '../runner/statistics.ts';
-import { medians } from '../scale/medians.ts';
-import { isLoadSample } from '../scale/point.ts';
-import type { Measured } from '../scale/report.ts';
+import { median, mediansOf } from '../report/statistics.ts';
+import { medians } from '../costs/scale/medians.ts';
+import { isLoadSample } from '../costs/scale/point.ts';
+import type { Measured } from '../costs/scale/report.ts';
 import { coresOf } from '../slo/cores.ts';
 import { serverNodeVersion } from '../slo/facts.ts';
 import type { Outcome } from '../slo/outcome.ts';
 import { isMeasured } from '../slo/records.ts';
-import type { ServiceResult } from '../waiters/turns.ts';
+import type { ServiceResult } from '../load/queue/turns.ts';
 
 const ALTERNATIVES = 'holdfast,holdfast-1,holdfast-http,etcd-lock,redis-always,redlock-always,postgres-rows';
 

@@ -1,10 +1,10 @@
 /** Derives the constants of `holdfast capacity` from the stored results. Pure. */
 import type { AuditRates } from '../../src/cli/capacity/audit.ts';
 import { coresOf, type ExtraCosts } from '../../src/cli/capacity/model.ts';
-import type { MODEL_POINTS } from '../scale/dimensions.ts';
-import { fit } from '../scale/fit.ts';
-import { modelPoints, settingOf } from '../scale/measure/observe.ts';
-import type { LoadSample } from '../scale/point.ts';
+import type { MODEL_POINTS } from '../costs/scale/dimensions.ts';
+import { fit } from '../costs/scale/fit.ts';
+import { modelPoints, settingOf } from '../costs/scale/measure/observe.ts';
+import type { LoadSample } from '../costs/scale/point.ts';
 import type { Result } from './parts.ts';
 
 export interface AuditResults {

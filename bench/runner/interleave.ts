@@ -2,8 +2,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { aligned, digits } from '../../loadtest/report/text.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { mediansOf } from './statistics.ts';
-import { stealFromNow } from './steal.ts';
+import { mediansOf } from '../report/statistics.ts';
+import { stealFromNow } from '../report/steal.ts';
 
 export type Metrics = Readonly<Record<string, number>>;
 

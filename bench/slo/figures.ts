@@ -21,7 +21,7 @@ import {
   type ProfileRuns,
 } from './records.ts';
 import { targetText } from './words.ts';
-import { median } from '../runner/statistics.ts';
+import { median } from '../report/statistics.ts';
 import { whole } from '../../loadtest/report/text.ts';
 
 export interface Figure {

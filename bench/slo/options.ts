@@ -2,7 +2,7 @@
 import { relative, resolve } from 'node:path';
 import { type Command, CommanderError } from 'commander';
 import { ConfigError } from '../../src/platform/config/error.ts';
-import { membersOption, type Members } from '../etcd-members.ts';
+import { membersOption, type Members } from '../system/etcd-members.ts';
 import { readSloConfig, type Profile, type QuickSettings } from './config.ts';
 import { scenarioCommand } from '../runner/scenario.ts';
 

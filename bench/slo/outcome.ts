@@ -1,7 +1,7 @@
 /** The results of the gate: the content of slo.json, from which the report is generated. */
 import { readFile } from 'node:fs/promises';
 import { ConfigError } from '../../src/platform/config/error.ts';
-import type { Members } from '../etcd-members.ts';
+import type { Members } from '../system/etcd-members.ts';
 import type { Versions } from './facts.ts';
 import { judge, type Verdict } from './judge.ts';
 import type { ProfileRuns } from './records.ts';

@@ -1,5 +1,5 @@
 /** What the gate records about each run. All of it is written to slo.json. */
-import type { CeilingResult } from '../ceiling/main.ts';
+import type { CeilingResult } from '../load/ceiling/main.ts';
 import type { ProcessCpu } from '../../loadtest/cpu.ts';
 import type { LoadResult } from '../../loadtest/results/result.ts';
 import type { Profile } from './config.ts';

@@ -14,7 +14,7 @@ import {
 } from '../../loadtest/report/page.ts';
 import { mebibytes, whole } from '../../loadtest/report/text.ts';
 import { overviewFigures, profileFigures, type Figure } from './figures.ts';
-import { membersText } from '../etcd-members.ts';
+import { membersText } from '../system/etcd-members.ts';
 import type { Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
@@ -30,7 +30,7 @@ import {
   valueText,
   verdictText,
 } from './words.ts';
-import { median } from '../runner/statistics.ts';
+import { median } from '../report/statistics.ts';
 
 /** Replaces an earlier report in `out`. Returns the path of the HTML page. */
 export async function writeReport(outcome: Outcome, out: string): Promise<string> {

@@ -3,8 +3,8 @@
  *
  *   for each run ─► for each profile ─► (ceiling) ─► new etcd and Holdfast ─► load ─► stop
  */
-import { runCeilingProgram, runLoadDriver } from '../children.ts';
-import type { Target } from '../security.ts';
+import { runCeilingProgram, runLoadDriver } from '../load/driver.ts';
+import type { Target } from '../system/security.ts';
 import type { Profile } from './config.ts';
 import type { Plan } from './options.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';

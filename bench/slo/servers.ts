@@ -5,12 +5,12 @@
 import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { memberPids, type Members } from '../etcd-members.ts';
-import { folderBytes } from '../children.ts';
+import { memberPids, type Members } from '../system/etcd-members.ts';
+import { folderBytes } from '../load/driver.ts';
 import { peakResidentBytes, residentBytes } from '../../loadtest/cpu.ts';
-import { scrapeSum, sumOf, CACHED_READS } from '../scrape.ts';
-import { Rollout } from '../rollout/rollout.ts';
-import type { Target } from '../security.ts';
+import { scrapeSum, sumOf, CACHED_READS } from '../system/scrape.ts';
+import { Rollout } from '../system/rollout.ts';
+import type { Target } from '../system/security.ts';
 import type { EtcdCluster } from '../../src/cli/dev/servers/etcd.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
 import type { HoldfastServer } from '../../test/servers/holdfast.ts';
@@ -19,10 +19,10 @@ import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { startRedis } from '../../test/servers/redis.ts';
 import { TestKafka } from '../../test/servers/kafka.ts';
 import type { LoadResult } from '../../loadtest/results/result.ts';
-import { createAuditTopic, eventsInTopic, kafkaLagMs, logLagMs } from './audit-lag.ts';
+import { createAuditTopic, eventsInTopic, kafkaLagMs, logLagMs } from '../system/audit-lag.ts';
 import type { Profile } from './config.ts';
 import type { Counters, Footprint } from './records.ts';
-import { startTargets, totalsOf } from '../runner/system.ts';
+import { startTargets, totalsOf } from '../system/system.ts';
 
 export class Servers {
   /** Has the servers that all runs share. */

@@ -1,5 +1,5 @@
 /** Formats figures and verdicts for the terminal and the report. */
-import { membersText } from '../etcd-members.ts';
+import { membersText } from '../system/etcd-members.ts';
 import type { Saturation } from './cores.ts';
 import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';

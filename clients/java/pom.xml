@@ -71,7 +71,7 @@
       <id>programs</id>
       <modules>
         <module>../../test/clients/drivers/java</module>
-        <module>../../bench/clients/java</module>
+        <module>../../bench/alternatives/clients/java</module>
       </modules>
       <build>
         <plugins>

@@ -55,7 +55,7 @@ test.skipIf(etcdMissing)('ceiling, Holdfast on etcd and on the embedded store, i
 });
 
 test.skipIf(etcdMissing)('held locks and their takeover', async () => {
-  const { stdout } = await program('bench/worker/held.js', [
+  const { stdout } = await program('bench/costs/worker/held.js', [
     '--locks',
     '5000',
     '--shards',
@@ -67,14 +67,14 @@ test.skipIf(etcdMissing)('held locks and their takeover', async () => {
 });
 
 test.skipIf(etcdMissing)('held locks during events', async () => {
-  const { stdout } = await program('bench/worker/held.js', ['--locks', '5000', '--events', 'all']);
+  const { stdout } = await program('bench/costs/worker/held.js', ['--locks', '5000', '--events', 'all']);
   expect(stdout.match(/slowest acquire .* settled after \d+ ms/g)).toHaveLength(6);
 });
 
 test.skipIf(etcdMissing)('an interrupted benchmark ends its servers and removes their data', async () => {
   const TMPDIR = join(folder.path, 'interrupted');
   await mkdir(TMPDIR);
-  const held = join(ROOT, 'build/bench/worker/held.js');
+  const held = join(ROOT, 'build/bench/costs/worker/held.js');
   const child = spawn(process.execPath, [held, '--shards', '1'], {
     env: { ...process.env, TMPDIR },
     stdio: ['ignore', 'pipe', 'ignore'],
@@ -89,7 +89,7 @@ test.skipIf(etcdMissing)('an interrupted benchmark ends its servers and removes 
 
 // Fewer ops than `LIMITS.warmOps`, so none is rejected, however slow this machine is.
 test.skipIf(etcdMissing)('many locks over two shards', async () => {
-  const { stdout } = await program('bench/worker/hundred-thousand.js', ['--locks', '50000']);
+  const { stdout } = await program('bench/costs/worker/hundred-thousand.js', ['--locks', '50000']);
   expect(stdout).toContain('50000 different locks taken, all released, 0 failures');
 });
 
@@ -97,7 +97,7 @@ test.skipIf(etcdMissing)('one and two processes, local and forwarded', async () 
   const json = join(folder.path, 'processes.json');
   // Enough names for every op of the run, so that none waits for the response to an earlier one.
   const args = ['--processes', '1,2', '--rate', '4000', '--ladder', '', '--names', '8192', '--json', json];
-  const { stdout } = await program('bench/cluster/processes.js', [
+  const { stdout } = await program('bench/costs/cluster/processes.js', [
     ...args,
     '--seconds',
     '1',
@@ -137,7 +137,7 @@ test.skipIf(etcdMissing)('Holdfast compared with a nested Txn per batch', async 
 test.skipIf(etcdMissing)('the scale benchmark writes samples, a page and a plan', async () => {
   const out = join(folder.path, 'scale');
   const only = ['--only', 'rate', '--seconds', '1.5', '--warmup', '0.5', '--quick'];
-  const { stdout } = await program('bench/scale/main.js', [...only, '--out', out]);
+  const { stdout } = await program('bench/costs/scale/main.js', [...only, '--out', out]);
   const { samples, failures } = JSON.parse(await readFile(join(out, 'scale.json'), 'utf8'));
   expect(failures).toEqual([]);
   expect(samples).toHaveLength(2);
@@ -150,13 +150,13 @@ test.skipIf(etcdMissing)('the scale benchmark writes samples, a page and a plan'
   expect(stdout).toContain('Offered rate');
   expect(await readFile(join(out, 'scale.html'), 'utf8')).toContain('<svg');
   // This plan uses the stored reference points.
-  const plan = await program('bench/scale/main.js', ['--plan', '66667,10000000']);
+  const plan = await program('bench/costs/scale/main.js', ['--plan', '66667,10000000']);
   expect(plan.stdout).toMatch(/^10,000,000 +\d+ /m);
 });
 
 test.skipIf(etcdMissing || redisMissing)('cached reads, each compared with the owner', async () => {
   const args = ['check', '--seconds', '3', '--rate', '1000', '--every', '1'];
-  const { stdout, stderr } = await program('bench/cache/main.js', args);
+  const { stdout, stderr } = await program('bench/costs/cache/main.js', args);
   expect(stderr).toContain('Redis: stopped');
   expect(Number(/^checks\{result="same"\} (\d+)$/m.exec(stdout)?.[1])).toBeGreaterThan(0);
   expect(stdout).toMatch(/last cached read with the old holder: P50 [\d.]+ .* ms \(\d+ releases/);
@@ -175,12 +175,12 @@ test('the relay delays both directions between two commands', async () => {
   const ping = `const from = performance.now(); console.log();
     process.stdin.once('data', () => { console.error(performance.now() - from); process.exit(); });`;
   const settings = { roundTripMs: 400, commands: [[process.execPath, '-e', ping], ['cat']] };
-  const { stderr } = await program('bench/runner/relay.js', [JSON.stringify(settings)]);
+  const { stderr } = await program('bench/system/relay.js', [JSON.stringify(settings)]);
   expect(Number(stderr)).toBeGreaterThanOrEqual(400);
 });
 
 test('a worker alone, without sockets and journal', async () => {
-  const { stdout } = await program('bench/worker/loop.js', ['renew', '1']);
+  const { stdout } = await program('bench/costs/worker/loop.js', ['renew', '1']);
   expect(Number(/(\d+) ops\/s/.exec(stdout)?.[1])).toBeGreaterThan(0);
 });
 
@@ -189,7 +189,7 @@ test('viewers of the console', async ({ skip }) => {
   if (browser === undefined) return skip('no browser');
   await browser.close();
   const args = ['--locks', '1000', '--viewers', '2', '--seconds', '1'];
-  const { stdout } = await program('bench/api/console.js', args);
+  const { stdout } = await program('bench/costs/api/console.js', args);
   expect(stdout.match(/^no viewers: .* % of a core$/gm)).toHaveLength(2);
   expect(stdout.match(/^2 viewers of .* % of a core$/gm)).toHaveLength(4);
 });

@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { comparisonText, interleave, summarize } from '../../bench/runner/interleave.ts';
 import { SCENARIOS } from '../../bench/runner/scenarios.ts';
-import { median, medianRatio, quantile } from '../../bench/runner/statistics.ts';
-import { stealFromNow } from '../../bench/runner/steal.ts';
+import { median, medianRatio, quantile } from '../../bench/report/statistics.ts';
+import { stealFromNow } from '../../bench/report/steal.ts';
 
 test.each([
   [[], NaN],

@@ -18,7 +18,7 @@ import {
   staticcheckMissing,
 } from './toolchains.ts';
 
-const BENCH = join(ROOT, 'bench/clients');
+const BENCH = join(ROOT, 'bench/alternatives/clients');
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;

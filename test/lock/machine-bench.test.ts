@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { measureMachine } from '../../bench/worker/machine.ts';
+import { measureMachine } from '../../bench/costs/worker/machine.ts';
 import { EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
 import { expire } from '../../src/lock/machine.ts';
 import { TimingWheel } from '../../src/lock/table/timing-wheel.ts';

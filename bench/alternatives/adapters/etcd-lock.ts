@@ -1,7 +1,7 @@
 /** etcd's own lock service (Lock and Unlock). Each worker has its own lease, which outlasts the run. */
 import { Etcd3 } from 'etcd3';
-import { etcdLease, etcdLock, etcdUnlock } from '../../services/etcd-lock.ts';
-import { GrpcConnection } from '../../services/grpc.ts';
+import { etcdLease, etcdLock, etcdUnlock } from '../services/etcd-lock.ts';
+import { GrpcConnection } from '../services/grpc.ts';
 import type { LockClient, Alternative, Shape } from '../alternative.ts';
 import { startOneEtcd } from './journal.ts';
 

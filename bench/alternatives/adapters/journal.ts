@@ -5,8 +5,8 @@
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { Cluster } from '../../../test/servers/cluster.ts';
 import { leaderOf } from '../../../test/servers/etcd.ts';
-import { memberPids, type Members } from '../../etcd-members.ts';
-import { Chain, type Arrivals } from '../../ceiling/chain.ts';
+import { memberPids, type Members } from '../../system/etcd-members.ts';
+import { Chain, type Arrivals } from '../../load/ceiling/chain.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 
 const LEASE_MS = 600_000;

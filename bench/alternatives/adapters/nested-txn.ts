@@ -16,7 +16,7 @@ import { randomBytes } from 'node:crypto';
 import { Etcd3 } from 'etcd3';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { fieldBytes, WireReader, WireWriter } from '../../../src/storage/etcd/grpc/wire.ts';
-import { framed, GrpcConnection } from '../../services/grpc.ts';
+import { framed, GrpcConnection } from '../services/grpc.ts';
 import type { LockClient, Alternative, Shape } from '../alternative.ts';
 import { startOneEtcd } from './journal.ts';
 

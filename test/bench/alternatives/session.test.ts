@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { CoresSampler } from '../../../bench/alternatives/cores.ts';
+import { CoresSampler } from '../../../bench/system/cores.ts';
 import { ALTERNATIVES } from '../../../bench/alternatives/list.ts';
 import { Unavailable, type Alternative } from '../../../bench/alternatives/alternative.ts';
 import {

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { BASE_LOAD, BASE_SYSTEM, DIMENSIONS } from '../../../bench/scale/dimensions.ts';
-import { medians } from '../../../bench/scale/medians.ts';
-import { modelPoints, settingOf } from '../../../bench/scale/measure/observe.ts';
-import type { LoadPoint, LoadSample } from '../../../bench/scale/point.ts';
-import { markdown, tableOf, text } from '../../../bench/scale/tables.ts';
+import { BASE_LOAD, BASE_SYSTEM, DIMENSIONS } from '../../../bench/costs/scale/dimensions.ts';
+import { medians } from '../../../bench/costs/scale/medians.ts';
+import { modelPoints, settingOf } from '../../../bench/costs/scale/measure/observe.ts';
+import type { LoadPoint, LoadSample } from '../../../bench/costs/scale/point.ts';
+import { markdown, tableOf, text } from '../../../bench/costs/scale/tables.ts';
 
 const POINT: LoadPoint = { kind: 'load', x: 1, series: 'a', system: BASE_SYSTEM, load: BASE_LOAD };
 

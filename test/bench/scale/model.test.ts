@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { check, fit, type Observation } from '../../../bench/scale/fit.ts';
-import { fitNonNegative } from '../../../bench/scale/least-squares.ts';
+import { check, fit, type Observation } from '../../../bench/costs/scale/fit.ts';
+import { fitNonNegative } from '../../../bench/costs/scale/least-squares.ts';
 import {
   chainsOf,
   commitLatencyMs,

@@ -1,5 +1,5 @@
 /** Synthetic results for the tests of verdicts and reports. */
-import type { CeilingResult } from '../../../bench/ceiling/main.ts';
+import type { CeilingResult } from '../../../bench/load/ceiling/main.ts';
 import { latencyOf, newHistogram, type Latency, type LoadResult } from '../../../loadtest/results/result.ts';
 import type { Profile } from '../../../bench/slo/config.ts';
 import type { CeilingMeasurement, Measurement, ProfileRuns } from '../../../bench/slo/records.ts';

@@ -16,7 +16,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { checkClaims } from '../../chaos/checker.ts';
-import { quantile } from '../../../bench/runner/statistics.ts';
+import { quantile } from '../../../bench/report/statistics.ts';
 import { Steady } from '../../chaos/steady.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../../servers/etcd.ts';

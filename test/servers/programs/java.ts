@@ -10,7 +10,7 @@ import { cachedInPlace } from './sources.ts';
 import { ROOT } from '../holdfast.ts';
 
 export const JAVA_DRIVER = 'test/clients/drivers/java';
-export const JAVA_LOAD = 'bench/clients/java';
+export const JAVA_LOAD = 'bench/alternatives/clients/java';
 export const MAVEN_FLAGS = ['--batch-mode', '--no-transfer-progress', '-f', 'clients/java', '-Pprograms'];
 /** A JVM that starts quickly and uses little CPU time. */
 export const QUICK_JAVA = ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfData'];

@@ -2,7 +2,7 @@
 import { Cluster } from '../../../../test/servers/cluster.ts';
 import type { ServerOptions } from '../../../../test/servers/holdfast.ts';
 import { provideRelease, RELEASE, RELEASES } from '../../../../test/servers/release.ts';
-import { memberPids, type Members } from '../../../etcd-members.ts';
+import { memberPids, type Members } from '../../../system/etcd-members.ts';
 import type { Alternative, Guarantees, RunningAlternative } from '../../alternative.ts';
 
 const GUARANTEES: Guarantees = {

@@ -1,0 +1,68 @@
+/** `npm run bench -- sessions`: the server's CPU time per op for locks in sessions, against plain locks. */
+import { execFile } from 'node:child_process';
+import { resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { Option } from 'commander';
+import { CpuSampler } from '../../../loadtest/cpu.ts';
+import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
+import { compare, type Metrics } from '../../runner/interleave.ts';
+import { coresByPart, holdfastCores } from '../../load/load.ts';
+import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { type RunningSystem, startSystem } from '../../system/system.ts';
+import type { CallersResult, CallersSettings, Usage } from './session-callers.ts';
+
+const CALLERS = fileURLToPath(new URL('./session-callers.js', import.meta.url));
+const USAGES: readonly Usage[] = ['plain', 'session', 'short'];
+
+interface Options extends Omit<CallersSettings, 'url' | 'usage'> {
+  readonly only: readonly Usage[];
+  readonly runs: number;
+  readonly secured?: true;
+  readonly against?: string;
+}
+
+const command = scenarioCommand('sessions')
+  .addOption(
+    new Option('--only <usage...>', 'no session, one per client, or a new one for every 20 locks')
+      .choices(USAGES)
+      .default(USAGES),
+  )
+  .option('--clients <n>', 'TypeScript clients, each with one socket', number, 4)
+  .option('--callers <n>', 'concurrent callers of each client', number, 500)
+  .option('--wait <ms>', 'waitMs of the acquires, which all find their lock free', number, 0)
+  .option('--seconds <s>', 'measured time of each run', number, 10)
+  .option('--warmup <s>', 'warm-up before each run', number, 5)
+  .option('--runs <n>', 'runs of each usage', number, 3)
+  .option('--secured', 'with TLS, an API key, a rate limit and quotas')
+  .option('--against <folder>', 'also measure this built checkout')
+  .parse();
+const options = command.opts<Options>();
+
+async function measure({ targets, pids }: RunningSystem, usage: Usage): Promise<Metrics> {
+  const [{ wsUrl: url, caFile }] = targets;
+  const settings: CallersSettings = { ...options, url, usage };
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: caFile };
+  const sampler = new CpuSampler(pids);
+  const running = promisify(execFile)(process.execPath, [CALLERS, JSON.stringify(settings)], { env });
+  killAtExit(running.child);
+  const { stdout } = await running.finally(() => sampler.stop());
+  const { ops, fromWallMs, toWallMs } = JSON.parse(stdout) as CallersResult;
+  const opsPerSecond = (1_000 * ops) / (toWallMs - fromWallMs);
+  const cores = coresByPart(sampler.between(fromWallMs, toWallMs));
+  const us = (used: number): number => (1e6 * used) / opsPerSecond;
+  return { opsPerSecond, us: us(holdfastCores(cores)), mainUs: us(cores.front), workerUs: us(cores.lanes) };
+}
+
+await runScenario(command, async (cluster) => {
+  const { only, against, secured, runs } = options;
+  const names = against === undefined ? only : only.flatMap((usage) => [usage, `${usage}@${against}`]);
+  const rows = await compare(names, runs, async (name) => {
+    const [usage, folder] = name.split(/@(.*)/);
+    const system = await startSystem(cluster, { secured, ...(folder && { program: resolve(folder) }) });
+    const metrics = await measure(system, usage as Usage);
+    await system.cluster.kill();
+    return metrics;
+  });
+  return { rows };
+});

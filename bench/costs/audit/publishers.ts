@@ -1,0 +1,93 @@
+/**
+ * Measures what publishing to a real broker costs the audit threads, with one process and with three. It includes
+ * reading from etcd, sending and trimming.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { ticksOf } from '../../../loadtest/cpu.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
+import { TestKafka } from '../../../test/servers/kafka.ts';
+import { runLoadDriver } from '../../load/driver.ts';
+import { compare } from '../../runner/interleave.ts';
+import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { sum } from '../../report/statistics.ts';
+import { startSystem, totalsOf } from '../../system/system.ts';
+import { createAuditTopic, eventsInTopic, kafkaLagMs } from '../../system/audit-lag.ts';
+
+const command = scenarioCommand('publishers')
+  .argument('[ops/s]', 'offered rate', number, 66_667)
+  .argument('[seconds]', 'measured time of each run', number, 15)
+  .option('--warmup <s>', 'warm-up before each run', number, 15)
+  .option('--runs <n>', 'runs for each number of processes', number, 3)
+  .parse();
+const [rate, seconds] = command.processedArgs as number[];
+const { warmup: warmupSeconds, runs } = command.opts<{ warmup: number; runs: number }>();
+const PUBLISHED = 'holdfast_audit_published_total';
+/** Of a thread's stat file in /proc. */
+const NICE_FIELD = 16;
+const US_PER_TICK = 10_000;
+
+/** The audit thread is the only one with a lower priority than the main thread. */
+function auditThreadOf(pid: number): string {
+  const niceOf = (path: string): number => {
+    const stat = readFileSync(path, 'latin1');
+    return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[NICE_FIELD]);
+  };
+  const paths = readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/stat`);
+  const found = paths.find((path) => niceOf(path) > niceOf(`/proc/${pid}/stat`));
+  if (found === undefined) throw new Error(`process ${pid} has no thread with a lowered priority`);
+  return found;
+}
+
+async function measure(
+  parent: Cluster,
+  kafka: TestKafka,
+  processes: number,
+): Promise<Record<string, number>> {
+  const before = await eventsInTopic(kafka);
+  const { cluster, targets, pids } = await startSystem(parent, {
+    processes,
+    args: ['--kafka', kafka.address],
+  });
+  try {
+    const threads = targets.map(({ server }) => auditThreadOf(server.pid));
+    const sample = async (): Promise<{ ticks: number; events: number[] }> => ({
+      ticks: sum(threads.map((path) => ticksOf(path) ?? 0)),
+      events: (await Promise.all(targets.map((one) => totalsOf([one], [PUBLISHED])))).flat(),
+    });
+    const url = targets.map(({ wsUrl }) => wsUrl).join(',');
+    const load = {
+      url,
+      workload: 'client-example',
+      rate,
+      seconds,
+      warmupSeconds,
+      sockets: 9,
+      opsPerFrame: 64,
+    };
+    const [from, { result }] = await Promise.all([
+      pause(1_000 * warmupSeconds).then(sample),
+      runLoadDriver(load, pids),
+    ]);
+    // On a saturated machine the threads fall behind, so their time counts until the last event is published.
+    const lagMs = await kafkaLagMs(kafka, targets, before, result.toWallMs);
+    const to = await sample();
+    const shares = to.events.map((events, i) => events - from.events[i]);
+    return {
+      cpuUsPerEvent: (US_PER_TICK * (to.ticks - from.ticks)) / sum(shares),
+      largestShare: Math.max(...shares) / sum(shares),
+      achieved: result.achieved,
+      p50Ms: result.latency.p50Ms,
+      p95Ms: result.latency.p95Ms,
+      lagMs,
+    };
+  } finally {
+    await cluster.stop();
+  }
+}
+
+await runScenario(command, async (cluster) => {
+  const kafka = cluster.stopLater(await TestKafka.start());
+  await createAuditTopic(kafka);
+  return { rows: await compare(['1', '3'], runs, (processes) => measure(cluster, kafka, Number(processes))) };
+});

@@ -1,0 +1,94 @@
+/**
+ * `npm run bench -- connections`: how many clients fare in a rolling restart, and how their connections even out
+ * afterwards. Each client holds one lock. They all run in this process, whose own lag is therefore reported too.
+ */
+import { join } from 'node:path';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { pathToFileURL } from 'node:url';
+import type * as Client from '../../../src/client/index.ts';
+import { pause, ROOT } from '../../../test/servers/holdfast.ts';
+import type { ManagedProcess } from '../../../test/servers/processes.ts';
+import { TcpBalancer } from '../../../test/servers/tcp-balancer.ts';
+import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { sum } from '../../report/statistics.ts';
+import { scrapeSum } from '../../system/scrape.ts';
+
+interface Options {
+  readonly clients: number;
+  readonly ttlMs: number;
+  readonly seconds: number;
+  readonly balancer?: boolean;
+  readonly program: string;
+}
+
+const STARTED_AT_ONCE = 20;
+const SAMPLE_SECONDS = 10;
+
+const command = scenarioCommand('connections')
+  .option('--clients <n>', 'clients', number, 600)
+  .option('--ttl-ms <ms>', 'TTL of their locks', number, 10_000)
+  .option('--seconds <s>', 'observed time after the restart', number, 120)
+  .option('--balancer', 'connect through a TCP balancer instead of a list of URLs')
+  .option('--program <folder>', 'the built checkout whose server and client run', ROOT)
+  .parse();
+const options = command.opts<Options>();
+const clientFile = pathToFileURL(join(options.program, 'dist/client/index.js'));
+const { Holdfast } = (await import(clientFile.href)) as typeof Client;
+
+async function restart(places: readonly ManagedProcess[]): Promise<object> {
+  const lag = monitorEventLoopDelay();
+  const before = process.cpuUsage();
+  const startedAt = Date.now();
+  lag.enable();
+  for (const place of places) {
+    await place.stop();
+    await place.start();
+  }
+  lag.disable();
+  const { user, system } = process.cpuUsage(before);
+  return {
+    ms: Date.now() - startedAt,
+    clientsLagMsMax: Math.round(lag.max / 1e6),
+    clientsCpuMs: Math.round((user + system) / 1e3),
+  };
+}
+
+await runScenario(command, async (cluster) => {
+  await cluster.startShards(1);
+  const { places } = await cluster.startProcesses(3, { program: options.program });
+  const balancer = await TcpBalancer.start(places.map(({ port }) => port));
+  const url = options.balancer ? balancer.url : places.map((place) => place.url);
+  const clients = Array.from({ length: options.clients }, () => new Holdfast({ url, ttlMs: options.ttlMs }));
+  const locks: Client.Lock[] = [];
+  const rows: object[] = [];
+  const scrapeAll = (metric: string): Promise<number[]> =>
+    Promise.all(places.map((place) => scrapeSum(place.url, metric)));
+  const sample = async (when: string, more: object = {}): Promise<void> => {
+    const sockets = await scrapeAll('holdfast_sockets');
+    const moveRequests = sum(await scrapeAll('holdfast_balance_move_requests_total'));
+    rows.push({
+      when,
+      sockets,
+      moveRequests,
+      lost: locks.filter(({ signal }) => signal.aborted).length,
+      ...more,
+    });
+    console.log(JSON.stringify(rows.at(-1)));
+  };
+  try {
+    for (let at = 0; at < clients.length; at += STARTED_AT_ONCE) {
+      const group = clients.slice(at, at + STARTED_AT_ONCE);
+      locks.push(...(await Promise.all(group.map((client, i) => client.acquire(`lock-${at + i}`)))));
+    }
+    await sample('before');
+    await sample('restarted', await restart(places));
+    for (let seconds = SAMPLE_SECONDS; seconds <= options.seconds; seconds += SAMPLE_SECONDS) {
+      await pause(1_000 * SAMPLE_SECONDS);
+      await sample(`${seconds} s`);
+    }
+  } finally {
+    await Promise.all(clients.map((client) => client.close({ release: false })));
+    balancer.stop();
+  }
+  return { rows };
+});

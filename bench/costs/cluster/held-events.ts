@@ -1,0 +1,190 @@
+/**
+ * `npm run bench:held -- --events all`: what a small application notices of crashes and planned operations in
+ * a cluster that holds many locks. API keys and quotas are on. Each event begins with current standby copies.
+ */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { InvalidArgumentError } from 'commander';
+import { residentBytes } from '../../../loadtest/cpu.ts';
+import { mebibytes } from '../../../loadtest/report/text.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { until } from '../../../test/patience.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
+import { type HoldfastServer, pause } from '../../../test/servers/holdfast.ts';
+import { Owners } from '../../../test/servers/owners.ts';
+import type { ManagedProcess } from '../../../test/servers/processes.ts';
+import { delayEtcd } from '../../system/delay.ts';
+import { applicationText, SmallApplication } from '../../load/small-application.ts';
+import { totalsOf } from '../../system/system.ts';
+import { keyedTarget, type Target, writeKeys } from '../../system/security.ts';
+import { underLoad } from './failover.ts';
+import { fillOwners } from './fill-owners.ts';
+
+export interface EventOptions {
+  readonly events: readonly EventName[];
+  readonly locks: number;
+  readonly shards: number;
+  readonly processes: number;
+  readonly rate: number;
+  readonly program?: string | undefined;
+  readonly logs?: string;
+}
+
+interface System {
+  readonly cluster: Cluster;
+  readonly targets: readonly Target[];
+  readonly owners: readonly ManagedProcess[];
+  readonly apiKey: string;
+  readonly relayPids: readonly number[];
+}
+
+const RESTART_AFTER_MS = 1_000;
+const ETCD_PAUSE_MS = 4_500;
+const QUIET_MS = 3_000;
+const LOAD_BEFORE_SECONDS = 5;
+const SETTLE_POLL = { timeout: 180_000, interval: 500 };
+/** The slots and copies must be the same in this many further polls. */
+const STABLE_POLLS = 3;
+
+/** Each resolves when the operator's part is over, with its own figures. */
+const EVENTS = {
+  none: () => pause(QUIET_MS),
+  async kill({ owners }) {
+    const victim = owners.at(-1)!;
+    await victim.kill();
+    await pause(RESTART_AFTER_MS);
+    await victim.start();
+  },
+  async sigterm({ owners }) {
+    const victim = owners.at(-1)!;
+    const from = performance.now();
+    await victim.stop();
+    const stopMs = Math.round(performance.now() - from);
+    await victim.start();
+    return { stopMs };
+  },
+  'etcd-pause': ({ cluster }) =>
+    freeze(cluster.shards.flatMap(({ members }) => members.map(({ pid }) => pid!))),
+  async 'etcd-quorum'({ cluster }) {
+    const majorities = cluster.shards.flatMap(({ members }) => members.slice(1));
+    for (const member of majorities) member.pause();
+    await pause(ETCD_PAUSE_MS);
+    for (const member of majorities) member.resume();
+  },
+  'etcd-cut': ({ relayPids }) => freeze(relayPids),
+  async 'add-shard'({ cluster, owners, targets, apiKey }) {
+    await cluster.startShards(1);
+    const shards = cluster.endpoints.map((endpoints, i) => ({ name: `s${i}`, engine: 'etcd', endpoints }));
+    const response = await fetch(`${owners[0].url}/v1/shards/apply`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', authorization: `Bearer ${apiKey}` },
+      body: JSON.stringify({ shards: shards.map((shard) => ({ ...shard, weight: 1 })) }),
+    });
+    if (!response.ok) throw new Error(`the shard was not added: ${await response.text()}`);
+    const status = async (): Promise<{ slotsToMove: number }> =>
+      JSON.parse(await targets[0].get('/v1/shards?brief=true'));
+    await until(async () => (await status()).slotsToMove === 0, SETTLE_POLL);
+  },
+  async 'restart-all'({ owners }) {
+    await Promise.all(owners.map((owner) => owner.kill()));
+    await Promise.all(owners.map((owner) => owner.start()));
+  },
+} satisfies Record<string, (system: System) => Promise<{ stopMs: number } | void>>;
+
+type EventName = keyof typeof EVENTS;
+export const EVENT_NAMES = Object.keys(EVENTS) as EventName[];
+
+/** These need shards of three members, or relays before them, which would change the figures of the others. */
+const NOT_IN_ALL: ReadonlySet<EventName> = new Set(['etcd-quorum', 'etcd-cut']);
+
+async function freeze(pids: readonly number[]): Promise<void> {
+  for (const pid of pids) process.kill(pid, 'SIGSTOP');
+  await pause(ETCD_PAUSE_MS);
+  for (const pid of pids) process.kill(pid, 'SIGCONT');
+}
+
+export function parseEvents(text: string): EventName[] {
+  const names =
+    text === 'all' ? EVENT_NAMES.filter((name) => !NOT_IN_ALL.has(name)) : (text.split(',') as EventName[]);
+  if (names.includes('etcd-cut') && names.includes('add-shard'))
+    throw new InvalidArgumentError('Run etcd-cut and add-shard separately.');
+  if (names.every((name) => EVENT_NAMES.includes(name))) return names;
+  throw new InvalidArgumentError(`Allowed: all, or a list of ${EVENT_NAMES.join(', ')}.`);
+}
+
+export async function measureEvents(options: EventOptions, cluster: Cluster): Promise<object> {
+  const system = await start(options, cluster);
+  const { owners, targets, apiKey } = system;
+  const startedAt = performance.now();
+  const wsUrls = targets.map(({ wsUrl }) => wsUrl);
+  await fillOwners(wsUrls, await Owners.read(cluster.endpoints), options.locks);
+  const filledMs = (await settled(system, options.locks)) - startedAt;
+  const memory = owners.map(({ server }) => mebibytes(residentBytes(server.pid))).join(' + ');
+  console.log(`${options.locks} locks held after ${filledMs.toFixed(0)} ms, in ${memory}`);
+  // A client that knew only the restarted process would measure how long Node takes to start.
+  const urls = owners.slice(0, Math.max(1, owners.length - 1)).map(({ url }) => url);
+  const application = cluster.stopLater(await SmallApplication.start({ urls, apiKey }));
+  const rows: object[] = [];
+  for (const event of options.events) {
+    const earlier = owners.map(({ server }) => server);
+    const measure = async (): Promise<object> => {
+      await application.take();
+      const from = performance.now();
+      const own = await EVENTS[event](system);
+      const settledMs = Math.round((await settled(system, options.locks)) - from);
+      const figures = await application.take();
+      const stop = own ? `; the stop took ${own.stopMs} ms` : '';
+      console.log(`${event}: ${applicationText(figures)}; settled after ${settledMs} ms${stop}`);
+      return { event, ...figures, settledMs, ...own };
+    };
+    const load = { rate: options.rate, seconds: LOAD_BEFORE_SECONDS };
+    try {
+      rows.push(await (load.rate > 0 ? underLoad(load, targets[0].wsUrl, measure) : measure()));
+    } finally {
+      if (options.logs) writeLogs(options.logs, [...earlier, ...owners.map(({ server }) => server)]);
+    }
+  }
+  await cluster.kill();
+  return { rows };
+}
+
+async function start(
+  { events, shards, processes, program }: EventOptions,
+  cluster: Cluster,
+): Promise<System> {
+  await cluster.startShards(shards, { members: events.includes('etcd-quorum') ? 3 : 1 });
+  const relayed = events.includes('etcd-cut') ? cluster.endpoints : [];
+  const relays = await Promise.all(
+    relayed.map((urls) => Promise.all(urls.map((url) => delayEtcd(cluster, url, 0)))),
+  );
+  const etcd = relays.length > 0 ? relays.map((shard) => shard.map(({ url }) => url)) : cluster.endpoints;
+  const relayPids = relays.flat().map(({ relayPid }) => relayPid);
+  const { key: apiKey, keysFile } = await writeKeys(cluster.folder);
+  const setup = { args: ['--keys', keysFile], ...(program && { program }) };
+  const { places: owners } = await cluster.startProcesses(processes, { ...setup, apiKey, etcd });
+  const targets = owners.map(({ server }) => keyedTarget(server, apiKey));
+  return { cluster, owners, apiKey, targets, relayPids };
+}
+
+/** Returns the time since which all locks are served, no slot moves, and every slot has a standby copy. */
+async function settled({ targets }: System, locks: number): Promise<number> {
+  const metrics = ['slots_owned', 'standby_slots', 'standby_lag_seconds', 'held'].map((m) => `holdfast_${m}`);
+  const stable = { state: '', since: 0, polls: 0 };
+  await until(async () => {
+    const each = await Promise.all(targets.map((target) => totalsOf([target], metrics)));
+    const [slots, copies, lag, held] = metrics.map((_, i) => each.reduce((all, one) => all + one[i], 0));
+    const isShared = each.every(([owned]) => owned >= (0.8 * LIMITS.slots) / targets.length);
+    const isCopied = targets.length === 1 || (copies === LIMITS.slots && lag < 1);
+    const isWhole = slots === LIMITS.slots && held >= locks && isShared && isCopied;
+    const state = isWhole ? each.map(([owned, copied]) => `${owned}/${copied}`).join() : '';
+    if (isWhole && state === stable.state) stable.polls++;
+    else Object.assign(stable, { state, since: performance.now(), polls: 0 });
+    if (stable.polls < STABLE_POLLS) throw new Error(`not settled: ${metrics.join()}: ${each.join(' | ')}`);
+  }, SETTLE_POLL);
+  return stable.since;
+}
+
+function writeLogs(folder: string, servers: readonly HoldfastServer[]): void {
+  mkdirSync(folder, { recursive: true });
+  for (const { port, pid, output } of servers) writeFileSync(join(folder, `${port}-${pid}.log`), output);
+}

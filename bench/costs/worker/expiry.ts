@@ -1,0 +1,107 @@
+/**
+ * `npm run bench:expiry`: measures what it costs when many claims expire within
+ * a short time. It takes ten million claims that expire together, and reports
+ * their memory, the longest pauses of the garbage collector, and the latency of
+ * other locks before, during and after.
+ */
+import { processors } from '../../../loadtest/report/machine.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
+import { pause, type HoldfastServer } from '../../../test/servers/holdfast.ts';
+import { runLoadDriver } from '../../load/driver.ts';
+import { residentBytes } from '../../../loadtest/cpu.ts';
+import { scrapeSum } from '../../system/scrape.ts';
+import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+
+interface Options {
+  readonly claims: number;
+  readonly ttl: number;
+  readonly rate: number;
+  readonly seconds: number;
+}
+
+const OTHERS = { workload: 'acquire-release', warmupSeconds: 1, names: 8_192 } as const;
+/** The claims are acquired in this many runs of the load driver. */
+const PARTS = 4;
+const POLL_MS = 250;
+const START_MS = 5_000;
+const PAUSES_SHOWN = 8;
+
+/**
+ * The longest pauses of the garbage collector in any thread, from the output of `--trace-gc`.
+ * Pauses during startup are ignored.
+ */
+function longestPauses(output: string): string[] {
+  const pattern =
+    /\[\d+:(0x[0-9a-f]+)[^\]]*\] +(\d+) ms: (\S+)[^\n]*? ([\d.]+) \([^\n]* MB, (?:pooled: [\d.]+ MB, )?([\d.]+) \/ /g;
+  return [...output.matchAll(pattern)]
+    .map(([, thread, at, kind, heap, ms]) => ({ thread, at: Number(at), kind, heap, ms: Number(ms) }))
+    .filter(({ at }) => at > START_MS)
+    .toSorted((a, b) => b.ms - a.ms)
+    .slice(0, PAUSES_SHOWN)
+    .map(
+      ({ thread, at, kind, heap, ms }) =>
+        `${ms} ms (${kind}, thread ${thread.slice(-6)}, heap ${heap} MB, at ${(at / 1_000).toFixed(0)} s)`,
+    );
+}
+
+/** Waits until at most `rest` claims are held. Returns the seconds since the first one expired. */
+async function expiring(server: HoldfastServer, claims: number, rest: number): Promise<number> {
+  let begunAt = 0;
+  for (;;) {
+    const held = await scrapeSum(server.url, 'holdfast_held');
+    if (begunAt === 0 && held < claims * 0.999) begunAt = performance.now();
+    if (held <= rest) return (performance.now() - begunAt) / 1_000;
+    await pause(POLL_MS);
+  }
+}
+
+async function others(server: HoldfastServer, options: Options, when: string): Promise<object> {
+  const { rate, seconds } = options;
+  const { result } = await runLoadDriver({ ...OTHERS, url: server.wsUrl, rate, seconds }, new Map());
+  const { p50Ms, p95Ms, p99Ms, maxMs } = result.latency;
+  console.log(
+    `${rate} ops/s on other locks ${when}: P50 ${p50Ms.toFixed(2)}, P95 ${p95Ms.toFixed(2)}, P99 ${p99Ms.toFixed(2)}, ` +
+      `max ${maxMs.toFixed(0)} ms; achieved ${result.achieved.toFixed(0)}, errors ${JSON.stringify(result.errors)}`,
+  );
+  return { p50Ms, p95Ms, p99Ms, maxMs, achieved: result.achieved };
+}
+
+async function run(options: Options, cluster: Cluster): Promise<object> {
+  const { claims, ttl } = options;
+  await cluster.startShards(1);
+  const server = await cluster.startHoldfast({ nodeArgs: ['--trace-gc'] });
+  const empty = residentBytes(server.pid);
+  const before = await others(server, options, 'before');
+  const startedAt = performance.now();
+  for (let part = 0; part < PARTS; part++) {
+    // Later parts get a shorter TTL, so that all parts expire at the same time.
+    const ttlMs = ttl * 1_000 - Math.round(performance.now() - startedAt);
+    const names = Math.ceil(claims / PARTS);
+    const hold = { url: server.wsUrl, workload: 'hold', rate: 64, seconds: 1, warmupSeconds: 0 } as const;
+    const { result } = await runLoadDriver({ ...hold, names, ttlMs }, new Map());
+    if (Object.keys(result.errors).length > 0) console.log(`errors: ${JSON.stringify(result.errors)}`);
+  }
+  const held = await scrapeSum(server.url, 'holdfast_held');
+  const bytes = (residentBytes(server.pid) - empty) / held;
+  console.log(
+    `${held} claims held after ${((performance.now() - startedAt) / 1_000).toFixed(1)} s; ` +
+      `resident memory grew by ${bytes.toFixed(0)} bytes per claim, name included`,
+  );
+  const gone = expiring(server, held, held / 1_000);
+  while ((await scrapeSum(server.url, 'holdfast_held')) > held * 0.99) await pause(POLL_MS);
+  const during = await others(server, options, 'while they expire');
+  console.log(`all of them were gone ${(await gone).toFixed(1)} s after the first`);
+  const after = await others(server, options, 'afterwards');
+  console.log(`longest pauses of the garbage collector:\n  ${longestPauses(server.output).join('\n  ')}`);
+  return { held, bytesPerClaim: bytes, expirySeconds: await gone, before, during, after };
+}
+
+const command = scenarioCommand('expiry')
+  .option('--claims <n>', 'claims', number, 10_000_000)
+  .option('--ttl <s>', 'their TTL: longer than acquiring them all takes', number, 120)
+  .option('--rate <ops/s>', 'load on other locks meanwhile', number, 5_000)
+  .option('--seconds <s>', 'duration of each measurement', number, 15)
+  .parse();
+const options = command.opts<Options>();
+console.log(`${options.claims} claims, ${processors()}`);
+await runScenario(command, (cluster) => run(options, cluster));

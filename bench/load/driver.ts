@@ -1,0 +1,153 @@
+/**
+ * Runs the load driver and the ceiling as separate processes, so that they do not share an event loop with
+ * the benchmark, and samples CPU times while they run.
+ */
+import { spawn } from 'node:child_process';
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import type { ProfileName } from '../../loadtest/schedule/profile.ts';
+import {
+  hasErrorsBesidesOverload,
+  isSafe,
+  type LoadResult,
+  type Protocol,
+} from '../../loadtest/results/result.ts';
+import type { CeilingResult, CeilingSettings } from './ceiling/main.ts';
+import { CpuSampler, type ProcessCpu } from '../../loadtest/cpu.ts';
+import { stealFromNow } from '../report/steal.ts';
+
+const LOAD_DRIVER = new URL('../../loadtest/main.js', import.meta.url);
+const CEILING = new URL('./ceiling/main.js', import.meta.url);
+
+export interface Measured<T> {
+  readonly result: T;
+  /** Cores by label; `load` is the program itself. */
+  readonly cpu: ReadonlyMap<string, ProcessCpu>;
+  /** The share of steal time while the program ran. */
+  readonly steal: number;
+}
+
+export interface LoadRun {
+  readonly url: string;
+  /** The name of a built-in workload, or a file. */
+  readonly workload: string;
+  /** In ops/s. The workload supplies the settings that are omitted. */
+  readonly rate: number;
+  readonly seconds: number;
+  readonly warmupSeconds: number;
+  readonly protocol?: Protocol;
+  readonly profile?: ProfileName;
+  readonly from?: number;
+  readonly to?: number;
+  readonly steps?: number;
+  readonly names?: number;
+  readonly namesFile?: string;
+  readonly ownersFile?: string;
+  readonly opsPerFrame?: number;
+  readonly sockets?: number;
+  readonly clients?: number;
+  readonly holdMs?: number;
+  readonly ttlMs?: number;
+  readonly pipelining?: number;
+  readonly processes?: number;
+  readonly drainSeconds?: number;
+  readonly isSpinning?: boolean;
+  readonly usesSentOnce?: boolean;
+  /** The benchmark causes faults, so failed ops are a result. */
+  readonly expectsErrors?: boolean;
+  /** A certificate authority to trust. */
+  readonly caFile?: string | undefined;
+}
+
+/**
+ * Runs the load driver. Unexpected errors, which the driver prints, make this process exit with 1.
+ *
+ * @param others pids, by label, of other processes whose CPU usage is measured
+ * @param signal kills the driver; its reason is thrown
+ */
+export async function runLoadDriver(
+  run: LoadRun,
+  others: ReadonlyMap<string, number>,
+  signal?: AbortSignal,
+): Promise<Measured<LoadResult>> {
+  const flags: Readonly<Record<string, string | number | undefined>> = {
+    url: run.url,
+    workload: run.workload,
+    rate: run.rate,
+    seconds: run.seconds,
+    warmup: run.warmupSeconds,
+    protocol: run.protocol,
+    profile: run.profile,
+    from: run.from,
+    to: run.to,
+    steps: run.steps,
+    names: run.names,
+    'names-file': run.namesFile,
+    'owners-file': run.ownersFile,
+    'ops-per-frame': run.opsPerFrame,
+    sockets: run.sockets,
+    clients: run.clients,
+    hold: run.holdMs,
+    ttl: run.ttlMs,
+    pipelining: run.pipelining,
+    processes: run.processes,
+    drain: run.drainSeconds,
+    json: '-',
+  };
+  const given = Object.entries(flags).filter(([, value]) => value !== undefined);
+  const args = given.flatMap(([name, value]) => [`--${name}`, String(value)]);
+  if (run.isSpinning === true) args.push('--spin');
+  if (run.usesSentOnce === false) args.push('--no-sent-once');
+  const env = { ...process.env, ...(run.caFile !== undefined && { NODE_EXTRA_CA_CERTS: run.caFile }) };
+  const measured = await runProgram<LoadResult>(LOAD_DRIVER, args, others, signal, env);
+  const { result } = measured;
+  if (!isSafe(result) || (!run.expectsErrors && hasErrorsBesidesOverload(result))) process.exitCode = 1;
+  return measured;
+}
+
+/** Runs the ceiling. `others` and `signal` work as in `runLoadDriver`. */
+export async function runCeilingProgram(
+  settings: CeilingSettings,
+  others: ReadonlyMap<string, number>,
+  signal?: AbortSignal,
+): Promise<Measured<CeilingResult>> {
+  return runProgram<CeilingResult>(CEILING, [JSON.stringify(settings)], others, signal);
+}
+
+async function runProgram<T extends LoadResult | CeilingResult>(
+  url: URL,
+  args: readonly string[],
+  others: ReadonlyMap<string, number>,
+  signal: AbortSignal | undefined,
+  env = process.env,
+): Promise<Measured<T>> {
+  signal?.throwIfAborted();
+  const program = fileURLToPath(url);
+  const child = spawn(process.execPath, [program, ...args], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  killAtExit(child);
+  const sampler = new CpuSampler(new Map([...others, ['load', child.pid!]]));
+  const steal = stealFromNow();
+  let output = '';
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
+  const end = (): void => void child.kill('SIGKILL');
+  signal?.addEventListener('abort', end);
+  const code = await new Promise<number | null>((resolve) => child.once('close', resolve));
+  signal?.removeEventListener('abort', end);
+  sampler.stop();
+  signal?.throwIfAborted();
+  if (output === '') throw new Error(`${program} exited with ${code} and no result`);
+  const result = JSON.parse(output) as T;
+  return { result, cpu: sampler.between(result.fromWallMs, result.toWallMs), steal: steal() };
+}
+
+/** The total size of the files under a folder. */
+export function folderBytes(folder: string): number {
+  let bytes = 0;
+  for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
+    if (!entry.isFile()) continue;
+    bytes += statSync(join(entry.parentPath, entry.name), { throwIfNoEntry: false })?.size ?? 0;
+  }
+  return bytes;
+}

@@ -1,0 +1,140 @@
+/** Measures a running system under the open-model load of the load driver. */
+import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { ProcessCpu } from '../../loadtest/cpu.ts';
+import { failuresOf, isSafe, type LoadResult, mergeResults } from '../../loadtest/results/result.ts';
+import { Owners } from '../../test/servers/owners.ts';
+import { type LoadRun, runLoadDriver } from './driver.ts';
+import { sum } from '../report/statistics.ts';
+import { type Memory, memoryOf, type RunningSystem, totalsOf } from '../system/system.ts';
+
+/** Locks acquired per driver run while filling. The driver keeps all frames of a run in memory. */
+const FILL_NAMES = 1_000_000;
+const COMMITS = ['holdfast_commit_duration_seconds_count', 'holdfast_commit_duration_seconds_sum'];
+
+export interface SystemLoad extends Omit<LoadRun, 'url'> {
+  /** Who owns the names that are sent to a process: that process, other processes, or any process. */
+  readonly owner?: 'own' | 'others' | 'any';
+}
+
+/** Holdfast's main threads, workers and other threads, and the programs beside it. */
+export type CoresByPart = Readonly<Record<'front' | 'lanes' | 'other' | 'etcd' | 'load' | 'relay', number>>;
+
+export interface LoadFigures extends Pick<LoadResult, 'offered' | 'achieved' | 'errors'> {
+  readonly p50Ms: number;
+  readonly p95Ms: number;
+  readonly p99Ms: number;
+  /** The total over all workers and shards. */
+  readonly commitsPerSecond: number;
+  /** Mean round trip of a commit. */
+  readonly commitMs: number;
+  /** Ops that failed, got no response, were lost or were never sent. */
+  readonly failed: number;
+  /** The share of responses that are expected rejections. */
+  readonly refused: number;
+  readonly steal?: number;
+  readonly memory: Memory;
+  readonly cores: CoresByPart;
+}
+
+/** Acquires `names` more locks and leaves them held. */
+export async function fill(system: RunningSystem, names: number): Promise<void> {
+  const load = { workload: 'hold', rate: 640, seconds: 0.2, warmupSeconds: 0, opsPerFrame: 64 };
+  for (let left = names; left > 0; left -= FILL_NAMES) {
+    const { figures } = await measureLoad(system, { ...load, names: Math.min(left, FILL_NAMES) });
+    if (figures.failed > 0)
+      throw new Error(`acquiring the held locks failed: ${JSON.stringify(figures.errors)}`);
+  }
+}
+
+/** Throws if the driver sees a safety violation. */
+export async function measureLoad(
+  system: RunningSystem,
+  load: SystemLoad,
+): Promise<{ figures: LoadFigures; result: LoadResult; cpu: ReadonlyMap<string, ProcessCpu> }> {
+  const runs = await driverRuns(system, load);
+  const before = await totalsOf(system.targets, COMMITS);
+  // The first driver run samples the servers.
+  const ended = await Promise.all(
+    runs.map((run, i) => runLoadDriver(run, i === 0 ? system.pids : new Map())),
+  );
+  const result = mergeResults(ended.map((run) => run.result));
+  if (!isSafe(result)) throw new Error(`violations: ${result.safety.examples.join('; ')}`);
+  const [commits, commitSeconds] = (await totalsOf(system.targets, COMMITS)).map((n, i) => n - before[i]);
+  const [{ cpu, steal }] = ended;
+  const { offered, achieved, errors } = result;
+  const { p50Ms, p95Ms, p99Ms } = result.latency;
+  const figures = {
+    ...{ offered, achieved, p50Ms, p95Ms, p99Ms, errors, steal, failed: failuresOf(result) },
+    refused: sum(Object.values(result.refusals)) / result.answered,
+    // Almost nothing is committed during the driver's startup and drain.
+    commitsPerSecond: commits / (load.seconds + load.warmupSeconds),
+    commitMs: (commitSeconds * 1000) / Math.max(1, commits),
+    memory: memoryOf(system),
+    cores: { ...coresByPart(cpu, system.setup.lanes), load: result.cpuSeconds / result.seconds },
+  };
+  return { figures, result, cpu };
+}
+
+/** One driver for all processes or, if it matters who owns the names, one for each process. */
+async function driverRuns(
+  { targets, gateways, cluster }: RunningSystem,
+  load: SystemLoad,
+): Promise<LoadRun[]> {
+  const { owner = 'any', names = 131_072, opsPerFrame = 64, sockets = 8 } = load;
+  const count = targets.length;
+  if (gateways.length > 0)
+    return [
+      {
+        ...load,
+        url: gateways.map(({ wsUrl }) => wsUrl).join(','),
+        sockets: Math.max(sockets, gateways.length),
+      },
+    ];
+  if (owner === 'any' || count === 1)
+    return [{ ...load, url: targets.map(({ wsUrl }) => wsUrl).join(','), caFile: targets[0].caFile }];
+  const wanted = Math.ceil(names / count / opsPerFrame) * opsPerFrame;
+  const owners = await Owners.read(cluster.endpoints);
+  const addresses = targets.map(({ server }) => new URL(server.url).host);
+  const lists = targets.map((): string[] => []);
+  const prefix = `bench-${randomBytes(3).toString('hex')}-`;
+  for (let i = 0; lists.some((list) => list.length < wanted); i++) {
+    const name = prefix + String(i).padStart(8, '0');
+    const owning = addresses.indexOf(owners.addressOf(name));
+    if (owning < 0) throw new Error('a slot has no owner among the processes that were started');
+    // Spread the names of each owner over all other processes.
+    const contacted = owner === 'own' ? owning : (owning + 1 + (i % (count - 1))) % count;
+    if (lists[contacted].length < wanted) lists[contacted].push(name);
+  }
+  const share = { ...load, rate: load.rate / count, sockets: Math.ceil(sockets / count), names: wanted };
+  const runs = targets.map(async ({ wsUrl: url }, i) => {
+    const namesFile = join(cluster.folder, `names-${i}.txt`);
+    await writeFile(namesFile, `${lists[i].join('\n')}\n`);
+    return { ...share, url, namesFile };
+  });
+  return Promise.all(runs);
+}
+
+/** @param workers workers per process, which are assumed to be its busiest threads besides the main thread */
+export function coresByPart(cpu: ReadonlyMap<string, ProcessCpu>, workers = 1): CoresByPart {
+  const of = (prefix: string, part = (used: ProcessCpu): number => used.total): number =>
+    sum([...cpu].map(([label, used]) => (label.startsWith(prefix) ? part(used) : 0)));
+  return {
+    front: of('holdfast', ({ main }) => main),
+    lanes: of('holdfast', ({ others }) => sum(others.slice(0, workers))),
+    other: of('holdfast', ({ others }) => sum(others.slice(workers))),
+    ...{ etcd: of('etcd'), load: of('load'), relay: of('relay') },
+  };
+}
+
+export function holdfastCores({ front, lanes: workers, other }: CoresByPart): number {
+  return front + workers + other;
+}
+
+/** CPU time per op in µs: Holdfast's main threads, its other threads, etcd and the load driver. */
+export function costsPerOp({ cores, achieved }: LoadFigures) {
+  const us = (used: number): number => (used * 1e6) / Math.max(1, achieved);
+  const { front, lanes: workers, other, etcd, load } = cores;
+  return { frontUs: us(front), restUs: us(workers + other), etcdUs: us(etcd), loadUs: us(load) };
+}
