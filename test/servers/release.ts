@@ -2,11 +2,12 @@
  * Provides a released version of Holdfast. Tests run it beside the current
  * one, and create data with it that the current one must open.
  *
- * It is built once from the history of this repository and kept outside the
- * source tree, in `$XDG_CACHE_HOME/holdfast/release-<commit>`, with its own
- * dependencies.
+ * It is built once from the history of this repository, with its own build
+ * script and dependencies, as its users build it. It is kept outside the source
+ * tree, in `$XDG_CACHE_HOME/holdfast/build-<commit>`.
  */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { cacheFolder, mustRun, type Say } from '../../src/cli/dev/programs/provide.ts';
@@ -16,7 +17,7 @@ import { ROOT } from './holdfast.ts';
 import { serverRuntime } from './runtime.ts';
 
 /** The released commits, oldest first. */
-export const RELEASES = ['97bb1a7', '97d1ec6', 'b1265511', '71d64cba', 'd6d2a892', 'ab66955d'];
+export const RELEASES = ['97bb1a7', '97d1ec6', 'b1265511', '71d64cba', 'd6d2a892', 'ab66955d', '46e1a7cf'];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
 /** The releases that tests run beside this version: all, or as `HOLDFAST_TEST_RELEASES` says. */
 export const RELEASES_TO_RUN = selectedReleases(process.env['HOLDFAST_TEST_RELEASES'] || 'all');
@@ -32,9 +33,9 @@ function selectedReleases(selection: string): string[] {
   throw new Error(`HOLDFAST_TEST_RELEASES must be all, latest or older, not "${selection}"`);
 }
 
-/** Finds the release, or builds it. `path` is the folder with its dist/. */
+/** Finds the release or other commit, or builds it. `path` is the folder with its dist/. */
 export function provideRelease(release = RELEASE): Promise<Binary> {
-  const source = cached(`release-${release}`, 'building it', (work, say) => build(release, work, say));
+  const source = cached(`build-${release}`, 'building it', (work, say) => build(release, work, say));
   return provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
 }
 
@@ -53,16 +54,17 @@ async function build(release: string, folder: string, say: Say): Promise<string>
         `In a shallow clone: git fetch --unshallow (${why})`,
     );
   }
-  say(
-    `building release ${release}, once (under a minute); it is kept in ${cacheFolder(`release-${release}`)}`,
-  );
+  say(`building ${release}, once (about a minute); it is kept in ${cacheFolder(`build-${release}`)}`);
   const archive = execFileSync('git', ['archive', release], { cwd: ROOT, maxBuffer: ARCHIVE_BYTES_MAX });
   execFileSync('tar', ['-x', '-C', folder], { input: archive });
-  const install = ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'];
-  // Skip the type check, which ran before the release, so that no development dependencies are needed.
-  const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
-  const compile = [compiler, '-p', 'tsconfig.build.json', '--noCheck', '--outDir', 'dist'];
-  await mustRun('npm', install, folder);
-  await mustRun(process.execPath, compile, folder);
+  const npmFlags = ['--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error'];
+  await mustRun('npm', ['ci', '--include=dev', ...npmFlags], folder);
+  // The type check does not change the output. Older build scripts have no flag that skips it.
+  const settings = join(folder, 'tsconfig.build.json');
+  renameSync(settings, join(folder, 'tsconfig.checked.json'));
+  const unchecked = { extends: './tsconfig.checked.json', compilerOptions: { noCheck: true } };
+  writeFileSync(settings, JSON.stringify(unchecked));
+  await mustRun(process.execPath, ['tools/build.js'], folder);
+  await mustRun('npm', ['prune', '--omit=dev', ...npmFlags], folder);
   return folder;
 }
