@@ -2,9 +2,10 @@
  * Runs the load driver and the ceiling as separate processes, so that they do not share an event loop with
  * the benchmark, and samples CPU times while they run.
  */
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import type { ProfileName } from '../../loadtest/schedule/profile.ts';
@@ -59,6 +60,8 @@ export interface LoadRun {
   readonly expectsErrors?: boolean;
   /** A certificate authority to trust. */
   readonly caFile?: string | undefined;
+  /** Called when the warm-up has ended. The load stops when the promise settles, and prints nothing. */
+  readonly until?: () => Promise<unknown>;
 }
 
 /**
@@ -101,7 +104,7 @@ export async function runLoadDriver(
   if (run.isSpinning === true) args.push('--spin');
   if (run.usesSentOnce === false) args.push('--no-sent-once');
   const env = { ...process.env, ...(run.caFile !== undefined && { NODE_EXTRA_CA_CERTS: run.caFile }) };
-  const measured = await runProgram<LoadResult>(LOAD_DRIVER, args, others, signal, env);
+  const measured = await runProgram<LoadResult>(LOAD_DRIVER, args, others, signal, env, run.until);
   const { result } = measured;
   if (!isSafe(result) || (!run.expectsErrors && hasErrorsBesidesOverload(result))) process.exitCode = 1;
   return measured;
@@ -122,24 +125,41 @@ async function runProgram<T extends LoadResult | CeilingResult>(
   others: ReadonlyMap<string, number>,
   signal: AbortSignal | undefined,
   env = process.env,
+  until?: LoadRun['until'],
 ): Promise<Measured<T>> {
   signal?.throwIfAborted();
   const program = fileURLToPath(url);
-  const child = spawn(process.execPath, [program, ...args], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const stderr = until === undefined ? 'inherit' : 'pipe';
+  const child = spawn(process.execPath, [program, ...args], { env, stdio: ['ignore', 'pipe', stderr] });
   killAtExit(child);
+  const messages = until === undefined ? [] : stopAfter(child, until);
   const sampler = new CpuSampler(new Map([...others, ['load', child.pid!]]));
   const steal = stealFromNow();
   let output = '';
-  child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
+  child.stdout!.setEncoding('utf8').on('data', (text: string) => (output += text));
   const end = (): void => void child.kill('SIGKILL');
   signal?.addEventListener('abort', end);
   const code = await new Promise<number | null>((resolve) => child.once('close', resolve));
   signal?.removeEventListener('abort', end);
   sampler.stop();
   signal?.throwIfAborted();
-  if (output === '') throw new Error(`${program} exited with ${code} and no result`);
+  if (output === '')
+    throw new Error([`${program} exited with ${code} and no result`, ...messages].join('\n'));
   const result = JSON.parse(output) as T;
   return { result, cpu: sampler.between(result.fromWallMs, result.toWallMs), steal: steal() };
+}
+
+/** Follows the driver's progress lines, in which the warm-up has negative times. Collects its other lines. */
+function stopAfter(driver: ChildProcess, until: () => Promise<unknown>): string[] {
+  const messages: string[] = [];
+  const stop = (): void => void driver.kill('SIGTERM');
+  let stopping: Promise<void> | undefined;
+  createInterface(driver.stderr!).on('line', (line) => {
+    const atSeconds = /^ *(-?\d+) s /.exec(line)?.[1];
+    if (atSeconds === undefined) messages.push(line);
+    else if (Number(atSeconds) >= 0) stopping ??= until().then(stop, stop);
+  });
+  return messages;
 }
 
 /** The total size of the files under a folder. */

@@ -1,6 +1,7 @@
 /** The table of scenarios. A new one needs a row here, and a program that calls `runScenario`. */
 
 export const SCENARIOS = {
+  compare: [new URL('../compare/main.js', import.meta.url), 'this checkout beside a release or commit'],
   stores: [new URL('../costs/stores.js', import.meta.url), 'etcd and local files against the ceiling'],
   slo: [new URL('../slo/main.js', import.meta.url), 'the service levels of loadtest/slo.yaml'],
   figures: [new URL('../figures/main.js', import.meta.url), 'the figures of the docs and the capacity model'],

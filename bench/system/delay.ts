@@ -19,6 +19,7 @@ export interface Delayed {
   readonly relayPid: number;
   /** The measured time that is added to a round trip. Timers make it longer than requested. */
   readonly distanceMs: number;
+  setRoundTrip(ms: number): void;
 }
 
 /** Puts a relay in front of an etcd member on loopback. Stopping the cluster stops the relay. */
@@ -34,5 +35,6 @@ export async function delayEtcd(cluster: Cluster, nearUrl: string, roundTripMs: 
     await (await fetch(`${base}/version`)).text();
     return performance.now() - from;
   });
-  return { url, relayPid: relay.pid!, distanceMs: Math.max(0, median(far) - median(near)) };
+  const distanceMs = Math.max(0, median(far) - median(near));
+  return { url, relayPid: relay.pid!, distanceMs, setRoundTrip: (ms) => void relay.send(ms) };
 }

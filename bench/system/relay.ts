@@ -8,8 +8,12 @@ export type RelaySettings = { readonly roundTripMs: number } & (
   { readonly port: number } | { readonly commands: readonly (readonly string[])[] }
 );
 
-/** Forwards chunks in order, and none before it is due. A missing chunk marks the end of the stream. */
-function delay(from: Readable, to: Writable, ms: number): void {
+const settings = JSON.parse(process.argv[2]) as RelaySettings;
+let { roundTripMs } = settings;
+process.on('message', (ms: number) => (roundTripMs = ms));
+
+/** Forwards chunks in order, after `share` of the round trip. A missing chunk marks the end of the stream. */
+function delay(from: Readable, to: Writable, share: number): void {
   const waiting: { dueAt: number; chunk: Buffer | undefined }[] = [];
   const flush = (): void => {
     const now = performance.now();
@@ -21,18 +25,18 @@ function delay(from: Readable, to: Writable, ms: number): void {
     if (waiting.length > 0) setTimeout(flush, waiting[0].dueAt - now);
   };
   const push = (chunk?: Buffer): void => {
+    const ms = share * roundTripMs;
     if (waiting.push({ dueAt: performance.now() + ms, chunk }) === 1) setTimeout(flush, ms);
   };
   from.on('data', push).on('end', push);
 }
 
-const settings = JSON.parse(process.argv[2]) as RelaySettings;
 if ('port' in settings) {
   const server = createServer({ noDelay: true }, (near) => {
     const far = connect({ port: settings.port, host: '127.0.0.1', noDelay: true });
     // Only responses are delayed, because timers cannot wait for half a millisecond.
     near.pipe(far);
-    delay(far, near, settings.roundTripMs);
+    delay(far, near, 1);
     near.on('error', () => far.destroy());
     far.on('error', () => near.destroy());
   });
@@ -41,7 +45,7 @@ if ('port' in settings) {
   const [one, other] = settings.commands.map(([command, ...args]) =>
     spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] }),
   );
-  delay(one.stdout, other.stdin, settings.roundTripMs / 2);
-  delay(other.stdout, one.stdin, settings.roundTripMs / 2);
+  delay(one.stdout, other.stdin, 0.5);
+  delay(other.stdout, one.stdin, 0.5);
 }
 process.on('disconnect', () => process.exit(0));

@@ -37,6 +37,8 @@ export interface RunningSystem {
   readonly pids: Map<string, number>;
   /** The mean measured distance of the shards. */
   readonly distanceMs: number;
+  /** One for each shard, if the setup has a distance. */
+  readonly relays: readonly Delayed[];
 }
 
 /** Resident bytes, summed over the processes. */
@@ -80,6 +82,7 @@ export async function startSystem(parent: Cluster, setup: Setup = {}): Promise<R
     gateways,
     pids,
     distanceMs: sum(far.map((one) => one.distanceMs)) / shards,
+    relays: far,
   };
 }
 

@@ -1,0 +1,79 @@
+/** The loads that `compare` runs. A new one needs only an entry here, and a line in the docs. */
+import type { LoadRun } from '../load/driver.ts';
+import type { RunningSystem, Setup } from '../system/system.ts';
+import {
+  APPLICATION_LOST,
+  APPLICATION_P99,
+  COMPLETED,
+  CPU,
+  type Figure,
+  noisy,
+  P50,
+  P95,
+  REJECTED,
+} from './figures.ts';
+
+export interface Row {
+  readonly about: string;
+  /** The default is one process with one worker, on one etcd member. */
+  readonly setup?: Setup;
+  readonly load: Omit<LoadRun, 'url' | 'rate' | 'seconds' | 'warmupSeconds'>;
+  /** For each version: ops/s, or a multiple of the capacity, which is then measured first. */
+  readonly rate: number | { readonly timesCapacity: number };
+  /** Multiplies the warm-up and the measured time. */
+  readonly length?: number;
+  readonly afterWarmup?: (system: RunningSystem) => void;
+  readonly figures: readonly Figure[];
+}
+
+export const ROWS: Readonly<Record<string, Row>> = {
+  steady: {
+    about: 'one process below its capacity',
+    load: { workload: 'acquire-release' },
+    rate: 30_000,
+    figures: [CPU, COMPLETED, P50, P95],
+  },
+  mixed: {
+    about: '80 % reads, near the capacity',
+    load: { workload: 'mixed-80-20' },
+    rate: { timesCapacity: 0.8 },
+    figures: [noisy(CPU), noisy(COMPLETED), P95, REJECTED],
+  },
+  flood: {
+    about: 'twice the capacity from a cold start, beside a small application',
+    load: { workload: 'acquire-release' },
+    rate: { timesCapacity: 2 },
+    // It must outlast the TTL of the application's locks.
+    length: 1.5,
+    figures: [noisy(CPU), noisy(COMPLETED), APPLICATION_P99, APPLICATION_LOST],
+  },
+  cluster: {
+    about: 'three processes, which forward two thirds of the ops',
+    setup: { processes: 3 },
+    load: { workload: 'acquire-release', sockets: 9 },
+    rate: 10_000,
+    figures: [CPU, COMPLETED, P95],
+  },
+  'one-op': {
+    about: 'frames of one op, on 500 sockets',
+    load: { workload: 'acquire-release', opsPerFrame: 1, sockets: 500, names: 10_000 },
+    rate: 5_000,
+    figures: [CPU, COMPLETED],
+  },
+  http: {
+    about: 'one request per op',
+    load: { workload: 'acquire-release', protocol: 'http', names: 4_096 },
+    rate: 2_000,
+    figures: [CPU, COMPLETED],
+  },
+  'slow-shard': {
+    about: "a moderate load, while etcd's responses begin to take 100 ms",
+    setup: { distanceMs: 1 },
+    load: { workload: 'acquire-release' },
+    rate: 25_000,
+    // A process is lenient until it has served many ops, and a backlog takes seconds to grow.
+    length: 2,
+    afterWarmup: ({ relays }) => relays[0].setRoundTrip(100),
+    figures: [noisy(CPU), COMPLETED, P95, REJECTED],
+  },
+};
