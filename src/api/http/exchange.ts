@@ -35,6 +35,12 @@ const JSON_CONTENT = /^application\/(?:[\w.+-]+\+)?json\s*(?:;\s*charset="?utf-8
 
 const MOVE_HEADERS = '\r\nHoldfast-Move: 1\r\nAccess-Control-Expose-Headers: Holdfast-Move';
 
+/**
+ * Replaces the 503 of `overloaded` for a proxy that retries 503 at once on another process, which would forward the
+ * request to the same owner. The proxy restores the status (deploy/haproxy/haproxy.cfg).
+ */
+const NOT_FOR_RETRY_STATUS = 529;
+
 const NO_ADDRESS = new Uint8Array(0);
 const NO_BODY = Buffer.alloc(0);
 const NO_HEADERS: Readonly<Record<string, string>> = {};
@@ -82,6 +88,7 @@ export class Exchange {
   private readonly res: HttpResponse;
   private readonly context: ExchangeContext;
   private readonly isHead: boolean;
+  private readonly isRetriedByProxy: boolean;
   private readonly contentLength: string;
   /** If false, no body will arrive, not even an empty one. */
   private readonly hasBody: boolean;
@@ -105,6 +112,7 @@ export class Exchange {
     this.path = req.getUrl();
     this.query = req.getQuery() ?? '';
     this.origin = req.getHeader('origin');
+    this.isRetriedByProxy = req.getHeader('holdfast-proxy-retry') !== '';
     this.contentLength = req.getHeader('content-length');
     this.hasBody = this.contentLength !== '' || req.getHeader('transfer-encoding') !== '';
     if (this.hasBody) {
@@ -423,7 +431,9 @@ export class Exchange {
     last = this.context.isDraining(),
   ): void {
     if (!this.end(status)) return;
-    let head = this.headOf(status, 'no-store', headers);
+    // A handshake is rejected only for this process's own limit, so another process may accept it.
+    const avoidsRetry = this.code === 'overloaded' && this.isRetriedByProxy && isApiCall(this.path);
+    let head = this.headOf(avoidsRetry ? NOT_FOR_RETRY_STATUS : status, 'no-store', headers);
     if (isApiCall(this.path) && this.context.endsConnection?.()) {
       head += MOVE_HEADERS;
       last = true;
@@ -509,5 +519,5 @@ function cut(header: string): string {
   return redact(header).slice(0, 64);
 }
 
-const STATUS_LINES: Record<number, string> = {};
+const STATUS_LINES: Record<number, string> = { [NOT_FOR_RETRY_STATUS]: `${NOT_FOR_RETRY_STATUS} Overloaded` };
 for (const [status, text] of Object.entries(STATUS_CODES)) STATUS_LINES[Number(status)] = `${status} ${text}`;
