@@ -9,6 +9,7 @@
  *
  *   send clients away ─► hand slots over ─► finish open requests ─► stop workers, links, front
  *
+ * The port stays open until the workers have stopped, because a process that starts meanwhile must reach their slots.
  * A gateway takes the same steps, with `Gateway` in place of the workers and the keeper.
  */
 import { randomBytes } from 'node:crypto';
@@ -443,25 +444,23 @@ function shardListHost({
 }
 
 async function stop(parts: Parts): Promise<void> {
-  const { front, core, list, lock } = parts;
-  // Load balancers keep idle connections, and send requests over them until their next check.
+  const { settings, front, core, list, listener, lock } = parts;
+  const acceptsPeers = settings.role === 'owner' && list.isShared;
+  if (!acceptsPeers) listener.rejectConnections();
+  // Load balancers keep sending requests until their next check.
   const balancersUpdated = list.isShared ? sleep(systemClock, LIMITS.balancerCheckMs) : undefined;
-  await front.dismissClients();
-  front.rejectClients();
+  await Promise.all([front.dismissClients(), balancersUpdated]);
   await core.leave();
-  await stopParts(parts, balancersUpdated);
+  await stopParts(parts);
   lock.release();
 }
 
-/**
- * @param balancersUpdated resolves once load balancers have noticed the shutdown; the front stays open until
- * then
- */
-async function stopParts(parts: Parts, balancersUpdated?: Promise<void>): Promise<void> {
-  const { core, front, keeper, audit, traces } = parts;
+async function stopParts(parts: Parts): Promise<void> {
+  const { core, front, listener, keeper, audit, traces } = parts;
   endWarmUp();
   parts.secrets.watcher.stop();
   await core.stopWorkers();
-  await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs), balancersUpdated]);
+  listener.rejectConnections();
+  await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs)]);
   await Promise.all([front.close(), keeper?.stop(), parts.gateways.close(), traces?.close()]);
 }

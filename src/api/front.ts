@@ -168,22 +168,16 @@ export class Front {
 
   /** Stops being ready, and keeps serving while the clients move to other processes, if there are any. */
   async dismissClients(): Promise<void> {
-    const { routing, settings } = this.core;
+    const { health, settings } = this.core;
     this.isDismissing = true;
-    this.dependencies.listener.rejectConnections();
-    const hasOthers = [...routing.map.living()].some(({ info }) => info.process !== settings.identity.id);
+    const hasOthers = [...health.members.processes.values()].some(
+      ({ id, isCurrent, isLeaving }) => id !== settings.identity.id && isCurrent && !isLeaving,
+    );
     if (hasOthers) await this.webSockets.dismiss();
-  }
-
-  /** Rejects new client requests and connections. Ops forwarded by other processes are still accepted. */
-  rejectClients(): void {
-    this.dependencies.listener.rejectConnections();
-    this.core.rejectClients();
   }
 
   /** Closes everything. WebSockets are closed with 1012, and open HTTP requests get a last response. */
   close(): Promise<void> {
-    this.rejectClients();
     this.core.close();
     this.dependencies.auth.close();
     return this.dependencies.listener.close();

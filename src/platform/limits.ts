@@ -759,15 +759,15 @@ export const LIMITS = {
   /** A stopping process sends this many WebSocket clients away in each step, or more if time would run out. */
   dismissedPerStep: 25,
   dismissStepMs: 200,
-  /** Together with the handover, this must fit into the 15 s that deploy/kubernetes allows for stopping. */
+  /** Together with the other steps, this must fit into the 30 s that the files in deploy/ allow for stopping. */
   dismissMsMax: 5_000,
   /** Then it closes the sockets of clients that can't move. This adds to the outage of those with no other server. */
   dismissClosingMsMax: 2_000,
 
   // ---- several processes
   /**
-   * Minimum time for which a stopping process responds with `draining`: twice the health check interval in
-   * deploy/haproxy.
+   * Minimum time for which a stopping process keeps serving although it is no longer ready: twice the health check
+   * interval in deploy/haproxy.
    */
   balancerCheckMs: 1_000,
   /**

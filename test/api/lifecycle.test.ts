@@ -164,7 +164,7 @@ test('shutdown: new work is rejected, requests in flight complete, sockets get 1
   binary.ws.send(frameOf({ id: 2, name: 'c' }));
   const keptAlive = raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n', 100);
   await until(() => expect(rig.front.connections.open).toBe(3));
-  rig.front.rejectClients();
+  rig.front.core.rejectClients();
   const drained = rig.front.core.drain(2_000);
   json.ws.send('{"id":7,"op":"get","name":"b"}');
   binary.ws.send(frameOf({ kind: Kind.get, id: 8, name: 'c' }));
@@ -180,7 +180,6 @@ test('shutdown: new work is rejected, requests in flight complete, sockets get 1
     code: CODES.draining.wire,
   });
   await keptAlive;
-  await expect(raw(rig.port, '')).rejects.toThrow(/ECONNREFUSED/);
   rig.own(true);
   const { status, headers } = await inFlight;
   expect([status, headers.get('connection')]).toEqual([201, 'close']);
@@ -188,6 +187,7 @@ test('shutdown: new work is rejected, requests in flight complete, sockets get 1
   expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 2, status: 201 });
   await drained;
   await rig.front.close();
+  await expect(raw(rig.port, '')).rejects.toThrow(/ECONNREFUSED/);
   expect((await json.end()).code).toBe(1012);
   expect((await binary.end()).code).toBe(1012);
 });
@@ -205,7 +205,7 @@ test('shutdown: waits and watches end with an error and do not delay it', async 
   await until(() => expect(rig.worker.waiters).toHaveLength(3));
   await until(() => expect(rig.worker.watchers).toBe(2));
   json.frames.length = 0;
-  rig.front.rejectClients();
+  rig.front.core.rejectClients();
   expect((await http).status).toBe(503);
   const finals: unknown[] = [];
   while (finals.length === 0)
@@ -237,7 +237,7 @@ test('shutdown: locks can be renewed and released until the slots are handed ove
   binary.ws.send(frameOf({ id: 1, name: 'b', token }));
   await binaryResponses(binary, 1);
 
-  rig.front.rejectClients();
+  rig.front.core.rejectClients();
   const rest = `"name":"a","lockToken":"${TOKEN}"}`;
   json.ws.send(`[{"id":3,"op":"renew",${rest},{"id":4,"op":"acquire","name":"c"}]`);
   json.ws.send('{"id":5,"op":"session.keepalive","sessionId":"one-session-of-26-letters."}');

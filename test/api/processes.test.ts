@@ -242,8 +242,8 @@ describe('peers', () => {
 
   test('shutdown: clients are rejected, but forwards are accepted until the slots are handed over', async () => {
     const [front, owner] = await start(2);
-    owner.front.rejectClients();
-    await expect(raw(owner.port, '')).rejects.toThrow(/ECONNREFUSED/);
+    owner.front.core.rejectClients();
+    expect((await call(owner, 'GET', '/v1/locks/a')).body).toMatchObject({ code: 'draining' });
     expect((await call(front, 'POST', '/v1/locks/a', { lockToken: TOKEN })).status).toBe(201);
     owner.worker.silent = true;
     const inFlight = call(front, 'GET', '/v1/locks/a');

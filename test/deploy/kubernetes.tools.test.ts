@@ -9,11 +9,10 @@ import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { type Kustomize, provideKustomize } from './kustomize.ts';
 import { environmentOf, find, matches, podsAdmittedBy, podsOf } from './manifests.ts';
 import { provideSchemas, type Validate } from './schemas.ts';
+import { STOP_SECONDS_MAX } from './stop-time.ts';
 
 /** The secrets that users create themselves, as docs/operating/kubernetes.md describes. */
 const SECRETS = ['holdfast', 'holdfast-tls'];
-/** The time that a stopping process needs for its open requests, its slots and its audit thread. */
-const DRAIN_SECONDS = 15;
 
 const deployed = (path: string): string => readFileSync(join(ROOT, 'deploy', path), 'utf8');
 
@@ -122,7 +121,7 @@ describe.each([
   it('stops a process only after it has drained', () => {
     const { spec } = find(manifests, 'Deployment', 'holdfast').spec.template;
     const pause = spec.containers[0].lifecycle.preStop.sleep.seconds;
-    expect(spec.terminationGracePeriodSeconds).toBeGreaterThanOrEqual(pause + DRAIN_SECONDS);
+    expect(spec.terminationGracePeriodSeconds).toBeGreaterThanOrEqual(pause + STOP_SECONDS_MAX);
   });
 
   it('has a shards file with the addresses of the members', () => {

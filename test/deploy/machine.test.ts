@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readSettings } from '../../src/platform/config/settings.ts';
 import { ROOT } from '../servers/holdfast.ts';
+import { STOP_SECONDS_MAX } from './stop-time.ts';
 
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
@@ -12,6 +13,13 @@ it("starts Holdfast's unit after etcd's, but without waiting for a quorum", () =
   const unit = textOf('deploy/systemd/holdfast-etcd.service');
   expect(unit).toMatch(/^Before=holdfast\.service$/m);
   expect(unit).toMatch(/^Type=exec$/m);
+});
+
+it.each([
+  ['deploy/systemd/holdfast.service', /^TimeoutStopSec=(\d+)$/m],
+  ['deploy/compose.yaml', /^ +stop_grace_period: (\d+)s$/m],
+])('%s waits for the slowest stop', (file, setting) => {
+  expect(Number(setting.exec(textOf(file))![1])).toBeGreaterThanOrEqual(STOP_SECONDS_MAX);
 });
 
 describe('the files of Docker Compose', () => {

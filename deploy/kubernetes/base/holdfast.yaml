@@ -19,7 +19,7 @@ spec:
       # Service links would set HOLDFAST_PORT to the address of the Service below.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Covers the preStop pause, plus 15 s to hand over the slots and complete open requests.
+      # Covers the preStop pause and the stop, which takes up to 14 s plus twice the request timeout (8 s).
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
@@ -70,7 +70,7 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 1
           lifecycle:
-            # A stopping process closes its port at once, so first give the nodes time to stop routing to it.
+            # A stopping process turns new clients away, so first give the nodes time to stop routing to it.
             preStop: { sleep: { seconds: 5 } }
           resources:
             # No CPU limit, because a throttled process can't renew its leases.

@@ -1,6 +1,7 @@
 /** An owner has all clients when a gateway joins it. */
 import { once } from 'node:events';
 import { Agent, get, type IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -9,8 +10,10 @@ import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { http } from '../../../src/client/http-link.ts';
 import { Holdfast } from '../../../src/client/index.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
+import { readProcesses } from '../../../src/storage/slots/processes/running.ts';
 import { until } from '../../patience.ts';
-import { type EtcdCluster, PROVISION_MS, startTestEtcd } from '../../servers/etcd.ts';
+import { type EtcdCluster, PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { ManagedProcess } from '../../servers/processes.ts';
@@ -30,6 +33,16 @@ async function openSocket(
   ws.send('{"id":1,"op":"ping"}');
   await once(ws, 'message');
   return { ws, messages };
+}
+
+async function refusesConnections({ port }: ManagedProcess): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1');
+  const isRefused = await once(socket, 'connect').then(
+    () => false,
+    () => true,
+  );
+  socket.destroy();
+  return isRefused;
 }
 
 describe.skipIf(etcdMissing)('balancing connections', () => {
@@ -124,5 +137,14 @@ describe.skipIf(etcdMissing)('balancing connections', () => {
     await stopped;
     for (const { messages } of current)
       expect(messages).toContainEqual({ event: 'move', below: 2 ** 31 - 1 });
+  });
+
+  test('a stopping owner accepts connections until its terms have ended', async (context) => {
+    const store = openEtcdStore(shardOn(etcd));
+    context.onTestFinished(() => store.close());
+    const stopped = owner.stop();
+    await until(() => refusesConnections(owner), { ...PATIENT, interval: 10 });
+    expect(await readProcesses(store)).toEqual([]);
+    expect(await stopped).toMatchObject({ code: 0 });
   });
 });
