@@ -4,7 +4,11 @@
  */
 import { env } from 'node:process';
 import { describe, expect, it } from 'vitest';
-import { EVICTED_PREFIX } from '../../src/storage/slots/records.ts';
+import type { ShardList } from '../../src/cluster/admin/shard-list.ts';
+import { obstacles } from '../../src/cluster/admin/shards-report.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { EVICTED_PREFIX, SLOT_PREFIX } from '../../src/storage/slots/records.ts';
+import { prefixEnd } from '../../src/storage/store.ts';
 import type { Client } from './actors/client.ts';
 import type { ClientConnection } from './actors/client-connection.ts';
 import { newClient } from './actors/load.ts';
@@ -13,6 +17,7 @@ import { beginCalm, type Cluster } from './cluster.ts';
 import { beginPartialFault, PARTIAL_FAULT_NAMES } from './partial-faults.ts';
 import type { SimProcess } from './process.ts';
 import { CALM } from './world/model-connection.ts';
+import type { ModelStore } from './world/model-store.ts';
 import { Random } from './world/random.ts';
 
 const SEEDS = Array.from({ length: Number(env.HOLDFAST_SIM_SEEDS ?? 1) }, (_, i) => i);
@@ -102,6 +107,47 @@ it('a process that is cut off ends the waits that it cannot forward', async () =
   for (let i = 0; i < 10; i++) load.acquire(cluster.processes[0], 60_000);
   await cluster.scheduler.run(cluster.scheduler.now + NORMAL_AGAIN_MS, Infinity);
   expect(cluster.processes[0].front.withoutResponse).toEqual([]);
+});
+
+describe.each(SEEDS)('seed %i, a process that has lost an empty shard', (seed) => {
+  const slotsIn = (store: ModelStore): number =>
+    store.range(SLOT_PREFIX, prefixEnd(SLOT_PREFIX), 100, true).entries.length;
+
+  /** Empties s1, and cuts machine 0 off from it. */
+  async function begin(): Promise<Load> {
+    const load = await Load.begin(seed);
+    const { cluster } = load;
+    cluster.reweigh([1, 0], 1_000);
+    await cluster.scheduler.run(cluster.scheduler.now + 8_000, Infinity);
+    expect(slotsIn(cluster.stores[1])).toBe(0);
+    for (const connection of cluster.processes[0].connections)
+      connection.partitioned = connection.store === cluster.stores[1];
+    return load;
+  }
+
+  it('moves no slots there, and says why', async () => {
+    const load = await begin();
+    const { cluster } = load;
+    await load.run(6_000);
+    cluster.reweigh([0, 1], 1_000);
+    await load.run(8_000);
+    expect([slotsIn(cluster.stores[1]), load.disturbed.size]).toEqual([0, 0]);
+    const shards = cluster.stores.map(({ name }) => cluster.settingsOf(name, 1));
+    const list = { names: shards.map(({ name }) => name), plan: { shards } } as unknown as ShardList;
+    for (const { front } of cluster.processes)
+      expect(obstacles(shards, list, front.core.routing, new Map())).toEqual([
+        expect.stringContaining("can't reach shard s1"),
+      ]);
+  });
+
+  it('is cut off if slots move there before its term has ended', async () => {
+    const load = await begin();
+    const { cluster } = load;
+    cluster.reweigh([1, 1], 1_000);
+    await load.run(LIMITS.leaseTtlMs + NORMAL_AGAIN_MS);
+    expect(slotsIn(cluster.stores[1])).toBeGreaterThan(0);
+    expect(cluster.processes.map(isReady)).toEqual([false, true, true]);
+  });
 });
 
 describe.each(SEEDS)('seed %i', (seed) => {

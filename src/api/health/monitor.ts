@@ -126,7 +126,11 @@ export class HealthMonitor {
   }
 
   private shardSamples({ usedShards }: Members): ShardSample[] {
-    return usedShards.flatMap(({ name, place }) => {
+    const { shards, routing } = this.context;
+    // Missing slots may have moved to a shard that was empty when it could last be read.
+    const mayHaveSlots = (shard: ShardSettings): boolean =>
+      !usedShards.includes(shard) && routing.unowned.areSomeMissing && this.unreadable.has(shard.name);
+    return [...usedShards, ...shards.filter(mayHaveSlots)].flatMap(({ name, place }) => {
       const states = this.delays.get(name);
       if (states === undefined) return [];
       const overdue = Array.from(states, (state) => state === 'overdue');

@@ -78,7 +78,8 @@ export function obstacles(
 ): string[] {
   const reached = new Map<string, { address: string; region: string | undefined; shards: Set<string> }>();
   const found = new Set<string>();
-  for (const { shard, info } of routing.map.living()) {
+  for (const term of routing.map.living()) {
+    const { shard, info } = term;
     if (info.state === 'leaving') continue;
     if (info.supportsMoves !== true)
       found.add(`process ${info.address} has version ${info.version}, which can't move slots between shards`);
@@ -87,7 +88,7 @@ export function obstacles(
       region: info.region,
       shards: new Set(),
     };
-    process.shards.add(names[shard]);
+    if (!(routing.map.isOwn(term) && routing.map.isShardDown[shard])) process.shards.add(names[shard]);
     reached.set(info.process, process);
   }
   for (const { address, region, shards: own } of reached.values())

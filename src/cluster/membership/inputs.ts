@@ -54,7 +54,7 @@ export interface Sample {
   readonly hasStarted: boolean;
   /** All other processes that have a term. */
   readonly peers: readonly PeerSample[];
-  /** The shared shards that have slots, and that only this process's region serves. */
+  /** The shared shards that have or may have slots, and that only this process's region serves. */
   readonly shards: readonly ShardSample[];
   readonly view: ViewSample;
   /** Whether a process without terms has a live link to this one. */

@@ -20,6 +20,8 @@ export interface Term {
 }
 
 export class OwnerMap {
+  /** By shard: true while no worker of this process reaches it. Its terms are then those of the last read. */
+  readonly isShardDown: (boolean | undefined)[] = [];
   private readonly process: string;
   private readonly shards: readonly string[];
   private readonly bySlot: (Term | undefined)[];

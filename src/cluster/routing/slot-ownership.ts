@@ -20,8 +20,6 @@ export class SlotOwnership {
   private readonly slots: number;
   private readonly shards: readonly string[];
   private readonly local: LocalOwnership;
-  /** By shard. */
-  private readonly isDown: boolean[];
 
   /** @param process this process's id */
   constructor(slots: number, shards: readonly string[], process: string) {
@@ -29,7 +27,6 @@ export class SlotOwnership {
     this.shards = shards;
     this.map = new OwnerMap(slots, shards, process);
     this.local = new LocalOwnership(slots);
-    this.isDown = shards.map(() => false);
   }
 
   // ---- updates
@@ -79,11 +76,11 @@ export class SlotOwnership {
 
   shardDown(name: string, isDown: boolean): void {
     const shard = this.shards.indexOf(name);
-    if (shard >= 0) this.isDown[shard] = isDown;
+    if (shard >= 0) this.map.isShardDown[shard] = isDown;
   }
 
   isShardDown(shard: number): boolean {
-    return this.isDown[shard] ?? false;
+    return this.map.isShardDown[shard] ?? false;
   }
 
   // ---- one slot
@@ -139,7 +136,7 @@ export class SlotOwnership {
     // Clients respond to `shard_unavailable` by trying another process.
     if (this.isUnreachable(slot)) return 'shard_unavailable';
     const shard = this.map.at(slot)?.shard ?? this.local.shardOf[slot];
-    const isDown = shard === NOBODY ? this.isDown.includes(true) : this.isDown[shard];
+    const isDown = shard === NOBODY ? this.map.isShardDown.includes(true) : this.isShardDown(shard);
     return isDown ? 'shard_unavailable' : 'moving';
   }
 

@@ -39,6 +39,8 @@ export class UnownedSlots {
   groups: readonly UnownedGroup[] = [];
   /** Whether every slot had an owner at the last check. */
   areNone = false;
+  /** Whether, at the last check, there was a slot for which no shard had shown an owner. */
+  areSomeMissing = false;
   log: Log<'info' | 'error'> | undefined;
   private readonly ownership: SlotOwnership;
   private readonly shards: readonly string[];
@@ -97,11 +99,13 @@ export class UnownedSlots {
     const overdue: number[] = [];
     this.used = 0;
     this.areNone = true;
+    this.areSomeMissing = false;
     for (let slot = 0; slot < this.unownedMs.length; slot++) {
       if (!this.isUsed(slot)) continue;
       this.used++;
       this.unownedMs[slot] = this.ownership.hasOwner(slot) ? 0 : this.unownedMs[slot] + passedMs;
       this.areNone &&= this.unownedMs[slot] === 0;
+      this.areSomeMissing ||= this.ownership.map.at(slot) === undefined;
       if (this.unownedMs[slot] >= LIMITS.unownedAfterMs) overdue.push(slot);
     }
     this.groups = this.group(overdue, now);

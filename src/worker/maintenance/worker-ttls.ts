@@ -53,8 +53,10 @@ export class WorkerTtls {
 
   private checkTerms(place: string | undefined): boolean {
     const processes = new Set<string>();
-    for (const { currentTerm, living } of this.shards().filter((shard) => shard.place === place)) {
-      if (currentTerm === undefined || writableFormats(living.values()).ttls === 0) return false;
+    for (const { currentTerm, living, report } of this.shards().filter((shard) => shard.place === place)) {
+      // While a shard fails, its terms are those of the last successful read.
+      if (currentTerm === undefined || report.isFailing) return false;
+      if (writableFormats(living.values()).ttls === 0) return false;
       processes.add([...new Set(Array.from(living.values(), ({ process }) => process))].sort().join());
     }
     return processes.size === 1;

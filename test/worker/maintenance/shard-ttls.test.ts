@@ -49,6 +49,23 @@ it('counts how long all processes have recorded TTLs, and restarts after one tha
   rig.checkRun();
 });
 
+it('does not count while it cannot see which processes use another shard', async () => {
+  const rig = await WorkerRig.begin(1, 2);
+  write(rig.store, { askedMs: 0, notedMs: 0, keptMs: 0 });
+  const a = rig.start('a');
+  await rig.run(SERVED_MS + COUNTED_MS);
+  a.connections[1].partitioned = true;
+  await rig.run(LIMITS.callTimeoutMs + COUNTED_MS);
+  const { keptMs } = recordIn(rig.store);
+  expect(keptMs).toBeLessThan(keptMsMax());
+  await rig.run(2 * COUNTED_MS);
+  expect(recordIn(rig.store).keptMs).toBe(keptMs);
+  a.connections[1].heal();
+  await rig.run(2 * COUNTED_MS);
+  expect(recordIn(rig.store).keptMs).toBeGreaterThan(keptMs);
+  rig.checkRun();
+});
+
 it.each([true, false])(
   'keeps counting after a full stop if the last owners recorded TTLs: %s',
   async (kept) => {

@@ -9,7 +9,7 @@
  * That commit decides the move. The worker then serves the slot in the new shard, where its next commit
  * creates the record. If the worker dies in between, move-finisher.ts creates the record.
  */
-import { LIMITS } from '../../../platform/limits.ts';
+import { LIMITS, type TimeLimits } from '../../../platform/limits.ts';
 import { writableFormats } from '../../../storage/slots/formats.ts';
 import type { HomePlan } from '../../../storage/slots/home-plan.ts';
 import type { SeenRecord } from '../../shard/view/slot-view.ts';
@@ -18,7 +18,8 @@ import type { GatewayGate } from './gateway-gate.ts';
 
 type Gate = Pick<GatewayGate, 'isOpen' | 'rest'>;
 
-interface Shard extends ShardWith<'store' | 'currentTerm' | 'living' | 'ownedSlots'> {
+interface Shard extends ShardWith<'store' | 'report' | 'currentTerm' | 'living' | 'ownedSlots'> {
+  readonly limits: TimeLimits;
   readonly slotRecords: ReadonlyMap<number, SeenRecord>;
   /** The shard is available and has space, and no slot is waiting for a commit there. */
   readonly isReadyForSlots: boolean;
@@ -73,7 +74,7 @@ export class ShardMoves {
       if (!ready.has(home))
         ready.set(
           home,
-          target !== undefined && mayMove(this.shard, target) && this.gateways.isOpen(target.store),
+          target !== undefined && mayMove(this.shard, target, now) && this.gateways.isOpen(target.store),
         );
       if (!ready.get(home)) continue;
       bytes += owned.slot.sizeBytes;
@@ -117,8 +118,10 @@ function countMovers({ shards, homes }: Host): number {
  * Slots may move only if every process of the old shard can serve them in the new one, and if every
  * process supports moves: an older version would look for the slots in the old shard.
  */
-function mayMove(from: Shard, to: Shard): boolean {
+function mayMove(from: Shard, to: Shard, now: number): boolean {
   if (from.currentTerm === undefined || to.currentTerm === undefined || !to.isReadyForSlots) return false;
+  // A term without slots makes no round trips, so it seems to live on after its worker has lost the shard.
+  if (to.report.isFailing || to.report.readingMs(now) > to.limits.stallMs) return false;
   const own = [from, to].map(({ living, currentTerm }) => living.get(currentTerm!.id));
   if (own.some((term) => term?.state !== 'serving')) return false;
   const terms = [...from.living.values(), ...to.living.values()];

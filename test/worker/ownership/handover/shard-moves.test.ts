@@ -23,7 +23,12 @@ interface Scene {
     readonly living: Map<string, TermRecord>;
     readonly ownedSlots: Map<number, object>;
   };
-  readonly to: { isReadyForSlots: boolean; currentTerm: Term | undefined; living: Map<string, TermRecord> };
+  readonly to: {
+    isReadyForSlots: boolean;
+    currentTerm: Term | undefined;
+    living: Map<string, TermRecord>;
+    report: { isFailing: boolean; readingMs: () => number };
+  };
   readonly homes: HomePlan;
   readonly moves: ShardMoves;
   /** The slots that may be frozen at this time. */
@@ -41,6 +46,8 @@ function scene(movesPerSecond = 1_000, owners = ['me', 'other']): Scene {
     slotRecords: new Map(owners.map((owner, slot) => [slot, { record: { owner: `${owner}@${name}` } }])),
     living: termsOf(name, ['me', 'other']),
     isReadyForSlots: true,
+    report: { isFailing: false, readingMs: () => 0 },
+    limits: LIMITS,
   });
   const [from, to] = [shard('s0', SLOTS), shard('s1', 0)];
   const homes = new HomePlan();
@@ -113,6 +120,8 @@ describe('slots in the wrong shard', () => {
       },
     ],
     ['the new shard is in doubt, full or busy', ({ to }) => (to.isReadyForSlots = false)],
+    ['the worker cannot read the new shard', ({ to }) => (to.report.isFailing = true)],
+    ['a read of the new shard stalls', ({ to }) => (to.report.readingMs = () => LIMITS.stallMs + 1)],
     ['the worker has no term there', ({ to }) => (to.currentTerm = undefined)],
     [
       'the worker is about to leave',
