@@ -8,7 +8,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { FrontCore } from '../front-core.ts';
 import { callOwner } from '../relay/owner-call.ts';
 import { LoadExchange, type LoadReport } from './load-exchange.ts';
-import { movesBelow, Pace, requestNoise, socketNoise } from './pace.ts';
+import { movesBelow, Pace, REQUESTS, SOCKETS } from './pace.ts';
 
 interface Sockets {
   readonly clients: number;
@@ -40,8 +40,8 @@ export class Balancer {
   readonly loads: LoadExchange;
   private readonly core: FrontCore;
   private readonly isOn: boolean;
-  private readonly socketPace = new Pace(socketNoise);
-  private readonly httpPace = new Pace(requestNoise);
+  private readonly socketPace = new Pace(SOCKETS);
+  private readonly httpPace = new Pace(REQUESTS);
   private readonly socketMoves = new Moves();
   private readonly httpMoves = new Moves();
   /** HTTP requests since `reportedAt`. */
@@ -57,7 +57,9 @@ export class Balancer {
     this.isOn = isOn;
     this.loads = new LoadExchange(
       {
-        living: () => core.routing.map.living(),
+        // A shard that is down keeps listing the processes that have ended since.
+        living: () =>
+          [...core.routing.map.living()].filter(({ shard }) => !core.routing.map.isShardDown[shard]),
         call: (owner, call) =>
           callOwner(core, owner, call, (cause) => new Error(`${owner.address}: ${cause}`)),
       },

@@ -2,98 +2,86 @@
  * Decides how many connections a process asks to move in each interval.
  *
  * A process knows the load of the others, but not whether its clients can reach them: a balancer may list only the
- * gateways, and a client may have one URL. So it tries one connection, and speeds up only while a lighter process
- * is catching up. Otherwise it slows down to a rare try, which finds a process that a balancer adds later.
+ * gateways, or always send a client to the same process. So the tries have fixed bounds, in rate and in time. For
+ * each other process:
+ *
+ *   even ──it is lighter──► attempt: a rising rate, up to the bound ──ATTEMPT_MS──► one try per minute
+ *                              ▲                                                          │
+ *                              └────── its load has risen since the attempt began ────────┘
+ *
+ * A process that has caught up is even again.
  */
 import { LIMITS } from '../../platform/limits.ts';
 
-/** A process that catches up by less than this per interval doubles the pace. More than FAST_GAIN halves it. */
-const SLOW_GAIN = 0.04;
-const FAST_GAIN = 0.1;
-/** A smaller fall of a process's relative load is noise, and recovering from it is no progress. */
-const SETBACK = 0.15;
-/** The effect of a move shows one or two intervals later, so the pace falls more slowly than it rises. */
-const SLOWDOWN = 0.8;
-/** The pause between tries grows by this share of the time without progress. */
-const PAUSE_GROWTH = 0.15;
-/** It shrinks more slowly while the load is even, so that one heavy connection isn't passed around for ever. */
-const PAUSE_DECAY = 0.02;
+/** Long enough for a lighter process to gain load, even behind a balancer that picks among many at random. */
+const ATTEMPT_MS = 150_000;
+/**
+ * An attempt begins with one try, and makes this many times more in each interval. A few busy HTTP connections would
+ * otherwise all move at once, since their number is unknown.
+ */
+const RAMP = 1.4;
+
+export interface LoadKind {
+  /** The most tries in one interval, as a fraction of the load. */
+  readonly shareMax: number;
+  /** Returns the largest difference from a load that moving a connection can't improve. */
+  noiseOf(load: number): number;
+}
+
+/** WebSockets are counted exactly, but a difference of one can't be evened out. */
+export const SOCKETS: LoadKind = { shareMax: 0.08, noiseOf: () => 1 };
+
+/** Independent arrivals vary by the square root of their number. */
+export const REQUESTS: LoadKind = { shareMax: 0.015, noiseOf: (requests) => 2 * Math.sqrt(requests) };
+
+interface Attempt {
+  readonly intervals: number;
+  /** The lighter process's load when the attempt began. */
+  readonly firstLoad: number;
+}
 
 export class Pace {
-  private readonly noiseOf: (load: number) => number;
-  /** By process id: its highest load so far, as a fraction of this process's. */
-  private marks = new Map<string, number>();
-  /** The id of the lighter process that last caught up, or ''. */
-  private target = '';
-  private perInterval = 1;
-  private wasEven = false;
+  private readonly kind: LoadKind;
+  /** By the id of a lighter process. */
+  private attempts = new Map<string, Attempt>();
 
-  /** @param noiseOf returns the largest difference from a load that moving a connection can't improve */
-  constructor(noiseOf: (load: number) => number) {
-    this.noiseOf = noiseOf;
+  constructor(kind: LoadKind) {
+    this.kind = kind;
   }
 
   /** Returns the number for the next interval, which may be a fraction. `others` has the loads by process id. */
   next(own: number, others: ReadonlyMap<string, number>): number {
-    const gains = this.gainsOfLighter(own, others);
-    // The pace was learned for one process. The other lighter ones may be out of reach.
-    if (!gains.has(this.target)) {
-      this.target = '';
-      this.perInterval = Math.min(1, this.perInterval);
-    }
-    const { wasEven } = this;
-    this.wasEven = gains.size === 0;
-    if (gains.size === 0) {
-      this.perInterval = 1 / Math.max(1, 1 / this.perInterval - PAUSE_DECAY);
-      return 0;
-    }
-    const [id, gain] = [...gains].reduce((best, one) => (one[1] > best[1] ? one : best));
-    if (gain > 0) this.target = id;
-    this.perInterval = Math.min(
-      this.after(gain, this.noiseOf(own) / own),
-      Math.max(1, own * LIMITS.balanceShareMax),
-    );
-    // One uneven interval may be chance.
-    if (wasEven) return 0;
-    // A new gateway must not give its first connections away again, just because unreachable owners have none.
-    const mean = [...others.values()].reduce((sum, load) => sum + load, own) / (others.size + 1);
-    return this.perInterval > 1 ? this.perInterval : this.perInterval * Math.min(1, own / mean);
-  }
-
-  /** Updates the marks, and returns by how much each lighter process has passed its mark. */
-  private gainsOfLighter(own: number, others: ReadonlyMap<string, number>): Map<string, number> {
-    const marks = new Map<string, number>();
-    const gains = new Map<string, number>();
+    const before = this.attempts;
+    this.attempts = new Map();
+    let tries = 0;
     for (const [id, load] of others) {
-      const ratio = load < own ? load / own : 1;
-      // A new process counts as catching up, so that it is tried at once.
-      const mark = this.marks.get(id) ?? ratio - FAST_GAIN;
-      marks.set(id, ratio > mark || ratio < mark - SETBACK ? ratio : mark);
-      const tolerance = id === this.target ? LIMITS.balanceGoal : LIMITS.balanceTolerance;
-      if (own - load > Math.max(own * tolerance, this.noiseOf(own))) gains.set(id, ratio - mark);
+      const last = before.get(id);
+      const tolerance = last === undefined ? LIMITS.balanceTolerance : LIMITS.balanceGoal;
+      if (own - load <= Math.max(own * tolerance, this.kind.noiseOf(own))) continue;
+      const beginsAgain =
+        last === undefined || (isOver(last) && load > last.firstLoad * (1 + LIMITS.balanceGoal));
+      const attempt = beginsAgain
+        ? { intervals: 0, firstLoad: load }
+        : { ...last, intervals: last.intervals + 1 };
+      this.attempts.set(id, attempt);
+      tries = Math.max(tries, this.triesOf(attempt, own, load));
     }
-    this.marks = marks;
-    return gains;
+    return tries;
   }
 
-  /** @param noise as a fraction of this process's load. Noise makes gains look larger than they are. */
-  private after(gain: number, noise: number): number {
-    const { perInterval } = this;
-    const factor = gain < SLOW_GAIN + noise / 4 ? 2 : gain > FAST_GAIN + noise ? 0.5 : 1;
-    if (gain > 0) return Math.max(1, perInterval * factor);
-    if (perInterval > 1) return perInterval * SLOWDOWN;
-    return 1 / Math.min(1 / perInterval + PAUSE_GROWTH, LIMITS.balancePauseMsMax / LIMITS.balanceIntervalMs);
+  private triesOf(attempt: Attempt, own: number, load: number): number {
+    // One uneven interval may be chance.
+    if (attempt.intervals === 0) return 0;
+    // A rare try finds a process that a balancer adds later.
+    if (isOver(attempt)) return LIMITS.balanceIntervalMs / LIMITS.balancePauseMsMax;
+    // A process without load, such as an owner behind gateways, is probably out of reach, so it gets single tries.
+    const most = Math.max(1, Math.min(load, own * this.kind.shareMax));
+    return Math.min(RAMP ** (attempt.intervals - 1), most);
   }
 }
 
-/** WebSockets are counted exactly, but a difference of one can't be evened out. */
-export function socketNoise(): number {
-  return 1;
-}
-
-/** Independent arrivals vary by the square root of their number. */
-export function requestNoise(requests: number): number {
-  return 2 * Math.sqrt(requests);
+function isOver({ intervals }: Attempt): boolean {
+  return intervals * LIMITS.balanceIntervalMs > ATTEMPT_MS;
 }
 
 /** A WebSocket client moves only to a process with fewer sockets than this, so no move reverses the imbalance. */

@@ -1,5 +1,8 @@
 import { expect, test } from 'vitest';
+import { Balancer } from '../../../src/api/balance/balancer.ts';
 import { LoadExchange } from '../../../src/api/balance/load-exchange.ts';
+import type { FrontCore } from '../../../src/api/front-core.ts';
+import { SlotOwnership } from '../../../src/cluster/routing/slot-ownership.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { TermInfo } from '../../../src/worker/channel/messages.ts';
@@ -29,4 +32,18 @@ test('the first owner that can collect reports returns the recent ones of the sa
   now += LIMITS.loadReportMs + 1;
   expect(await othersOf('gateway', 'eu')).toEqual([]);
   expect(called).toEqual(['b', 'c', 'a', 'c']);
+});
+
+test('an owner that only a lost shard lists collects no reports', async () => {
+  const ownership = new SlotOwnership(1, ['s0', 's1'], 'self');
+  for (const [shard, process] of Object.entries({ s0: 'self', s1: 'ended' })) {
+    const terms = [{ id: process, process, address: process } as TermInfo];
+    ownership.terms({ kind: 'terms', shard, terms }, () => {});
+  }
+  ownership.shardDown('s1', true);
+  const core = { routing: ownership, settings: { clock: systemClock } } as unknown as FrontCore;
+  const { loads } = new Balancer(core, true);
+  const other = { process: 'other', sockets: 1, requests: 0 };
+  loads.serve(JSON.stringify({ kind: 'load', report: other }));
+  expect(await loads.exchange({ ...other, process: 'self' })).toEqual([other]);
 });

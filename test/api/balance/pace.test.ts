@@ -1,6 +1,6 @@
 /** Runs the paces of several processes against a model of their clients, with reports that are out of date. */
 import { describe, expect, test } from 'vitest';
-import { movesBelow, Pace, requestNoise, socketNoise } from '../../../src/api/balance/pace.ts';
+import { movesBelow, Pace, REQUESTS, SOCKETS } from '../../../src/api/balance/pace.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Chance } from '../../client/chance.ts';
 
@@ -24,7 +24,7 @@ class Model {
     this.random = new Chance(seed).random;
     this.connections = [...connections];
     this.reachable = connections.length;
-    this.paces = connections.map(() => new Pace(route === 'HTTP' ? requestNoise : socketNoise));
+    this.paces = connections.map(() => new Pace(route === 'HTTP' ? REQUESTS : SOCKETS));
     this.due = connections.map(this.random);
     this.reports = this.loads();
   }
@@ -69,6 +69,8 @@ class Model {
 }
 
 describe.each(ROUTES)('with %s', (route) => {
+  const minutes = route === 'HTTP' ? 3 : 2;
+
   test.for([
     [365, 238, 0],
     [600, 0, 0],
@@ -76,20 +78,26 @@ describe.each(ROUTES)('with %s', (route) => {
     [10_000, 10_000, 0],
     [200, 200, 0, 0, 0, 0],
     [...Array<number>(12).fill(300), 0],
-  ])('%i, %i, %i … are even within two minutes, and then stay', (connections) => {
+  ])('%i, %i, %i … are even in time, and then stay', (connections) => {
     const total = connections.reduce((sum, count) => sum + count);
     for (const seed of SEEDS) {
       const model = new Model(route, connections, seed);
-      expect(model.run(2).spread, `seed ${seed}`).toBeLessThanOrEqual(0.25);
+      expect(model.run(minutes).spread, `seed ${seed}`).toBeLessThanOrEqual(0.25);
       expect(model.run(1).run(2).tries, `seed ${seed}`).toBeLessThanOrEqual(5 + total / 50);
     }
   });
 
-  test('processes that no client reaches cost the others one try per minute', () => {
+  test('processes that no client reaches cost the others single tries, and soon one per minute', () => {
     const model = new Model(route, [300, 300, 0, 0, 0], 1);
     model.reachable = 2;
-    expect(model.run(7).tries).toBeLessThanOrEqual(2 * 23);
+    expect(model.run(3).tries).toBeLessThanOrEqual(2 * 52);
     expect(model.run(10).tries).toBeLessThanOrEqual(2 * 11);
+  });
+
+  test('clients that always return to a busier process are soon asked once per minute', () => {
+    const model = new Model(route, [300, 100], 1);
+    model.reachable = 1;
+    expect(model.run(10).run(10).tries).toBeLessThanOrEqual(11);
   });
 
   test('a new gateway gets its share although no client reaches the owners', () => {
@@ -112,13 +120,35 @@ describe.each(ROUTES)('with %s', (route) => {
   });
 });
 
-test('HTTP connections with few requests even out despite the noise', () => {
-  for (const seed of SEEDS) {
-    const model = Object.assign(new Model('HTTP', [300, 300, 0], seed), { requestsPerConnection: 1 });
-    expect(model.run(2).spread, `seed ${seed}`).toBeLessThanOrEqual(0.25);
-  }
+test.for([
+  { requestsPerConnection: 1, minutes: 8 },
+  { requestsPerConnection: 3, minutes: 3 },
+  { requestsPerConnection: 1_000, minutes: 3 },
+])(
+  'HTTP connections with $requestsPerConnection requests per interval are even after $minutes minutes',
+  ({ requestsPerConnection, minutes }) => {
+    for (const seed of SEEDS) {
+      const model = Object.assign(new Model('HTTP', [300, 300, 0], seed), { requestsPerConnection });
+      expect(model.run(minutes).spread, `seed ${seed}`).toBeLessThanOrEqual(0.25);
+    }
+  },
+);
+
+test('a single busy HTTP connection is passed on at most once per interval', () => {
+  expect(new Model('HTTP', [1, 0, 0], 1).run(10).tries).toBeLessThanOrEqual(
+    600_000 / LIMITS.balanceIntervalMs,
+  );
 });
 
-test('a single busy HTTP connection is passed on rarely', () => {
-  expect(new Model('HTTP', [1, 0, 0], 1).run(30).run(10).tries).toBeLessThanOrEqual(20);
+test('no course of the other loads makes more than 1.5 % of the HTTP responses end their connections', () => {
+  const own = 900;
+  for (const seed of SEEDS) {
+    const { random } = new Chance(seed);
+    const pace = new Pace(REQUESTS);
+    for (let interval = 0, rising = 0; interval < 200; interval++) {
+      rising += seed * random();
+      const tries = pace.next(own, new Map(Object.entries({ rising, erratic: 2 * own * random() })));
+      expect(tries / own, `seed ${seed}`).toBeLessThanOrEqual(0.015);
+    }
+  }
 });
