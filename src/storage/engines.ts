@@ -1,6 +1,6 @@
 /**
  * The table of storage engines. To add a kind of store, implement `ShardStore` in a folder of its
- * own, add a row here and in maintenance/engines.ts, and add its settings to platform/config/shards.ts.
+ * own, add a row here and in maintenance-engines.ts, and add its settings to platform/config/shards.ts.
  *
  * Code that has an open store reads `store.engine`. This table is for code that has only the
  * settings of a shard.

@@ -55,8 +55,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'storage/pager': [],
   'storage/store': ['storage/pager'],
   'storage/slots': ['platform', 'storage/store'],
-  'storage/slots/place-bootstrap': ['platform', 'storage/place-floor', 'storage/slots', 'storage/store'],
-  'storage/place-floor': ['lock/journal/checkpoint', 'storage/slots', 'storage/store'],
+  'storage/slots/place-bootstrap': ['platform', 'storage/slots', 'storage/store'],
+  'storage/slots/place-floor': ['lock/journal/checkpoint', 'storage/slots', 'storage/store'],
   storage: ['platform', 'storage'],
 
   // A worker uses storage only through its interface. The thread's entry point opens the engines.

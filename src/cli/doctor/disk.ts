@@ -12,7 +12,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
 import { lockFolder } from '../../storage/embedded/folder-lock.ts';
 import { checkLmdbFolder } from '../../storage/embedded/maintenance.ts';
-import { maintenanceOf } from '../../storage/maintenance/engines.ts';
+import { maintenanceOf } from '../../storage/maintenance-engines.ts';
 import { formatMib } from '../../storage/outage.ts';
 
 const MIB = 1024 ** 2;

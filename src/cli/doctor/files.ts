@@ -15,7 +15,7 @@ import {
 import { Check, type Finding } from '../../platform/finding.ts';
 import { validityOf } from '../../platform/secrets/validity.ts';
 import { isSharedShard } from '../../storage/engines.ts';
-import { maintenanceOf } from '../../storage/maintenance/engines.ts';
+import { maintenanceOf } from '../../storage/maintenance-engines.ts';
 import { checkLimits } from './limits.ts';
 import type { Setup } from './setup.ts';
 

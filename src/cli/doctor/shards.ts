@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { all, Check, type Finding } from '../../platform/finding.ts';
-import { maintenanceOf } from '../../storage/maintenance/engines.ts';
+import { maintenanceOf } from '../../storage/maintenance-engines.ts';
 import { openStore } from '../../storage/open.ts';
 import { decodeHalted, HALTED_KEY, probeKey } from '../../storage/slots/records.ts';
 import { memberNames, type Membership, newestPlan, readMembership } from '../../storage/slots/membership.ts';

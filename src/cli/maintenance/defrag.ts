@@ -2,8 +2,8 @@
 import { redact } from '../../platform/config/redact.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { isSharedShard } from '../../storage/engines.ts';
-import { maintenanceOf } from '../../storage/maintenance/engines.ts';
-import type { DefragResult } from '../../storage/maintenance/maintenance.ts';
+import { maintenanceOf } from '../../storage/maintenance-engines.ts';
+import type { DefragResult } from '../../storage/maintenance.ts';
 import { openStore } from '../../storage/open.ts';
 import { causeOf } from '../../storage/outage.ts';
 import { writeJson } from '../client/output.ts';

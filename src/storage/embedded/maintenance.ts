@@ -2,7 +2,7 @@
 import { constants, existsSync, statSync, symlinkSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Copier, Maintenance } from '../maintenance/maintenance.ts';
+import type { Copier, Maintenance } from '../maintenance.ts';
 import { ShardCopier } from './copy.ts';
 import { checkDataFile, dataFileOf } from './data-file.ts';
 import { lmdb } from './lmdb.ts';

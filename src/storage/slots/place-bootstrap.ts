@@ -4,7 +4,7 @@
  *
  *   first place: as a cluster of its own (bootstrap.ts)
  *     ──► new places are appended to the list in its records
- *     ──► each other place of this region: bootstrapped as part of the same cluster (storage/place-floor.ts)
+ *     ──► each other place of this region: bootstrapped as part of the same cluster (place-floor.ts)
  *     ──► the list marks that place as `born`
  *
  * While the first place is unreachable, the other places of this region are opened without it, provided
@@ -23,7 +23,7 @@ import {
   openPart,
   readAll,
 } from './bootstrap.ts';
-import { preparePlace } from '../place-floor.ts';
+import { preparePlace } from './place-floor.ts';
 import type { ClusterRecord, PlaceRecord } from './records.ts';
 
 export type PlacedFile = ShardsFile & { readonly places: readonly PlaceSettings[] };

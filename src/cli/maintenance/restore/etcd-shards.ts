@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { longestFailureTimes } from '../../../platform/failure-times.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { maintenanceOf } from '../../../storage/maintenance/engines.ts';
+import { maintenanceOf } from '../../../storage/maintenance-engines.ts';
 import { WAITING_KEY } from '../../../storage/slots/halt.ts';
 import { describeProcess, readProcesses } from '../../../storage/slots/processes/running.ts';
 import { decodeHalted, HALTED_KEY, JOURNAL_PREFIX, SLOT_PREFIX } from '../../../storage/slots/records.ts';

@@ -4,7 +4,7 @@
  */
 import type { ShardSettings } from '../../../platform/config/shards.ts';
 import { all, Check, type Finding } from '../../../platform/finding.ts';
-import type { CheckContext } from '../../maintenance/maintenance.ts';
+import type { CheckContext } from '../../maintenance.ts';
 import { readAccess } from '../grpc/credentials.ts';
 import { isDenied } from '../grpc/failure.ts';
 import { grpcPieces } from '../grpc/messages.ts';

@@ -12,7 +12,7 @@ import { parseEndpoint } from '../../../platform/config/urls/address.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { readAccess } from '../grpc/credentials.ts';
 import { isDenied } from '../grpc/failure.ts';
-import type { DefragResult } from '../../maintenance/maintenance.ts';
+import type { DefragResult } from '../../maintenance.ts';
 import { causeOf, formatMib } from '../../outage.ts';
 import type { AddressFailure } from '../../store.ts';
 import { EtcdAdmin, NEEDS_ROOT, RootNeeded } from './admin.ts';

@@ -1,7 +1,7 @@
 /** Backups, defragmentation and checks of etcd shards. The gRPC library is slow to load, so it is loaded on use. */
 import { join } from 'node:path';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
-import type { Maintenance } from '../../maintenance/maintenance.ts';
+import type { Maintenance } from '../../maintenance.ts';
 import { readAccess } from '../grpc/credentials.ts';
 import { readSnapshot } from './snapshot-file.ts';
 

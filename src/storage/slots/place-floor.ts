@@ -5,12 +5,12 @@
  * - in the first place, before the cluster was converted to places;
  * - in this very place, if the first place was restored from a time before this one existed.
  *
- * In both cases its counters start at the floor of a restore (slots/restore-mark.ts). While the first place is
+ * In both cases its counters start at the floor of a restore (restore-mark.ts). While the first place is
  * halted, clients may even hold such locks, so the new place is halted in the same way.
  */
-import { encodeEmptyCheckpoint } from '../lock/journal/checkpoint.ts';
-import type { ShardStore } from './store.ts';
-import { asUnreachable, ClusterMismatch, type FirstState } from './slots/bootstrap.ts';
+import { encodeEmptyCheckpoint } from '../../lock/journal/checkpoint.ts';
+import type { ShardStore } from '../store.ts';
+import { asUnreachable, ClusterMismatch, type FirstState } from './bootstrap.ts';
 import {
   checkpointKey,
   CLUSTER_KEY,
@@ -22,8 +22,8 @@ import {
   type HaltedRecord,
   NEW_SLOT,
   slotKey,
-} from './slots/records.ts';
-import { ClockTooFarAhead, nextMark, readMark, replaceMark, type RestoreMark } from './slots/restore-mark.ts';
+} from './records.ts';
+import { ClockTooFarAhead, nextMark, readMark, replaceMark, type RestoreMark } from './restore-mark.ts';
 
 const REASON = 'its place was created while the first place was halted, and may have existed before';
 

@@ -1,7 +1,7 @@
 /** What `holdfast shards backup`, `holdfast shards defrag` and `holdfast doctor` need from an engine. */
-import type { ShardSettings } from '../../platform/config/shards.ts';
-import type { Finding } from '../../platform/finding.ts';
-import type { ShardStore } from '../store.ts';
+import type { ShardSettings } from '../platform/config/shards.ts';
+import type { Finding } from '../platform/finding.ts';
+import type { ShardStore } from './store.ts';
 
 export interface Maintenance {
   openCopier(dataFolder: string, backupFolder: string): Copier;
