@@ -10,7 +10,7 @@
  */
 import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
-import type { Op } from '../platform/op.ts';
+import { boundFor, Kind, type Op } from '../platform/op.ts';
 import { ResponseBytes } from '../protocol/binary/response.ts';
 import type { Rejecter } from '../cluster/routing/rejecter.ts';
 import { GROUP_HEAD_BYTES } from '../worker/channel/messages.ts';
@@ -42,14 +42,7 @@ export interface Connection {
   shutDown(): void;
 }
 
-/** Sees each response and rejection before its connection does. */
-export interface ResponseObserver {
-  responded(connection: number, source: ResponseBytes, at: number, end: number): void;
-  rejected(connection: number, id: number): void;
-}
-
 export class Connections implements Rejecter {
-  observer: ResponseObserver | undefined;
   /** Number of open requests. */
   open = 0;
   /** Bytes of large lock states that open batches hold. */
@@ -93,9 +86,9 @@ export class Connections implements Rejecter {
     this.byNumber.delete(number);
   }
 
-  /** Whether `more` requests would exceed the limit of the process. */
-  full(more: number): boolean {
-    return this.open + more > LIMITS.processRequestsMax;
+  /** Whether `more` requests of this kind would exceed the limit of the process. */
+  full(more: number, kind: number = Kind.acquire): boolean {
+    return this.open + more > boundFor(kind, LIMITS.processRequestsMax);
   }
 
   /**
@@ -115,7 +108,6 @@ export class Connections implements Rejecter {
   /** Delivers complete responses, stored back to back in source[at, end). */
   deliver(connection: number, source: ResponseBytes, at: number, end: number): void {
     try {
-      this.observer?.responded(connection, source, at, end);
       this.byNumber.get(connection)?.responses(source, at, end);
     } catch (error) {
       this.onError(error);
@@ -124,7 +116,6 @@ export class Connections implements Rejecter {
 
   reject(connection: number, id: number, code: ErrorCode): void {
     try {
-      this.observer?.rejected(connection, id);
       this.byNumber.get(connection)?.reject(id, code);
     } catch (error) {
       this.onError(error);
@@ -132,7 +123,6 @@ export class Connections implements Rejecter {
   }
 
   notOwner(op: Op): void {
-    this.observer?.rejected(op.connection, op.id);
     this.byNumber.get(op.connection)?.notOwner?.(op);
   }
 

@@ -27,6 +27,7 @@ import { ClusterView } from './health/cluster.ts';
 import type { Outages } from '../cluster/routing/outages.ts';
 import { HealthMonitor } from './health/monitor.ts';
 import { createCoordinators } from './multi-step/coordinators.ts';
+import { Backlogs } from './overload/backlogs.ts';
 import { Overload } from './overload/overload.ts';
 import { SlotDemand } from './slot-demand.ts';
 import { InboundPeers, type PeerContext } from './sockets/peer-socket.ts';
@@ -80,6 +81,7 @@ export class FrontCore {
   /** Set while the process drains. Determines which client requests are rejected. */
   restriction: Restriction | undefined;
   private readonly inbound = new InboundPeers();
+  private readonly backlogs: Backlogs;
   private readonly demand: SlotDemand;
   private timer: Timer | undefined;
   private sweeps = 0;
@@ -105,10 +107,7 @@ export class FrontCore {
     }));
     routing.respondWith(connections);
     routing.recordTtlsWith((ttlMs) => settings.follower.recordTtl(ttlMs));
-    const overload = (this.overload = new Overload({ ...settings, routing, connections }));
-    routing.gate = connections.observer = overload;
-    const { queued } = overload;
-    this.coordinators = createCoordinators({ connections, routing, queued, clock, requestTimeoutMs });
+    this.coordinators = createCoordinators({ connections, routing, clock, requestTimeoutMs });
 
     const deliver = connections.deliver.bind(connections);
     const peers = (this.peers = new Peers({
@@ -123,6 +122,9 @@ export class FrontCore {
       log,
     }));
     routing.forwardTo(peers);
+    const { added } = this.collector;
+    this.backlogs = new Backlogs({ workers, added, peers, routing, connections });
+    this.overload = new Overload({ ...settings, routing, backlogs: this.backlogs });
     this.demand = new SlotDemand(layout.slots, (slots) => settings.follower.setWantedSlots(slots));
     routing.onRenewingSlots((slots) => workers?.setRenewingSlots(slots));
     routing.onWantedSlots((slots) => {
@@ -174,6 +176,7 @@ export class FrontCore {
       identity: transport.identity,
       randomBytes: transport.randomBytes,
       overload: this.overload,
+      backlog: this.backlogs,
       peers: this.inbound,
       ownReport: this.ownReport,
       activity,
@@ -204,6 +207,7 @@ export class FrontCore {
   /** Rejects new client requests. Ops forwarded by other processes are still accepted. */
   rejectClients(): void {
     this.restriction ??= DRAINING;
+    this.overload.shedWaiting();
     this.coordinators.waits.drain();
   }
 
@@ -304,6 +308,7 @@ export class FrontCore {
     const { requestTimeoutMs, outages, follower } = this.settings;
     sweeper.sweep(now);
     this.overload.sweep(now);
+    this.inbound.countSenders();
     this.routing.sweep(now);
     this.peers.sweep(now);
     this.updateHealth();

@@ -119,69 +119,36 @@ export const LIMITS = {
   requestTimeoutMsMax: 60_000,
 
   // ---- overload (api/overload/)
-  /** Ops that a process may always have in flight to one term, so that ordinary loads never wait. */
-  inFlightMin: 2_048,
-  /** The same until the process is warm. Unoptimized code is slow, and would be slower with small batches. */
-  inFlightColdMin: 16_384,
-  /** That minimum after an op has waited for `saturatedAfterMs`, and after the owner has rejected a forward. */
-  inFlightSaturatedMin: 256,
-  inFlightCrowdedMin: 8,
-  saturatedAfterMs: 300,
-  /** How long a sender stays at its minimum after a rejected forward. */
-  crowdedPauseMs: 500,
-  /** Enough for 400,000 ops/s to a worker that is 150 ms away. With its headroom, it fills a link. */
-  inFlightMax: 65_536,
-  /** How long ops may queue on a link and in a worker. Less would shrink the commits. */
-  inFlightSlackMs: 30,
-  /** One in this many ops is timed, or more if there would be fewer than `markersMin` in flight at the limit. */
-  markerOpsMax: 64,
-  markersMin: 16,
-  /** The time over which latency is averaged, and how many such samples give the throughput. */
-  capacitySampleMs: 40,
-  throughputSamples: 8,
-  /** A saturated term's limit follows its median throughput over this time instead of the highest. */
-  usualThroughputMs: 300,
-  /** How long the lowest latency counts as the distance. It covers the time until the first probe has ended. */
-  baseLatencyMemoryMs: 3_500,
-  /** With so few ops in flight, a higher latency is not caused by their queue. */
-  inFlightUnloadedMax: 512,
-  /** A latency that stays the same for this long, whatever is in flight, replaces the lowest one sooner. */
-  newDistanceMs: 500,
-  /** No distance explains a higher latency. */
-  baseLatencyMsMax: 1_000,
-  /** How often, and for how long, a saturated term gets fewer ops, to show its latency without a queue. */
-  latencyProbeEveryMs: 2_000,
-  latencyProbeMs: 200,
-  /** Ops of each priority that may wait in a process before heavy callers are rejected: about 16 MB. */
-  queuedOpsMax: 131_072,
-  queueChunkBytes: 16 * KiB,
-  queueSpareChunksMax: 256,
-  /** A process is overloaded after this many checks have found a backlog that is older than `shedAgeMs`. */
-  overloadAfterChecks: 5,
-  overloadCheckMs: 200,
+  /** Undecided ops of one worker, from which on frames wait. About 10 ms of its work. */
+  backlogOpsMax: 8_192,
+  /** Ops that the main thread admits in one event-loop turn: about 3 ms. */
+  turnOpsMax: 4_096,
+  /** A shard or link that has not responded for this long is down, and its ops no longer count as a backlog. */
+  outageAfterMs: 1_000,
+  /** Forwards that may be on their way to a nearby owner: from all senders together, and at least from each. */
+  unreadForwardsMax: 2_048,
+  unreadForwardsMin: 32,
+  /** More may be on their way for each further millisecond of a link's round trip. */
+  forwardsPerMs: 256,
+  /** Open forwards on a link to or from a version without backlog reports. */
+  olderPeerOpsMax: 32_768,
+  /** The requests that may wait in a process: as many as in a worker, which is 4 s at 66,667 ops/s. */
+  queuedOpsMax: 262_144,
+  queuedBytesMax: 64 * MiB,
+  /** While shedding, frames wait this long. Shedding ends when nothing was shed for `shedCalmMs`. */
   shedAgeMs: 100,
-  /** It absorbs bursts again when it has shed little for this long. */
-  overloadCalmMs: 1_000,
-  /** After that, shedding for one term ends when nothing was rejected for this long. */
-  shedCalmMs: 200,
-  /** Waiting ops of one term that are rejected in one step, which takes about 10 ms. */
-  shedStepOps: 16_384,
-  /** The share of its timeout for which an op may wait for admission, usually and during an outage. */
-  queuedTimeoutShare: 1 / 2,
-  stalledTimeoutShare: 7 / 8,
-  /** Until a process has routed this many ops, its speed says little about its capacity. */
-  warmOps: 131_072,
+  shedCalmMs: 300,
+  /** Upkeep passes its own socket's frames after this time. One sweep searches this many requests for it. */
+  upkeepWaitMs: 500,
+  searchedOpsMax: 8_192,
+  /** Ops of light callers that are admitted without room, between two sweeps. */
+  lightOpsMax: 512,
   /** Callers with fewer requests per second are light. As much of any caller's usual rate is never held against it. */
   lightCallerRate: 256,
   /** The time over which a caller's usual rate is averaged. */
   usualRateMs: 3_000,
   /** Principals, addresses and HTTP connections whose demand is remembered. */
   flowsMax: 20_000,
-  /** Forwards that all senders together may keep in flight to one term: this many, or this much queueing. */
-  forwardsInFlightMin: 8_192,
-  forwardsSlackMs: 150,
-  /** The `retryAfterMs` of a forward beyond that. Senders recognize it by being longer than usual. */
-  crowdedRetryAfterMs: 500,
   /** How often the callers that are shed are logged, how many, and for how long the console shows them. */
   shedLoggedMs: 5_000,
   shedCallersShown: 5,
@@ -217,7 +184,7 @@ export const LIMITS = {
   /** Open waits and watches per process, and per socket. Each keeps its request, about 500 B. */
   standingMax: 131_072,
   socketStandingMax: 16_384,
-  /** A log of waits without a first response holds about 16,000. Together, the logs hold `queuedOpsMax`. */
+  /** A log of waits without a first response holds about 16,000. */
   firstAttemptsBytes: 2 * MiB,
   firstAttemptLogsMax: 16,
   /**

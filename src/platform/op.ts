@@ -52,6 +52,27 @@ export type Kind = (typeof Kind)[keyof typeof Kind];
 export const PING = 7;
 export const KIND_MAX = Kind.downgrade;
 
+const UPKEEP_KINDS = [
+  Kind.renew,
+  Kind.release,
+  Kind.downgrade,
+  Kind.cancel,
+  Kind.sessionRenew,
+  Kind.sessionEnd,
+  Kind.stubRenew,
+  Kind.stubEnd,
+].reduce((bits, kind) => bits | (1 << kind), 0);
+
+/** Whether ops of this kind keep or free what a client already has. All others are new work. */
+export function isUpkeep(kind: number): boolean {
+  return kind <= KIND_MAX && (UPKEEP_KINDS & (1 << kind)) !== 0;
+}
+
+/** A bound on open or waiting ops is twice as high for upkeep, so that new work can't crowd it out. */
+export function boundFor(kind: number, bound: number): number {
+  return isUpkeep(kind) ? 2 * bound : bound;
+}
+
 /** The name of each kind in metrics and logs. */
 export const KIND_NAMES = [
   '',

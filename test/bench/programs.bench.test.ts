@@ -87,7 +87,7 @@ test.skipIf(etcdMissing)('an interrupted benchmark ends its servers and removes 
   expect(await commandsWith(TMPDIR)).toEqual([]);
 });
 
-// Fewer ops than `LIMITS.warmOps`, so none is rejected, however slow this machine is.
+// Fewer ops than `LIMITS.queuedOpsMax`, so none is rejected, however slow this machine is.
 test.skipIf(etcdMissing)('many locks over two shards', async () => {
   const { stdout } = await program('bench/costs/worker/hundred-thousand.js', ['--locks', '50000']);
   expect(stdout).toContain('50000 different locks taken, all released, 0 failures');

@@ -101,13 +101,11 @@ export function setPlaceLimits(slots: number): void {
 
 /** Makes a few ops an overload. overload/ tests the rules with the real limits. */
 export function setOverloadLimits(random: Random): void {
-  limits.inFlightCrowdedMin = limits.inFlightSaturatedMin = limits.inFlightMin = random.pick([1, 3]);
-  limits.inFlightMax = 4;
+  limits.backlogOpsMax = limits.turnOpsMax = random.pick([1, 3]);
+  limits.unreadForwardsMin = limits.unreadForwardsMax = 4;
+  limits.forwardsPerMs = 0;
+  limits.lightOpsMax = random.pick([0, 2]);
   limits.queuedOpsMax = random.pick([8, 100]);
-  limits.forwardsInFlightMin = 4;
-  limits.overloadAfterChecks = random.pick([0, 1]);
-  limits.warmOps = 0;
-  limits.queueChunkBytes = 300;
   validateLimits(limits);
 }
 
@@ -134,10 +132,8 @@ export function setEvictionLimits(evictions: Evictions): void {
 export function widenLimits(): void {
   limits.peerRequestsMax = 131_072;
   limits.waitingOpsMax = DEFAULTS.waitingOpsMax;
-  const { inFlightCrowdedMin, inFlightSaturatedMin, inFlightMin, inFlightMax } = DEFAULTS;
-  Object.assign(limits, { inFlightCrowdedMin, inFlightSaturatedMin, inFlightMin, inFlightMax });
-  limits.queuedOpsMax = DEFAULTS.queuedOpsMax;
-  limits.forwardsInFlightMin = DEFAULTS.forwardsInFlightMin;
+  const { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax } = DEFAULTS;
+  Object.assign(limits, { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax });
   limits.waitersMax = DEFAULTS.waitersMax;
   limits.slotBytesMax = DEFAULTS.slotBytesMax;
   limits.peerBacklogBytesMax = 16 * 1024 * 1024;

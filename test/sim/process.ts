@@ -443,6 +443,7 @@ export class SimProcess implements Station {
       count: this.options.workers,
       buffers: new Buffers(),
       send: (...batch) => this.submit(...batch),
+      progressOf: (index) => this.workers.at(index)?.worker.host.counters,
       connectionClosed: (connection) =>
         this.postToAll('learns of a closed connection', (worker) => worker.disconnected(connection)),
       setWantedSlots: (slots) => this.postToAll('receives the wanted slots', (worker) => worker.want(slots)),

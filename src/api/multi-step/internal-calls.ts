@@ -148,8 +148,8 @@ export class InternalCalls implements Connection {
   }
 
   /** Whether `more` requests would exceed the limit of the process. */
-  full(more: number): boolean {
-    return this.closed || this.connections.full(more);
+  full(more: number, kind?: number): boolean {
+    return this.closed || this.connections.full(more, kind);
   }
 
   /**

@@ -107,7 +107,7 @@ export class Sessions implements SessionCoordinator {
   /** Accepts sessionOpen, sessionRenew, sessionEnd, sessionGet, and acquires in a session. */
   submit(request: Op, responder: Responder): OpenRequest | undefined {
     const { calls } = this.settings;
-    if (calls.full(1)) return undefined;
+    if (calls.full(1, request.kind)) return undefined;
     if (request.kind === Kind.acquire) return new SessionAcquire(this.settings, request).start(responder);
     const run = new SessionRequest(this.settings, request, responder);
     switch (request.kind) {

@@ -49,8 +49,6 @@ import { type Ending, TEMPORARY, WaitOrWatch } from './wait-or-watch.ts';
 export interface WaitsContext {
   readonly connections: Connections;
   readonly routing: Pick<Routing, 'submit' | 'submitAt'>;
-  /** The ops that wait for admission. They have their own limit, which spares light callers. */
-  readonly queued?: { readonly size: number };
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
 }
@@ -102,7 +100,7 @@ export class WaitsAndWatches implements Connection, Waits {
   }
 
   private get isFull(): boolean {
-    return this.size - (this.context.queued?.size ?? 0) >= LIMITS.standingMax;
+    return this.size >= LIMITS.standingMax;
   }
 
   submit(op: Op, responder: Responder): OpenRequest | undefined {

@@ -6,19 +6,18 @@
  * apart is that their load is new. So a light caller is ranked only by what it asks beyond its usual rate.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind } from '../../platform/op.ts';
 
-/** Ops that keep or free a lock have their own queues, and don't count against a caller's new work. */
-export const Priority = { upkeep: 0, newWork: 1 } as const;
-export type Priority = (typeof Priority)[keyof typeof Priority];
+/** What to do with the new work among some requests. `check` leaves it to each op's destination. */
+export type Verdict = 'admit' | 'check' | 'shed';
 
-const UPKEEP_KINDS = [Kind.renew, Kind.release, Kind.downgrade, Kind.sessionRenew, Kind.sessionEnd].reduce(
-  (bits, kind) => bits | (1 << kind),
-  0,
-);
-
-export function priorityOf(kind: number): Priority {
-  return UPKEEP_KINDS & (1 << kind) ? Priority.upkeep : Priority.newWork;
+/** A frame or batch that waits for admission. */
+export interface Waiting {
+  /** The number of requests, and their size in bytes. */
+  readonly count: number;
+  readonly size: number;
+  readonly receivedAt: number;
+  next: Waiting | undefined;
+  take(verdict: Verdict): void;
 }
 
 const LEVELS = 33;
@@ -45,7 +44,7 @@ class Demand {
     return 32 - Math.clz32(Math.max(0, this.count - excused));
   }
 
-  add(now: number, isCalm: boolean, requests: number): void {
+  add(requests: number, now: number, isCalm: boolean): void {
     if (now - this.decayedAt >= DECAY_STEP_MS) this.decay(now, isCalm);
     this.count += requests;
   }
@@ -59,11 +58,6 @@ class Demand {
   }
 }
 
-/** By priority. */
-type Demands = readonly [Demand, Demand];
-
-const newDemands = (): Demands => [new Demand(), new Demand()];
-
 /** How an operator can recognize a flow. */
 export interface FlowName {
   /** Empty without keys. */
@@ -75,33 +69,37 @@ export interface FlowName {
 
 export class Flow {
   readonly name: FlowName;
-  private readonly own = newDemands();
-  private readonly group: Demands | undefined;
+  /** Its waiting requests, oldest first (waiting-flows.ts). */
+  first: Waiting | undefined = undefined;
+  last: Waiting | undefined = undefined;
+  isInLine = false;
+  /** Executes old upkeep ahead of the rest. Returns how many requests it has searched, about `opsMax` at most. */
+  advanceUpkeep: ((receivedBefore: number, opsMax: number) => number) | undefined = undefined;
+  private readonly own = new Demand();
+  private readonly group: Demand | undefined;
 
-  constructor(name: FlowName, group?: Demands) {
+  constructor(name: FlowName, group?: Demand) {
     this.name = name;
     this.group = group;
   }
 
-  count(priority: Priority, now: number, isCalm: boolean, requests = 1): void {
-    this.own[priority].add(now, isCalm, requests);
-    this.group?.[priority].add(now, isCalm, requests);
-  }
-
   /** Lower ranks are served first. The demand of the group decides, and then that of the connection. */
-  rank(priority: Priority): number {
-    return (this.group ?? this.own)[priority].level * LEVELS + this.own[priority].level;
+  get rank(): number {
+    return (this.group ?? this.own).level * LEVELS + this.own.level;
   }
 
-  isLight(priority: Priority): boolean {
-    return (this.group ?? this.own)[priority].count <= LIMITS.lightCallerRate;
+  get isLight(): boolean {
+    return (this.group ?? this.own).count <= LIMITS.lightCallerRate;
+  }
+
+  count(requests: number, now: number, isCalm: boolean): void {
+    this.own.add(requests, now, isCalm);
+    this.group?.add(requests, now, isCalm);
   }
 }
 
 export class Flows {
-  /** For HTTP requests while nothing waits, because telling their connections apart costs system calls. */
-  readonly unidentified = new Flow({ principal: '', address: '', connection: 'http' });
-  private readonly groups = new RecentlyUsed<Demands>();
+  private readonly groups = new RecentlyUsed<Demand>();
   private readonly overHttp = new RecentlyUsed<Flow>();
 
   /** A WebSocket keeps its flow for as long as it is open. */
@@ -120,8 +118,11 @@ export class Flows {
     });
   }
 
-  private groupOf({ principal, address }: FlowName): Demands {
-    return this.groups.get(principal === '' ? `address ${address}` : `principal ${principal}`, newDemands);
+  private groupOf({ principal, address }: FlowName): Demand {
+    return this.groups.get(
+      principal === '' ? `address ${address}` : `principal ${principal}`,
+      () => new Demand(),
+    );
   }
 }
 

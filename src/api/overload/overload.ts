@@ -1,306 +1,244 @@
 /**
- * Admits requests where they enter the cluster, by the work that is in flight to their destination.
+ * Admits requests where they enter the cluster, by the ops that their workers have not decided yet (backlogs.ts).
  *
- *   request ─► admits ─► its coordinator, if any ─► routing: holds ─► worker or link
- *                │                                       └─► queue ─┘
- *                └─► `overloaded` ◄────────────────────────────┘
+ *   frame or batch ─► room? ─ yes ─► parsed and routed
+ *                      │ no             ▲ lightest caller first
+ *                      └─► waits whole ─┤
+ *                                       ▼ after too long, or if too much waits
+ *                           its new work is shed, and the process is *shedding*
  *
- * Only the first op of a request is limited. Its later steps and retries are sent at once, unless an earlier op for
- * the same lock is still queued.
+ * While it is shedding, frames wait only briefly, and ops for a full destination are rejected one by one, so that a
+ * slow shard delays no other. Renewals and releases are never rejected here.
  */
-import { type Deliver, ResponseGroups } from '../../cluster/peers/response-groups.ts';
-import type { Term } from '../../cluster/routing/owner-map.ts';
-import type { OpGate, Routing } from '../../cluster/routing/routing.ts';
+import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Log } from '../../platform/log.ts';
 import type { OverloadState } from '../../platform/metrics/overload.ts';
-import { Kind, type Op, OpFlag } from '../../platform/op.ts';
-import { writeRejection } from '../../protocol/binary/rejection.ts';
-import { ResponseBytes } from '../../protocol/binary/response.ts';
-import { isRelease } from '../admission/admission.ts';
-import type { Connections, ResponseObserver } from '../connections.ts';
-import { Destination, type DestinationHost } from './destination.ts';
-import { type Flow, type FlowName, Flows, Priority, priorityOf } from './flows.ts';
-import { ForwardLimit } from './forward-limit.ts';
-import { Markers } from './in-flight.ts';
-import { QueuedOps } from './op-queue.ts';
+import { isUpkeep, type Op } from '../../platform/op.ts';
+import type { Backlogs } from './backlogs.ts';
+import { type Flow, type FlowName, Flows, isMuchLighter, type Verdict, type Waiting } from './flows.ts';
 import { ShedReport } from './shed-report.ts';
-import { StandingBacklog } from './standing-backlog.ts';
-
-/** The part of OwnerMap that admission uses. */
-interface Terms {
-  at(slot: number): Term | undefined;
-  living(): Iterable<Term>;
-}
+import { WaitingFlows } from './waiting-flows.ts';
 
 export interface OverloadSettings {
-  readonly routing: Pick<Routing, 'slots' | 'locator' | 'dispatch' | 'countError'> & { readonly map: Terms };
-  readonly connections: Pick<Connections, 'deliver' | 'reject' | 'isCancelled'>;
+  readonly routing: Pick<Routing, 'locator' | 'countError'>;
+  readonly backlogs: Backlogs;
   readonly requestTimeoutMs: number;
-  readonly clock: Pick<Clock, 'now' | 'wallMs'>;
+  readonly clock: Clock;
   /** Runs a function at the end of the event-loop turn. */
   readonly defer: (run: () => void) => void;
-  readonly log: Log<'info' | 'warn'>;
+  readonly log: Log<'info' | 'warn' | 'error'>;
 }
 
-interface TermLimits {
-  /** Undefined for the slots without an owner. */
-  readonly term: Term | undefined;
-  readonly ops: Destination;
-  /** Most cached reads skip the worker's queue, so they would hide it. */
-  readonly cachedReads: Destination;
-  readonly forwards: ForwardLimit;
-}
+/** A worker's backlog shrinks without a message, so it is polled while frames wait. */
+const POLL_MS = 2;
+/** A caller's turn. Its responses can then share a write. */
+const QUANTUM_OPS = 256;
+/** For one caller in one sweep. More rejections at once could overflow its socket's buffer. */
+const EXPIRED_OPS_MAX = 32_768;
+/** The share of the request timeout for which a frame may wait: usually, and soon after an outage. */
+const PATIENCE = 1 / 2;
+const OUTAGE_PATIENCE = 7 / 8;
 
-/** Whole frames are shed from this share of the allowance on, so that few ops are parsed only to be shed. */
-const FRAME_SHARE = 1 / 2;
-
-export class Overload implements OpGate, ResponseObserver, DestinationHost {
+export class Overload {
   readonly flows = new Flows();
-  readonly markers: Markers;
-  readonly queued = new QueuedOps();
+  readonly report: ShedReport;
+  readonly defer: OverloadSettings['defer'];
+  isShedding = false;
   private readonly settings: OverloadSettings;
-  private readonly map: Terms;
-  private readonly report: ShedReport;
-  private readonly byTerm = new Map<Term | undefined, TermLimits>();
-  /** A cache of `byTerm`. */
-  private readonly bySlot: (TermLimits | undefined)[];
-  /** The flow that was admitted last, and how many of its admitted ops routing has not seen yet. */
-  private flow: Flow | undefined;
-  private expected = 0;
-  private sent = 0;
-  private sentAtCheck = 0;
-  private isShedding = false;
-  /** Whether the last sweep found neither a backlog nor an overload. */
-  private isCalm = true;
-  /** By priority. */
-  private readonly backlogs = [new StandingBacklog(), new StandingBacklog()];
+  private readonly waiting = new WaitingFlows();
+  /** Ops admitted in this event-loop turn, and ops of light callers admitted without room since the last sweep. */
+  private turnOps = 0;
+  private lightOps = 0;
+  /** The highest rank that found no room, since the last sweep and in the interval before. */
+  private heaviest = 0;
+  private heaviestBefore = 0;
+  private shedAt = -Infinity;
+  private outageAt = -Infinity;
   private sweptAt = Infinity;
-  private ownedSlots = 0;
-  private checkedAt = -Infinity;
-  private readonly undrained = new Set<Destination>();
-  private readonly rejections = new ResponseBytes();
-  private readonly rejectionGroups = new ResponseGroups();
-  private readonly deliver: Deliver = (...responses) => this.settings.connections.deliver(...responses);
-  private readonly drainAll = (): void => {
-    const destinations = [...this.undrained];
-    this.undrained.clear();
-    for (const destination of destinations) destination.drain();
-    // Timers don't run during a long turn (api/server/turn.ts).
-    const now = this.settings.clock.now();
-    if (now - this.sweptAt > 2 * LIMITS.healthSampleMs) this.sweep(now);
+  private isPolling = false;
+  private readonly endTurn = (): void => {
+    this.turnOps = 0;
+    if (this.waiting.ops > 0) this.drain();
+  };
+  private readonly poll = (): void => {
+    this.isPolling = false;
+    this.drain();
   };
 
   constructor(settings: OverloadSettings) {
-    const { routing, clock, log } = settings;
     this.settings = settings;
-    this.map = routing.map;
-    this.markers = new Markers(() => clock.now());
-    this.report = new ShedReport(log);
-    this.bySlot = new Array<TermLimits | undefined>(routing.slots).fill(undefined);
-  }
-
-  /** Whether it matters who sends a request. */
-  get isContended(): boolean {
-    return this.isShedding || this.queued.size > 0;
+    this.defer = settings.defer;
+    this.report = new ShedReport(settings.log);
   }
 
   get state(): OverloadState {
     const { byPrincipal, callers } = this.report;
-    return { queued: this.queued.size, shedByPrincipal: byPrincipal, shedCallers: callers };
+    return { queued: this.waiting.ops, shedByPrincipal: byPrincipal, shedCallers: callers };
   }
 
-  /** Decides on a client's op, whose time is set. The caller must submit it next, or respond with `overloaded`. */
-  admits(op: Op, flow: Flow): boolean {
-    flow.count(priorityOf(op.kind), op.receivedAt, this.isCalm);
-    if (this.mayReject && this.rejects(op, flow)) return this.countShed(op, flow.name);
-    if (this.flow !== flow) {
-      this.flow = flow;
-      this.expected = 0;
+  /** Decides on `count` requests that have just arrived. If undefined, the caller must pass them to `hold`. */
+  decide(flow: Flow, count: number, now: number): Verdict | undefined {
+    this.count(flow, count, now);
+    const isNext =
+      this.waiting.ops === 0 || (flow.first === undefined && flow.rank < this.waiting.lowestRank);
+    return isNext ? this.reserve(flow, count) : undefined;
+  }
+
+  hold(flow: Flow, requests: Waiting): void {
+    const { waiting } = this;
+    this.heaviest = Math.max(this.heaviest, flow.rank);
+    waiting.add(flow, requests);
+    this.pollLater();
+    if (waiting.isOverfull) this.defer(() => this.trim());
+  }
+
+  /** Decides on a single HTTP request. A connection has only one, so they need no queue. */
+  admitsSingle(op: Op, flow: Flow): boolean {
+    this.count(flow, 1, op.receivedAt);
+    return this.admits(op, flow, 'check');
+  }
+
+  /** Applies a verdict to one op. If false, the caller responds with `overloaded`. */
+  admits(op: Op, flow: Flow, verdict: Verdict): boolean {
+    if (verdict === 'admit' || isUpkeep(op.kind)) return true;
+    if (verdict === 'check') {
+      this.settings.routing.locator.place(op);
+      if (this.settings.backlogs.fillAt(op.slot) < this.headroom(flow) || this.excuses(flow, 1)) return true;
+      this.heaviest = Math.max(this.heaviest, flow.rank);
+      this.shedAt = this.sweptAt;
     }
-    this.expected++;
-    return true;
-  }
-
-  /**
-   * Whether the acquires of a frame with `count` requests can be shed unparsed, with `shedUnparsed`. Their
-   * destinations don't matter if all are overloaded, and most have enough to do.
-   */
-  shedsFrame(flow: Flow, count: number): boolean {
-    if (!this.mayReject || count <= this.byTerm.size) return false;
-    let balance = 0;
-    let slots = 0;
-    for (const { term, ops } of this.byTerm.values()) {
-      slots += term?.slots ?? 0;
-      if (ops.rejects(flow, Priority.newWork, FRAME_SHARE)) balance++;
-      else if (ops.waiting[Priority.newWork].isShedding) balance--;
-      else return false;
-    }
-    // A term that has had no op yet has no entry.
-    return balance > 0 && slots === this.ownedSlots;
-  }
-
-  shedUnparsed(flow: Flow, acquires: number, now: number): void {
-    flow.count(Priority.newWork, now, false, acquires);
-    this.report.count(flow.name, acquires);
-    this.backlogs[Priority.newWork].shed += acquires;
-    for (let i = 0; i < acquires; i++) this.settings.routing.countError(Kind.acquire, 'overloaded');
-  }
-
-  /** Decides on an op from a link with `open` requests, which is one of `links`. */
-  admitsForward(op: Op, link: FlowName, open: number, links: number): boolean {
-    const { forwards } = this.limitsOf(op.slot);
-    if (forwards.rejects(open, links) && beginsWork(op)) return this.countShed(op, link);
-    if (!op.isCachedRead && op.kind !== Kind.list) forwards.add(op);
-    return true;
-  }
-
-  /** Responds with `overloaded` at the next sweep, together with the connection's other rejections. */
-  rejectSoon(connection: number, id: number): void {
-    const at = this.rejections.length;
-    writeRejection(this.rejections, id, 'overloaded');
-    this.rejectionGroups.add(connection, at, this.rejections.length);
-  }
-
-  holds(op: Op): boolean {
-    const flow = this.expected > 0 ? this.flow : undefined;
-    if (flow !== undefined) this.expected--;
-    const destination = this.destinationOf(op);
-    const isFree = this.queued.size === 0 && destination.inFlight.count < destination.limit;
-    if (!isFree && this.enqueues(op, flow, destination)) return true;
-    this.sent++;
-    destination.inFlight.add(op, destination.limit);
+    this.countShed(op.kind, flow.name);
     return false;
   }
 
-  private enqueues(op: Op, flow: Flow | undefined, destination: Destination): boolean {
-    const queue = this.queued.queueOf(op) ?? (flow && destination.queueFor(flow, priorityOf(op.kind)));
-    if (queue === undefined) return false;
-    // A renewal that has to wait behind acquires of its lock is not shed with them.
-    queue.push(op, isRelease(op.kind) || priorityOf(op.kind) < queue.priority ? undefined : flow);
-    return true;
+  /** Decides on a forward from a version that ignores backlog reports, and has `open` forwards here. */
+  admitsForward(op: Op, link: FlowName, open: number): boolean {
+    if (open <= LIMITS.olderPeerOpsMax || isUpkeep(op.kind) || this.settings.backlogs.ownFill < 1)
+      return true;
+    this.countShed(op.kind, link);
+    return false;
   }
 
-  responded(connection: number, source: ResponseBytes, at: number, end: number): void {
-    this.expected = 0;
-    this.markers.responses(connection, source, at, end);
+  countShed(kind: number, caller: FlowName): void {
+    this.report.count(caller);
+    this.settings.routing.countError(kind, 'overloaded');
   }
 
-  rejected(connection: number, id: number): void {
-    this.expected = 0;
-    this.markers.rejected(connection, id);
+  /** Sheds what waits, of one caller or of all. */
+  shedWaiting(flow?: Flow): void {
+    for (const one of flow ? [flow] : this.waiting.all())
+      while (one.first !== undefined) this.serve(one, 'shed');
   }
 
   /** Called at least ten times per second. */
   sweep(now: number): void {
-    const { clock, requestTimeoutMs } = this.settings;
-    if (now - this.checkedAt >= LIMITS.overloadCheckMs && this.isWarm) this.checkBacklogs(now);
-    const facts = {
-      isOverloaded: this.backlogs.map(({ isOverloaded }) => isOverloaded),
-      // By the wall clock, so that all processes let an owner's queue run empty together.
-      isProbeTime: clock.wallMs() % LIMITS.latencyProbeEveryMs < LIMITS.latencyProbeMs,
-      overdueAt: now - requestTimeoutMs * LIMITS.queuedTimeoutShare,
-      expiringAt: now - requestTimeoutMs * LIMITS.stalledTimeoutShare,
-    };
-    this.expected = 0;
-    this.isShedding = false;
+    const { backlogs, requestTimeoutMs } = this.settings;
+    const { isOutage } = backlogs;
+    if (isOutage) this.outageAt = now;
     this.sweptAt = now;
-    this.markers.expire(now - requestTimeoutMs);
-    for (const { term, ops, cachedReads } of this.byTerm.values()) {
-      ops.sweep(now, facts);
-      cachedReads.sweep(now, facts);
-      this.isShedding ||= ops.isShedding || cachedReads.isShedding;
-      const isInUse = term === undefined ? ops.inFlight.count > 0 : term.slots > 0;
-      if (isInUse || ops.hasBacklog || cachedReads.hasBacklog) continue;
-      this.byTerm.delete(term);
-      this.bySlot.fill(undefined);
+    this.lightOps = 0;
+    [this.heaviestBefore, this.heaviest] = [this.heaviest, 0];
+    this.isShedding = !isOutage && now - this.shedAt < LIMITS.shedCalmMs;
+    const patience = now - this.outageAt < 2 * requestTimeoutMs ? OUTAGE_PATIENCE : PATIENCE;
+    const oldest = now - Math.min(patience * requestTimeoutMs, this.isShedding ? LIMITS.shedAgeMs : Infinity);
+    let budget: number = LIMITS.searchedOpsMax;
+    for (const flow of this.waiting.all()) {
+      this.expire(flow, oldest, isOutage);
+      budget -= flow.advanceUpkeep?.(now - LIMITS.upkeepWaitMs, budget) ?? 0;
     }
-    if (this.mayReject) this.ownedSlots = [...this.map.living()].reduce((sum, { slots }) => sum + slots, 0);
-    this.isCalm = !this.isContended && !facts.isOverloaded.includes(true);
-    this.rejectionGroups.deliver(this.rejections, this.deliver);
-    this.rejections.reset();
     this.report.sweep(now);
   }
 
-  // ---- for the destinations
-
-  get isWarm(): boolean {
-    return this.sent >= LIMITS.warmOps;
+  private count(flow: Flow, requests: number, now: number): void {
+    flow.count(requests, now, this.heaviest + this.heaviestBefore === 0);
   }
 
-  send(op: Op): void {
-    const { connections, routing } = this.settings;
-    this.sent++;
-    if (op.isWaitOrWatch && connections.isCancelled(op.connection, op.id))
-      connections.reject(op.connection, op.id, 'moving');
-    else routing.dispatch(op);
+  /** Takes room for `count` requests. Returns undefined if there is none. */
+  private reserve(flow: Flow, count: number): Verdict | undefined {
+    const verdict = this.verdictFor(flow, count);
+    if (verdict === undefined) return undefined;
+    if (this.turnOps === 0) this.defer(this.endTurn);
+    this.turnOps += count;
+    return verdict;
   }
 
-  shed(op: Op, flow: Flow): void {
-    this.rejectSoon(op.connection, op.id);
-    this.countShed(op, flow.name);
+  private verdictFor(flow: Flow, count: number): Verdict | undefined {
+    const headroom = this.headroom(flow);
+    // If the main thread is the bottleneck, no worker has a backlog. Short turns let it read all sockets anyway.
+    const isTurnFull = this.turnOps >= headroom * LIMITS.turnOpsMax;
+    const fullShare = isTurnFull ? 1 : this.settings.backlogs.shareFilledTo(headroom);
+    if (fullShare === 0 || this.excuses(flow, count)) return 'admit';
+    return this.isShedding && fullShare <= 1 / 2 ? 'check' : undefined;
   }
 
-  drainLater(destination: Destination): void {
-    if (this.undrained.size === 0) this.settings.defer(this.drainAll);
-    this.undrained.add(destination);
+  /** The multiple of each bound up to which the caller is admitted. */
+  private headroom(flow: Flow): number {
+    const heaviest = Math.max(this.heaviest, this.heaviestBefore);
+    return heaviest > 0 && isMuchLighter(flow.rank, heaviest) ? 2 : 1;
   }
 
-  private get mayReject(): boolean {
-    const { size } = this.queued;
-    return this.isShedding || (size > 0 && size >= LIMITS.queuedOpsMax);
+  /** Light callers need no room, unless there are very many. */
+  private excuses(flow: Flow, count: number): boolean {
+    if (!flow.isLight || this.lightOps + count > LIMITS.lightOpsMax) return false;
+    this.lightOps += count;
+    return true;
   }
 
-  private rejects(op: Op, flow: Flow): boolean {
-    if (isRelease(op.kind)) return false;
-    this.settings.routing.locator.place(op);
-    return this.destinationOf(op).rejects(flow, priorityOf(op.kind));
-  }
-
-  private checkBacklogs(now: number): void {
-    const all = [...this.byTerm.values()].flatMap(({ ops, cachedReads }) => [ops, cachedReads]);
-    this.checkedAt = now;
-    for (const [priority, backlog] of this.backlogs.entries()) {
-      const ops = all.reduce((sum, one) => sum + one.excess(priority, now), 0);
-      backlog.check(ops, this.sent - this.sentAtCheck, now);
+  private drain(): void {
+    const { waiting } = this;
+    for (let flow = waiting.lightest; flow?.first !== undefined; flow = waiting.lightest) {
+      let served = 0;
+      while (flow.first !== undefined && served < QUANTUM_OPS) {
+        const { count } = flow.first;
+        const verdict = this.reserve(flow, count);
+        if (verdict === undefined) break;
+        served += count;
+        this.serve(flow, verdict);
+      }
+      if (served === 0) break;
+      waiting.rotate(flow);
     }
-    this.sentAtCheck = this.sent;
+    if (waiting.ops > 0) this.pollLater();
+    // Timers don't run during a long turn (api/server/turn.ts).
+    const now = this.settings.clock.now();
+    if (now - this.sweptAt > 2 * LIMITS.healthSampleMs) this.sweep(now);
   }
 
-  private countShed(op: Op, name: FlowName): false {
-    this.report.count(name);
-    this.backlogs[priorityOf(op.kind)].shed++;
-    this.settings.routing.countError(op.kind, 'overloaded');
-    return false;
+  private pollLater(): void {
+    if (!this.isPolling) this.settings.clock.after(POLL_MS, this.poll);
+    this.isPolling = true;
   }
 
-  private destinationOf(op: Op): Destination {
-    const limits = this.limitsOf(op.slot);
-    return op.isCachedRead ? limits.cachedReads : limits.ops;
+  private expire(flow: Flow, receivedBefore: number, isOutage: boolean): void {
+    for (
+      let ops = 0;
+      flow.first !== undefined && flow.first.receivedAt < receivedBefore && ops < EXPIRED_OPS_MAX;
+    ) {
+      ops += flow.first.count;
+      // Only routing and the workers know which error an outage gives.
+      if (isOutage) this.serve(flow, 'admit');
+      else this.shedFirst(flow);
+    }
   }
 
-  private limitsOf(slot: number): TermLimits {
-    const term = this.map.at(slot);
-    const cached = this.bySlot[slot];
-    return cached !== undefined && cached.term === term ? cached : this.findLimits(slot, term);
+  private trim(): void {
+    if (!this.waiting.isOverfull) return;
+    for (const flow of this.waiting.all().reverse())
+      while (flow.first !== undefined && this.waiting.isOverfull) this.shedFirst(flow);
   }
 
-  private findLimits(slot: number, term: Term | undefined): TermLimits {
-    const limits = this.byTerm.get(term) ?? {
-      term,
-      ops: new Destination(this),
-      cachedReads: new Destination(this),
-      forwards: new ForwardLimit(this.markers),
-    };
-    this.byTerm.set(term, limits);
-    this.bySlot[slot] = limits;
-    return limits;
+  private shedFirst(flow: Flow): void {
+    if (!this.settings.backlogs.isOutage) this.shedAt = this.settings.clock.now();
+    this.serve(flow, 'shed');
   }
-}
 
-/** Whether the forward is neither upkeep nor a later step of a request. */
-function beginsWork({ kind, flags }: Op): boolean {
-  if (kind === Kind.acquire) return (flags & OpFlag.resumed) === 0;
-  return kind === Kind.get || kind === Kind.verify || kind === Kind.sessionOpen;
+  private serve(flow: Flow, verdict: Verdict): void {
+    try {
+      this.waiting.shift(flow).take(verdict);
+    } catch (err) {
+      this.settings.log.error({ err }, 'unexpected error while handling a request that has waited');
+    }
+  }
 }

@@ -11,7 +11,7 @@ import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op, OpFlag, PING } from '../../platform/op.ts';
+import { boundFor, isUpkeep, Kind, KIND_MAX, Op, OpFlag, PING } from '../../platform/op.ts';
 import {
   OpResponse,
   RESPONSE_CODE_AT,
@@ -22,6 +22,7 @@ import {
   Section,
   writeResponse,
 } from '../../protocol/binary/response.ts';
+import { BINARY_FRAMES } from '../../protocol/frame-format.ts';
 import type { KeyedTokens } from '../../protocol/keyed-token.ts';
 import { countRequests, parseRequest, readRequestId } from '../../protocol/binary/request.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
@@ -33,8 +34,9 @@ import type { Connection, Connections } from '../connections.ts';
 import { FAILURE_STATUS_MIN, type Failures } from '../failures.ts';
 import type { Coordinator, OpenRequest, Responder } from '../multi-step/coordination.ts';
 import { type Coordinators, coordinatorOf } from '../multi-step/coordinators.ts';
-import type { Flow } from '../overload/flows.ts';
+import type { Flow, Verdict } from '../overload/flows.ts';
 import type { Overload } from '../overload/overload.ts';
+import { HeldFrames } from './held-frames.ts';
 import { OpenSpans } from './open-spans.ts';
 import { QueuedWaits, type SilentWaiters } from './silent-waiters.ts';
 import type { SocketWriter } from './socket-writer.ts';
@@ -76,6 +78,12 @@ const LARGE_BYTES = 4 * 1024;
 /** Small frames are copied into this buffer, which is faster than creating a DataView for each frame. */
 const smallFrame = new Uint8Array(8 * 1024);
 
+function viewable(frame: Uint8Array): Uint8Array {
+  if (frame.length > smallFrame.length) return frame;
+  smallFrame.set(frame);
+  return smallFrame;
+}
+
 export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly context: SocketContext;
   private readonly writer: SocketWriter;
@@ -87,6 +95,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly namesCluster: boolean;
   private readonly canMove: boolean;
   private readonly flow: Flow;
+  private readonly held: HeldFrames;
   private readonly number: number;
   private readonly freshness: Freshness;
   readonly queued: QueuedWaits;
@@ -123,6 +132,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.address = address;
     this.requestId = requestId;
     this.flow = flow;
+    this.held = new HeldFrames(context.overload, flow, BINARY_FRAMES, (...frame) => this.takeHeld(...frame));
     this.hasSentOnce = hasSentOnce;
     this.namesCluster = namesCluster;
     this.canMove = canMove;
@@ -141,25 +151,38 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     if (message.byteLength > LIMITS.frameBytesMax) {
       return this.rejectFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`, 1009);
     }
-    let bytes = new Uint8Array(message);
-    const { length } = bytes;
-    if (length <= smallFrame.length) {
-      smallFrame.set(bytes);
-      bytes = smallFrame;
-    }
+    const frame = new Uint8Array(message);
+    const bytes = viewable(frame);
     const view = viewOf(bytes);
-    const count = countRequests(view, length);
+    const count = countRequests(view, frame.length);
     if (count < 0)
       return this.rejectFrame(
         'bad_request',
         'the sizes of the requests do not add up to the size of the frame',
         1007,
       );
+    const now = this.context.clock.now();
+    const restriction = this.restrictionAt(now);
+    const wasEmpty = this.held.isEmpty;
+    const verdict = this.held.admit(frame, count, now, restriction !== undefined);
+    if (verdict === undefined || (!wasEmpty && this.writer.closed)) return;
+    // The frames that have waited may have overwritten the copy.
+    if (!wasEmpty) return this.takeHeld(frame, now, verdict);
     this.flushing = true;
-    const isFull = this.open + count > LIMITS.socketRequestsMax || this.context.connections.full(count);
-    if (isFull) this.rejectAll(length, view);
-    else this.take(bytes, view, count, this.context.clock.now());
+    this.take(bytes, view, count, now, verdict);
     this.flush();
+  }
+
+  private takeHeld(frame: Uint8Array, receivedAt: number, verdict: Verdict): void {
+    const bytes = viewable(frame);
+    const view = viewOf(bytes);
+    this.take(bytes, view, countRequests(view, frame.length), receivedAt, verdict);
+    if (this.own.length >= LARGE_BYTES) this.flush();
+    else if (this.own.length > 0) this.flushLater();
+  }
+
+  private restrictionAt(now: number): Restriction | undefined {
+    return this.freshness.mayBeStale(now) ? MAYBE_STALE : this.context.restriction();
   }
 
   ponged(payload: ArrayBuffer): void {
@@ -254,7 +277,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   closeWhenIdle(isTimeUp: boolean): void {
-    if (isTimeUp || (this.open === 0 && this.coordinated.size === 0)) this.shutDown();
+    if (isTimeUp || (this.open === 0 && this.coordinated.size === 0 && this.held.isEmpty)) this.shutDown();
   }
 
   shutDown(): void {
@@ -268,6 +291,10 @@ export class BinarySocket implements Connection, BinaryRequestHost {
    */
   closed(): void {
     this.writer.gone();
+    this.held.close(() => this.end());
+  }
+
+  private end(): void {
     this.queued.clear();
     this.untracked.trackAll();
     this.spans?.endAll();
@@ -323,26 +350,22 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   /** Handles the `count` requests of a frame. */
-  private take(bytes: Uint8Array, view: DataView, count: number, receivedAt: number): void {
-    const { connections, routing, coordinators, keyedTokens, overload } = this.context;
-    const restriction = this.freshness.mayBeStale(receivedAt) ? MAYBE_STALE : this.context.restriction();
+  private take(bytes: Uint8Array, view: DataView, count: number, receivedAt: number, verdict: Verdict): void {
+    const { connections, routing, coordinators, keyedTokens, overload, clock } = this.context;
+    const now = clock.now();
+    const restriction = this.restrictionAt(now);
     this.open += count;
     this.received += count;
     connections.open += count;
     let done = 0;
-    let unparsed = 0;
-    const shedsAcquires = restriction === undefined && overload.shedsFrame(this.flow, count);
+    const isFull = this.isFullFor(Kind.acquire);
+    const isShed = verdict === 'shed' && restriction === undefined;
     const { spans } = this;
     for (let i = 0, at = 0, next = 0; i < count; i++, at = next) {
       // Read the size first, because parsing may change the bytes of the request.
       next = at + view.getUint16(at, true);
-      if (this.isOverRate(view, at, receivedAt)) {
+      if (((isFull || isShed) && this.shedsUnparsed(view, at)) || this.isOverRate(view, at, now)) {
         done++;
-        continue;
-      }
-      if (shedsAcquires && view.getUint8(at + 2) === Kind.acquire) {
-        writeRejection(this.own, readRequestId(view, at), 'overloaded');
-        unparsed++;
         continue;
       }
       const wrong = parseRequest(bytes, view, at, op, this.identity.caller, keyedTokens, this.hasSentOnce);
@@ -362,8 +385,9 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       } else if (restriction !== undefined && !restriction.allows(op.kind)) {
         writeRejection(this.own, op.id, restriction.code, NO_TOKEN, restriction.detail);
         done++;
-      } else if (!overload.admits(op, this.flow)) {
-        if (!this.shed(count)) done++;
+      } else if (!overload.admits(op, this.flow, verdict)) {
+        writeRejection(this.own, op.id, 'overloaded');
+        done++;
       } else {
         op.connection = this.number;
         op.setAddress(this.address);
@@ -374,8 +398,21 @@ export class BinarySocket implements Connection, BinaryRequestHost {
         else if (!this.coordinate(coordinators.sessions.isSingleStep(op) ? undefined : coordinator)) done++;
       }
     }
-    if (unparsed > 0) overload.shedUnparsed(this.flow, unparsed, receivedAt);
-    this.countResponded(done + unparsed);
+    this.countResponded(done);
+  }
+
+  /** Whether the open requests, including those of the current frame, exceed a limit for this kind. */
+  private isFullFor(kind: number): boolean {
+    return this.open > boundFor(kind, LIMITS.socketRequestsMax) || this.context.connections.full(0, kind);
+  }
+
+  /** Rejects new work, and upkeep beyond its own limit. Returns whether the request was rejected. */
+  private shedsUnparsed(view: DataView, at: number): boolean {
+    const kind = view.getUint8(at + 2);
+    if (kind === PING || kind === Kind.cancel || (isUpkeep(kind) && !this.isFullFor(kind))) return false;
+    writeRejection(this.own, readRequestId(view, at), 'overloaded');
+    if (kind <= KIND_MAX) this.context.overload.countShed(kind, this.flow.name);
+    return true;
   }
 
   /**
@@ -388,16 +425,6 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     if ((kind === PING && this.namesCluster) || identity.admitOp(kind, now)) return false;
     writeRejection(this.own, readRequestId(view, at), 'rate_limited', NO_TOKEN, '', identity.rate.waitMs);
     return true;
-  }
-
-  /**
-   * Rejects `op`, which is one of `count` in its frame. A write for a single rejection would cost as much as a
-   * grant, so it is left to join others. Returns whether the op still counts in `open`.
-   */
-  private shed(count: number): boolean {
-    if (count === 1) this.context.overload.rejectSoon(this.number, op.id);
-    else writeRejection(this.own, op.id, 'overloaded');
-    return count === 1;
   }
 
   /** Passes `op` to its coordinator, or else begins it untracked. Returns whether it still counts in `open`. */
@@ -422,15 +449,6 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     request.handle = coordinator.submit(op, request);
     if (request.handle !== undefined) this.coordinated.set(id, request);
     return request.handle !== undefined;
-  }
-
-  /** Rejects all requests of a frame. Only cancellations are carried out, because they have no response. */
-  private rejectAll(end: number, view: DataView): void {
-    for (let at = 0; at < end; at += view.getUint16(at, true)) {
-      const id = readRequestId(view, at);
-      if (view.getUint8(at + 2) === Kind.cancel) this.cancel(id);
-      else writeRejection(this.own, id, 'overloaded');
-    }
   }
 
   private countResponded(count: number): void {

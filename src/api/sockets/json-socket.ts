@@ -10,13 +10,14 @@
  */
 import { CODES, type ErrorCode, type Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import { boundFor, Kind, type Op, OpFlag } from '../../platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
   FINAL_STATUS_MIN,
   readResponse,
 } from '../../protocol/binary/response.ts';
+import { JSON_FRAMES } from '../../protocol/frame-format.ts';
 import { detailOf, renderFault, renderUnknown } from '../../protocol/json/response.ts';
 import { renderPush } from '../../protocol/json/event.ts';
 import { type Fields, Place, SOCKET_OPS } from '../../protocol/json/fields.ts';
@@ -31,6 +32,7 @@ import type { Connection } from '../connections.ts';
 import { describeRequest, FAILURE_STATUS_MIN } from '../failures.ts';
 import type { Coordinator, OpenRequest, Responder } from '../multi-step/coordination.ts';
 import { coordinatorOf } from '../multi-step/coordinators.ts';
+import { HeldFrames } from './held-frames.ts';
 import { JsonOutbox } from './json-outbox.ts';
 import {
   type ClientId,
@@ -40,7 +42,7 @@ import {
   type RequestHost,
   WatchRequest,
 } from './json-requests.ts';
-import type { Flow } from '../overload/flows.ts';
+import type { Flow, Verdict } from '../overload/flows.ts';
 import { OpenSpans } from './open-spans.ts';
 import { mayHoldLock } from '../orphans.ts';
 import { RequestTable } from './request-table.ts';
@@ -54,6 +56,8 @@ const CLIENT_ID_ALLOWED = `id must be an integer from 0 to 2^53 - 1 or a string 
 const SKIPPED = ['id', 'op', 'traceparent'];
 /** Errors begin with their code. */
 const CODE_IN_MEMBERS = /^"code":"(\w+)"/;
+/** The usual size of a request. Admission only needs a rough count. */
+const REQUEST_BYTES = 100;
 
 const builder = new OpBuilder();
 const response = new OpResponse();
@@ -69,6 +73,7 @@ export class JsonSocket implements Connection, RequestHost {
   private readonly namesCluster: boolean;
   private readonly canMove: boolean;
   private readonly flow: Flow;
+  private readonly held: HeldFrames;
   private readonly number: number;
   private readonly freshness: Freshness;
   readonly queued: QueuedWaits;
@@ -84,8 +89,10 @@ export class JsonSocket implements Connection, RequestHost {
   /** Rendered messages, until they are flushed. */
   private readonly outbox: JsonOutbox;
   private flushing = false;
-  /** When the current frame was read. */
+  /** When the current frame was read, and when its turn came. */
   private receivedAt = 0;
+  private takenAt = 0;
+  private verdict: Verdict = 'admit';
   private restriction: Restriction | undefined;
 
   /** @param address the client's address for the audit trail, or empty if it is not recorded */
@@ -105,6 +112,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.address = address;
     this.requestId = requestId;
     this.flow = flow;
+    this.held = new HeldFrames(context.overload, flow, JSON_FRAMES, (...frame) => this.take(...frame));
     this.hasSentOnce = hasSentOnce;
     this.namesCluster = namesCluster;
     this.canMove = canMove;
@@ -119,9 +127,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.queued.heard();
     if (this.identity.revoked) return this.writer.end(1008, this.identity.endReason);
     this.flushing = true;
-    this.receivedAt = this.context.clock.now();
-    this.restriction = this.freshness.mayBeStale(this.receivedAt) ? MAYBE_STALE : this.context.restriction();
-    this.take(message, isBinary);
+    this.receive(new Uint8Array(message), isBinary);
     this.flush();
   }
 
@@ -187,7 +193,8 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   closeWhenIdle(isTimeUp: boolean): void {
-    if (isTimeUp || (this.requests.size === 0 && this.coordinated.size === 0)) this.shutDown();
+    if (isTimeUp || (this.requests.size === 0 && this.coordinated.size === 0 && this.held.isEmpty))
+      this.shutDown();
   }
 
   shutDown(): void {
@@ -200,6 +207,10 @@ export class JsonSocket implements Connection, RequestHost {
   /** The socket is closed: its waits and watches end. Its other requests continue. */
   closed(): void {
     this.writer.gone();
+    this.held.close(() => this.end());
+  }
+
+  private end(): void {
     this.queued.clear();
     this.untracked.trackAll();
     this.spans?.endAll();
@@ -220,16 +231,30 @@ export class JsonSocket implements Connection, RequestHost {
 
   // ---- frames and requests
 
-  private take(message: ArrayBuffer, isBinary: boolean): void {
+  private receive(frame: Uint8Array, isBinary: boolean): void {
     if (isBinary) return this.rejectFrame('bad_request', 'this socket accepts only text frames');
-    if (message.byteLength > LIMITS.frameBytesMax) {
+    if (frame.length > LIMITS.frameBytesMax) {
       return this.rejectFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`);
     }
-    const frame = new Uint8Array(message);
+    const now = this.context.clock.now();
+    const count = Math.max(1, Math.round(frame.length / REQUEST_BYTES));
+    const verdict = this.held.admit(frame, count, now, this.restrictionAt(now) !== undefined);
+    if (verdict !== undefined) this.take(frame, now, verdict);
+  }
+
+  private restrictionAt(now: number): Restriction | undefined {
+    return this.freshness.mayBeStale(now) ? MAYBE_STALE : this.context.restriction();
+  }
+
+  private take(frame: Uint8Array, receivedAt: number, verdict: Verdict): void {
+    this.receivedAt = receivedAt;
+    this.takenAt = this.context.clock.now();
+    this.verdict = verdict;
+    this.restriction = this.restrictionAt(this.takenAt);
     if (scan.read(frame, this.hasSentOnce)) return this.takeScanned(keepFrame(frame, scan.count));
     let value: unknown;
     try {
-      value = JSON.parse(Buffer.from(message).toString('utf8'));
+      value = JSON.parse(Buffer.from(frame.buffer, frame.byteOffset, frame.length).toString('utf8'));
     } catch {
       return this.rejectFrame('bad_request', 'the frame is not JSON');
     }
@@ -302,7 +327,7 @@ export class JsonSocket implements Connection, RequestHost {
       this.rejected(null, detail, [{ pointer: '/id', detail }], inArray);
       return false;
     }
-    if (isExempt || this.identity.admitOp(kind, this.receivedAt)) return true;
+    if (isExempt || this.identity.admitOp(kind, this.takenAt)) return true;
     this.rateLimited(clientId, inArray);
     return false;
   }
@@ -318,7 +343,7 @@ export class JsonSocket implements Connection, RequestHost {
       return this.fault(clientId, restriction.code, inArray, request, restriction.detail);
     }
     op.receivedAt = this.receivedAt;
-    if (!this.context.overload.admits(op, this.flow))
+    if (!this.context.overload.admits(op, this.flow, this.verdict))
       return this.fault(clientId, 'overloaded', inArray, request);
     op.setAddress(this.address);
     if (op.kind === Kind.acquire || op.kind === Kind.renew) {
@@ -330,7 +355,7 @@ export class JsonSocket implements Connection, RequestHost {
     // from the scanner.
     if (coordinator !== undefined)
       return this.coordinate(clientId, op, builder.request(), inArray, coordinator);
-    if (this.requests.size >= LIMITS.socketRequestsMax || connections.full(1)) {
+    if (this.requests.size >= boundFor(op.kind, LIMITS.socketRequestsMax) || connections.full(1, op.kind)) {
       return this.fault(clientId, 'overloaded', inArray, request);
     }
     this.requests.add(request);

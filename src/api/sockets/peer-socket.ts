@@ -24,10 +24,17 @@ import type { Clock } from '../../platform/clock.ts';
 import { isLoopback } from '../../platform/config/urls/address.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Op, OpFlag } from '../../platform/op.ts';
+import { boundFor, isUpkeep, Kind, Op, OpFlag } from '../../platform/op.ts';
 import type { Log } from '../../platform/log.ts';
 import type { Report } from '../../cluster/membership/report.ts';
-import { FrameReader, writeNotOwner, writePong, writeReport } from '../../cluster/peers/frame.ts';
+import { BacklogReporter, type OwnBacklog } from '../../cluster/peers/backlog.ts';
+import {
+  FrameReader,
+  writeBacklog,
+  writeNotOwner,
+  writePong,
+  writeReport,
+} from '../../cluster/peers/frame.ts';
 import { Acceptor, type PeerIdentity, type RandomBytes } from '../../cluster/peers/handshake.ts';
 import { isActivityQuery, requestedHistoryMs, writeActivity } from '../../protocol/binary/activity.ts';
 import {
@@ -40,7 +47,6 @@ import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { isRelayedCall, readRelayedCall } from '../../protocol/binary/relay.ts';
 import type { Connection, Connections } from '../connections.ts';
 import type { FlowName } from '../overload/flows.ts';
-import { writeCrowded } from '../overload/forward-limit.ts';
 import type { Overload } from '../overload/overload.ts';
 import { ForwardedWaits } from './forwarded-waits.ts';
 
@@ -71,7 +77,9 @@ export interface PeerContext {
   readonly identity: PeerIdentity;
   readonly randomBytes: RandomBytes;
   /** Decides which requests to shed under overload. */
-  readonly overload?: Overload | undefined;
+  readonly overload?: Pick<Overload, 'admitsForward'> | undefined;
+  /** What the sender is told. Undefined sends no reports, like older versions. */
+  readonly backlog?: OwnBacklog | undefined;
   readonly peers: InboundPeers;
   /** Returns what this process reports about its health; undefined for a gateway. */
   readonly ownReport: () => Report | undefined;
@@ -124,6 +132,7 @@ export class PeerSocket implements Connection {
   /** Responses written by this front, until they are flushed. */
   private readonly own = new ResponseBytes();
   private flushing = false;
+  private readonly reporter = new BacklogReporter();
   private hasDemand = false;
   private sentReport: Report | undefined;
 
@@ -145,6 +154,10 @@ export class PeerSocket implements Connection {
   /** Id of the process at the other end; '' until the handshake has proved it. */
   get process(): string {
     return this.state === 'open' ? this.acceptor.opener : '';
+  }
+
+  get isBusy(): boolean {
+    return this.open >= LIMITS.unreadForwardsMin;
   }
 
   /** When the last frame arrived. */
@@ -174,6 +187,7 @@ export class PeerSocket implements Connection {
     this.flushing = true;
     if (reader.count === 0) this.respondToPing(now);
     else this.take(now);
+    this.reportBacklog();
     this.flushing = false;
     this.flush();
   }
@@ -188,6 +202,7 @@ export class PeerSocket implements Connection {
     }
     this.countResponded(count);
     this.writer.send(source.bytes.subarray(at, end), true);
+    this.reportBacklog();
   }
 
   reject(id: number, code: ErrorCode): void {
@@ -285,20 +300,30 @@ export class PeerSocket implements Connection {
     writePong(this.own, now);
   }
 
+  private reportBacklog(): void {
+    const { backlog, peers } = this.context;
+    const report = backlog && this.reporter.next(this.received, this.open, peers.senders, backlog);
+    if (report === undefined) return;
+    writeBacklog(this.own, report);
+    this.flushLater();
+  }
+
   private take(now: number): void {
-    const { connections, routing, overload, peers, requestTimeoutMs } = this.context;
+    const { connections, routing, requestTimeoutMs } = this.context;
+    const overload = this.reader.followsBacklog ? undefined : this.context.overload;
     const { reader, number } = this;
     const { count, seenRejections } = reader;
-    const full = this.open + count > LIMITS.peerRequestsMax || connections.full(count);
     this.open += count;
     this.received += count;
     connections.open += count;
+    const isFull = this.isFullFor(Kind.acquire);
+    const isFullForUpkeep = this.isFullFor(Kind.release);
     // The true age is never more than this, so a request that its sender may have given up on never counts as
     // fresh.
     const ageMs = now - reader.sentAt;
     const isTooOld = ageMs > Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2);
     while (reader.next(op)) {
-      if (full) {
+      if (isFull && (isFullForUpkeep || !isUpkeep(op.kind))) {
         this.reject(op.id, 'overloaded');
         continue;
       }
@@ -318,12 +343,14 @@ export class PeerSocket implements Connection {
         continue;
       }
       if (isRelayedCall(op)) void this.serveRelayed(op.id, readRelayedCall(op));
-      else if (overload?.admitsForward(op, this.name, this.open, peers.count) === false) {
-        this.countResponded(1);
-        writeCrowded(this.own, op.id);
-      } else if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, 'overloaded');
+      else if (overload?.admitsForward(op, this.name, this.open) === false) this.reject(op.id, 'overloaded');
+      else if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, 'overloaded');
       else if (!routing.submitForwarded(op, reader.term)) this.notOwner(op);
     }
+  }
+
+  private isFullFor(kind: number): boolean {
+    return this.open > boundFor(kind, LIMITS.peerRequestsMax) || this.context.connections.full(0, kind);
   }
 
   /** The call doesn't count as an open request, so that a slow audit log can't make the link overdue. */
@@ -385,12 +412,18 @@ const REJECTIONS_KEPT_MAX = 1_000;
 
 /** The peers with a link to this process: one socket for each. */
 export class InboundPeers {
+  /** The busy links at the last sweep, or 1. */
+  senders = 1;
   private readonly sockets = new Map<string, PeerSocket>();
   /** Rejections that were already logged: address and reason. */
   private readonly rejections = new Set<string>();
 
   get count(): number {
     return this.sockets.size;
+  }
+
+  countSenders(): void {
+    this.senders = Math.max(1, [...this.sockets.values()].filter((socket) => socket.isBusy).length);
   }
 
   joined(process: string, socket: PeerSocket): void {

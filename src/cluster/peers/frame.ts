@@ -3,8 +3,9 @@
  * its own link to each peer. Forwards travel in one direction on a link, and responses in the other.
  *
  *   to the owner                                                         little-endian
- *     frame   := seenRejections:u32 sentAt:f64 (report | wanted? group*)    without groups it is a ping
+ *     frame   := seenRejections:u32 sentAt:f64 (report | follows | wanted? group*)    without groups it is a ping
  *     report  := ff:7 fe size:u32 json                 the sender's health (cluster/membership/report.ts)
+ *     follows := ff:7 fd 0:u32                         the sender obeys backlog reports
  *     wanted  := ff:8 size:u32 slot:u16*               the slots that the sender waits for, ascending
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
  *     forward                                          as in forward.ts
@@ -15,6 +16,7 @@
  *       code not_owner: the only section is `detail`, the whole forward
  *       id 2^32 - 1:    the response to a ping; page := now:f64, on the owner's clock
  *       id 2^32 - 2:    the owner's report; page := json
+ *       id 2^32 - 3:    the owner's backlog (backlog.ts); page := read:u32 senders:u16 fill:u8 isStalled:u8
  *
  * - `waitedMs`: the time from the receipt of the request to `sentAt`, rounded down.
  * - `sentAt`: a lower bound, on the owner's clock, for when the first forward was added to the frame.
@@ -26,7 +28,8 @@
  * - `wanted`: replaces the sender's previous list on this socket, which starts out empty. It is encoded
  *   like a group whose term has all bits set. Terms are 64 random bits, and never have this value.
  * - Reports are sent when they have changed. Older versions ignore the owner's, because no forward has its id.
- *   They would reject the sender's, so it sends one only after it has received one.
+ *   They would reject the sender's, so it sends one only after it has received one. The same holds for the
+ *   backlog and `follows`.
  * - A slot is a u16 below the cluster's number of slots.
  */
 import { CODES } from '../../platform/errors.ts';
@@ -34,12 +37,15 @@ import type { Op } from '../../platform/op.ts';
 import { OpResponse, RESPONSE_HEAD_BYTES, Section, writeResponse } from '../../protocol/binary/response.ts';
 import { type ByteSource, GrowingBytes } from '../../protocol/bytes.ts';
 import { decodeReport, encodeReport, type Report } from '../membership/report.ts';
+import type { BacklogReport } from './backlog.ts';
 import { readForward, writeForward } from './forward.ts';
 
 /** The id of a response that belongs to a whole frame and not to one forward. */
 export const NO_FORWARD = 0xffff_ffff;
 /** The id of the owner's report, and the second half of the reserved term id that marks the sender's. */
 export const REPORT = 0xffff_fffe;
+/** Likewise for the owner's backlog, and for the sender's `follows`. */
+export const BACKLOG = 0xffff_fffd;
 
 /** A frame of this size is sent before the event-loop turn ends. */
 export const FRAME_SEAL_BYTES = 256 * 1024;
@@ -48,6 +54,7 @@ const FRAME_HEAD_BYTES = 12;
 const GROUP_HEAD_BYTES = 12;
 /** Both halves of the reserved term id that marks the list of wanted slots. */
 const WANTED_HALF = 0xffff_ffff;
+const BACKLOG_BYTES = 8;
 const PONG_BYTES = RESPONSE_HEAD_BYTES + 12;
 
 interface Group {
@@ -138,14 +145,22 @@ export class FrameWriter {
 
 /** Returns a ping that carries a report. */
 export function reportFrame(seenRejections: number, sentAt: number, report: Report): Uint8Array {
-  const json = Buffer.from(encodeReport(report));
+  return markedPing(seenRejections, sentAt, REPORT, Buffer.from(encodeReport(report)));
+}
+
+/** Returns a ping that carries `follows`. */
+export function followsFrame(seenRejections: number, sentAt: number): Uint8Array {
+  return markedPing(seenRejections, sentAt, BACKLOG, Buffer.alloc(0));
+}
+
+function markedPing(seenRejections: number, sentAt: number, mark: number, body: Buffer): Uint8Array {
   const head = Buffer.alloc(FRAME_HEAD_BYTES + GROUP_HEAD_BYTES);
   head.writeUInt32LE(seenRejections, 0);
   head.writeDoubleLE(sentAt, 4);
   head.writeUInt32BE(WANTED_HALF, FRAME_HEAD_BYTES);
-  head.writeUInt32BE(REPORT, FRAME_HEAD_BYTES + 4);
-  head.writeUInt32LE(json.length, FRAME_HEAD_BYTES + 8);
-  return Buffer.concat([head, json]);
+  head.writeUInt32BE(mark, FRAME_HEAD_BYTES + 4);
+  head.writeUInt32LE(body.length, FRAME_HEAD_BYTES + 8);
+  return Buffer.concat([head, body]);
 }
 
 /** Reads `size:u32 json`, which must fill source[at, end). Returns undefined if it is malformed. */
@@ -174,6 +189,8 @@ export class FrameReader {
   wanted: Uint16Array | undefined;
   /** The last report that any frame has carried. */
   report: Report | undefined;
+  /** Whether any frame has carried `follows`. */
+  followsBacklog = false;
   /** The term of the current forward. */
   term = '';
   private readonly slots: number;
@@ -225,7 +242,7 @@ export class FrameReader {
     return true;
   }
 
-  /** Reads `report` or `wanted`, if present. Returns where the groups begin, or -1 if it is malformed. */
+  /** Reads `report`, `follows` or `wanted`, if present. Returns where the groups begin, or -1 if it is malformed. */
   private readPreamble(): number {
     const { view, bytes } = this;
     this.wanted = undefined;
@@ -234,6 +251,10 @@ export class FrameReader {
     if (view.getUint32(FRAME_HEAD_BYTES + 4) === REPORT) {
       this.report = readSizedReport(bytes, view, first - 4, bytes.length);
       return this.report === undefined ? -1 : bytes.length;
+    }
+    if (view.getUint32(FRAME_HEAD_BYTES + 4) === BACKLOG) {
+      this.followsBacklog = true;
+      return first === bytes.length ? first : -1;
     }
     if (!this.isWanted(FRAME_HEAD_BYTES)) return FRAME_HEAD_BYTES;
     const size = view.getUint32(first - 4, true);
@@ -317,6 +338,26 @@ export function writeReport(out: GrowingBytes, report: Report): void {
 /** Returns the owner's report from the response at source[at, end), or undefined if it is malformed. */
 export function readReport({ bytes, view }: ByteSource, at: number, end: number): Report | undefined {
   return readSizedReport(bytes, view, at + RESPONSE_HEAD_BYTES, end);
+}
+
+export function writeBacklog(out: GrowingBytes, { read, senders, fill, isStalled }: BacklogReport): void {
+  pong.view.setUint32(0, read, true);
+  pong.view.setUint16(4, senders, true);
+  pong.view.setUint8(6, fill);
+  pong.view.setUint8(7, Number(isStalled));
+  writePage(out, BACKLOG, pong.bytes, BACKLOG_BYTES);
+}
+
+/** Returns undefined if the response at source[at, end) is malformed. */
+export function readBacklog({ view }: ByteSource, at: number, end: number): BacklogReport | undefined {
+  const from = at + RESPONSE_HEAD_BYTES + 4;
+  if (from + BACKLOG_BYTES > end) return undefined;
+  return {
+    read: view.getUint32(from, true),
+    senders: Math.max(1, view.getUint16(from + 4, true)),
+    fill: view.getUint8(from + 6),
+    isStalled: view.getUint8(from + 7) !== 0,
+  };
 }
 
 function writePage(out: GrowingBytes, id: number, bytes: Uint8Array, length: number): void {

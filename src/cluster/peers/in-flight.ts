@@ -12,14 +12,14 @@
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, OpFlag, type Op } from '../../platform/op.ts';
+import { boundFor, Kind, OpFlag, type Op } from '../../platform/op.ts';
 import type { GrowingBytes } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 
-/** Enough for LIMITS.peerRequestsMax in flight and LIMITS.standingMax attached. */
+/** Enough for LIMITS.peerRequestsMax in flight, and either as much upkeep or LIMITS.standingMax attached. */
 const INDEX_BITS = 18;
 const INDEX_MASK = (1 << INDEX_BITS) - 1;
-/** One less than would fit, so that no id is NO_FORWARD or REPORT (frame.ts). */
+/** One less than would fit, so that no id is NO_FORWARD, REPORT or BACKLOG (frame.ts). */
 const GENERATIONS = (1 << (32 - INDEX_BITS)) - 1;
 const FIRST_CAPACITY = 1_024;
 const TOKEN_BYTES = 16;
@@ -54,8 +54,10 @@ export class InFlight {
   private untouched = 0;
   private added = 0;
 
-  get isFull(): boolean {
-    return this.count - this.attachedCount >= LIMITS.peerRequestsMax;
+  isFullFor(kind: number): boolean {
+    return (
+      this.count > INDEX_MASK || this.count - this.attachedCount >= boundFor(kind, LIMITS.peerRequestsMax)
+    );
   }
 
   /** Whether the limit on attached waits and watches has been reached. */
@@ -63,7 +65,7 @@ export class InFlight {
     return this.attachedCount >= LIMITS.standingMax;
   }
 
-  /** Adds a forward and returns its id. The caller has checked `isFull`. */
+  /** Adds a forward and returns its id. The caller has checked `isFullFor`. */
   add(op: Op): number {
     const i = this.takeIndex();
     this.count++;

@@ -29,7 +29,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { isLoopbackAddress } from '../../platform/config/urls/address.ts';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op } from '../../platform/op.ts';
+import { boundFor, Kind, Op } from '../../platform/op.ts';
 import type { Log } from '../../platform/log.ts';
 import { backoffMs } from '../../platform/backoff.ts';
 import {
@@ -41,11 +41,15 @@ import {
 } from '../../protocol/binary/response.ts';
 import { RESPONSE_CODE_AT } from '../../protocol/binary/response-peek.ts';
 import type { Report } from '../membership/report.ts';
+import { LinkBacklog } from './backlog.ts';
 import {
+  BACKLOG,
   countResponses,
+  followsFrame,
   FRAME_SEAL_BYTES,
   FrameWriter,
   NO_FORWARD,
+  readBacklog,
   readNotOwner,
   readPong,
   readReport,
@@ -133,6 +137,7 @@ export class PeerLink {
   private opener: Opener | undefined;
   private retiring = false;
   private readonly inFlight = new InFlight();
+  readonly backlog = new LinkBacklog(this.inFlight);
   private readonly frame = new FrameWriter();
   private readonly groups = new ResponseGroups();
   /** The frame of responses that is being read. */
@@ -190,12 +195,14 @@ export class PeerLink {
   forward(term: string, op: Op): 'taken' | 'noLink' | 'full' {
     if (this.state !== 'up') return 'noLink';
     const { inFlight, frame } = this;
-    const isFull = inFlight.isFull || (op.isWaitOrWatch && inFlight.isFullOfWaits);
-    if (isFull || this.wire!.unsent + frame.length > LIMITS.peerBacklogBytesMax) return 'full';
+    const isFull = inFlight.isFullFor(op.kind) || (op.isWaitOrWatch && inFlight.isFullOfWaits);
+    if (isFull || this.wire!.unsent + frame.length > boundFor(op.kind, LIMITS.peerBacklogBytesMax))
+      return 'full';
     // Reads the clock only once per frame. A later op then counts as received when the frame was begun.
     // That is slightly too early, which is safe: the client is promised less time than the claim lasts.
     if (frame.length === 0) this.frameBegunAt = this.settings.clock.now();
     frame.add(term, op, inFlight.add(op), this.frameBegunAt - op.receivedAt);
+    this.backlog.sent++;
     if (frame.length >= FRAME_SEAL_BYTES) this.flush();
     else this.flushLater();
     return 'taken';
@@ -287,6 +294,7 @@ export class PeerLink {
     this.lastMessageAt = now;
     if (this.state === 'greeting') return this.onHandshakeMessage(frame, now);
     this.heardAt = now;
+    this.backlog.isSilent = false;
     const { source } = this;
     source.bytes = frame;
     source.view = new DataView(frame.buffer, frame.byteOffset, frame.length);
@@ -308,6 +316,7 @@ export class PeerLink {
     this.heardAt = now;
     this.since = now;
     this.pings.restart(now);
+    this.backlog.restart();
     this.report = undefined;
     this.sentReport = undefined;
     this.seenRejections = 0;
@@ -334,6 +343,9 @@ export class PeerLink {
         if (Number.isNaN(peerNow)) return 'a response without a request';
         this.clockOffset = peerNow - now;
         this.pings.responded(now);
+        this.backlog.distanceMs = this.pings.fastestMs ?? 0;
+      } else if (id === BACKLOG) {
+        if (!this.handleBacklog(at, end, now)) return 'a malformed backlog';
       } else if (id === REPORT) {
         this.report = readReport(source, at, end);
         if (this.report === undefined) return 'a malformed report';
@@ -348,6 +360,18 @@ export class PeerLink {
       at = end;
     }
     return '';
+  }
+
+  private handleBacklog(at: number, end: number, now: number): boolean {
+    const isFirst = this.backlog.report === undefined;
+    this.backlog.report = readBacklog(this.source, at, end);
+    if (this.backlog.report === undefined) return false;
+    if (isFirst) {
+      this.flush();
+      this.pings.sent(now);
+      this.wire!.send(followsFrame(this.seenRejections, now + this.clockOffset));
+    }
+    return true;
   }
 
   /** Handles an interim response or a claim's event. The id of an event is the connection that it is for. */
@@ -427,6 +451,8 @@ export class PeerLink {
 
   private sweepUp(now: number): void {
     if (now - this.lastMessageAt > this.pings.silenceMsMax) return this.down('no message for too long', now);
+    this.backlog.isSilent =
+      now - this.pings.pongDueAt > LIMITS.outageAfterMs && now - this.lastMessageAt > LIMITS.outageAfterMs;
     // Flushes first: the open frame's forwards may be abandoned too, and must not be sent afterwards.
     this.flush();
     this.giveUp(this.inFlight.receivedBy(now - this.giveUpAfterMs));
@@ -465,6 +491,7 @@ export class PeerLink {
     if (this.state === 'up' && this.failures === 0 && !this.retiring) this.probeSoon();
     this.vacated = vacatedBy(reason);
     this.wire = undefined;
+    this.backlog.isSilent = true;
     this.state = this.retiring ? 'closed' : 'waiting';
     const spread = 0.5 + this.settings.random() / 2;
     this.retryAt = now + backoffMs(this.failures, LIMITS.peerConnectMs, RETRY_MS_MAX) * spread;

@@ -8,6 +8,7 @@
 import type { Forwarder } from '../routing/forwarding/forwarder.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
 import type { Op } from '../../platform/op.ts';
+import type { LinkBacklog } from './backlog.ts';
 import { type LinkSettings, type LinkState, type PeerAddress, PeerLink } from './link.ts';
 
 /** The state of a link, as `/v1/cluster` shows it. */
@@ -29,6 +30,8 @@ export type PeerContact = Readonly<
 export class Peers implements Forwarder {
   /** Called when a peer turns out to have left its address, so that its eviction needn't wait for a sweep. */
   onVacated: () => void = () => {};
+  /** By process, for the links that accept forwards. */
+  readonly backlogs = new Map<string, LinkBacklog>();
   private readonly settings: LinkSettings;
   private readonly links = new Map<string, PeerLink>();
   /** Links that accept no more forwards and are waiting for their last responses. */
@@ -46,6 +49,7 @@ export class Peers implements Forwarder {
     for (const [process, link] of this.links) {
       if (wanted.get(process)?.address === link.address) continue;
       this.links.delete(process);
+      this.backlogs.delete(process);
       this.retired.push(link);
       link.retire();
     }
@@ -54,6 +58,7 @@ export class Peers implements Forwarder {
       const link = this.linkTo(peer);
       link.setWantedSlots(this.wanted);
       this.links.set(process, link);
+      this.backlogs.set(process, link.backlog);
     }
     this.forgetClosed();
   }
@@ -115,6 +120,7 @@ export class Peers implements Forwarder {
   close(): void {
     for (const link of [...this.links.values(), ...this.retired]) link.close();
     this.links.clear();
+    this.backlogs.clear();
     this.retired = [];
   }
 

@@ -9,7 +9,7 @@ export class Pings {
   private open: number[] = [];
   private sentAt = 0;
   /** The fastest round trip so far. It shows the distance to the peer, which is no delay. */
-  private fastestMs: number | undefined;
+  fastestMs: number | undefined;
 
   /** @param idleMs the interval while nothing is forwarded */
   constructor(idleMs: number) {

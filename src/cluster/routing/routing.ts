@@ -66,14 +66,7 @@ const MISROUTED =
   "rejecting requests from a process that doesn't know the cluster's places: " +
   'restart it with the current shards file (docs/operating/regions.md, "Adding places and shards")';
 
-/** May delay the ops of this process's clients (api/overload/). */
-export interface OpGate {
-  /** If true, the gate has copied the op, and will reject it or pass it to `Routing.dispatch`. */
-  holds(op: Op): boolean;
-}
-
 export class Routing {
-  gate: OpGate | undefined;
   readonly slots: number;
   /** Finds the slot of an op. */
   readonly locator: SlotLocator;
@@ -182,14 +175,14 @@ export class Routing {
   /** Routes an op whose key, connection, id and time are set. The op always gets a response. */
   submit(op: Op): void {
     this.locator.place(op);
-    if (!this.gate?.holds(op)) this.dispatch(op);
+    this.dispatch(op);
   }
 
   /** Routes an op to `slot` instead of the slot of its key. */
   submitAt(op: Op, slot: number): void {
     this.locator.hash(op);
     op.slot = slot;
-    if (!this.gate?.holds(op)) this.dispatch(op);
+    this.dispatch(op);
   }
 
   /** Sends a read that missed the cache to the owner of its slot. Its slot and hash are already set. */
@@ -369,6 +362,11 @@ export class Routing {
     return this.ownership.shardOf(slot);
   }
 
+  /** The worker of this process that serves the slot, or NOBODY. */
+  workerOf(slot: number): number {
+    return this.ownership.workerOf(slot);
+  }
+
   /** The number of slots that workers of this process serve. */
   get ownedCount(): number {
     return this.ownership.ownedCount;
@@ -397,8 +395,8 @@ export class Routing {
     this.log?.error({ slot: op.slot }, MISROUTED);
   }
 
-  /** Routes an op that has its slot and has passed the gate. */
-  dispatch(op: Op): void {
+  /** Routes an op that has its slot. */
+  private dispatch(op: Op): void {
     const { slot } = op;
     const worker = this.readyWorker[slot];
     if (worker !== NOBODY && !this.ttlGate.isTooLong(op) && op.claimFormat === 1) {

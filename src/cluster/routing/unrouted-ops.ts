@@ -8,7 +8,7 @@
  */
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Op, Kind } from '../../platform/op.ts';
+import { boundFor, Op, Kind } from '../../platform/op.ts';
 
 const FIRST_BYTES = 1_024;
 /** Bytes of all records in one UnroutedOps. */
@@ -215,7 +215,9 @@ export class UnroutedOps {
 
   private addTo(op: Op, returned: boolean): boolean {
     const size = recordBytes(op);
-    if (this.count >= LIMITS.waitingOpsMax || this.bytes + size > BYTES_MAX) return false;
+    const { kind } = op;
+    if (this.count >= boundFor(kind, LIMITS.waitingOpsMax) || this.bytes + size > boundFor(kind, BYTES_MAX))
+      return false;
     let queue = this.queues.get(op.slot);
     if (queue === undefined) {
       queue = { returned: undefined, fresh: new Fifo(), hasRenewal: false };

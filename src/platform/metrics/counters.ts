@@ -7,7 +7,7 @@
  * number by itself is consistent (aligned 64-bit stores do not tear on the
  * machines that Node runs on) and exact up to 2^53.
  *
- *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl
+ *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay progress longestTtl
  *                generalPath[reason] taskNames shard*
  *   shard     := commit durations, commit ops, gauges[12], commits too large, commits resent,
  *                commits abandoned, failing[task], evictions[cause], eviction errors
@@ -76,7 +76,9 @@ const MEMORY_READS_AT = HOLD_AT + SPAN_SIZE;
 const MOVE_AT = MEMORY_READS_AT + 1;
 const LOOP_DELAY_AT = MOVE_AT + DURATION_SIZE;
 const DECIDED_AT = LOOP_DELAY_AT + DURATION_SIZE;
-const LONGEST_TTL_AT = DECIDED_AT + 1;
+const TAKEN_AT = DECIDED_AT + 1;
+const IS_WORKING_AT = DECIDED_AT + 2;
+const LONGEST_TTL_AT = DECIDED_AT + 3;
 const GENERAL_PATH_AT = LONGEST_TTL_AT + 1;
 const TASK_NAMES_AT = GENERAL_PATH_AT + Math.max(...Object.values(Reason)) + 1;
 const SHARDS_AT = TASK_NAMES_AT + LIMITS.taskNamesBytesMax / 8;
@@ -173,10 +175,16 @@ export class WorkerCounters {
   }
 
   /**
-   * Publishes how many of the ops sent to the worker have left its queue. The front reads this continuously.
+   * Publishes what admission reads continuously.
+   *
+   * @param decided the ops that have left the worker's queues
+   * @param setAside the ops that wait for a shard that is down
+   * @param isWorking whether the worker has slots on a shard that is not down
    */
-  setDecided(ops: number): void {
-    this.cells[DECIDED_AT] = ops;
+  setProgress(decided: number, setAside: number, isWorking: boolean): void {
+    this.cells[DECIDED_AT] = decided;
+    this.cells[TAKEN_AT] = decided + setAside;
+    this.cells[IS_WORKING_AT] = isWorking ? 1 : 0;
   }
 
   /** Records that a commit to `shard` took `ms` and made `ops` ops durable. */
@@ -264,6 +272,14 @@ export class WorkerCounters {
 
   get decided(): number {
     return this.cells[DECIDED_AT];
+  }
+
+  get taken(): number {
+    return this.cells[TAKEN_AT];
+  }
+
+  get isWorking(): boolean {
+    return this.cells[IS_WORKING_AT] === 1;
   }
 
   get longestTtlMs(): number {

@@ -20,7 +20,7 @@ export interface OverloadState {
 export function addOverloadMetrics(registry: Registry, read: () => OverloadState): void {
   const queued = new Gauge({
     name: 'holdfast_queued_ops',
-    help: 'Operations that wait in this process because their owner has enough in flight.',
+    help: 'Operations that wait in this process for admission.',
     registers: [],
     collect() {
       this.set(read().queued);

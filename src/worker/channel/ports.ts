@@ -17,6 +17,14 @@ export interface ShardFollower {
   stop(): Promise<void>;
 }
 
+/** What a worker publishes in shared memory. */
+export interface WorkerProgress {
+  /** The ops that it has decided, returned, or set aside for a shard that is down. */
+  readonly taken: number;
+  /** Whether it has slots on a shard that is not down. */
+  readonly isWorking: boolean;
+}
+
 /** The workers of a process that owns slots. A gateway has none. */
 export interface SlotOwner {
   readonly count: number;
@@ -29,6 +37,8 @@ export interface SlotOwner {
    * @param taken called after the worker has processed the batch: at once if LIMITS.batchesInFlightMax were in flight
    */
   send(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void;
+  /** Undefined until the worker has started. */
+  progressOf(worker: number): WorkerProgress | undefined;
   /**
    * Notifies all workers that this connection of the front closed. The message stays behind all
    * earlier batches.

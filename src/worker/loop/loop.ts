@@ -127,11 +127,18 @@ export class WorkerLoop {
     return at;
   }
 
-  /** Publishes the number of decided ops to the front. */
+  /** Publishes the worker's progress to the front. */
   private publishDecided(): void {
+    const now = this.clock.now();
     let waiting = 0;
-    for (const { intake } of this.shards) waiting += intake.waiting;
-    this.host.counters.setDecided(this.received - waiting);
+    let setAside = 0;
+    let isWorking = false;
+    for (const { intake, roundTrips, ownedSlots } of this.shards) {
+      waiting += intake.waiting;
+      if (roundTrips.isDown(now)) setAside += intake.waiting;
+      else isWorking ||= ownedSlots.size > 0;
+    }
+    this.host.counters.setProgress(this.received - waiting, setAside, isWorking);
   }
 
   /** Responds to `op`, which requests a page of a listing or the busiest locks. */

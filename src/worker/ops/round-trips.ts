@@ -237,6 +237,11 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     return oldest === undefined ? 0 : now - oldest.sentAt;
   }
 
+  /** Whether the shard has not responded for as long as an outage. */
+  isDown(now: number): boolean {
+    return Math.max(this.inFlightMs(now), this.inDoubtMs(now)) >= LIMITS.outageAfterMs;
+  }
+
   /** True when no round trip is running and no response waits for one. */
   get isQuiet(): boolean {
     return this.running === 0 && this.open.isEmpty();

@@ -3,7 +3,7 @@
  * They are kept as records in a FIFO queue of chunks.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op } from '../../platform/op.ts';
+import { boundFor, Kind, Op } from '../../platform/op.ts';
 import type { Buffers } from '../channel/buffers.ts';
 import {
   BatchBytes,
@@ -33,7 +33,12 @@ export class UndecidedOps {
 
   /** Returns false when the queue is full. */
   add(op: Op): boolean {
-    if (this.count >= LIMITS.waitingOpsMax) return false;
+    if (this.count >= boundFor(op.kind, LIMITS.waitingOpsMax)) return false;
+    this.append(op);
+    return true;
+  }
+
+  private append(op: Op): void {
     let chunk = this.chunks[this.chunks.length - 1];
     if (chunk === undefined || chunk.length + recordBytes(op) > chunk.bytes.length) {
       chunk = new BatchBytes(this.buffers.take(LIMITS.batchSealBytes));
@@ -42,7 +47,6 @@ export class UndecidedOps {
     writeRecord(chunk, op);
     this.count++;
     this.trackAge(op.receivedAt);
-    return true;
   }
 
   private trackAge(receivedAt: number): void {
@@ -121,7 +125,7 @@ export class UndecidedOps {
       while (chunk.at < chunk.length) {
         chunk.at = readRecord(chunk, chunk.at, this.head);
         if (matches(this.head)) visit(this.head);
-        else this.add(this.head);
+        else this.append(this.head);
       }
       this.buffers.give(chunk.bytes.buffer as ArrayBuffer);
     }

@@ -1,74 +1,174 @@
 /** Admission over each protocol, with tiny limits and a worker that doesn't respond yet. */
 import { Registry } from 'prom-client';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { Limits } from '../../../src/platform/config/limit-relations.ts';
 import { addOverloadMetrics } from '../../../src/platform/metrics/overload.ts';
+import { Kind, PING } from '../../../src/platform/op.ts';
 import { until } from '../../patience.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { call, fresh, TOKEN, withToken } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 
-const IN_FLIGHT = 8;
-const QUEUED = 40;
-const REQUESTS = Array.from({ length: 60 }, (_, id) => ({ id, name: `flood/${id}` }));
-/** One place in flight goes to the lock that is renewed. */
-const SHED = REQUESTS.length - (IN_FLIGHT - 1) - QUEUED;
+const KINDS = { acquire: Kind.acquire, renew: Kind.renew, release: Kind.release, get: Kind.get, ping: PING };
+type Request = { readonly id: number; readonly op: keyof typeof KINDS; readonly name?: string };
+type Responses = { id: unknown; status: number }[];
 
-type Responses = readonly { status?: unknown }[];
+interface Socket {
+  readonly client: Client;
+  send(...requests: Request[]): void;
+  /** The status of each of the next responses, by id. */
+  statuses(count: number): Promise<Record<number, number>>;
+}
 
-const FLOODS: Record<string, (rig: Rig) => Promise<Responses>> = {
-  async 'a binary frame'({ url }) {
+const tokenOf = ({ op }: Request) => (op === 'get' || op === 'ping' ? undefined : TOKEN);
+const byId = (responses: Responses) => Object.fromEntries(responses.map(({ id, status }) => [id, status]));
+
+const SOCKETS: Record<string, (rig: Rig) => Promise<Socket>> = {
+  async binary({ url }) {
     const client = await Client.open(url, 'holdfast.v1.bin');
-    client.ws.send(frameOf(...REQUESTS));
-    return binaryResponses(client, REQUESTS.length);
+    const encode = (one: Request) => ({ ...one, kind: KINDS[one.op], token: tokenOf(one) ?? '' });
+    return {
+      client,
+      send: (...requests) => client.ws.send(frameOf(...requests.map(encode))),
+      statuses: async (count) => byId(await binaryResponses(client, count)),
+    };
   },
-  async 'one-op frames'({ url }) {
-    const client = await Client.open(url, 'holdfast.v1.bin');
-    for (const request of REQUESTS) client.ws.send(frameOf(request));
-    return binaryResponses(client, REQUESTS.length);
-  },
-  async 'JSON waits'({ url }) {
+  async JSON({ url }) {
     const client = await Client.open(url, 'holdfast.v1.json');
-    client.ws.send(
-      JSON.stringify(REQUESTS.map((request) => ({ ...request, op: 'acquire', waitMs: 60_000 }))),
-    );
-    return jsonResponses(client, REQUESTS.length);
+    const encode = (one: Request) => ({ ...one, lockToken: tokenOf(one) });
+    return {
+      client,
+      send: (...requests) => client.ws.send(JSON.stringify(requests.map(encode))),
+      statuses: async (count) => byId(await jsonResponses(client, count)),
+    };
   },
-  async 'an HTTP batch'(rig) {
-    const ops = REQUESTS.map(({ name }) => ({ op: 'acquire', name }));
-    return (await call(rig, 'POST', '/v1/batch', { ops })).body.results as Responses;
-  },
-  'HTTP requests': (rig) => Promise.all(REQUESTS.map(() => call(rig, 'POST', fresh(), {}))),
 };
 
-test.each(Object.keys(FLOODS))(
-  'the excess of %s is shed and reported, and others get through',
-  async (name) => {
-    const inFlight = { inFlightCrowdedMin: 1, inFlightSaturatedMin: IN_FLIGHT, inFlightMin: IN_FLIGHT };
-    setLimits({ ...inFlight, inFlightMax: IN_FLIGHT, queuedOpsMax: QUEUED, warmOps: 0, lightCallerRate: 0 });
-    const rig = await startRig({ requestTimeoutMs: 60_000 });
-    onTestFinished(() => rig.stop());
-    const { overload } = rig.front.core;
-    rig.worker.silent = true;
-    const acquire = call(rig, 'POST', '/v1/locks/held', { lockToken: TOKEN });
-    await until(() => rig.front.connections.open === 1);
-    const flood = FLOODS[name](rig);
-    await until(() => overload.state.shedByPrincipal.get('') === SHED);
+/** Starts a process that holds the locks `a` and `b`, and whose worker then has a full backlog. */
+async function busyRig(limits: Partial<Limits> = {}): Promise<Rig> {
+  setLimits({ backlogOpsMax: 1, lightOpsMax: 0, upkeepWaitMs: 600_000, shedCalmMs: 600_000, ...limits });
+  const rig = await startRig({ requestTimeoutMs: 600_000 });
+  onTestFinished(() => rig.stop());
+  for (const name of ['a', 'b'])
+    await call(rig, 'POST', `/v1/locks/${name}`, { lockToken: TOKEN, ttlMs: 60_000 });
+  rig.worker.silent = true;
+  for (let i = 0; i < 2; i++) call(rig, 'GET', '/v1/locks/a').catch(() => {});
+  await until(() => rig.front.connections.open === 2);
+  return rig;
+}
 
-    const renewal = call(rig, 'PUT', '/v1/locks/held', undefined, withToken);
-    const small = await Client.open(rig.url, 'holdfast.v1.bin');
-    small.ws.send(frameOf({ id: 1, name: 'small' }));
-    await until(() => rig.front.connections.open === IN_FLIGHT + QUEUED + 2);
+const queued = (rig: Rig): number => rig.front.core.overload.state.queued;
+
+describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
+  test('frames wait in order until the worker has room, but a ping does not', async () => {
+    const rig = await busyRig();
+    const socket = await SOCKETS[protocol](rig);
+    socket.send({ id: 1, op: 'acquire', name: 'c' });
+    socket.send(
+      { id: 2, op: 'release', name: 'c' },
+      { id: 3, op: 'ping' },
+      { id: 4, op: 'renew', name: 'c' },
+    );
+    expect(await socket.statuses(1)).toEqual({ 3: 200 });
+    expect(rig.front.connections.open).toBe(2);
+    expect(queued(rig)).toBeGreaterThan(0);
     rig.worker.speak();
-    expect(await Promise.all([acquire, renewal])).toMatchObject([{ status: 201 }, { status: 200 }]);
-    expect(await binaryResponses(small, 1)).toMatchObject([{ status: 201 }]);
-    expect((await flood).filter(({ status }) => status === 503)).toHaveLength(SHED);
-    expect(rig.worker.claims.size).toBe(IN_FLIGHT + QUEUED + 1);
+    expect(await socket.statuses(3)).toEqual({ 1: 201, 2: 204, 4: 410 });
+    expect(queued(rig)).toBe(0);
+  });
 
-    expect(rig.logged).toContain('overloaded: shedding requests of the heaviest callers');
+  test('old upkeep passes the waiting requests, except those for its own lock', async () => {
+    const rig = await busyRig({ upkeepWaitMs: 0 });
+    const socket = await SOCKETS[protocol](rig);
+    const order: number[] = [];
+    rig.worker.onOp = ({ kind }) => order.push(kind);
+    socket.send({ id: 1, op: 'acquire', name: 'c' });
+    socket.send({ id: 2, op: 'release', name: 'c' }, { id: 3, op: 'renew', name: 'a' });
+    await until(() => rig.front.connections.open === 3);
+    rig.worker.speak();
+    expect(await socket.statuses(3)).toEqual({ 1: 201, 2: 204, 3: 200 });
+    expect(order.slice(2)).toEqual([Kind.renew, Kind.acquire, Kind.release]);
+  });
+
+  test('when too much waits, only new work is shed, and its caller is reported', async () => {
+    const rig = await busyRig({ queuedOpsMax: 0 });
+    const { overload } = rig.front.core;
+    const socket = await SOCKETS[protocol](rig);
+    socket.send(
+      { id: 1, op: 'acquire', name: 'c' },
+      { id: 2, op: 'renew', name: 'a' },
+      { id: 3, op: 'get', name: 'a' },
+      { id: 4, op: 'release', name: 'b' },
+    );
+    expect(await socket.statuses(2)).toEqual({ 1: 503, 3: 503 });
+    rig.worker.speak();
+    expect(await socket.statuses(2)).toEqual({ 2: 200, 4: 204 });
+
+    await until(() => rig.logged.includes('overloaded: shedding requests of the heaviest callers'));
     expect(overload.state.shedCallers).toMatchObject([{ address: '127.0.0.1' }]);
     const registry = new Registry();
     addOverloadMetrics(registry, () => overload.state);
-    expect(await registry.metrics()).toContain(`holdfast_shed_total{principal=""} ${SHED}`);
-  },
-);
+    expect(await registry.metrics()).toContain('holdfast_shed_total{principal=""} 2');
+  });
+
+  test('after it has closed, its waiting releases are executed, and its acquires are not', async () => {
+    const rig = await busyRig();
+    const socket = await SOCKETS[protocol](rig);
+    socket.send({ id: 1, op: 'acquire', name: 'c' }, { id: 2, op: 'release', name: 'b' });
+    await until(() => queued(rig) > 0);
+    socket.client.ws.terminate();
+    await until(() => queued(rig) === 0);
+    rig.worker.speak();
+    await until(() => !rig.worker.claims.has('b') && rig.front.connections.open === 0);
+    expect([...rig.worker.claims.keys()]).toEqual(['a']);
+  });
+
+  test('waiting requests get a response when the process stops', async () => {
+    const rig = await busyRig();
+    const socket = await SOCKETS[protocol](rig);
+    socket.send({ id: 1, op: 'acquire', name: 'c' });
+    await until(() => queued(rig) > 0);
+    rig.front.core.rejectClients();
+    expect(await socket.statuses(1)).toEqual({ 1: 503 });
+    rig.worker.speak();
+  });
+
+  test.each(['socketRequestsMax', 'processRequestsMax'])('upkeep is admitted beyond %s', async (limit) => {
+    const rig = await busyRig({ backlogOpsMax: 100, [limit]: limit === 'socketRequestsMax' ? 4 : 6 });
+    const socket = await SOCKETS[protocol](rig);
+    socket.send(...[1, 2, 3, 4].map((id): Request => ({ id, op: 'get', name: 'a' })));
+    socket.send({ id: 5, op: 'get', name: 'a' }, { id: 6, op: 'release', name: 'b' });
+    expect(await socket.statuses(1)).toEqual({ 5: 503 });
+    rig.worker.speak();
+    expect(await socket.statuses(5)).toMatchObject({ 4: 200, 6: 204 });
+  });
+});
+
+describe('over HTTP', () => {
+  const batch = (rig: Rig, ...ops: object[]) => call(rig, 'POST', '/v1/batch', { ops });
+  const RELEASE = { op: 'release', name: 'b', lockToken: TOKEN };
+
+  test('a batch waits until the worker has room, unless it is only upkeep', async () => {
+    const rig = await busyRig();
+    const batches = [batch(rig, { op: 'acquire', name: 'c' }), batch(rig, RELEASE)];
+    await until(() => queued(rig) === 1 && rig.front.connections.open === 3);
+    rig.worker.speak();
+    expect((await Promise.all(batches)).map(({ body }) => body.results)).toMatchObject([
+      [{ status: 201 }],
+      [{ status: 204 }],
+    ]);
+  });
+
+  test('while shedding, new work for a full worker is rejected, and upkeep is not', async () => {
+    const rig = await busyRig({ queuedOpsMax: 0 });
+    const mixed = batch(rig, { op: 'acquire', name: 'c' }, RELEASE);
+    await until(() => rig.front.core.overload.isShedding);
+    expect(await call(rig, 'POST', fresh(), {})).toMatchObject({ status: 503, body: { code: 'overloaded' } });
+    const renewal = call(rig, 'PUT', '/v1/locks/a', undefined, withToken);
+    await until(() => rig.front.connections.open === 4);
+    rig.worker.speak();
+    expect((await mixed).body.results).toMatchObject([{ code: 'overloaded' }, { status: 204 }]);
+    expect(await renewal).toMatchObject({ status: 200 });
+  });
+});

@@ -16,6 +16,7 @@ import {
 } from '../../../src/worker/channel/messages.ts';
 import { BatchBytes, readRecord } from '../../../src/worker/channel/op-record.ts';
 import type { WorkerGate } from '../../../src/worker/channel/pool/collector.ts';
+import type { WorkerProgress } from '../../../src/worker/channel/ports.ts';
 import { rowsOf } from '../../lock/slot-state.ts';
 import { forEachResponse, LocalWorker } from './local-worker.ts';
 import { createShard } from './memory-store.ts';
@@ -41,7 +42,8 @@ export class GatedWorker implements WorkerGate {
   ops = 0;
   private readonly layout: readonly Uint16Array[];
   private readonly clock: SkippingClock;
-  private readonly delayed: BatchBytes[] = [];
+  private readonly delayed: [worker: number, batch: BatchBytes][] = [];
+  private readonly passed: number[] = [];
   private readonly listings = new Set<number>();
   private stores: readonly ShardStore[] = [];
   private current: LocalWorker | undefined;
@@ -54,13 +56,18 @@ export class GatedWorker implements WorkerGate {
     this.clock = new SkippingClock(clock);
   }
 
-  send(_worker: number, buffer: ArrayBuffer, length: number, _seen: number, taken: () => void): void {
+  send(worker: number, buffer: ArrayBuffer, length: number, _seen: number, taken: () => void): void {
     taken();
     if (length === 0) return;
     this.batches++;
     const batch = new BatchBytes(structuredClone(buffer, { transfer: [buffer] }), length);
-    if (this.silent) this.delayed.push(batch);
-    else setImmediate(() => this.pass(batch));
+    if (this.silent) this.delayed.push([worker, batch]);
+    else setImmediate(() => this.pass(worker, batch));
+  }
+
+  /** Ops count as taken when they pass the gate. */
+  progressOf(worker: number): WorkerProgress {
+    return { taken: this.passed[worker] ?? 0, isWorking: true };
   }
 
   connectionClosed(connection: number): void {
@@ -74,7 +81,7 @@ export class GatedWorker implements WorkerGate {
   /** Lets the delayed batches pass. */
   speak(): void {
     this.silent = false;
-    for (const batch of this.delayed.splice(0)) this.pass(batch);
+    for (const [worker, batch] of this.delayed.splice(0)) this.pass(worker, batch);
   }
 
   /** Advances the worker's clock, so that claims expire and waits time out. */
@@ -166,13 +173,14 @@ export class GatedWorker implements WorkerGate {
     else void this.replacing.then(() => this.withWorker(use));
   }
 
-  private pass(batch: BatchBytes): void {
+  private pass(index: number, batch: BatchBytes): void {
     const ops: Op[] = [];
     for (let at = 0; at < batch.length;) {
       const op = new Op();
       at = readRecord(batch, at, op);
       op.receivedAt += this.clock.skippedMs;
       this.ops++;
+      this.passed[index] = (this.passed[index] ?? 0) + 1;
       this.onOp(op);
       if (op.kind === Kind.list) this.listings.add(op.connection);
       if (this.failWith !== undefined) this.onMessage(rejectionOf(op, this.failWith));

@@ -203,6 +203,7 @@ function portOf(
     count,
     buffers: new Buffers(),
     send: (...batch) => worker.send(...batch),
+    progressOf: (index) => worker.progressOf(index),
     connectionClosed: (connection) => worker.connectionClosed(connection),
     setWantedSlots: (slots) => void heard.workersHear.push([...slots]),
     setReachable: (reachable) => void heard.reached.push(reachable),

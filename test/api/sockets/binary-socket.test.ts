@@ -8,6 +8,7 @@ import { expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
+import { setLimits } from '../../worker/rig.ts';
 import { sleep } from '../rig/turn-clock.ts';
 
 const NO_ID = 0xffff_ffff;
@@ -171,7 +172,8 @@ test('arbitrary frames get responses or close the socket, and never affect the n
 
 test('requests over the limit are rejected by id, and the socket stays open', async () => {
   rig.worker.silent = true;
-  const count = 16_384;
+  const count = 16;
+  setLimits({ socketRequestsMax: 8 * count });
   const frame = frameOf(...Array.from({ length: count }, (_, id) => ({ kind: Kind.get, id, name: 'a' })));
   for (let open = count; open <= LIMITS.socketRequestsMax; open += count) {
     client.ws.send(frame);
@@ -185,6 +187,9 @@ test('requests over the limit are rejected by id, and the socket stays open', as
   ]);
   expect(responses[0].response.retryAfterMs).toBe(LIMITS.retryAfterMs);
   expect(rig.front.connections.open).toBe(LIMITS.socketRequestsMax);
+  await until(() => rig.logged.length > 0);
+  expect(rig.logged.splice(0)).toEqual(['overloaded: shedding requests of the heaviest callers']);
+  rig.worker.speak();
 });
 
 test('a reader that does not read is closed and costs a bounded amount of memory', async () => {

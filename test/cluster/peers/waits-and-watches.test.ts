@@ -232,14 +232,14 @@ test('attached waits don’t count towards the limit of forwards in flight', () 
   const inFlight = new InFlight();
   const wait = makeOp({ waitMs: 5, attempt: 1 });
   for (let i = 0; i < LIMITS.standingMax; i++) inFlight.attach(inFlight.find(inFlight.add(wait)));
-  expect([inFlight.isFull, inFlight.isFullOfWaits, inFlight.attachedCount]).toEqual([
+  expect([inFlight.isFullFor(Kind.acquire), inFlight.isFullOfWaits, inFlight.attachedCount]).toEqual([
     false,
     true,
     LIMITS.standingMax,
   ]);
   for (let i = 0; i < LIMITS.peerRequestsMax; i++)
     expect(inFlight.find(inFlight.add(makeOp()))).toBeGreaterThan(0);
-  expect(inFlight.isFull).toBe(true);
+  expect(inFlight.isFullFor(Kind.acquire)).toBe(true);
 });
 
 test('each forward gets one final response and is done once, whatever happens', () => {

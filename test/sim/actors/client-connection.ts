@@ -6,7 +6,7 @@
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import type { Connection } from '../../../src/api/connections.ts';
 import type { OpenRequest, Coordinator, Responder } from '../../../src/api/multi-step/coordination.ts';
-import { Flow } from '../../../src/api/overload/flows.ts';
+import { Flow, type Verdict } from '../../../src/api/overload/flows.ts';
 import { coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
 import type { FrontCore } from '../../../src/api/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -113,7 +113,24 @@ export class ClientConnection implements Connection {
   /** Receives the requests of one frame. Each gets its own reply. */
   receive(frame: Frame): void {
     if (this.closed) return;
-    const receivedAt = this.core.settings.clock.now();
+    this.admit(frame.requests.length, (receivedAt, verdict) => this.take(frame, receivedAt, verdict));
+  }
+
+  private admit(count: number, take: (receivedAt: number, verdict: Verdict) => void): void {
+    const { overload, settings, restriction } = this.core;
+    const receivedAt = settings.clock.now();
+    const verdict = restriction === undefined ? overload.decide(this.flow, count, receivedAt) : 'admit';
+    if (verdict !== undefined) return take(receivedAt, verdict);
+    overload.hold(this.flow, {
+      count,
+      size: 0,
+      receivedAt,
+      next: undefined,
+      take: (late) => take(receivedAt, late),
+    });
+  }
+
+  private take(frame: Frame, receivedAt: number, verdict: Verdict): void {
     for (const [index, request] of frame.requests.entries()) {
       const reply = (response: Reply) => frame.reply(index, response);
       const op = this.host.callers.toOp(reused, request);
@@ -123,7 +140,7 @@ export class ClientConnection implements Connection {
         continue;
       }
       op.receivedAt = receivedAt;
-      if (!this.core.overload.admits(op, this.flow)) {
+      if (!this.core.overload.admits(op, this.flow, verdict)) {
         reply(rejection('overloaded'));
         continue;
       }
@@ -149,6 +166,10 @@ export class ClientConnection implements Connection {
 
   /** The client cancels a wait. */
   cancel(frame: Frame, index: number): void {
+    this.admit(1, () => this.takeCancel(frame, index));
+  }
+
+  private takeCancel(frame: Frame, index: number): void {
     for (const wait of this.untracked.values())
       if (wait.frame === frame && wait.index === index) this.core.coordinators.waits.track(wait.attempt);
     this.handles.get(frame)?.get(index)?.cancel();
@@ -157,7 +178,8 @@ export class ClientConnection implements Connection {
   /** The client is gone. Its waits end. Other requests continue, but their responses are dropped. */
   close(): void {
     if (this.closed) return;
-    const { connections } = this.core;
+    const { connections, overload } = this.core;
+    overload.shedWaiting(this.flow);
     for (const { attempt } of this.untracked.values()) this.core.coordinators.waits.track(attempt);
     this.closed = true;
     connections.remove(this.number);

@@ -22,8 +22,8 @@ const HAS_MORE = 0x80;
 const FIXED_OPTIONS_BYTES = 11;
 /** Flag in the mode: a count and that many further options follow the fixed ones. */
 const HAS_EXTENSION = 0x80;
-/** This value and the next replace the term in a group with a health report, or with wanted slots. */
-const NO_TERM = 0xffff_ffff_ffff_fffen;
+/** This value and higher ones replace the term in a group without forwards. */
+const NO_TERM = 0xffff_ffff_ffff_fffdn;
 /** Type of the message that ends a handshake. Messages up to it are not frames. */
 const WELCOME = 4;
 

@@ -1,79 +1,59 @@
 /**
- * Runs the production admission in virtual time, between callers and owners with a fixed capacity. The cluster
- * simulation can't show overload, because its work takes no time.
+ * Runs the production admission in virtual time, in steps of 1 ms. The cluster simulation can't show overload,
+ * because its work takes no time. Here a main thread pays for each frame, for each op that it sends, and for each
+ * rejection; a worker decides a fixed number of ops per ms; and commits take as long as a test says.
  */
-import { Connections } from '../../../src/api/connections.ts';
-import type { Flow } from '../../../src/api/overload/flows.ts';
-import { writeCrowded } from '../../../src/api/overload/forward-limit.ts';
+import { Backlogs } from '../../../src/api/overload/backlogs.ts';
+import type { Flow, Verdict } from '../../../src/api/overload/flows.ts';
 import { Overload } from '../../../src/api/overload/overload.ts';
-import type { Term } from '../../../src/cluster/routing/owner-map.ts';
+import { BacklogReporter, LinkBacklog } from '../../../src/cluster/peers/backlog.ts';
+import { NOBODY } from '../../../src/cluster/routing/local-ownership.ts';
 import { SlotLocator } from '../../../src/cluster/routing/slot-locator.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
-import {
-  OpResponse,
-  RESPONSE_ID_AT,
-  RESPONSE_STATUS_AT,
-  ResponseBytes,
-  writeResponse,
-} from '../../../src/protocol/binary/response.ts';
+import type { TermInfo } from '../../../src/worker/channel/messages.ts';
 
 const SWEEP_MS = 100;
+export const TIMEOUT_MS = 8_000;
+const FRAME_OPS_MAX = 64;
+/** The costs of a main thread, in ms. It can send 1,000 ops per ms. */
+const [FRAME_COST, OP_COST, REJECTION_COST] = [0.002, 0.001, 0.0002];
 const LINK = { principal: '', address: '', connection: 'peer' };
 const op = new Op();
-const forward = new Op();
-const success = Object.assign(new OpResponse(), { status: 200 });
-const bytes = new ResponseBytes();
 
 /** Callers choose the slot themselves: it is the number of its owner. */
 class GivenSlots extends SlotLocator {
   override place(): void {}
 }
 
+/** Ops of one caller that travel together. */
+interface Ops {
+  readonly count: number;
+  readonly kind: number;
+  respond(isServed: boolean, count: number): void;
+}
+
 export class Model {
   now = 0;
-  readonly owners: Owner[] = [];
-  readonly entries: Entry[] = [];
+  readonly owners: Process[];
   readonly callers: Caller[] = [];
-  names = 0;
-  private readonly deferred: (() => void)[] = [];
-  private readonly gates: Overload[] = [];
-  private readonly terms: Term[];
+  private readonly processes: Process[] = [];
+  private readonly timers = new Map<number, (() => void)[]>();
 
-  /** @param capacities of the owners, in ops per ms */
+  /** @param capacities of the owners' workers, in ops per ms */
   constructor(...capacities: number[]) {
-    this.terms = capacities.map((_, i) => ({ id: `t${i}`, shard: 0, info: undefined, slots: 1 }));
-    for (const capacity of capacities) this.owners.push(new Owner(this, capacity));
-    this.addEntry();
+    this.owners = capacities.map((perMs, slot) => new Process(this, slot, new Worker(this, perMs)));
+    this.processes.push(...this.owners);
   }
 
-  addEntry(): Entry {
-    const connections = new Connections();
-    const gate = this.newGate(connections, (sent) => this.owners[sent.slot].take(entry, sent));
-    const entry = { connections, gate, open: 0 };
-    this.entries.push(entry);
-    return entry;
+  addGateway(): Process {
+    this.processes.push(new Process(this, this.processes.length, undefined));
+    return this.processes.at(-1)!;
   }
 
-  newGate(connections: Connections, dispatch: (op: Op) => void): Overload {
-    const slots = this.terms.length;
-    const locator = new GivenSlots(slots, { k0: 1, k1: 2 });
-    const gate = new Overload({
-      routing: {
-        slots,
-        locator,
-        map: { at: (slot) => this.terms[slot], living: () => this.terms },
-        dispatch,
-        countError: () => {},
-      },
-      connections,
-      requestTimeoutMs: 8_000,
-      clock: { now: () => this.now, wallMs: () => this.now },
-      defer: (run) => this.deferred.push(run),
-      log: { info() {}, warn() {} },
-    });
-    connections.observer = gate;
-    this.gates.push(gate);
-    return gate;
+  after(delayMs: number, run: () => void): void {
+    const at = this.now + Math.max(1, Math.ceil(delayMs));
+    if (!this.timers.get(at)?.push(run)) this.timers.set(at, [run]);
   }
 
   call(perMs: number, options: CallerOptions = {}): Caller {
@@ -85,96 +65,230 @@ export class Model {
   run(ms: number): void {
     for (const caller of this.callers) Object.assign(caller, { completed: 0, rejected: 0, slowestMs: 0 });
     for (const until = this.now + ms; this.now < until; this.now++) {
+      for (const run of this.timers.get(this.now) ?? []) run();
+      this.timers.delete(this.now);
       for (const caller of this.callers) caller.step();
-      for (const owner of this.owners) owner.step();
-      if (this.now % SWEEP_MS === 0) for (const gate of this.gates) gate.sweep(this.now);
-      for (const run of this.deferred.splice(0)) run();
+      for (const process of this.processes) process.step();
     }
   }
 }
 
-interface Entry {
-  readonly connections: Connections;
-  readonly gate: Overload;
-  open: number;
-}
-
-interface Forward {
-  readonly entry: Entry;
-  readonly connection: number;
-  readonly id: number;
-  readonly number: number;
-  respondAt: number;
-}
-
-class Owner {
+/** Like the real one, it has one commit in flight, and stops deciding when that has stalled. */
+class Worker {
   perMs: number;
   latencyMs = 2;
-  /** Returns true for the ops that get no response, as if they were parked. */
-  parks: (op: Op) => boolean = () => false;
+  /** No commit returns before this time. */
+  pausedUntil = 0;
+  taken = 0;
+  isWorking = true;
+  readonly added = [0];
   private readonly model: Model;
-  private readonly connections = new Connections();
-  private readonly gate: Overload;
-  private readonly forwards: (Forward | undefined)[] = [];
-  private readonly rejections: Forward[] = [];
+  private readonly undecided: Ops[] = [];
+  private next = 0;
   private decided = 0;
-  private responded = 0;
+  private credit = 0;
+  private open: Ops[] = [];
+  private commit: { readonly ops: Ops[]; readonly sentAt: number; readonly dueAt: number } | undefined;
 
   constructor(model: Model, perMs: number) {
     this.model = model;
     this.perMs = perMs;
-    this.gate = model.newGate(this.connections, () => {});
   }
 
-  take(entry: Entry, sent: Op): void {
-    if (this.parks(sent)) return;
-    const one = {
-      entry,
-      connection: sent.connection,
-      id: sent.id,
-      number: this.forwards.length,
-      respondAt: 0,
-    };
-    forward.kind = sent.kind;
-    forward.id = one.number;
-    const isAdmitted = this.gate.admitsForward(forward, LINK, ++entry.open, this.model.entries.length);
-    (isAdmitted ? this.forwards : this.rejections).push(one);
+  add(ops: Ops): void {
+    if (this.added[0] - this.decided >= LIMITS.waitingOpsMax) return ops.respond(false, ops.count);
+    this.added[0] += ops.count;
+    this.undecided.push(ops);
   }
 
   step(): void {
-    const { forwards, model } = this;
-    for (const { entry, connection, id } of this.rejections.splice(0)) {
-      entry.open--;
-      respond(entry.connections, connection, id, false);
+    const { now } = this.model;
+    if (this.commit !== undefined && now >= Math.max(this.commit.dueAt, this.pausedUntil)) {
+      for (const ops of this.commit.ops) ops.respond(true, ops.count);
+      this.commit = undefined;
     }
-    for (let i = 0; i < this.perMs && this.decided < forwards.length; i++)
-      forwards[this.decided++]!.respondAt = model.now + this.latencyMs;
-    while (this.responded < this.decided && forwards[this.responded]!.respondAt <= model.now) {
-      const { entry, connection, id, number } = forwards[this.responded]!;
-      forwards[this.responded++] = undefined;
-      entry.open--;
-      respond(this.connections, 0, number, true);
-      respond(entry.connections, connection, id, true);
+    const inFlightMs = now - (this.commit?.sentAt ?? now);
+    this.credit = Math.min(0, this.credit) + (inFlightMs < LIMITS.stallMs ? this.perMs : 0);
+    for (; this.credit > 0 && this.next < this.undecided.length; this.next++) {
+      const ops = this.undecided[this.next];
+      this.open.push(ops);
+      this.credit -= ops.count;
+      this.decided += ops.count;
+    }
+    if (this.commit === undefined && this.open.length > 0)
+      [this.commit, this.open] = [{ ops: this.open, sentAt: now, dueAt: now + this.latencyMs }, []];
+    this.isWorking = inFlightMs < LIMITS.outageAfterMs;
+    this.taken = this.isWorking ? this.decided : this.added[0];
+  }
+}
+
+export class Process {
+  readonly gate: Overload;
+  readonly backlogs: Backlogs;
+  readonly worker: Worker;
+  readonly inbound: Link[] = [];
+  /** Whether it is a version without admission and without backlog reports. */
+  isOlder = false;
+  /** The round trip of its links. */
+  distanceMs = 2;
+  /** Slows its main thread down. */
+  costFactor = 1;
+  senders = 1;
+  private readonly model: Model;
+  private readonly id: number;
+  private readonly connections = { open: 0 };
+  private readonly links = new Map<number, Link>();
+  private readonly linkBacklogs = new Map<string, LinkBacklog>();
+  /** What the sockets have delivered, and what the current turn of the event loop has yet to do. */
+  private inbox: (() => void)[] = [];
+  private turn: (() => void)[] = [];
+  private readonly deferred: (() => void)[] = [];
+  private busyMs = 0;
+
+  constructor(model: Model, id: number, worker: Worker | undefined) {
+    this.model = model;
+    this.id = id;
+    this.worker = worker!;
+    this.backlogs = new Backlogs({
+      workers: { progressOf: () => worker },
+      added: worker?.added ?? [],
+      peers: { backlogs: this.linkBacklogs },
+      routing: {
+        map: { remote: (slot) => ({ process: String(slot) }) as TermInfo },
+        workerOf: (slot) => (slot === id ? 0 : NOBODY),
+      },
+      connections: this.connections,
+    });
+    this.gate = new Overload({
+      routing: { locator: new GivenSlots(1, { k0: 1, k1: 2 }), countError: () => this.pay(REJECTION_COST) },
+      backlogs: this.backlogs,
+      requestTimeoutMs: TIMEOUT_MS,
+      clock: {
+        now: () => model.now,
+        wallMs: () => model.now,
+        after: (delayMs, run) => (model.after(delayMs, () => this.deferred.push(run)), { cancel() {} }),
+      },
+      defer: (run) => this.deferred.push(run),
+      log: { info() {}, warn() {}, error: ({ err }) => Promise.reject(err) },
+    });
+  }
+
+  receive(read: () => void): void {
+    this.inbox.push(() => {
+      this.pay(FRAME_COST);
+      read();
+    });
+  }
+
+  pay(ms: number): void {
+    this.busyMs += this.costFactor * ms;
+  }
+
+  send(slot: number, ops: Ops): void {
+    this.pay(ops.count * OP_COST);
+    this.connections.open += ops.count;
+    const respond = (isServed: boolean, count: number): void => {
+      this.connections.open -= count;
+      ops.respond(isServed, count);
+    };
+    (slot === this.id ? this.worker : this.links.get(slot)!).add({ ...ops, respond });
+  }
+
+  step(): void {
+    const { model } = this;
+    if (this.links.size === 0) this.connect();
+    if (model.now % SWEEP_MS === 0) {
+      this.deferred.push(() => this.gate.sweep(model.now));
+      this.senders = Math.max(1, this.inbound.filter(({ open }) => open >= LIMITS.unreadForwardsMin).length);
+      for (const link of this.inbound) link.report();
+    }
+    this.busyMs = Math.max(0, this.busyMs - 1);
+    while (this.busyMs < 1 && this.turn.length + this.inbox.length + this.deferred.length > 0) {
+      if (this.turn.length === 0) {
+        const endTurn = () => this.deferred.splice(0).forEach((run) => run());
+        [this.turn, this.inbox] = [[endTurn, ...this.inbox.reverse()], []];
+      }
+      this.turn.pop()!();
+    }
+    this.worker?.step();
+  }
+
+  private connect(): void {
+    for (const [slot, owner] of this.model.owners.entries()) {
+      if (owner === this) continue;
+      const link = new Link(this.model, this, owner);
+      this.links.set(slot, link);
+      this.linkBacklogs.set(String(slot), link.backlog);
     }
   }
 }
 
-function respond(connections: Connections, connection: number, id: number, isSuccess: boolean): void {
-  bytes.reset();
-  success.id = id;
-  if (isSuccess) writeResponse(bytes, success);
-  else writeCrowded(bytes, id);
-  connections.deliver(connection, bytes, 0, bytes.length);
+class Link {
+  /** The open forwards, as the sender and as the owner count them. */
+  count = 0;
+  open = 0;
+  readonly attachedCount = 0;
+  readonly backlog = new LinkBacklog(this);
+  private readonly reporter = new BacklogReporter();
+  private readonly model: Model;
+  private readonly sender: Process;
+  private readonly owner: Process;
+  private read = 0;
+
+  constructor(model: Model, sender: Process, owner: Process) {
+    this.model = model;
+    this.sender = sender;
+    this.owner = owner;
+    this.backlog.restart();
+    this.backlog.distanceMs = sender.distanceMs;
+    owner.inbound.push(this);
+  }
+
+  add(ops: Ops): void {
+    this.count += ops.count;
+    this.backlog.sent += ops.count;
+    this.carry(() => this.owner.receive(() => this.take(ops)));
+  }
+
+  report(): void {
+    const { owner } = this;
+    const report = owner.isOlder
+      ? undefined
+      : this.reporter.next(this.read, this.open, owner.senders, owner.backlogs);
+    if (report !== undefined) this.carry(() => (this.backlog.report = report));
+  }
+
+  private take(ops: Ops): void {
+    const { owner } = this;
+    const respond = (isServed: boolean, count: number): void => {
+      this.open -= count;
+      this.report();
+      this.carry(() => {
+        this.count -= count;
+        ops.respond(isServed, count);
+      });
+    };
+    this.read += ops.count;
+    this.open += ops.count;
+    op.kind = ops.kind;
+    if (this.sender.isOlder && !owner.isOlder && !owner.gate.admitsForward(op, LINK, this.open))
+      respond(false, ops.count);
+    else owner.send(this.model.owners.indexOf(owner), { ...ops, respond });
+    this.report();
+  }
+
+  private carry(arrive: () => void): void {
+    this.model.after(this.sender.distanceMs / 2, arrive);
+  }
 }
 
 interface CallerOptions {
   readonly kind?: number;
   readonly principal?: string;
-  readonly entry?: Entry;
-  /** By default, the ops go to each owner in turn. */
+  /** By default, the first owner. */
+  readonly entry?: Process;
+  /** By default, the ops of each frame are spread over all owners. */
   readonly owner?: number;
-  /** Its process doesn't limit what it sends, as in version 0.5.0. */
-  readonly isUnlimited?: boolean;
 }
 
 export class Caller {
@@ -184,55 +298,57 @@ export class Caller {
   slowestMs = 0;
   private readonly model: Model;
   private readonly options: CallerOptions;
-  private readonly entry: Entry;
-  readonly flow: Flow;
-  private readonly number: number;
-  private readonly sentAt: number[] = [];
-  private due = 0;
+  private readonly entry: Process;
+  private readonly flow: Flow;
+  private due: number;
+  private sent = 0;
 
   constructor(model: Model, perMs: number, options: CallerOptions) {
-    const { entry = model.entries[0], principal = '' } = options;
+    const { entry = model.owners[0], principal = '' } = options;
     this.model = model;
     this.perMs = perMs;
     this.options = options;
     this.entry = entry;
     this.flow = entry.gate.flows.ofSocket({ principal, address: '10.0.0.1', connection: 'c' });
-    this.number = entry.connections.add(this);
+    // Slow callers don't all send in the same step.
+    this.due = (model.callers.length * 0.618) % 1;
   }
 
   step(): void {
-    for (this.due += this.perMs; this.due >= 1; this.due--) this.send();
+    this.due += this.perMs;
+    if (this.due >= 1) this.send(Math.floor(this.due));
+    this.due %= 1;
   }
 
-  send(kind = this.options.kind ?? Kind.acquire, name = ++this.model.names): void {
-    const { model, entry, options } = this;
+  send(ops: number): void {
+    const sentAt = this.model.now;
+    for (let left = ops; left > 0; left -= FRAME_OPS_MAX)
+      this.entry.receive(() => this.read(Math.min(left, FRAME_OPS_MAX), sentAt));
+  }
+
+  private read(count: number, sentAt: number): void {
+    const { flow, entry } = this;
+    const receivedAt = this.model.now;
+    const take = (verdict: Verdict): void => this.take(count, sentAt, verdict);
+    const verdict = entry.isOlder ? 'admit' : entry.gate.decide(flow, count, receivedAt);
+    if (verdict !== undefined) take(verdict);
+    else entry.gate.hold(flow, { count, size: 0, receivedAt, next: undefined, take });
+  }
+
+  private take(ops: number, sentAt: number, verdict: Verdict): void {
+    const { model, entry } = this;
+    const { kind = Kind.acquire, owner } = this.options;
+    const admitted = model.owners.map(() => 0);
     op.kind = kind;
-    op.hash = name;
-    op.connection = this.number;
-    op.id = this.sentAt.push(model.now) - 1;
-    op.slot = options.owner ?? op.id % model.owners.length;
-    op.receivedAt = model.now;
-    if (!options.isUnlimited && !entry.gate.admits(op, this.flow)) this.rejected++;
-    else if (!entry.gate.holds(op)) model.owners[op.slot].take(entry, op);
-  }
-
-  responses({ view }: ResponseBytes, from: number, end: number): void {
-    for (let at = from; at < end; at += view.getUint32(at, true)) {
-      if (view.getUint16(at + RESPONSE_STATUS_AT, true) !== 200) {
-        this.rejected++;
-        continue;
-      }
-      this.completed++;
-      const sentAt = this.sentAt[view.getUint32(at + RESPONSE_ID_AT, true)];
-      this.slowestMs = Math.max(this.slowestMs, this.model.now - sentAt);
+    for (let i = 0; i < ops; i++) {
+      op.slot = owner ?? this.sent++ % admitted.length;
+      if (verdict === 'admit' || entry.gate.admits(op, this.flow, verdict)) admitted[op.slot]++;
+      else this.rejected++;
     }
+    const respond = (isServed: boolean, count: number): void => {
+      this[isServed ? 'completed' : 'rejected'] += count;
+      if (isServed) this.slowestMs = Math.max(this.slowestMs, model.now - sentAt);
+    };
+    for (const [slot, count] of admitted.entries()) if (count > 0) entry.send(slot, { count, kind, respond });
   }
-
-  reject(): void {
-    this.rejected++;
-  }
-
-  flush(): void {}
-  sweep(): void {}
-  shutDown(): void {}
 }

@@ -1,12 +1,14 @@
-/** The rules of admission, with the production limits. All rates are per ms of virtual time. */
+/**
+ * The rules of admission, with the production limits. All rates are per ms of virtual time. HOLDFAST_OVERLOAD_RUNS sets
+ * the number of random scenarios.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
-import { setLimits } from '../../worker/rig.ts';
-import { type Caller, Model } from './model.ts';
+import { type Caller, Model, TIMEOUT_MS } from './model.ts';
 
-const CAPACITY = 40;
+const CAPACITY = 100;
 const SMALL = 0.05;
 
 function expectUndisturbed({ rejected, completed, slowestMs }: Caller, withinMs = 250): void {
@@ -19,34 +21,37 @@ function total(callers: Caller[], figure: 'completed' | 'rejected'): number {
   return callers.reduce((sum, caller) => sum + caller[figure], 0);
 }
 
-/** Has run at most of its capacity until it is no longer excused as cold. */
-function warmModel(...capacities: number[]): Model {
-  const model = new Model(...capacities);
-  const load = model.call(0.9 * capacities[0], { owner: 0 });
-  model.run(LIMITS.warmOps / load.perMs);
-  load.perMs = 0;
-  return model;
-}
-
 describe('under a flood', () => {
   it('a small caller is served from the first moment, and the owner stays busy with a short queue', () => {
-    const model = warmModel(CAPACITY);
+    const model = new Model(CAPACITY);
     const [small, flood] = [model.call(SMALL), model.call(3 * CAPACITY)];
     model.run(4_000);
-    expectUndisturbed(small);
-    model.run(20_000);
-    expectUndisturbed(small, 60);
-    expect(flood.completed).toBeGreaterThan(0.95 * CAPACITY * 20_000);
-    expect(flood.slowestMs).toBeLessThan(150);
+    expectUndisturbed(small, 100);
+    model.run(5_000);
+    expectUndisturbed(small, 100);
+    expect(flood.completed).toBeGreaterThan(0.99 * CAPACITY * 5_000);
+    expect(flood.slowestMs).toBeLessThan(300);
     flood.perMs = CAPACITY / 2;
-    model.run(500);
-    model.run(3_000);
+    model.run(1_000);
+    model.run(1_000);
     expectUndisturbed(flood, 5);
-    expect(model.entries[0].gate.isContended).toBe(false);
+    expect(model.owners[0].gate.isShedding).toBe(false);
+  });
+
+  it('that only the main thread limits, it reads all sockets promptly, and rejections leave time to serve', () => {
+    const model = new Model(10_000);
+    model.owners[0].costFactor = 10;
+    const [small, flood] = [model.call(SMALL), model.call(2 * CAPACITY)];
+    model.run(4_000);
+    expectUndisturbed(small);
+    model.run(4_000);
+    expectUndisturbed(small);
+    expect(flood.rejected).toBeGreaterThan(0);
+    expect(flood.completed).toBeGreaterThan(0.6 * CAPACITY * 4_000);
   });
 
   it('the heaviest connection is rejected first', () => {
-    const model = warmModel(CAPACITY);
+    const model = new Model(CAPACITY);
     const [medium, flood] = [model.call(CAPACITY / 2), model.call(3 * CAPACITY)];
     model.run(3_000);
     model.run(2_000);
@@ -55,181 +60,166 @@ describe('under a flood', () => {
   });
 
   it('a principal gains nothing from many light connections', () => {
-    const model = warmModel(CAPACITY);
+    const model = new Model(CAPACITY);
     const modest = model.call(5, { principal: 'modest' });
-    const flood = Array.from({ length: 120 }, () => model.call(1, { principal: 'greedy' }));
-    model.run(4_000);
+    const flood = Array.from({ length: 75 }, () => model.call(4, { principal: 'greedy' }));
+    model.run(3_000);
     expectUndisturbed(modest);
     for (const caller of flood) caller.perMs = 0;
     const rejected = total(flood, 'rejected');
-    model.run(200);
-    const { shedByPrincipal, shedCallers } = model.entries[0].gate.state;
+    model.run(500);
+    const { shedByPrincipal, shedCallers } = model.owners[0].gate.state;
     expect([...shedByPrincipal]).toEqual([['greedy', rejected + total(flood, 'rejected')]]);
     expect(shedCallers).toMatchObject([{ principal: 'greedy', address: '10.0.0.1' }]);
   });
 
   it('of new connections, each lighter than a small caller, that caller keeps its usual rate', () => {
-    const model = warmModel(20);
+    const model = new Model(30);
     const small = model.call(SMALL);
     model.run(5_000);
-    const flood = Array.from({ length: 2_000 }, () => model.call(0.03));
+    const flood = Array.from({ length: 2_000 }, () => model.call(0.04));
     model.run(8_000);
-    expectUndisturbed(small);
+    // The backlog's bound is 270 ms of this worker's time.
+    expectUndisturbed(small, 350);
     expect(total(flood, 'rejected')).toBeGreaterThan(0);
   });
 
-  it.each(['renew', 'sessionRenew', 'release'] as const)('a heavy caller can still %s', (kind) => {
-    const model = warmModel(CAPACITY);
-    const holder = model.call(CAPACITY / 2, { kind: Kind[kind] });
-    for (let i = 0; i < 60; i++) model.call(1);
-    model.run(4_000);
-    expectUndisturbed(holder);
-  });
+  it.each(['renew', 'sessionRenew', 'release', 'sessionEnd'] as const)(
+    'a heavy caller can still %s',
+    (kind) => {
+      const model = new Model(CAPACITY);
+      const holder = model.call(CAPACITY / 2, { kind: Kind[kind] });
+      const flood = Array.from({ length: 30 }, () => model.call(10));
+      model.run(3_000);
+      expect(total(flood, 'rejected')).toBeGreaterThan(0);
+      expect(holder.rejected).toBe(0);
+      model.run(3_000);
+      model.run(1_000);
+      expectUndisturbed(holder, 500);
+    },
+  );
 
-  it.each(['renew', 'get'] as const)('of the op %s, a small caller can renew and acquire', (kind) => {
-    const model = warmModel(CAPACITY);
+  it('of reads, a small caller can renew and acquire', () => {
+    const model = new Model(CAPACITY);
     const small = [model.call(SMALL, { kind: Kind.renew }), model.call(1)];
-    const flood = model.call(3 * CAPACITY, { kind: Kind[kind] });
+    const flood = model.call(3 * CAPACITY, { kind: Kind.get });
     model.run(4_000);
     for (const caller of small) expectUndisturbed(caller);
     expect(flood.rejected).toBeGreaterThan(0);
   });
 
-  it('of releases, none is rejected', () => {
-    const model = warmModel(CAPACITY);
-    const flood = model.call(2 * CAPACITY, { kind: Kind.release });
-    model.run(4_000);
-    expect(flood.rejected).toBe(0);
-  });
-
-  it.each([0, 2])('an owner that completes %i ops per ms leaves the others their allowance', (perMs) => {
-    const model = warmModel(CAPACITY, perMs);
-    const [healthy, stuck] = [model.call(30, { owner: 0 }), model.call(60, { owner: 1 })];
-    model.run(3_500);
+  it('a slow owner soon delays no request for the others', () => {
+    const model = new Model(CAPACITY, 10);
+    const [healthy, stuck] = [model.call(60, { owner: 0 }), model.call(60, { owner: 1 })];
+    model.run(5_000);
+    model.run(2_000);
     expectUndisturbed(healthy, 5);
     expect(stuck.rejected).toBeGreaterThan(0);
-    expect(model.entries[0].gate.state.queued).toBeLessThanOrEqual(LIMITS.queuedOpsMax);
   });
 
-  it("whole frames are shed unparsed only if they are a heavy caller's, and every owner is overloaded", () => {
-    const model = warmModel(20, 20);
-    const { gate } = model.entries[0];
-    const [small, flood] = [model.call(SMALL, { owner: 0 }), model.call(60, { owner: 0 })];
-    const shed = () => [small, flood].map(({ flow }) => gate.shedsFrame(flow, 64));
-    model.run(2_500);
-    expect(shed()).toEqual([false, false]);
-    const second = model.call(1, { owner: 1 });
-    model.run(200);
-    expect(shed()).toEqual([false, false]);
-    second.perMs = 60;
-    model.run(1_000);
-    expect(shed()).toEqual([false, true]);
+  it('of three owners, a small caller at each is served', () => {
+    const model = new Model(CAPACITY, CAPACITY, CAPACITY);
+    const small = model.owners.map((entry) => model.call(SMALL, { entry }));
+    const flood = model.owners.map((entry) => model.call(3 * CAPACITY, { entry }));
+    model.run(4_000);
+    for (const caller of small) expectUndisturbed(caller);
+    expect(total(flood, 'completed')).toBeGreaterThan(0.95 * 3 * CAPACITY * 4_000);
+  });
+
+  it("at the owner, another process's callers get their share", () => {
+    const model = new Model(CAPACITY);
+    const medium = model.call(10, { entry: model.addGateway() });
+    model.call(3 * CAPACITY);
+    model.run(4_000);
+    expectUndisturbed(medium);
   });
 
   it('through 200 gateways, the queue of the owner stays short', () => {
-    const model = warmModel(CAPACITY);
-    const flood = Array.from({ length: 200 }, () => model.call(0.6, { entry: model.addEntry() }));
-    const small = [model.call(SMALL), model.call(SMALL, { entry: model.entries[1] })];
-    const renewing = model.call(SMALL, { entry: model.entries[1], kind: Kind.renew });
-    model.run(8_000);
-    expectUndisturbed(renewing, 3_000);
-    model.run(6_000);
+    const model = new Model(CAPACITY);
+    const gateways = Array.from({ length: 200 }, () => model.addGateway());
+    const flood = gateways.map((entry) => model.call(1.5, { entry }));
+    const small = [model.call(SMALL), model.call(SMALL, { entry: gateways[0] })];
+    model.run(1_000);
+    // The owner counts its senders once per sweep. Until then, each may use the whole bound.
+    for (const caller of small) expectUndisturbed(caller, 500);
+    model.run(1_000);
     for (const caller of small) expectUndisturbed(caller);
-    expect(total(flood, 'completed')).toBeGreaterThan(0.9 * CAPACITY * 6_000);
+    expect(total(flood, 'completed')).toBeGreaterThan(0.95 * CAPACITY * 1_000);
   });
 
-  it('from a process without a limit, the owner rejects only that link', () => {
-    const model = warmModel(CAPACITY);
-    const flood = model.call(3 * CAPACITY, { entry: model.addEntry(), isUnlimited: true });
-    const small = model.call(SMALL);
-    model.run(6_000);
-    model.run(2_000);
-    expectUndisturbed(small, 500);
+  it('from an older process, the owner rejects only that link', () => {
+    const model = new Model(CAPACITY);
+    const entry = Object.assign(model.addGateway(), { isOlder: true });
+    const [flood, small] = [model.call(3 * CAPACITY, { entry }), model.call(SMALL)];
+    model.run(3_000);
+    expectUndisturbed(small, 400);
     expect(flood.rejected).toBeGreaterThan(0);
   });
 
-  it('the ops of one lock stay in order, whoever sends them, and each gets one response', () => {
-    setLimits({ inFlightColdMin: LIMITS.inFlightMin });
-    const kinds = fc.constantFrom(Kind.acquire, Kind.renew, Kind.release, Kind.get);
-    const steps = fc.array(fc.tuple(fc.nat(2), kinds, fc.nat(5), fc.nat(20)), {
-      minLength: 50,
-      maxLength: 200,
-    });
-    const property = fc.property(steps, (all) => {
-      const model = new Model(10, 20);
-      const callers = [
-        model.call(15, { owner: 0 }),
-        model.call(1, { owner: 0 }),
-        model.call(0, { owner: 1 }),
-      ];
-      const lastSentAt = new Map<number, number>();
-      let arrived = 0;
-      model.names = 100;
-      for (const owner of model.owners)
-        owner.parks = ({ hash, receivedAt }) => {
-          if (hash > 5) return false;
-          expect(receivedAt).toBeGreaterThanOrEqual(lastSentAt.get(hash) ?? 0);
-          lastSentAt.set(hash, receivedAt);
-          arrived++;
-          return false;
-        };
-      model.run(600);
-      for (const [caller, kind, name, pauseMs] of all) {
-        callers[caller].send(kind, name);
-        model.run(pauseMs);
-      }
-      for (const caller of callers) caller.perMs = 0;
-      model.run(4_000);
-      expect([arrived, model.entries[0].gate.state.queued]).toEqual([all.length, 0]);
-    });
-    fc.assert(property, { seed: 1, numRuns: 15 });
+  it('an older owner gets a fixed window', () => {
+    const model = new Model(CAPACITY);
+    model.owners[0].isOlder = true;
+    const entry = model.addGateway();
+    const [flood, small] = [model.call(3 * CAPACITY, { entry }), model.call(SMALL, { entry })];
+    model.run(3_000);
+    expectUndisturbed(small, 400);
+    expect(flood.rejected).toBeGreaterThan(0);
   });
 });
 
-describe('after an outage', () => {
-  it.each(['acquire', 'release'] as const)('renewals overtake its backlog of the op %s', (kind) => {
-    const model = warmModel(CAPACITY);
-    const load = model.call(CAPACITY / 2, { kind: Kind[kind] });
-    const small = model.call(SMALL, { kind: Kind.renew });
-    model.run(1_000);
-    model.owners[0].perMs = 0;
-    model.run(6_000);
-    model.owners[0].perMs = CAPACITY;
-    model.run(200);
-    expect(small.completed).toBeGreaterThanOrEqual(SMALL * 6_000);
-    model.run(7_000);
-    expect(load.rejected).toBe(0);
+describe('an outage', () => {
+  it.each([1, 3])(
+    'of all %i owners leaves its backlog behind a small caller, and nothing is shed',
+    (owners) => {
+      const model = new Model(...Array<number>(owners).fill(2 * CAPACITY));
+      const [load, small] = [model.call(50), model.call(SMALL, { kind: Kind.renew })];
+      model.run(1_000);
+      for (const { worker } of model.owners) worker.pausedUntil = model.now + 4_500;
+      model.run(4_600);
+      expect(small.completed).toBeGreaterThanOrEqual(SMALL * 4_500);
+      expect(load.rejected).toBe(0);
+      model.run(5_000);
+      expect([load.rejected, model.owners[0].gate.state.queued]).toEqual([0, 0]);
+    },
+  );
+
+  it('of one owner delays the requests for another only briefly', () => {
+    const model = new Model(CAPACITY, CAPACITY);
+    const healthy = model.call(30, { owner: 0 });
+    model.call(30, { owner: 1 });
+    model.owners[1].worker.pausedUntil = 6_000;
+    model.run(2_500);
+    expectUndisturbed(healthy, LIMITS.outageAfterMs);
+    model.run(3_000);
+    expectUndisturbed(healthy, 5);
   });
 
-  it('that outlasts their timeout, ops have been passed on, so that they get its error', () => {
-    const model = warmModel(CAPACITY);
-    const burst = model.call(0);
-    model.owners[0].perMs = 0;
-    for (let i = 0; i < 10_000; i++) burst.send();
-    model.run(7_500);
-    expect([burst.rejected, model.entries[0].gate.state.queued]).toEqual([0, 0]);
+  it('that outlasts their timeout gets the ops passed on, so that they get its error', () => {
+    const model = new Model(CAPACITY);
+    const load = model.call(20);
+    model.owners[0].worker.pausedUntil = Infinity;
+    model.run(2_000);
+    load.perMs = 0;
+    expect(model.owners[0].gate.state.queued).toBeGreaterThan(0);
+    model.run(TIMEOUT_MS - 500);
+    expect([load.rejected, model.owners[0].gate.state.queued]).toEqual([0, 0]);
   });
 });
 
 describe('nothing is rejected', () => {
-  it.each([70, 300])('with a shard that is %i ms away, and no latency is added', (latencyMs) => {
+  it.each([70, 240])('with a shard that is %i ms away, and no latency is added', (latencyMs) => {
     const model = new Model(200);
-    model.owners[0].latencyMs = latencyMs;
-    const load = model.call(66);
-    model.run(2_000);
-    expect(load.rejected).toBe(0);
+    model.owners[0].worker.latencyMs = latencyMs;
+    const load = model.call(150);
     model.run(3_000);
-    expectUndisturbed(load, latencyMs + 2);
+    expectUndisturbed(load, 2 * latencyMs + 2);
   });
 
-  it('when a shard becomes distant', () => {
-    const model = warmModel(200);
-    const load = model.call(66);
-    model.owners[0].latencyMs = 100;
-    model.run(6_000);
-    expect(load.rejected).toBe(0);
-    model.run(1_000);
-    expectUndisturbed(load, 102);
+  it('with an owner in another region, and no latency is added', () => {
+    const model = new Model(200);
+    const load = model.call(150, { entry: Object.assign(model.addGateway(), { distanceMs: 150 }) });
+    model.run(3_000);
+    expectUndisturbed(load, 160);
   });
 
   it('during a cold start', () => {
@@ -237,52 +227,74 @@ describe('nothing is rejected', () => {
     const load = model.call(66);
     model.run(3_000);
     expect(load.rejected).toBe(0);
-    model.owners[0].perMs = 120;
+    model.owners[0].worker.perMs = 120;
     model.run(3_000);
     expect(load.rejected).toBe(0);
   });
 
   it('during a burst, which a small caller overtakes', () => {
-    const model = warmModel(CAPACITY);
+    const model = new Model(CAPACITY);
     const [small, burst] = [model.call(SMALL), model.call(0)];
-    for (let i = 0; i < LIMITS.socketRequestsMax; i++) burst.send();
-    model.run(4_000);
+    burst.send(LIMITS.socketRequestsMax);
+    model.run(2_000);
     expect(burst.completed).toBe(LIMITS.socketRequestsMax);
     expectUndisturbed(small);
   });
 
   it('near the capacity, once a short overload is over, although the owner keeps pausing', () => {
-    const model = warmModel(CAPACITY);
+    const model = new Model(CAPACITY);
     const load = model.call(3 * CAPACITY);
     model.run(2_000);
     load.perMs = 0.75 * CAPACITY;
     const rejected = Array.from({ length: 6 }, () => {
-      model.owners[0].perMs = 0;
-      model.run(80);
+      model.owners[0].worker.perMs = 0;
+      model.run(150);
       const duringPause = load.rejected;
-      model.owners[0].perMs = CAPACITY;
+      model.owners[0].worker.perMs = CAPACITY;
       model.run(700);
       return duringPause + load.rejected;
     });
     expect(rejected.slice(3)).toEqual([0, 0, 0]);
   });
 
-  it('during a failover', () => {
-    const model = warmModel(CAPACITY);
-    const load = model.call(CAPACITY / 2);
-    model.owners[0].perMs = 0;
-    model.run(3_000);
-    expect(load.rejected).toBe(0);
-    model.owners[0].perMs = CAPACITY;
-    model.run(4_000);
-    expect(load.rejected).toBe(0);
-  });
-
-  it('while many ops are parked', () => {
-    const model = warmModel(CAPACITY);
-    model.owners[0].parks = ({ kind }) => kind === Kind.watch;
-    const [load] = [model.call(20), model.call(11, { kind: Kind.watch })];
-    model.run(3_000);
-    expectUndisturbed(load, 5);
+  it("of a load that is served in full without admission, whatever etcd's latency does", () => {
+    const latencyMs = fc.oneof(fc.integer({ min: 1, max: 150 }), fc.integer({ min: 1, max: 1_500 }));
+    const phase = fc.record({ ms: fc.integer({ min: 50, max: 1_500 }), latencyMs, owner: fc.nat(2) });
+    const scenario = fc.record({
+      owners: fc.integer({ min: 1, max: 3 }),
+      perMs: fc.integer({ min: 1, max: 90 }),
+      callers: fc.integer({ min: 1, max: 3 }),
+      hasGateway: fc.boolean(),
+      phases: fc.array(phase, { minLength: 2, maxLength: 8 }),
+    });
+    let served = 0;
+    const property = fc.property(scenario, ({ owners, perMs, callers, hasGateway, phases }) => {
+      const [without, gated] = [true, false].map((isOlder) => {
+        const model = new Model(...Array<number>(owners).fill(CAPACITY));
+        const entry = hasGateway ? model.addGateway() : model.owners[0];
+        for (const process of [entry, ...model.owners]) process.isOlder = isOlder;
+        const load = Array.from({ length: callers }, () => model.call(perMs / callers, { entry }));
+        const outcome = { rejected: 0, slowestMs: 0 };
+        const run = (ms: number): void => {
+          model.run(ms);
+          outcome.rejected += total(load, 'rejected');
+          outcome.slowestMs = Math.max(outcome.slowestMs, ...load.map(({ slowestMs }) => slowestMs));
+        };
+        for (const one of phases) {
+          for (const { worker } of model.owners.slice(one.owner % owners)) worker.latencyMs = one.latencyMs;
+          run(one.ms);
+        }
+        for (const caller of load) caller.perMs = 0;
+        for (const { worker } of model.owners) worker.latencyMs = 2;
+        run(TIMEOUT_MS);
+        return outcome;
+      });
+      if (without.rejected > 0 || without.slowestMs > TIMEOUT_MS) return;
+      served++;
+      expect(gated.rejected).toBe(0);
+    });
+    const numRuns = Number(process.env['HOLDFAST_OVERLOAD_RUNS'] ?? 30);
+    fc.assert(property, { numRuns });
+    expect(served).toBeGreaterThan(numRuns / 2);
   });
 });

@@ -12,7 +12,7 @@
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { Kind, type Op } from '../../../platform/op.ts';
+import { isUpkeep, Kind, type Op } from '../../../platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../../protocol/caller.ts';
 import { detailOf, renderFault, renderOutcome, renderUnknown } from '../../../protocol/json/response.ts';
@@ -25,7 +25,7 @@ import type { Responder } from '../../multi-step/coordination.ts';
 import { coordinatorOf } from '../../multi-step/coordinators.ts';
 import { countsTowardRate } from '../../auth/identity.ts';
 import type { Exchange } from '../exchange.ts';
-import type { Flow } from '../../overload/flows.ts';
+import type { Flow, Verdict } from '../../overload/flows.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 import { mayHoldLock } from '../../orphans.ts';
 
@@ -70,9 +70,48 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   if (items.length === 0) return exchange.json(200, '{"results":[]}');
   // `admit` has already charged the first item.
   if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
-  if (atomic === true) return submitAtomic(context, exchange, items);
-  if (context.connections.full(items.length)) return exchange.fault('overloaded');
-  new Batch(context, exchange, items, isWithinRate).submit();
+  const admission = {
+    flow: flowOf(context, exchange),
+    address: exchange.recordedAddress,
+    receivedAt: context.clock.now(),
+  };
+  const take = (verdict: Verdict): void => {
+    if (atomic === true) submitAtomic(context, exchange, items, { ...admission, verdict });
+    else new Batch(context, exchange, items, { ...admission, verdict }, isWithinRate).submit();
+  };
+  admit(context, exchange, items, admission, take);
+}
+
+/** What is known about a batch when its turn has come. The exchange may have been aborted by then. */
+interface Admitted {
+  readonly flow: Flow;
+  readonly address: Uint8Array;
+  readonly receivedAt: number;
+  readonly verdict: Verdict;
+}
+
+/** Calls `take` now or after a wait. Mere upkeep never waits. */
+function admit(
+  { overload, connections }: HttpContext,
+  exchange: Exchange,
+  items: readonly unknown[],
+  { flow, receivedAt }: Omit<Admitted, 'verdict'>,
+  take: (verdict: Verdict) => void,
+): void {
+  const count = items.length;
+  const upkeep = items.filter((item) => isUpkeep(kindOf(item)!)).length;
+  if (connections.full(count, upkeep > 0 ? Kind.release : Kind.acquire)) return exchange.fault('overloaded');
+  if (upkeep === count) return take('admit');
+  const verdict = connections.full(count) ? 'shed' : overload.decide(flow, count, receivedAt);
+  if (verdict !== undefined) return take(verdict);
+  overload.hold(flow, {
+    count,
+    // The items have been validated, so their number bounds their size.
+    size: 0,
+    receivedAt,
+    next: undefined,
+    take: (late) => exchange.guard(() => take(exchange.waiting ? late : 'shed')),
+  });
 }
 
 function kindOf(item: unknown): number | undefined {
@@ -95,10 +134,13 @@ function buildItem(context: HttpContext, item: unknown, i: number, caller: Calle
   builder.end(context.keyedTokens);
 }
 
-function submitAtomic(context: HttpContext, exchange: Exchange, items: readonly unknown[]): void {
+function submitAtomic(
+  context: HttpContext,
+  exchange: Exchange,
+  items: readonly unknown[],
+  { flow, receivedAt, verdict }: Admitted,
+): void {
   const { identity } = exchange;
-  const receivedAt = context.clock.now();
-  const flow = flowOf(context, exchange);
   const responder = new AtomicExchange(exchange, context.coordinators.orphans);
   const batch = context.coordinators.atomic.begin(responder);
   if (batch === undefined) return exchange.fault('overloaded');
@@ -110,7 +152,7 @@ function submitAtomic(context: HttpContext, exchange: Exchange, items: readonly 
       return exchange.forbidden(identity.reject(op));
     }
     op.receivedAt = receivedAt;
-    if (!context.overload.admits(op, flow)) {
+    if (!context.overload.admits(op, flow, verdict)) {
       batch.leave();
       return exchange.fault('overloaded');
     }
@@ -129,6 +171,7 @@ class Batch implements Connection {
   private readonly number: number;
   private readonly address: Uint8Array;
   private readonly flow: Flow;
+  private readonly verdict: Verdict;
   private readonly receivedAt: number;
   private readonly requests: JsonRequest[] = [];
   private readonly results: string[];
@@ -149,17 +192,24 @@ class Batch implements Connection {
    */
   private limitReached: 'too_large' | 'overloaded' | undefined;
 
-  constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[], isWithinRate: boolean) {
+  constructor(
+    context: HttpContext,
+    exchange: Exchange,
+    items: readonly unknown[],
+    admitted: Admitted,
+    isWithinRate: boolean,
+  ) {
     this.isWithinRate = isWithinRate;
     this.context = context;
     this.exchange = exchange;
     this.items = items;
     this.left = items.length;
     this.results = new Array<string>(items.length).fill('');
-    this.address = exchange.recordedAddress;
-    this.flow = flowOf(context, exchange);
+    this.address = admitted.address;
+    this.flow = admitted.flow;
+    this.verdict = admitted.verdict;
     this.number = context.connections.add(this);
-    this.receivedAt = context.clock.now();
+    this.receivedAt = admitted.receivedAt;
     context.connections.open += items.length;
   }
 
@@ -212,7 +262,7 @@ class Batch implements Connection {
     if (!this.isWithinRate && countsTowardRate(op.kind)) return this.reject(i, 'rate_limited');
     if (!identity.permits(op)) return this.reject(i, 'forbidden', identity.reject(op));
     op.receivedAt = this.receivedAt;
-    if (!this.context.overload.admits(op, this.flow)) return this.reject(i, 'overloaded');
+    if (!this.context.overload.admits(op, this.flow, this.verdict)) return this.reject(i, 'overloaded');
     op.setAddress(this.address);
     if (coordinatorOf(op, this.context.coordinators) !== undefined) return this.sendInSteps(i, op);
     op.id = i;

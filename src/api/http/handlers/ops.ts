@@ -78,13 +78,14 @@ export function submitOne(
   if (!exchange.identity.permits(op)) return exchange.forbidden(exchange.identity.reject(op));
   op.receivedAt = context.clock.now();
   const { overload } = context;
-  const flow = overload.isContended ? flowOf(context, exchange) : overload.flows.unidentified;
-  if (!overload.admits(op, flow)) return exchange.fault('overloaded');
+  // Telling connections apart costs system calls.
+  if (overload.isShedding && !overload.admitsSingle(op, flowOf(context, exchange)))
+    return exchange.fault('overloaded');
   op.setAddress(exchange.recordedAddress);
   const coordinator = coordinatorOf(op, context.coordinators);
   if (coordinator !== undefined) {
     new Coordinated(exchange, builder.request(), context.coordinators.orphans).submit(op, coordinator);
-  } else if (context.connections.full(1)) {
+  } else if (context.connections.full(1, op.kind)) {
     exchange.fault('overloaded');
   } else {
     new Single(context, exchange, builder.request(), op.receivedAt).submit(op);

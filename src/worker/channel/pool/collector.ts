@@ -16,6 +16,8 @@ import type { SlotOwner } from '../ports.ts';
 export type WorkerGate = Pick<SlotOwner, 'send' | 'connectionClosed'>;
 
 export class Collector {
+  /** By worker: the number of ops so far. */
+  readonly added: Float64Array;
   /** Undefined if there are no workers. */
   private readonly gate: WorkerGate | undefined;
   private readonly buffers: Buffers;
@@ -40,6 +42,7 @@ export class Collector {
     buffers: Buffers,
     defer: (run: () => void) => void = setImmediate,
   ) {
+    this.added = new Float64Array(workers);
     this.gate = gate;
     this.buffers = buffers;
     this.defer = defer;
@@ -58,6 +61,7 @@ export class Collector {
   add(worker: number, op: Op): void {
     if (this.open[worker].length + recordBytes(op) > LIMITS.batchSealBytes) this.seal(worker);
     writeRecord(this.open[worker], op);
+    this.added[worker]++;
     if (this.inFlight[worker] === 0 && this.open[worker].length >= LIMITS.batchIdleWorkerBytes)
       this.seal(worker);
     else this.sealLater();

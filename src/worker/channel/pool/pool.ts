@@ -17,12 +17,12 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { TransferListItem } from 'node:worker_threads';
 import { Piscina, queueOptionsSymbol } from 'piscina';
 import type { Quota } from '../../../platform/config/access/allowances.ts';
-import type { EvictionCause } from '../../../platform/metrics/counters.ts';
+import { type EvictionCause, WorkerCounters } from '../../../platform/metrics/counters.ts';
 import { endWarmUp } from '../../../platform/warm-up.ts';
 import { Buffers } from '../buffers.ts';
 import { MainEnd } from '../channel.ts';
 import type { WorkerMessage, WorkerShards, WorkerStart, WorkerTask, SocketCounts } from '../messages.ts';
-import type { ShardFollower, SlotOwner } from '../ports.ts';
+import type { ShardFollower, SlotOwner, WorkerProgress } from '../ports.ts';
 
 export interface PoolSettings {
   readonly workers: number;
@@ -49,6 +49,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
   private readonly settings: PoolSettings;
   private readonly pool: Piscina;
   private readonly ends: MainEnd[] = [];
+  private readonly progress: WorkerProgress[] = [];
   /** Thread id of each worker. */
   private readonly threads: number[];
   private readonly options: { readonly [queueOptionsSymbol]: WorkerOption }[] = [];
@@ -100,6 +101,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
     onMessage: (worker: number, message: WorkerMessage) => void,
   ): Promise<void> {
     this.ends[worker] = new MainEnd(this.buffers, (message) => onMessage(worker, message));
+    this.progress[worker] = new WorkerCounters(setup.counters, []);
     this.taskTimeoutMs = setup.requestTimeoutMs + TASK_SLACK_MS;
     const { channel } = this.ends[worker];
     const task: WorkerStart = { kind: 'start', worker, workers: this.settings.workers, channel, ...setup };
@@ -108,6 +110,10 @@ export class WorkerPool implements ShardFollower, SlotOwner {
 
   send(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
     this.ends[worker].send(buffer, length, seen, taken);
+  }
+
+  progressOf(worker: number): WorkerProgress | undefined {
+    return this.progress[worker];
   }
 
   setWantedSlots(slots: Uint16Array): void {

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { MessageChannel } from 'node:worker_threads';
 import { build } from 'esbuild';
 import { afterAll, afterEach, expect, test } from 'vitest';
+import { WorkerCounters } from '../../../../src/platform/metrics/counters.ts';
 import { WorkerPool } from '../../../../src/worker/channel/pool/pool.ts';
 import type { WorkerMessage } from '../../../../src/worker/channel/messages.ts';
 import { temporaryFolder } from '../../../servers/holdfast.ts';
@@ -39,7 +40,7 @@ async function start(count: number): Promise<WorkerPool> {
     onFailure: (error) => failures.push(error),
   });
   workers = started;
-  const shared = new SharedArrayBuffer(8);
+  const shared = new SharedArrayBuffer(WorkerCounters.bytes(0));
   for (let worker = 0; worker < count; worker++) {
     const keeperPort = new MessageChannel().port1;
     const setup = {

@@ -1,0 +1,75 @@
+/** The owner's reports of its backlog, over a link. */
+import { expect, test } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { Kind } from '../../../src/platform/op.ts';
+import { setLimits } from '../../worker/rig.ts';
+import { makeOp, Pair } from './rig.ts';
+
+const STEP_MS = 2 * LIMITS.peerPingMs;
+
+function start({ reports }: { reports: boolean }) {
+  const pair = Pair.up();
+  const backlog = { ownFill: 0, isStalled: false };
+  const checked: number[] = [];
+  const overload = { admitsForward: (_op: unknown, _link: unknown, open: number) => checked.push(open) > 0 };
+  Object.assign(pair.owner.context, { overload }, reports && { backlog });
+  pair.pass(STEP_MS);
+  const forward = (count: number): void => {
+    for (let id = 0; id < count; id++) pair.sender.forward(makeOp({ id }));
+  };
+  return { pair, backlog, checked, forward, link: pair.sender.peers.backlogs.get('b')! };
+}
+
+test('forwards fill a link until the owner has read them, and then only if its workers are behind', () => {
+  const { pair, backlog, forward, link } = start({ reports: true });
+  link.distanceMs = 0;
+  forward(LIMITS.backlogOpsMax);
+  expect(link.fill).toBeGreaterThanOrEqual(1);
+  pair.pass(STEP_MS);
+  expect(link.fill).toBeLessThan(1 / 4);
+  backlog.ownFill = 1.5;
+  pair.pass(STEP_MS);
+  expect(link.fill).toBe(1);
+  backlog.isStalled = true;
+  pair.pass(STEP_MS);
+  expect([link.fill, link.isStalled]).toEqual([0, true]);
+});
+
+test('a link that is down is stalled, and starts anew', () => {
+  const { pair, forward, link } = start({ reports: true });
+  forward(100);
+  pair.pass(STEP_MS);
+  pair.cable.cut('connection reset');
+  pair.pass(1);
+  expect(link.isStalled).toBe(true);
+  pair.pass(1_000);
+  expect([link.isStalled, link.sent, link.report?.read]).toEqual([false, 0, 0]);
+});
+
+test('an owner without reports gets a fixed window', () => {
+  const { pair, forward, link } = start({ reports: false });
+  forward(1_024);
+  pair.pass(STEP_MS);
+  link.distanceMs = 0;
+  expect([link.report, link.fill]).toEqual([undefined, 1_024 / LIMITS.olderPeerOpsMax]);
+});
+
+test.each([true, false])(
+  "the owner limits a link itself only if the sender doesn't: reports %s",
+  (reports) => {
+    const { pair, checked, forward } = start({ reports });
+    forward(1);
+    pair.pass(STEP_MS);
+    expect(checked).toEqual(reports ? [] : [1]);
+  },
+);
+
+test('upkeep is forwarded when the link is full of new work', () => {
+  const { pair, forward } = start({ reports: true });
+  setLimits({ peerRequestsMax: 8 });
+  forward(8);
+  const outcomes = [Kind.get, Kind.release].map((kind) =>
+    pair.sender.forward(makeOp({ kind, token: 't'.repeat(22) })),
+  );
+  expect(outcomes).toEqual(['full', 'taken']);
+});
