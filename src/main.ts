@@ -40,6 +40,7 @@ import type { Listener } from './api/server/listener.ts';
 import { respondWhileStarting } from './api/health/starting.ts';
 import type { WorkerMessage } from './worker/channel/messages.ts';
 import { failureTimes } from './platform/failure-times.ts';
+import { sizeHeaps } from './platform/v8/heap-sizes.ts';
 import { validateLimits } from './platform/config/limit-relations.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
@@ -69,7 +70,7 @@ import type { ClusterRecord } from './storage/slots/records.ts';
 import { startKeeper } from './storage/keeper/start.ts';
 import type { Traces } from './platform/traces/traces.ts';
 import { VERSION } from './platform/version.ts';
-import { beginWarmUp, endWarmUp } from './platform/warm-up.ts';
+import { beginWarmUp, endWarmUp } from './platform/v8/warm-up.ts';
 import type { Log } from './platform/log.ts';
 
 export interface Server {
@@ -180,6 +181,7 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
   const { listener, notice } = chooseListener(settings.front, starting, secrets.certificate);
   const lock = new DataFolderLock(settings.data, log);
   lock.acquireFor(shardsFile.shards);
+  sizeHeaps(settings.workers);
   // The threads load their code while the shards are opened.
   const pool =
     settings.role === 'gateway'

@@ -49,7 +49,9 @@ export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
     leaseMs: options.leaseMs,
   };
   const entry = new URL(`./thread${extname(import.meta.url)}`, import.meta.url);
-  const worker = new Worker(entry, { workerData: data, name: 'keeper' });
+  // It allocates little, so it doesn't need the young generation of a worker (platform/v8/heap-sizes.ts).
+  const resourceLimits = { maxYoungGenerationSizeMb: 3 };
+  const worker = new Worker(entry, { workerData: data, name: 'keeper', resourceLimits });
   let stopping = false;
   const errors = new Map<string, number>();
   const renewalErrors = (shard: string): number => errors.get(shard) ?? 0;

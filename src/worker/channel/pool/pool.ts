@@ -18,7 +18,7 @@ import type { TransferListItem } from 'node:worker_threads';
 import { Piscina, queueOptionsSymbol } from 'piscina';
 import type { Quota } from '../../../platform/config/access/allowances.ts';
 import { type EvictionCause, WorkerCounters } from '../../../platform/metrics/counters.ts';
-import { endWarmUp } from '../../../platform/warm-up.ts';
+import { endWarmUp } from '../../../platform/v8/warm-up.ts';
 import { Buffers } from '../buffers.ts';
 import { MainEnd } from '../channel.ts';
 import type { WorkerMessage, WorkerShards, WorkerStart, WorkerTask, SocketCounts } from '../messages.ts';

@@ -3,8 +3,8 @@
  * stays unoptimized for the first 20 seconds of load. The flag applies to all threads.
  */
 import { setFlagsFromString } from 'node:v8';
-import type { Clock, Timer } from './clock.ts';
-import { LIMITS } from './limits.ts';
+import type { Clock, Timer } from '../clock.ts';
+import { LIMITS } from '../limits.ts';
 
 /** Bytes of bytecode that a function runs between two checks whether to optimize it. */
 const EAGER_BUDGET = 8_000;
