@@ -1,7 +1,7 @@
 import { cachedDataVersionTag } from 'node:v8';
 import { expect, it, vi } from 'vitest';
-import { systemClock } from '../../src/platform/clock.ts';
-import { beginWarmUp, endWarmUp } from '../../src/platform/v8/warm-up.ts';
+import { systemClock } from '../../../src/platform/clock.ts';
+import { beginWarmUp, endWarmUp } from '../../../src/platform/v8/warm-up.ts';
 
 // The tag includes a hash of the flags that differ from their defaults.
 it.each(['its time is over', 'it is ended'])("restores V8's defaults when %s", (how) => {
