@@ -6,8 +6,8 @@
  *   releasing ─ released ─► done
  *      │  ▲
  *      ▼  │ after a delay, doubled each time, for up to LIMITS.orphanRetryMsMax
- *    waiting     the outcome is unknown, or there is no such claim: an acquire
- *                with an unknown outcome may still take effect
+ *    waiting     the outcome is unknown, or there is no such claim: an owner of version 0.6.0
+ *                or older may still grant an acquire that the release has overtaken
  *
  * A claim is no orphan if the client chose its token or sent an Idempotency-Key: the
  * client finds it again by retrying the request.
@@ -15,7 +15,7 @@
 import { type BatchBytes, readRecord, recordOf } from '../worker/channel/op-record.ts';
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
-import { Kind, Op } from '../platform/op.ts';
+import { Kind, Op, OpFlag } from '../platform/op.ts';
 import { nextBackoffMs } from '../platform/backoff.ts';
 import type { OpResponse } from '../protocol/binary/response.ts';
 import type { CallerBytes } from '../protocol/caller.ts';
@@ -65,17 +65,20 @@ export class Orphans {
     const { bytes, keyAt, keyLength, namespaceLength } = builder.op;
     const slot = this.calls.slots.slotOfKey(bytes, keyAt, keyLength, namespaceLength);
     const record = recordOf(builder.op);
-    this.send(record, slot, LIMITS.resumeMs);
+    this.send(record, slot, LIMITS.resumeMs, false);
   }
 
-  private send(record: BatchBytes, slot: number, delayMs: number): void {
+  /** @param hasEnded an earlier attempt has ended the token, so this one need not write that again */
+  private send(record: BatchBytes, slot: number, delayMs: number, hasEnded: boolean): void {
     const { calls } = this;
     readRecord(record, 0, op);
+    if (hasEnded) op.flags |= OpFlag.sentOnce;
     op.receivedAt = calls.clock.now();
     calls.callAt(slot, op, RetryOn.never, ({ response }) => {
       if (response.code === 0 || delayMs >= LIMITS.orphanRetryMsMax || calls.isClosed) return;
+      const isNotHeld = response.code === CODES.not_held.wire;
       calls.clock.after(delayMs, () =>
-        this.send(record, slot, nextBackoffMs(delayMs, LIMITS.orphanRetryMsMax)),
+        this.send(record, slot, nextBackoffMs(delayMs, LIMITS.orphanRetryMsMax), hasEnded || isNotHeld),
       );
     });
   }

@@ -4,7 +4,7 @@
  *
  * 1. End the claims that have expired.
  * 2. If the token is known, the request is a retry.
- * 3. Reject a token whose claim has ended.
+ * 3. Reject a token whose claim has ended, or whose release came first.
  * 4. Reject the op if the lock is in use with another mode or limit.
  * 5. Otherwise grant, queue or reject it.
  */

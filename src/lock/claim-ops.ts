@@ -6,6 +6,7 @@ import { LIMITS } from '../platform/limits.ts';
 import { Mode, type Op, OpFlag } from '../platform/op.ts';
 import { reportLock } from './acquire.ts';
 import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
+import { OWN_BYTES_MAX } from './journal/effects.ts';
 import { countHolders, holdersOf } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
 import { detachWaiter, grantWaiting, leaveQueue, markSilent } from './queue.ts';
@@ -14,7 +15,7 @@ import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { mustRememberToken } from './table/rows.ts';
 import { endExpired } from './end-expired.ts';
 import type { Slot } from './slot.ts';
-import { findToken, makeShared } from './transitions.ts';
+import { addRow, findToken, makeShared, withdraw } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
 export function renew(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -79,7 +80,10 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
   const { slot, now } = decision;
   const { claims } = slot;
   const row = findByToken(decision, found, op);
-  if (row === 0 || claims.isPending(row)) return out.reject('not_held');
+  if (row === 0 || claims.isPending(row)) {
+    releaseUnknown(decision, row, op);
+    return out.reject('not_held');
+  }
   const contendedLock = slot.contendedLockOf(row);
   if (claims.kind(row) === RowKind.waiter) {
     out.heldMs = 0;
@@ -91,6 +95,48 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
   }
   if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
   out.status = 204;
+}
+
+/**
+ * A release whose token has no visible claim and no waiter may have overtaken its acquire, which can wait in
+ * another process, for a session's slot to join, or for an owner. The caller has given up, so that acquire
+ * must not be granted.
+ *
+ * @param pending the token's claim in an unconfirmed atomic batch, 0 = none. Without it the batch fails
+ */
+function releaseUnknown(decision: Decision, pending: number, op: Op): void {
+  if (op.flags & OpFlag.sentOnce) return;
+  const { slot } = decision;
+  const contendedLock = slot.contendedLockOf(pending);
+  if (pending !== 0) endOneClaim(decision, pending, EndReason.released);
+  recordToken(decision, op);
+  if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
+}
+
+/**
+ * Adds the op's token to the ended tokens, even if it is there already: that entry may be about to expire.
+ *
+ * The token has to survive a takeover, so it is journaled, as a waiter that is queued and released at once.
+ * Every version reads these two effects, and then rejects the token too. Clients, watchers and the audit
+ * trail never see that waiter.
+ */
+function recordToken(decision: Decision, op: Op): void {
+  const { slot, effects, now } = decision;
+  const { claims } = slot;
+  const lock = claims.find(op.bytes, op.keyAt, op.keyLength, op.hash | 0);
+  // The token belongs to another principal.
+  if (findToken(slot, lock, op.bytes, op.tokenAt, op.tokenLength) !== 0) return;
+  // A replay rejects a waiter whose mode or limit doesn't fit its lock.
+  const oldest = slot.contendedLockOf(lock)?.oldestRow() ?? lock;
+  op.mode = oldest === 0 ? Mode.exclusive : claims.mode(oldest);
+  op.limit = oldest === 0 ? 0 : claims.limit(oldest);
+  const waiter = { kind: RowKind.waiter, number: decision.nextNumber(), ttlMs: LIMITS.ttlMsMin };
+  const row = addRow(slot, op, waiter, { keyed: false, stub: 0, batch: 0 }, lock);
+  op.clearOptions();
+  effects.queued(slot, row, false);
+  decision.nextNumber();
+  effects.withdrawn(slot, row, WithdrawReason.released, false);
+  withdraw(slot, row, true, now);
 }
 
 export function get(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -201,6 +247,6 @@ function endIfExpired(decision: Decision, row: number): number {
   if (slot.claims.kind(row) !== RowKind.claim || slot.claims.freeAt(row) > now) return row;
   const contendedLock = slot.contendedLockOf(row);
   endExpiredClaim(decision, row);
-  if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
+  if (contendedLock !== undefined) grantWaiting(decision, contendedLock, OWN_BYTES_MAX);
   return 0;
 }

@@ -92,6 +92,38 @@ test('of a WebSocket that closes with open requests are released, unless the cli
   await settled();
 });
 
+test('in a session are released when their WebSocket closes', async () => {
+  const { sessionId } = (await call(rig, 'POST', '/v1/sessions', { ttlMs: 60_000 })).body;
+  await call(rig, 'POST', '/v1/locks/%7Bslot%7Down', { sessionId });
+  const client = await Client.open(rig.url, 'holdfast.v1.json');
+  rig.worker.silent = true;
+  client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: '{slot}made', sessionId }));
+  await until(() => expect(rig.front.connections.open).toBe(1));
+  client.ws.terminate();
+  await until(() => expect(rig.front.sockets).toBe(0));
+  rig.worker.speak();
+  await settled();
+  expect([...rig.worker.claims.keys()]).toEqual(['{slot}own']);
+});
+
+test('a release that overtakes an acquire while that joins its session leaves no claim', async () => {
+  const { sessionId } = (await call(rig, 'POST', '/v1/sessions', { ttlMs: 60_000 })).body;
+  const client = await Client.open(rig.url, 'holdfast.v1.json');
+  const lock = { name: 'aborted', lockToken: TOKEN };
+  const before = rig.worker.ops;
+  client.ws.send(
+    JSON.stringify([
+      { id: 1, op: 'acquire', ...lock, sessionId },
+      { id: 2, op: 'release', ...lock },
+    ]),
+  );
+  await until(() => expect(rig.worker.ops).toBeGreaterThan(before + 1));
+  await settled();
+  expect(rig.worker.claims.size).toBe(0);
+  client.ws.terminate();
+  await until(() => expect(rig.front.sockets).toBe(0));
+});
+
 test('a client that stays connected gets its response and keeps its claim', async () => {
   const path = fresh();
   const { status, body } = await call(rig, 'POST', path, {});

@@ -211,8 +211,7 @@ describe('an atomic batch', () => {
     expect(take('a', '1', inX)).toMatchObject({ code: 'lock_held', fencingToken: 0 });
     expect(take('a', 'x')).toMatchObject({ code: 'lock_held', fencingToken: 0, changed: false });
     expect(rig.run({ kind: 'get', name: 'a' })).toMatchObject({ fencingToken: 0 });
-    for (const kind of ['renew', 'release'] as const)
-      expect(rig.run({ kind, name: 'a', token: 'uuid:1' }).code).toBe('not_held');
+    expect(rig.run({ kind: 'renew', name: 'a', token: 'uuid:1' }).code).toBe('not_held');
     expect(rig.run({ kind: 'verify', name: 'a', token: 'uuid:1' }).current).toBe(false);
     expect(rig.run({ kind: 'verify', name: 'a', fencingToken: 2 }).current).toBe(false);
     expect(rig.run({ kind: 'force', name: 'a' })).toMatchObject({ status: 200, changed: false });

@@ -30,7 +30,7 @@
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op } from '../../platform/op.ts';
+import { Kind, Op, OpFlag } from '../../platform/op.ts';
 import { type OpResponse, ResponseBytes } from '../../protocol/binary/response.ts';
 import { copyOf } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
@@ -317,7 +317,11 @@ class Batch implements AtomicBatch {
       items: [...batch.parts.map(end), ...claims.map(release)],
       send: ({ slot, item }, done: Done) => {
         if (item === undefined) batch.ofStub(op, Kind.stubEnd, batch.receivedAt);
-        else batch.ofClaim(op, Kind.release, item);
+        else {
+          batch.ofClaim(op, Kind.release, item);
+          // The end of the stub stops late acquires. A token that was never confirmed stays usable for a retry.
+          op.flags |= OpFlag.sentOnce;
+        }
         calls.callAt(slot, op, RetryOn.shed, done);
       },
       responded: (_, { response }) => {

@@ -52,6 +52,8 @@ export class WaitOrWatch implements OpenRequest {
   /** An earlier attempt may have got the lock. */
   isUnknown = false;
   isResumed = false;
+  /** The last time at which the wait was known not to be released, as far as this process could tell. */
+  wantedAt: number;
   /** The client has stopped responding. Never true while the request is ending. */
   isSilent = false;
   /** The result of the last attempt. */
@@ -68,6 +70,7 @@ export class WaitOrWatch implements OpenRequest {
 
   private readonly owner: Owner;
   private readonly madeToken: boolean;
+  private readonly isInSession: boolean;
   private record = '';
   private revision = -1;
 
@@ -75,6 +78,8 @@ export class WaitOrWatch implements OpenRequest {
     this.owner = owner;
     this.kind = op.kind;
     this.receivedAt = op.receivedAt;
+    this.wantedAt = op.receivedAt;
+    this.isInSession = op.sessionLength > 0;
     this.until = op.receivedAt + (op.kind === Kind.watch ? requestTimeoutMs : op.waitMs);
     // A token derived from an Idempotency-Key can be found again by retrying the request.
     this.madeToken = (op.flags & (OpFlag.madeToken | OpFlag.keyed)) === OpFlag.madeToken;
@@ -142,6 +147,20 @@ export class WaitOrWatch implements OpenRequest {
   mayTryAgainAfter(code: ErrorCode): boolean {
     // These rejections say nothing about an earlier attempt, which may be queued or granted.
     return TEMPORARY.has(code) || (this.isResumed && (code === 'overloaded' || code === 'mixed_versions'));
+  }
+
+  /**
+   * Whether another attempt could outlast the owner's memory of a release that this process has missed. That
+   * memory lasts two request timeouts, and an attempt can take one and a half. Only a client that has the
+   * token can release it, and only a session would keep the unwanted claim for ever.
+   */
+  mayOutlastRelease(now: number, requestTimeoutMs: number): boolean {
+    return this.isInSession && !this.madeToken && now - this.wantedAt > requestTimeoutMs / 2;
+  }
+
+  /** The final response when the request is given up before its time. */
+  get earlyCode(): ErrorCode {
+    return this.isUnknown ? this.finalCode : this.code;
   }
 
   /** The final response when the time is up. */

@@ -13,7 +13,8 @@
  *
  * Each attempt has its own id, so late responses to an earlier attempt are dropped. An
  * attempt with an unknown outcome may have acquired the lock. The next attempt finds
- * out, because it has the same token.
+ * out, because it has the same token. A wait in a session is not resent for long, because its client may
+ * have released it through another process (`mayOutlastRelease`).
  *
  * When a request must end early (its client cancels it or disconnects, or this process drains), a
  * cancellation is sent to the worker. The worker's response decides what the client receives, because a wait
@@ -279,10 +280,10 @@ export class WaitsAndWatches implements Connection, Waits {
     this.attempts.delete(request.attempt);
     request.attempt = NONE;
     request.code = code;
+    if (request.isRegistered) request.wantedAt = this.context.clock.now();
     if (code === 'outcome_unknown') request.isUnknown = true;
     if (request.isEnding) return this.failedWhileEnding(request);
-    if (this.isCutOff && code === 'shard_unavailable')
-      return this.conclude(request, request.isUnknown ? request.finalCode : code);
+    if (this.isCutOff && code === 'shard_unavailable') return this.conclude(request, request.earlyCode);
     if (request.mayTryAgainAfter(code) && this.context.clock.now() < request.until) this.retryLater(request);
     else this.conclude(request, request.finalCode);
   }
@@ -377,12 +378,14 @@ export class WaitsAndWatches implements Connection, Waits {
   }
 
   private sendDue(now: number): void {
+    const { requestTimeoutMs } = this.context;
     for (const request of this.due) {
       const isOver = now >= request.until;
       if (!isOver && request.retryAt > now) continue;
       this.due.delete(request);
       if (isOver) this.expire(request);
       else if (request.isEnding || request.isSilent) this.sendCancel(request, now);
+      else if (request.mayOutlastRelease(now, requestTimeoutMs)) this.conclude(request, request.earlyCode);
       else this.sendAgain(request, now);
     }
   }
@@ -394,6 +397,7 @@ export class WaitsAndWatches implements Connection, Waits {
     this.due.delete(request);
     if (isSilent) return this.sendCancel(request, now);
     this.forgetCancel(request);
+    request.wantedAt = now;
     // The open attempt may have been granted before the mark arrived.
     if (this.attempts.delete(request.attempt)) request.isUnknown = true;
     this.sendAgain(request, now);

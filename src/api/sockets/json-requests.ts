@@ -52,6 +52,8 @@ export function renderFor(
 
 export class CoordinatedRequest implements Responder, QueuedWait {
   handle: OpenRequest | undefined;
+  /** An acquire in a session, with a generated token. Its claim would outlive a closed socket unseen. */
+  mayLeaveOrphan = false;
   readonly clientId: ClientId;
   readonly request: JsonRequest;
   protected readonly host: RequestHost;

@@ -218,6 +218,8 @@ export class JsonSocket implements Connection, RequestHost {
     for (const { id, madeToken } of this.requests.all()) if (!madeToken) this.finish(id);
     if (this.requests.size === 0) this.context.connections.remove(this.number);
     for (const { handle } of [...this.coordinated.values(), ...this.watches.values()]) handle?.leave();
+    for (const { mayLeaveOrphan, request } of this.coordinated.values())
+      if (mayLeaveOrphan) this.context.coordinators.orphans.release(request, this.identity.caller);
     this.coordinated.clear();
     this.watches.clear();
   }
@@ -376,6 +378,7 @@ export class JsonSocket implements Connection, RequestHost {
     const isWatch = op.kind === Kind.watch;
     const Request = isWatch ? WatchRequest : CoordinatedRequest;
     const one = new Request(this, clientId, request, inArray);
+    one.mayLeaveOrphan = request.madeToken && op.sessionLength > 0;
     if (!this.isFullOfWaits) one.handle = coordinator.submit(op, one);
     if (one.handle === undefined) return this.fault(clientId, 'overloaded', inArray, request);
     this.coordinated.set(clientId, one);

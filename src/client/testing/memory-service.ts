@@ -144,9 +144,8 @@ export class MemoryService {
     const waiter = lock.queue.find((one) => one.request.token === token);
     if (claim) this.#end(lock, [claim], RELEASED);
     else if (waiter) this.#withdraw(lock, waiter, 'cancelled');
-    else return rejection('not_held');
     this.#ended.add(token);
-    return { status: 204 };
+    return claim || waiter ? { status: 204 } : rejection('not_held');
   }
 
   #verify({ holders }: MemoryLock, { token, terms }: MemoryRequest): MemoryResponse {

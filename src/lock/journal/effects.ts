@@ -159,9 +159,14 @@ export class EffectWriter extends ByteWriter {
     writeClaim(this, slot, row);
   }
 
-  /** The number of the effect becomes the number of the waiter. */
-  queued(slot: Slot, row: number): void {
-    this.trail?.queued(slot, row);
+  /**
+   * The number of the effect becomes the number of the waiter.
+   *
+   * @param hasEvent false hides the effect from the audit trail
+   */
+  queued(slot: Slot, row: number, hasEvent = true): void {
+    if (hasEvent) this.trail?.queued(slot, row);
+    else this.trail?.none(slot);
     this.begin(
       EffectKind.queued | claimFlags(slot, row),
       slot,
@@ -209,8 +214,10 @@ export class EffectWriter extends ByteWriter {
     this.meant(EffectKind.promoted, slot, row);
   }
 
-  withdrawn(slot: Slot, row: number, reason: WithdrawReason): void {
-    this.trail?.withdrawn(slot, row, reason);
+  /** `hasEvent` is as in `queued`. */
+  withdrawn(slot: Slot, row: number, reason: WithdrawReason, hasEvent = true): void {
+    if (hasEvent) this.trail?.withdrawn(slot, row, reason);
+    else this.trail?.none(slot);
     this.saveRow(slot, row);
     this.meant(EffectKind.withdrawn | (reason << 4), slot, row);
   }

@@ -5,7 +5,7 @@
  * Rare effects can't be undone: forced releases, lock delays, and changes of existing sessions and atomic batches.
  */
 import type { Slot } from '../slot.ts';
-import { RowKind } from '../table/row-kinds.ts';
+import { RowKind, WithdrawReason } from '../table/row-kinds.ts';
 import { dropStub, removeRow } from '../transitions.ts';
 import { type Effect, EffectKind, type EffectWriter, readEffects } from './effects.ts';
 import { loadRow } from './replay.ts';
@@ -16,7 +16,7 @@ export interface DecidedEntry {
   readonly oldRows: Uint8Array | undefined;
 }
 
-type Step = Pick<Effect, 'kind' | 'number' | 'hash' | 'fencingToken'>;
+type Step = Pick<Effect, 'kind' | 'number' | 'hash' | 'fencingToken' | 'reason'>;
 
 interface SlotLog {
   readonly steps: Step[];
@@ -34,9 +34,9 @@ export class UndoLog {
   /** @param entries oldest first, up to the last effect that was decided */
   constructor(entries: readonly DecidedEntry[]) {
     for (const { effects, oldRows } of entries) {
-      readEffects(effects, 0, effects.length, ({ slot, kind, number, hash, fencingToken }) => {
+      readEffects(effects, 0, effects.length, ({ slot, kind, number, hash, fencingToken, reason }) => {
         if (!this.logs.has(slot)) this.logs.set(slot, { steps: [], oldRows: new Map() });
-        this.logs.get(slot)!.steps.push({ kind, number, hash, fencingToken });
+        this.logs.get(slot)!.steps.push({ kind, number, hash, fencingToken, reason });
       });
       if (oldRows === undefined) continue;
       readEffects(oldRows, 0, oldRows.length, (row) => {
@@ -62,7 +62,8 @@ export class UndoLog {
   }
 }
 
-function undoStep(slot: Slot, { kind, number, hash, fencingToken }: Step, { oldRows }: SlotLog): boolean {
+function undoStep(slot: Slot, step: Step, { oldRows }: SlotLog): boolean {
+  const { kind, number, hash, fencingToken, reason } = step;
   const row = slot.findFenced(hash | 0, kind === EffectKind.promoted ? number : fencingToken);
   switch (kind) {
     case EffectKind.opened:
@@ -83,7 +84,10 @@ function undoStep(slot: Slot, { kind, number, hash, fencingToken }: Step, { oldR
     case EffectKind.withdrawn: {
       // A row that still exists has become a lock delay.
       const restored = row === 0 ? restoreRow(slot, oldRows.get(fencingToken)?.pop()) : 0;
-      return restored !== 0 && slot.forgetToken(restored);
+      if (restored === 0) return false;
+      const hasAddedToken =
+        kind === EffectKind.ended ? !slot.isPending(restored) : reason === WithdrawReason.released;
+      return !hasAddedToken || slot.forgetToken(restored);
     }
     default:
       return false;

@@ -173,6 +173,19 @@ describe('failures', () => {
     expectNothingLeft();
   });
 
+  test('a batch that was too late in every slot can be retried with the same tokens', async () => {
+    const of = names(2);
+    gate.fate = (op) => {
+      if (op.kind === Kind.confirm) loseClaims(op);
+      return { delayMs: 1 };
+    };
+    expect((await take(of)).results).toMatchObject([{ code: 'shard_unavailable' }]);
+    gate.fate = () => ({ delayMs: 1 });
+    a.batch(sameAcquires(of));
+    await clock.run(100);
+    expect(held(of)).toEqual([true, true]);
+  });
+
   test('a confirm that had no effect, and then nothing is left to confirm: nothing is kept', async () => {
     const of = names(4);
     once(Kind.confirm, { delayMs: 1, drop: true }, 1);

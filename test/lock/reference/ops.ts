@@ -186,7 +186,7 @@ export class Reference extends ReferenceSlot {
 
   private release(op: OpWords): OpResponse {
     const { lock, member } = this.mine(op);
-    if (member === undefined || member.batch !== undefined) return say(410, 'not_held');
+    if (member === undefined || member.batch !== undefined) return this.releaseUnknown(op, lock, member);
     if (lock.waiters.includes(member)) {
       this.counter++;
       this.remember(member);
@@ -196,6 +196,18 @@ export class Reference extends ReferenceSlot {
     }
     this.grantWaiting(op.name);
     return say(204);
+  }
+
+  /** The token ends, with two effects, unless another principal uses it. A pending claim ends too. */
+  private releaseUnknown(op: OpWords, lock: Lock, pending: Member | undefined): OpResponse {
+    if (op.flags?.includes('sentOnce')) return say(410, 'not_held');
+    if (pending !== undefined) this.endHolder(lock, pending, 'released');
+    if (!lock.members.some(({ token }) => token === op.token)) {
+      this.counter += 2;
+      this.remember({ name: op.name, token: op.token!, op: { ...op, flags: [] } });
+    }
+    if (pending !== undefined) this.grantWaiting(op.name);
+    return say(410, 'not_held');
   }
 
   private verify(op: OpWords): OpResponse {

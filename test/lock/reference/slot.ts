@@ -238,7 +238,7 @@ export class ReferenceSlot {
 
   // ---- ended tokens
 
-  remember({ name, token, op }: Member): void {
+  remember({ name, token, op }: Pick<Member, 'name' | 'token' | 'op'>): void {
     const isKeyed = op.flags?.includes('keyed') ?? false;
     this.ended.set(`${isKeyed ? 'keyed ' : ''}${hashOf(name)} ${token}`, Math.ceil(this.now));
     if (isKeyed) this.latestKeyed = this.now;

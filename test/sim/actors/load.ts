@@ -6,6 +6,7 @@ import type { Profile } from '../profiles.ts';
 import type { Random } from '../world/random.ts';
 import { Actor } from './actor.ts';
 import { keepLarge } from './ballast.ts';
+import { Aborter } from '../features/aborter.ts';
 import { ADMIN, NEIGHBOUR, NEIGHBOUR_PREFIX } from '../features/callers.ts';
 import { Client } from './client.ts';
 import { COOL, CROWDS, FORCED, HOT, NAMES, OF_SESSIONS, targetsFor } from './desired-state.ts';
@@ -102,6 +103,7 @@ function loadOfFeatures(cluster: Cluster, random: Random, profile: Profile, hist
   };
   if (cluster.has('keys')) intrude(cluster, join('intruder'));
   if (cluster.has('quotas') && !profile.hasSideLoad) exhaustQuota(cluster, join('greedy'));
+  if (cluster.has('aborts')) new Aborter(cluster, join('aborter'));
   if (cluster.has('namespaces')) {
     const neighbour = join(NEIGHBOUR);
     const names = HOT.map((name) => NEIGHBOUR_PREFIX + name);

@@ -162,6 +162,8 @@ export class History {
   /** Claims that a late copy of an acquire created after a careless release. */
   revived = 0;
   readonly claims = new Map<string, Claim>();
+  /** By token: when the client of an aborted acquire got the response to its release. */
+  readonly abortedAt = new Map<string, number>();
   /** Closed connections of clients, and when they closed: by the client, or because the process ended. */
   readonly closedAt: ReadonlyMap<number, number>;
   /** The subset of `closedAt` whose process died. */
@@ -182,6 +184,10 @@ export class History {
     return this.owners.get(owner);
   }
 
+  recordAbort({ token }: Claim, at: number): void {
+    if (!this.abortedAt.has(token)) this.abortedAt.set(token, at);
+  }
+
   addClaim(claim: Claim): void {
     this.claims.set(claim.token, claim);
     this.owners.set(claim.owner, claim);
@@ -195,6 +201,7 @@ export type Rule =
   | 'stale token'
   | 'repeat'
   | 'rejected'
+  | 'orphan'
   | 'queue'
   | 'delay'
   | 'live client'

@@ -47,13 +47,14 @@ function mayChange({ op }: OpRecord): boolean {
  * does too.
  */
 function grantedTokens(ops: readonly OpRecord[], claims: readonly Claim[], isQueued: boolean): Set<string> {
+  const overtaken = new Set(overtakenOf(ops).map(({ token }) => token));
   const tokens = new Set<string>();
   const byOwner = new Map(claims.map(({ owner, token }) => [owner, token]));
   for (const { token, fencingToken } of claims) if (fencingToken > 0) tokens.add(token);
   for (const { op, token, seen } of ops) {
     if (seen === undefined) continue;
     const { status, code, yes, holders } = seen;
-    const sawEnd = op === 'acquire' && code === 'not_held';
+    const sawEnd = op === 'acquire' && code === 'not_held' && !overtaken.has(token);
     const sawGrant = op === 'verify' ? yes : status < 300 || sawEnd;
     if (token !== '' && sawGrant) tokens.add(token);
     for (const { owner } of holders) tokens.add(byOwner.get(owner) ?? '');
@@ -74,11 +75,23 @@ function withdrawnOf(ops: readonly OpRecord[]): Set<OpRecord> {
   return new Set(ops.filter(({ seen, token }) => seen?.code === 'cancelled' && acquires.get(token)! > 1));
 }
 
+/** Acquires that were rejected after their release was sent. That release may have come first, without a claim. */
+function overtakenOf(ops: readonly OpRecord[]): OpRecord[] {
+  const releasedAt = new Map<string, number>();
+  for (const op of ops)
+    if (op.op === 'release' && (!isRejected(op) || op.copies > 0) && !releasedAt.has(op.token))
+      releasedAt.set(op.token, op.sentAt);
+  return ops.filter(
+    ({ op, token, seen, endedAt }) =>
+      op === 'acquire' && seen?.code === 'not_held' && (releasedAt.get(token) ?? Infinity) <= endedAt,
+  );
+}
+
 export function stepsOf(ops: readonly OpRecord[], claims: readonly Claim[], isQueued: boolean): Step[] {
   const steps: Step[] = [];
-  const withdrawn = withdrawnOf(ops);
+  const unordered = new Set([...withdrawnOf(ops), ...overtakenOf(ops)]);
   const granted = grantedTokens(ops, claims, isQueued);
-  const orders = ordersOf(ops, granted);
+  const orders = ordersOf(ops, granted, unordered);
   const add = (id: number, kind: Step['kind'], of: Sent, until: number, more: Partial<Step> = {}): void => {
     const { token, fencingToken, from } = of;
     const { record, after = 0, before = NONE } = more;
@@ -88,7 +101,7 @@ export function stepsOf(ops: readonly OpRecord[], claims: readonly Claim[], isQu
     const { id, op: kind, token, fencingToken, sentAt: from, endedAt: until } = op;
     const { after, before } = orders.get(id)!;
     const sent = { token, fencingToken, from };
-    if (hasResponse(op) && !withdrawn.has(op)) add(id, kind, sent, until, { record: op, after });
+    if (hasResponse(op) && !unordered.has(op)) add(id, kind, sent, until, { record: op, after });
     if (kind !== 'force' && !granted.has(token)) continue;
     // A copy may still take effect. Also, a request with a wait or a session may
     // return 410 because its claim was granted and has ended already.
@@ -115,19 +128,24 @@ interface Order {
 }
 
 /** For each op, the order that its connection guarantees. */
-function ordersOf(ops: readonly OpRecord[], granted: ReadonlySet<string>): Map<number, Order> {
+function ordersOf(
+  ops: readonly OpRecord[],
+  granted: ReadonlySet<string>,
+  unordered: ReadonlySet<OpRecord>,
+): Map<number, Order> {
+  const isStep = (op: OpRecord): boolean => hasResponse(op) && !unordered.has(op);
   const byId = new Map(ops.map((op) => [op.id, op]));
   const orders = new Map<number, Order>();
   for (const op of ops) {
     const order: Order = { after: 0, before: [] };
     orders.set(op.id, order);
     for (let at = byId.get(op.after); at !== undefined; at = byId.get(at.after)) {
-      if (hasResponse(at)) {
+      if (isStep(at)) {
         order.after = at.id;
         break;
       }
       if (!isMaybe(at) || (at.op !== 'force' && !granted.has(at.token))) continue;
-      if (hasResponse(op)) orders.get(at.id)!.before.push(op.id);
+      if (isStep(op)) orders.get(at.id)!.before.push(op.id);
       else if (isMaybe(op) && (op.op === 'force' || granted.has(op.token)))
         orders.get(at.id)!.before.push(-op.id);
     }

@@ -15,6 +15,7 @@
  *   access      a claim or session is stored with its owner and its client's principal
  *   repeat      a token is granted once, unless its client wrongly said "sent once"
  *   rejected    a rejected request was not written, not even later
+ *   orphan      an aborted acquire leaves no claim (features/abort-audit.ts)
  *   freed early no claim expires while its client was promised more time
  *   freed late  without faults, a claim expires soon after its TTL. A handover
  *               does not restart the TTL, and no session outlives its client
@@ -22,6 +23,7 @@
  *   delay       without faults, a lock delay is as long as requested
  */
 import { Buffer } from 'node:buffer';
+import { checkAborts } from '../features/abort-audit.ts';
 import type { AuditOptions } from './audit-options.ts';
 import { describe } from './checker.ts';
 import {
@@ -87,6 +89,7 @@ export function checkStores(
   checkRejected(grants, history, violations);
   for (const claim of history.claims.values()) if (honestClocks) checkPromise(claim, grants, violations);
   if (history.ops.length > 0) checkRevivals(locks.grants, options, violations);
+  if (honestClocks) violations.push(...checkAborts(locks.grants, history));
   if (prompt) checkPrompt(grants, history, violations);
   if (prompt) checkDelays(locks.delays, violations);
   for (const { of, closedAt } of locks.stubs) {

@@ -27,6 +27,8 @@ const CHANCES = {
   gateways: 0.4,
   /** Very few ops may be in flight, so that requests wait where they enter, and some are shed. */
   overload: 0.3,
+  /** A client aborts its acquires at every step. */
+  aborts: 0.4,
 } as const;
 
 export type Feature = keyof typeof CHANCES;

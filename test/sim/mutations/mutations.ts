@@ -4,6 +4,7 @@
  * in a copy of the source tree. If that text no longer exists, the test fails:
  * update the mutation when the code changes.
  */
+import { ABORT_MUTATIONS } from './aborts.ts';
 import type { Mutation } from './mutation.ts';
 import { COMMIT_MUTATIONS } from './commits.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
@@ -449,5 +450,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...OUTAGE_MUTATIONS,
   ...VIEW_MUTATIONS,
   ...SENT_ONCE_MUTATIONS,
+  ...ABORT_MUTATIONS,
   ...FEATURE_MUTATIONS,
 ];

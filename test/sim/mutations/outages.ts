@@ -66,8 +66,8 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'an undone release leaves its token ended',
     file: 'src/lock/journal/undo.ts',
-    find: ' && slot.forgetToken(restored)',
-    replace: '',
+    find: '!hasAddedToken || slot.forgetToken(restored)',
+    replace: 'true',
     ...BY_UNDO,
   },
   {

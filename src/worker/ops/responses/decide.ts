@@ -244,7 +244,8 @@ function describeRejection(slot: Slot, op: Op): number {
     return flags;
   }
   if (CODES[codeOfWire(code)!].retryable) response.sections = Section.queue;
-  return 0;
+  // A release that finds no claim still ends its token.
+  return op.kind === Kind.release && outcome.changed ? ResponseFlag.hasEffect : 0;
 }
 
 function describeConflict({ mode, limit }: Outcome, op: Op): string {
