@@ -98,6 +98,7 @@ function group(name: string, test: TestProjectInlineConfiguration['test']): Test
       hookTimeout: limitMs,
       sequence: { groupOrder: FIRST.includes(name) ? 0 : 1 },
       ...test,
+      setupFiles: ['test/seed-properties.ts', test?.setupFiles ?? []].flat(),
       env: { ...(ON_OWN_NODE.includes(name) && { HOLDFAST_TEST_NODE: process.execPath }), ...test?.env },
     },
   };

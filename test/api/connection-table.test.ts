@@ -22,7 +22,7 @@ test('behaves like a Map whose keys are never reused', () => {
     expect([...table.values()].sort((a, b) => a - b)).toEqual([...model.values()]);
     expect(table.size).toBe(model.size);
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 test('skips 0 and the numbers in use when the counter wraps around', () => {

@@ -24,9 +24,10 @@ import { allSlots, type RigWorker, setLimits, SLOTS, WorkerRig } from '../worker
 import { call } from './rig/calls.ts';
 import { type ApiRequest, type Protocol, PROTOCOLS, send } from './rig/protocols.ts';
 import { type Rig, startRig } from './rig/rig.ts';
+import { TEST_SEED } from '../seed.ts';
 
 const RUNS = Number(process.env['HOLDFAST_RELOAD_RUNS'] ?? 2);
-const SEED = Number(process.env['HOLDFAST_RELOAD_SEED'] ?? 1);
+const SEED = Number(process.env['HOLDFAST_RELOAD_SEED'] ?? TEST_SEED);
 
 const CALLERS = [{ principal: 'billing' }, { principal: 'ö'.repeat(32), namespace: 'tenant' }].map((who) => {
   const { key, id, hash } = makeKey();

@@ -44,6 +44,6 @@ it('reads a damaged event as JSON.parse does', () => {
       const text = whole.slice(0, from) + inserted + whole.slice(from + cut);
       expect(readArchived(text)).toEqual(parsed(text));
     }),
-    { seed: 1, numRuns: 5_000 },
+    { numRuns: 5_000 },
   );
 });

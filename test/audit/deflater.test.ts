@@ -40,7 +40,7 @@ it('writes blocks that zlib inflates to the same lines', () => {
   const line = fc.uniqueArray(fc.tuple(fc.constantFrom(...Object.values(Field)), text), {
     selector: ([field]) => field,
   });
-  fc.assert(fc.property(fc.array(line), expectRoundTrip), { seed: 1, numRuns: 200 });
+  fc.assert(fc.property(fc.array(line), expectRoundTrip), { numRuns: 200 });
 });
 
 it('encodes every length of a match, and distances up to and beyond the window', () => {

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type Claim, holdersAt, type ShownEvent, type Trail } from '../../src/cli/client/holders-at.ts';
 
-const RUNS = { seed: 36, numRuns: 10_000 };
+const RUNS = { numRuns: 10_000 };
 const timeOf = (number: number): string => new Date(Date.UTC(2026, 0) + number * 1_000).toISOString();
 
 const steps = fc.array(

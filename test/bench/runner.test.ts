@@ -20,7 +20,7 @@ test('quantiles rise from the minimum to the maximum', () => {
     expect(found).toEqual(found.toSorted((a, b) => a - b));
     expect([found[0], found[4]]).toEqual([Math.min(...values), Math.max(...values)]);
   });
-  fc.assert(rises, { seed: 1 });
+  fc.assert(rises);
 });
 
 test('the event loop runs between turns, so that signals are handled', async () => {

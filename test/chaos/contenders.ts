@@ -7,7 +7,9 @@
 import { randomBytes } from 'node:crypto';
 import { CutError, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
 import { attemptOf, type Attempt } from '../proofs/history.ts';
+import { TEST_SEED } from '../seed.ts';
 import { pause } from '../servers/holdfast.ts';
+import { Random } from '../sim/world/random.ts';
 import type { Held } from './checker.ts';
 import { Line } from './line.ts';
 
@@ -73,20 +75,21 @@ export class Contenders {
 
   private async run(line: Line, client: string): Promise<void> {
     const { names } = this.settings;
-    await pause(Math.random() * 50);
+    const random = new Random(TEST_SEED, client);
+    await pause(random.between(0, 50));
     while (!this.stopped) {
-      const name = names[Math.floor(Math.random() * names.length)];
+      const name = random.pick(names);
       try {
-        await this.once(line, client, name);
+        await this.once(line, client, name, random);
       } catch (error) {
         this.wrong.push(`${client}: ${String(error)}`);
         return;
       }
-      await pause(5 + Math.random() * 40);
+      await pause(random.between(5, 45));
     }
   }
 
-  private async once(line: Line, client: string, name: string): Promise<void> {
+  private async once(line: Line, client: string, name: string, random: Random): Promise<void> {
     const token = randomBytes(16);
     const askedAt = performance.now();
     const { response, sentAt, attempts } = await this.settle(line, {
@@ -108,8 +111,8 @@ export class Contenders {
       return;
     }
     let deadline = sentAt + response.waitedMs + response.expiresInMs;
-    await pause(Math.random() < 0.1 ? Math.random() * 300 : Math.random() * 10);
-    if (Math.random() < 0.2)
+    await pause(random.between(0, random.chance(0.1) ? 300 : 10));
+    if (random.chance(0.2))
       deadline = await this.renew(line, client, name, token, response.fencingToken, deadline);
     const releasedAt = performance.now();
     const believedUntil = Math.min(releasedAt, deadline);

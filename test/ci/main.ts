@@ -1,4 +1,5 @@
 /** Runs the stages of stages.ts. `.ci/run` starts it after the install. */
+import { randomInt } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +14,7 @@ import { listTestFiles } from './test-files.ts';
 program
   .name('.ci/run')
   .addArgument(new Argument('[stage...]', 'run only these stages').choices(STAGES.map(({ name }) => name)))
-  .option('--full', 'run both levels')
+  .option('--full', 'run both levels, with a new seed for the property tests')
   .option('--only <text...>', 'run only the test files whose paths contain one of these strings')
   .option('--list', 'print the stages and their files, and run nothing')
   .option('--provide', 'install the programs that the stages need, and run nothing')
@@ -46,10 +47,13 @@ if (list) {
   // Exiting runs the handler that ends the current stage's processes.
   for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => process.exit(128 + constants.signals[signal]));
+  const seed = full && (process.env['HOLDFAST_TEST_SEED'] ??= String(randomInt(1_000_000_000)));
+  if (seed) console.log(`== HOLDFAST_TEST_SEED=${seed}`);
   const results = await runPlan();
   mkdirSync(join(ROOT, 'reports'), { recursive: true });
   writeFileSync(join(ROOT, 'reports', 'ci.json'), `${JSON.stringify(results, null, 2)}\n`);
   console.log(summaryOf(results));
+  if (seed) console.log(`To repeat this run, set HOLDFAST_TEST_SEED=${seed}`);
   process.exitCode = results.some(({ failure }) => failure !== undefined) ? 1 : 0;
 }
 

@@ -39,7 +39,7 @@ test('every view survives being written to the URL', () => {
     const read = readView(new URLSearchParams(parameters));
     expect(view(new URLSearchParams(writeView(read)).toString())).toEqual(read);
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 test('choosing a column goes to the first page, and choosing it again reverses the order', () => {

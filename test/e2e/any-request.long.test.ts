@@ -9,8 +9,9 @@ import { type Call, callsOf, encode, type Encoded } from './arbitrary-calls.ts';
 import { HttpClient } from './http.ts';
 import { BinarySocket, JsonSocket } from './sockets.ts';
 import { useFolder } from '../folder.ts';
+import { TEST_SEED } from '../seed.ts';
 
-const SEED = Number(process.env['HOLDFAST_FUZZ_SEED'] ?? 36);
+const SEED = Number(process.env['HOLDFAST_FUZZ_SEED'] ?? TEST_SEED);
 const RUNS = Number(process.env['HOLDFAST_FUZZ_RUNS'] ?? 60);
 
 const folder = useFolder();

@@ -25,7 +25,7 @@ it('copies exactly the bytes of a range, and notices a difference in any of them
       }
     },
   );
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 it('skips to the first word that contains the byte, or to the trailing bytes', () => {
@@ -37,7 +37,7 @@ it('skips to the first word that contains the byte, or to the trailing bytes', (
     const found = bytes.includes(0x7b) ? bytes.indexOf(0x7b) : bytes.length;
     expect(skipWordsWithout(0x7b, view, at, at + bytes.length)).toBe(at + (found & ~3));
   });
-  fc.assert(property, { seed: 1, numRuns: 1_000 });
+  fc.assert(property, { numRuns: 1_000 });
 });
 
 it('creates no view while two buffers alternate, and never returns the view of another buffer', () => {

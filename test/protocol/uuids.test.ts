@@ -21,5 +21,5 @@ test('only a canonical UUID is packed into sixteen bytes, for every byte at ever
     });
     expect(strings.filter((text) => !isPackedRight(text))).toEqual([]);
   });
-  fc.assert(property, { seed: 1, numRuns: 10 });
+  fc.assert(property, { numRuns: 10 });
 });

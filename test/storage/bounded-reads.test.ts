@@ -26,7 +26,7 @@ import { ModelStore } from '../sim/world/model-store.ts';
 import { Random } from '../sim/world/random.ts';
 import { Scheduler } from '../sim/world/scheduler.ts';
 
-const RUNS = { seed: 1, numRuns: 200 };
+const RUNS = { numRuns: 200 };
 /** A term's id may look like a number. */
 const TERM = '1234567890123456';
 

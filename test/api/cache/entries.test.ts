@@ -15,7 +15,7 @@ it('writes revision and time as digits of fixed width, and reads them back', () 
       expect([revisionOf(entry), sinceOf(entry)]).toEqual([revision, since]);
     },
   );
-  fc.assert(property, { seed: 1, numRuns: 2_000 });
+  fc.assert(property, { numRuns: 2_000 });
 });
 
 it('finds no time in a value that another program wrote', () => {

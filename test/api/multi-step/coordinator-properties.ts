@@ -30,7 +30,7 @@ export function testProperties(numRuns: number): void {
         },
       ),
       // Once in thousands of runs, a session lives on after an acquire has reported its end.
-      { numRuns, seed: 7 },
+      { numRuns },
     );
   });
 

@@ -45,7 +45,7 @@ test('each socket gets its own messages, in order, however they are added', () =
     for (const { outbox } of sockets) outbox.flush();
     expect(sockets.map(({ received }) => received)).toEqual(sent);
   });
-  fc.assert(property, { seed: 1, numRuns: 100 });
+  fc.assert(property, { numRuns: 100 });
 });
 
 test('responses to an array share a frame, whether they are strings or bytes', () => {

@@ -29,7 +29,7 @@ test.each([0, 2 ** 31 - 9, 2 ** 32 - 9])(
       expect(new Set(table.all())).toEqual(new Set(model.values()));
       expect(table.size).toBe(model.size);
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    fc.assert(property, { numRuns: 300 });
   },
 );
 

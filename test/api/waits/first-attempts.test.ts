@@ -43,5 +43,5 @@ test('each wait comes out once and unchanged, while logs fill up and ids wrap ar
       expect(log.size).toBe(open.size);
     }
   });
-  fc.assert(property, { seed: 52, numRuns: 40 });
+  fc.assert(property, { numRuns: 40 });
 });

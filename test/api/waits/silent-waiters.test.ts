@@ -94,7 +94,7 @@ test('a client that responds within a sweep is not passed over after any grants 
     all.sweep(now);
     expect(all.sockets.size).toBe(0);
   });
-  fc.assert(property, { seed: 78 });
+  fc.assert(property);
 });
 
 function grantOf(expiresInMs: number): ResponseBytes {

@@ -41,6 +41,5 @@ it('fits any cells into any width, and splits no character', () => {
         }
       },
     ),
-    { seed: 35 },
   );
 });

@@ -29,7 +29,7 @@ describe.skipIf(!canUseShell([Buffer.from('true')]))('a command that is started 
         );
         expect(outputOf([Buffer.from('env'), Buffer.from('-0')], entries)).toEqual(joined(entries));
       }),
-      { seed: 35, numRuns: 50 },
+      { numRuns: 50 },
     );
   });
 

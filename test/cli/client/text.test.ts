@@ -27,7 +27,6 @@ describe('durations', () => {
         const shown = parseDuration(showDuration(ms))!;
         expect(Math.abs(shown - ms)).toBeLessThan(Math.max(1_000, ms / 24));
       }),
-      { seed: 16 },
     );
   });
 });
@@ -40,7 +39,6 @@ describe('user text', () => {
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         expect(printable(text)).not.toMatch(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/u);
       }),
-      { seed: 16 },
     );
   });
 });

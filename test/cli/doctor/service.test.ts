@@ -76,6 +76,6 @@ describe('an environment file', () => {
       const text = `A="${value.replaceAll(/["\\$]/g, '\\$&')}"\nB=1`;
       expect(parseVariables(text)).toEqual({ A: value, B: '1' });
     });
-    fc.assert(property, { seed: 1 });
+    fc.assert(property);
   });
 });

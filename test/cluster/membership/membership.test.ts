@@ -17,7 +17,7 @@ function always(shape: number | readonly Traits[], check: (model: Model, ...all:
     check(model, ...model.processes);
     expect(model.wasAlwaysReady).toBe(true);
   });
-  fc.assert(property, { seed: 1, numRuns, endOnFailure: true });
+  fc.assert(property, { numRuns, endOnFailure: true });
 }
 
 const between =

@@ -50,7 +50,7 @@ test('a report that is cut short or has a control character is rejected', () => 
     expect(isValid(Uint8Array.from(frame.subarray(0, at)))).toBe(false);
     expect(isValid(Uint8Array.from(frame).fill(1, at, at + 1))).toBe(false);
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 test('the distance to a peer does not make its responses overdue', () => {

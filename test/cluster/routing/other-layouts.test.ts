@@ -33,7 +33,7 @@ test('a forward is accepted exactly if its slot is the one that this process wou
     const [theirs, ours] = [sender, OWN].map((locator) => forwardOf(locator, start + rest, namespace));
     expect(OWN.agreesWith(theirs)).toBe(theirs.slot === ours.slot);
   });
-  fc.assert(property, { seed: 1, numRuns: 1_000 });
+  fc.assert(property, { numRuns: 1_000 });
 });
 
 test('stubs, batches and listings may go to any slot', () => {

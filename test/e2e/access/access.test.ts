@@ -349,7 +349,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
         );
         expect(leaks(caller, JSON.stringify(response.body) ?? '', hasName ? [name] : [])).toEqual([]);
       });
-      await fc.assert(property, { seed: 1, numRuns: 60 });
+      await fc.assert(property, { numRuns: 60 });
     },
   );
 

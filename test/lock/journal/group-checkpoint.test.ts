@@ -22,7 +22,7 @@ it('holds the whole checkpoint of every slot within the size limit, or is not en
       expect(bytes.length).toBeLessThanOrEqual(bytesMax);
       expect(decodeGroup(bytes)).toEqual({ seq, chunks });
     }),
-    { seed: 1, numRuns: 50 },
+    { numRuns: 50 },
   );
   expect(outcomes.size).toBe(2);
 });

@@ -145,5 +145,5 @@ it('effects copied out of entries restore the same state, however the list split
     expect(replay(copy, list.entries())).toEqual({ applied: rig.slot.counter, early: 0 });
     expect(durableState(copy)).toEqual(durableState(rig.slot));
   });
-  fc.assert(property, { seed: 1, numRuns: 100 });
+  fc.assert(property, { numRuns: 100 });
 });

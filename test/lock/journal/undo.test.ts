@@ -36,7 +36,7 @@ it('restores the earlier state exactly, or says that it cannot', () => {
       }
       expect(rig.slot.counter).toBe(counter);
     }),
-    { numRuns: 1_500, seed: 1 },
+    { numRuns: 1_500 },
   );
   const { granted, ended, queued, promoted, withdrawn, opened, downgraded } = EffectKind;
   for (const kind of [granted, ended, queued, promoted, withdrawn, opened, downgraded])

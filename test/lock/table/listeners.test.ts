@@ -23,7 +23,7 @@ test('the listener table behaves like a Map under random additions and removals'
       }
       for (let at = 9; at <= 360; at += 9) expect(table.get(at)).toEqual(model.get(at));
     }),
-    { seed: 1, numRuns: 200 },
+    { numRuns: 200 },
   );
 });
 
@@ -58,5 +58,5 @@ test('a row keeps its listener and its metadata, in whichever order they come an
       expect({ listener: claims.listener(row), metadata: read(claims, row).metadata }).toEqual(expected);
     }
   });
-  fc.assert(property, { seed: 2, numRuns: 500 });
+  fc.assert(property, { numRuns: 500 });
 });

@@ -69,7 +69,7 @@ describe('redact', () => {
       const { key } = makeKey();
       expect(redact(`${before}${key}${after}`)).not.toContain(key.slice(-20));
     });
-    fc.assert(property, { seed: 1 });
+    fc.assert(property);
   });
 
   test.each([

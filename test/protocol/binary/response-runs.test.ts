@@ -22,5 +22,5 @@ it('gives each connection its own responses, in order and in bounded runs', () =
       expect(found).toEqual(added.filter((one) => one.connection === connection));
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 20 });
+  fc.assert(property, { numRuns: 20 });
 });

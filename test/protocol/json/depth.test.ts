@@ -17,6 +17,6 @@ test('agrees with the parsed value, whatever its strings contain', () => {
         depthOf(value) > depthMax,
       );
     }),
-    { seed: 1, numRuns: 2_000 },
+    { numRuns: 2_000 },
   );
 });

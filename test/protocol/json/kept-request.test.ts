@@ -58,7 +58,7 @@ test('a frequent response is identical to the rendered one', () => {
     expect(kept.isFrequent(response)).toBe(true);
     expect(written(kept, response)).toBe(`${head}${members && ','}${members}}`);
   });
-  fc.assert(property, { seed: 1, numRuns: 2_000 });
+  fc.assert(property, { numRuns: 2_000 });
 });
 
 test('the longest response fits the buffer', () => {

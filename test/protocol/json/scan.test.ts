@@ -121,7 +121,7 @@ test('ordinary frames are scanned, with the same result as the general parser', 
       const text = JSON.stringify(frame, undefined, space).replaceAll('\n', '');
       expect(compare(text)).toBe(true);
     }),
-    { seed: 1, numRuns: 500 },
+    { numRuns: 500 },
   );
 });
 
@@ -133,7 +133,7 @@ test('other frames are left to the general parser, or give the same result', () 
       const { at, length, text } = change;
       compare(frame.slice(0, at % frame.length) + text + frame.slice((at % frame.length) + length));
     }),
-    { seed: 2, numRuns: 10_000 },
+    { numRuns: 10_000 },
   );
 });
 
@@ -145,7 +145,7 @@ test('a truncated frame is never scanned or read past its end', () => {
     for (let end = frame.length - 1; end >= 0; end--)
       expect(scan.read(frame.subarray(0, end), true)).toBe(false);
   });
-  fc.assert(property, { seed: 5, numRuns: 100 });
+  fc.assert(property, { numRuns: 100 });
 });
 
 test('a frame of the largest size is scanned, and none that ends within a token', () => {
@@ -191,7 +191,7 @@ test('ordinary bodies are scanned, with the same result as the general parser', 
       expect(compareBody(Kind.acquire, JSON.stringify(body))).toBe(true);
       expect(compareBody(Kind.renew, JSON.stringify({ ttlMs: body.ttlMs }))).toBe(true);
     }),
-    { seed: 3, numRuns: 300 },
+    { numRuns: 300 },
   );
   for (const kind of BODY_KINDS) expect(compareBody(kind, '')).toBe(true);
 });
@@ -214,6 +214,6 @@ test('other bodies are left to the general parser, or give the same result', () 
         compareBody(kind, text.slice(0, at) + change.text + text.slice(at + change.length));
       },
     ),
-    { seed: 4, numRuns: 5_000 },
+    { numRuns: 5_000 },
   );
 });

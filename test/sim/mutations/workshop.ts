@@ -100,7 +100,9 @@ export class Workshop {
     const command = [vitest, 'run', '--reporter', 'json', '--outputFile', output, file];
     await rm(output, { force: true });
     const cwd = join(this.folder, 'tree');
-    await once(spawn(execPath, command, { cwd, stdio: ['ignore', 'ignore', 'inherit'] }), 'exit');
+    // With a drawn seed, a property test could miss its mutation by chance.
+    const env = { ...process.env, HOLDFAST_TEST_SEED: undefined };
+    await once(spawn(execPath, command, { cwd, env, stdio: ['ignore', 'ignore', 'inherit'] }), 'exit');
     const report = JSON.parse(await readFile(output, 'utf8')) as TestReport;
     const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults);
     const failed = tests.filter(({ status }) => status === 'failed').map(({ title }) => `"${title}"`);

@@ -229,7 +229,7 @@ describe('responses', () => {
         const status = decodeStatus(Buffer.from([...size, ...quota]));
         expect(status).toMatchObject({ bytes: number, quotaBytes: Math.max(0, number) });
       }),
-      { seed: 36, examples: [[-1n], [2n ** 53n], [2n ** 63n - 1n], [-(2n ** 63n)]] },
+      { examples: [[-1n], [2n ** 53n], [2n ** 63n - 1n], [-(2n ** 63n)]] },
     );
   });
 

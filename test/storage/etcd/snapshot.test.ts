@@ -22,5 +22,5 @@ it('passes an intact snapshot on, and rejects a changed or truncated one', async
     bytes[at] ^= 1;
     await expect(pass(bytes, size)).rejects.toThrow('checksum');
   });
-  await fc.assert(property, { seed: 1 });
+  await fc.assert(property);
 });

@@ -31,7 +31,7 @@ it('rises with any clock while the last mark survives, also if older versions re
       token = counter + 1_000;
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  fc.assert(property, { numRuns: 300 });
 });
 
 it('rejects a clock that would use up the tokens', () => {

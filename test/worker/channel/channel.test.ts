@@ -53,7 +53,7 @@ it('delivers each parcel intact, whatever its size and however many are in fligh
     // The boxes are free again.
     expect(sender.put(buffers.take(1), 1)).toBe(0);
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 it('keeps the order of all kinds of messages in both directions, also when the boxes are full', async () => {

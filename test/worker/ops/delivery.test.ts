@@ -82,7 +82,7 @@ describe('the responses of a round', () => {
       expect(got).toEqual(wanted);
       expect(Math.max(...sizes)).toBeLessThanOrEqual(LIMITS.batchSealBytes);
     });
-    fc.assert(property, { seed: 1 });
+    fc.assert(property);
   });
 
   it('are one message if they are few', () => {

@@ -258,7 +258,6 @@ describe('the fast path gives the same results as the general path', () => {
       expect(await run(history, setup, decided)).toEqual(await run(history, setup));
     });
     await fc.assert(property, {
-      seed: 38,
       numRuns: Number(process.env['FAST_PATH_RUNS'] ?? 12),
       endOnFailure: true,
     });

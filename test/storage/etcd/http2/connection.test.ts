@@ -193,7 +193,7 @@ describe('a call', () => {
       for (const outcome of expected) seen.add(outcome.replace(/^response .*/, 'response'));
     };
     const property = fc.asyncProperty(script, fc.array(place, { maxLength: 4 }), run);
-    await fc.assert(property, { seed: 20, numRuns: 400 });
+    await fc.assert(property, { numRuns: 400 });
     for (const one of ['response', 'rejected not sent', 'rejected 3', 'unknown 14', 'unknown -1'])
       expect(seen).toContain(one);
   });
@@ -342,7 +342,7 @@ describe('flow control', () => {
     const window = fc.oneof(fc.integer({ min: 1_000, max: 70_000 }), fc.constant(1_000_000));
     const sizes = fc.array(size, { minLength: 1, maxLength: 6 });
     const property = fc.asyncProperty(sizes, window, window, fc.integer({ min: 1, max: 4 }), run);
-    await fc.assert(property, { seed: 20, numRuns: 60 });
+    await fc.assert(property, { numRuns: 60 });
   });
 
   it('receives more data than any window holds', async () => {

@@ -42,7 +42,6 @@ describe('frames', () => {
       expect(readAll(cut(Buffer.concat(all), places))).toEqual(all);
     };
     fc.assert(fc.property(fc.array(anyFrame, { maxLength: 6 }), fc.array(place, { maxLength: 12 }), run), {
-      seed: 20,
       numRuns: 500,
     });
     const all = Buffer.concat([SETTINGS, frame(Type.data, 1, 1, [1, 2, 3]), frame(Type.ping, 0, 0, [])]);
@@ -93,7 +92,7 @@ describe('headers', () => {
         [name]: value,
       });
     };
-    fc.assert(fc.property(text(200), text(20_000), run), { seed: 20, numRuns: 200 });
+    fc.assert(fc.property(text(200), text(20_000), run), { numRuns: 200 });
   });
 
   it('that are damaged are either decoded or rejected, and never crash the decoder', () => {
@@ -105,7 +104,7 @@ describe('headers', () => {
         expect(error).toBeInstanceOf(ProtocolError);
       }
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), run), { seed: 20, numRuns: 5_000 });
+    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), run), { numRuns: 5_000 });
     for (let at = 0; at < good.length; at++)
       for (const bit of [1, 64, 128]) run(good.map((b, i) => (i === at ? b ^ bit : b)));
     for (const wrong of [

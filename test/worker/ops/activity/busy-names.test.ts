@@ -43,7 +43,6 @@ describe('busy names', () => {
         const counted = [...countsOf(names, Event.wait)].filter(([, count]) => count > 0);
         expect(new Map(counted)).toEqual(expected);
       }),
-      { seed: 22 },
     );
   });
 

@@ -50,7 +50,7 @@ it('equals a complete read, for the reader and for a worker that misses some of 
       }
     }
   });
-  await fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 it('fetches only the written terms, and the newest known one', async () => {

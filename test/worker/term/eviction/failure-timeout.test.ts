@@ -60,6 +60,5 @@ it('has a lease of whole seconds that outlasts a pause just before a renewal', (
       expect(leaseMs % 1_000).toBe(0);
       expect(0.8 * leaseMs).toBeGreaterThan(timeoutMs + 1_000);
     }),
-    { seed: 1 },
   );
 });

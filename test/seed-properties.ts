@@ -1,0 +1,5 @@
+/** Runs before each test file. */
+import fc from 'fast-check';
+import { TEST_SEED } from './seed.ts';
+
+fc.configureGlobal({ seed: TEST_SEED });
