@@ -1,6 +1,6 @@
 /** The load driver's command line. */
 import { Command } from 'commander';
-import { choice } from '../src/cli/flag-values.ts';
+import { choice, integer } from '../src/cli/flag-values.ts';
 import { ConfigError } from '../src/platform/config/error.ts';
 import { apiKeyOption, withApiKey } from './api-key.ts';
 import type { StepLimits } from './schedule/knee.ts';
@@ -40,6 +40,7 @@ interface Flags {
   readonly to?: number;
   readonly steps?: number;
   readonly seconds?: number;
+  readonly inFlight?: number;
   readonly warmup: number;
   readonly sockets?: number;
   readonly opsPerFrame?: number;
@@ -93,6 +94,11 @@ function newProgram(): Command {
     .option('--to <ops/s>', 'ramp, step: final rate (default: --rate); peak: rate during the peak', number)
     .option('--steps <n>', 'step: number of steps (default: 10)', number)
     .option('--seconds <s>', 'measured time (default: 30; soak: an hour; step: 10 per step)', number)
+    .option(
+      '--in-flight <ops>',
+      'instead of a rate, a closed loop with this many ops in flight',
+      integer(1, 1e7),
+    )
     .option('--warmup <s>', 'warm-up at the initial rate, not measured', number, 2)
     .option(
       '--sockets <n>',
@@ -155,6 +161,7 @@ export function readOptions(args: readonly string[]): Options {
     protocol,
     profile,
     stretches,
+    inFlight: flags.inFlight,
     seconds: secondsOf(stretches),
     warmupSeconds: flags.warmup,
     namesFile: flags.namesFile,
@@ -198,7 +205,12 @@ function timesOf(step: Step): number {
   return step.call === 'acquire' ? step.times : 1;
 }
 
-function checkSettings({ url, protocol, workload, areNamesShared }: LoadSettings): void {
+function checkSettings({ url, protocol, workload, areNamesShared, inFlight, profile }: LoadSettings): void {
+  if (inFlight !== undefined && profile !== 'steady' && profile !== 'soak') {
+    throw new ConfigError(
+      `--in-flight has no rate for the profile ${profile} to change; allowed: steady or soak`,
+    );
+  }
   if (protocol === 'http' && url.includes(',')) {
     throw new ConfigError('several servers need WebSockets; allowed: --protocol binary or json');
   }

@@ -13,6 +13,8 @@ export interface LoadSettings {
   readonly profile: ProfileName;
   /** The rate of this process during the measured time, in ops/s. */
   readonly stretches: readonly Stretch[];
+  /** If set, the load is a closed loop that keeps this many ops in flight, and ignores the rate. */
+  readonly inFlight?: number | undefined;
   readonly seconds: number;
   /** The warm-up runs at the initial rate and is not measured. */
   readonly warmupSeconds: number;
@@ -51,7 +53,7 @@ export function newRunName(): string {
 
 /** Divides the load among several processes. */
 export function share(settings: LoadSettings, processes: number): LoadSettings[] {
-  const { areNamesShared, names, sockets, clients } = settings;
+  const { areNamesShared, names, sockets, clients, inFlight } = settings;
   return Array.from({ length: processes }, (_, process) => ({
     ...settings,
     process,
@@ -61,6 +63,7 @@ export function share(settings: LoadSettings, processes: number): LoadSettings[]
       from: from / processes,
       to: to / processes,
     })),
+    inFlight: inFlight && Math.ceil(inFlight / processes),
     sockets: Math.max(1, Math.round(sockets / processes)),
     clients: Math.max(1, Math.ceil(clients / processes)),
     names: areNamesShared ? names : Math.ceil(names / processes),

@@ -372,6 +372,7 @@ export class FramesEngine {
     this.nextPart = this.mix.next();
     await this.clock.run(startAt, {
       hasFree: () => this.idle[this.nextPart].size > 0,
+      open: () => this.open,
       arrive: (dueAt) => {
         this.recorder.offered(dueAt, this.ops);
         const block = this.idle[this.nextPart].shift();

@@ -1,6 +1,8 @@
 /**
  * Generates arrivals in an open model: on schedule, regardless of the server's responses. An arrival that
  * finds no free client waits for one, and its latency counts from the time at which it was due.
+ *
+ * With `inFlight`, it is a closed loop instead: each turn starts as many arrivals as there have been responses.
  */
 import type { Recorder } from '../results/recorder.ts';
 import { Arrivals, type Stretch } from './rate.ts';
@@ -9,6 +11,8 @@ import { opsOfArrival, type LoadSettings } from '../settings.ts';
 export interface ClockHandlers {
   /** Whether a client is free for the next arrival. */
   hasFree(): boolean;
+  /** The number of ops that wait for a response. */
+  open(): number;
   arrive(dueAt: number): void;
   /** Called about once per millisecond, after the arrivals, to send other due ops and flush. */
   turn(now: number): void;
@@ -43,6 +47,7 @@ export class Clock {
   /** Resolves when the last arrival is due. */
   run(startAt: number, handlers: ClockHandlers): Promise<void> {
     const { stretches, seconds, warmupSeconds, workload, process, processes, isSpinning } = this.settings;
+    const { inFlight } = this.settings;
     const first = stretches[0].from;
     const warmup: Stretch = { seconds: warmupSeconds, from: first, to: first };
     const all = warmupSeconds > 0 ? [warmup, ...stretches] : stretches;
@@ -55,22 +60,31 @@ export class Clock {
     return new Promise((resolve) => {
       // An arrival that was due while all clients were busy does not count as driver lag.
       let starvedAt = -Infinity;
-      const tick = (): void => {
-        const now = performance.now();
-        this.recorder.turn(now);
+      const arriveOnSchedule = (now: number): void => {
         for (; arrivals.nextAt <= now && handlers.hasFree(); arrivals.shift()) {
           const dueAt = arrivals.nextAt;
           if (dueAt > starvedAt) this.recorder.lagged(dueAt, now);
           handlers.arrive(dueAt);
         }
         if (!handlers.hasFree()) starvedAt = now;
+      };
+      const tick = (): void => {
+        const now = performance.now();
+        this.recorder.turn(now);
+        if (inFlight === undefined) arriveOnSchedule(now);
+        else if (now >= startAt && now < this.endAt) this.refill(inFlight, now, handlers);
         handlers.turn(now);
-        if (now >= this.endAt) resolve(this.unsent(arrivals));
+        if (now >= this.endAt) resolve(inFlight === undefined ? this.unsent(arrivals) : undefined);
         else if (isSpinning) setImmediate(tick);
         else setTimeout(tick, 1);
       };
       tick();
     });
+  }
+
+  private refill(inFlight: number, now: number, handlers: ClockHandlers): void {
+    for (let room = inFlight - handlers.open(); room > 0 && handlers.hasFree(); room -= this.opsAtOnce)
+      handlers.arrive(now);
   }
 
   /** Counts the arrivals that never found a free client as unsent. */

@@ -42,6 +42,19 @@ test.concurrent.each([
   if (workload === 'hot-names') expect(result.refusals['lock_held']).toBeGreaterThan(0);
 });
 
+test.concurrent.each(['binary', 'http'])(
+  'a closed loop over %s ignores the rate, and bounds the open ops',
+  async (protocol) => {
+    const flags = ['--protocol', protocol, '--ops-per-frame', '2', '--names', '64'];
+    const result = await load('--in-flight', '4', '--rate', '1000000', '--seconds', '2', ...flags);
+    expect(result).toMatchObject({ errors: {}, unsent: 0, withoutResponse: 0 });
+    expect(result.answered).toBeGreaterThan(0);
+    const open = [...result.progress.matchAll(/ open (\d+)/g)].map(([, count]) => Number(count));
+    expect(Math.max(...open)).toBeGreaterThan(0);
+    expect(Math.max(...open)).toBeLessThanOrEqual(4);
+  },
+);
+
 test.concurrent('the step profile raises the rate in steps', async () => {
   const steps = ['--profile', 'step', '--from', '500', '--to', '1000', '--steps', '2', '--seconds', '4'];
   const result = await load('--names', '8192', '--p95', '10000', '--achieved', '0.1', ...steps);
