@@ -2,26 +2,41 @@
 import { fileURLToPath } from 'node:url';
 import { aligned } from '../loadtest/report/text.ts';
 import { Exit } from '../src/cli/exit.ts';
-import { type ScenarioName, SCENARIOS } from './runner/scenarios.ts';
+import { currentCommand } from './runner/aliases.ts';
+import { QUESTIONS, type ScenarioName, SCENARIOS } from './runner/scenarios.ts';
 
-const LIST = `Usage: npm run bench -- [scenario] [arguments]
+function listText(): string {
+  const scenarios = Object.entries(SCENARIOS);
+  const lines = aligned(scenarios.map(([name, [, about]]) => [name, about])).split('\n');
+  const folders = scenarios.map(([, [program]]) =>
+    program.href.slice(new URL('.', import.meta.url).href.length),
+  );
+  const groups = Object.entries(QUESTIONS).map(([question, folder]) =>
+    [question, ...lines.filter((_, i) => folder.test(folders[i]))].join('\n'),
+  );
+  return `Usage: npm run bench -- [scenario] [arguments]
 
-${aligned(Object.entries(SCENARIOS).map(([name, [, about]]) => [name, about]))}
+${groups.join('\n\n')}
 
 The default is stores. "SCENARIO --help" lists the arguments of a scenario. The scripts bench:SCENARIO
-are short forms, and bench:ceiling is "stores --only ceiling". Results go to reports/bench/SCENARIO.json.
+are short forms. Results go to reports/bench/SCENARIO.json. Earlier names and flags still work, and print
+the command that replaces them.
 `;
+}
 
-const args = process.argv.slice(2);
-if (args[0] === '--help' || args[0] === '-h') console.log(LIST);
-const name = args.length === 0 || args[0].startsWith('-') ? 'stores' : args.shift()!;
-if (args.includes('--list')) {
-  console.log(LIST);
+const given = process.argv.slice(2);
+if (given[0] === '--help' || given[0] === '-h') console.log(listText());
+if (given.length === 0 || given[0].startsWith('-')) given.unshift('stores');
+const command = currentCommand(given[0], given.slice(1));
+const [name, ...args] = command;
+if (given.includes('--list')) {
+  console.log(listText());
 } else if (Object.hasOwn(SCENARIOS, name)) {
+  if (command.join() !== given.join()) console.error(`This is now: npm run bench -- ${command.join(' ')}`);
   const [program] = SCENARIOS[name as ScenarioName];
   process.argv = [process.execPath, fileURLToPath(program), ...args];
   await import(program.href);
 } else {
-  console.error(`${name} is not a scenario.\n\n${LIST}`);
+  console.error(`${name} is not a scenario.\n\n${listText()}`);
   process.exitCode = Exit.usage;
 }

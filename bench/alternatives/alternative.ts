@@ -1,7 +1,7 @@
 /**
  * The interface of the lock services that `npm run bench:peers` compares. An adapter has two halves.
  * `Alternative` runs in the benchmark's process and starts the servers. `LockClient` runs in the load
- * process, so that the cost of the client library is measured separately.
+ * process, so that the cost of the client library is measured separately. Holdfast's client is the load driver.
  *
  *   benchmark: start ─► running ─┬─ load process: connect ─► acquire, release … ─► close
  *                                 └─ stop
@@ -9,23 +9,9 @@
  * Names are acquired and released one block at a time. For most alternatives a block is one name; for those
  * that can batch, it is one frame, pipeline or transaction.
  */
+import type { Protocol } from '../../loadtest/results/result.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import type { Members } from '../system/etcd-members.ts';
-
-/** clients.ts maps these names to modules. */
-export type ClientName =
-  | 'holdfast-binary'
-  | 'holdfast-json'
-  | 'holdfast-http'
-  | 'journal'
-  | 'nested-txn'
-  | 'etcd-lock'
-  | 'etcd3'
-  | 'redlock'
-  | 'redis-pipeline'
-  | 'zookeeper'
-  | 'nats'
-  | 'postgres-advisory'
-  | 'postgres-rows';
 
 /** An alternative cannot be measured on this machine. The table shows the reason, and CI fails. */
 export class Unavailable extends Error {
@@ -52,7 +38,8 @@ export interface Alternative extends Guarantees {
   readonly name: string;
   /** One sentence on how the service is driven and tuned. */
   readonly how: string;
-  readonly client: ClientName;
+  /** The URL of the module that exports its `connect`. Without one, the client is the load driver. */
+  readonly client?: string;
   /** Names per block at saturation. At the common rate, every alternative uses one. */
   readonly locksPerBlock: number;
   /** The numbers of blocks in flight that the sweep tries, in ascending order. */
@@ -61,8 +48,8 @@ export interface Alternative extends Guarantees {
   readonly names?: number;
   /** Holdfast must be at least this many times as fast. */
   readonly target?: number;
-  /** Starts the servers with their data in `folder`, which exists and is empty. Only etcd uses `members`. */
-  start(folder: string, members: Members): Promise<RunningAlternative>;
+  /** Starts the servers in `cluster`, which stops them. Only etcd uses `members`. */
+  start(cluster: Cluster, members: Members): Promise<RunningAlternative>;
 }
 
 /** The running servers of an alternative. */
@@ -71,7 +58,11 @@ export interface RunningAlternative {
   readonly pids: ReadonlyMap<string, number>;
   /** What the client needs to connect. It is passed as JSON. */
   readonly target: unknown;
-  stop(): Promise<void>;
+}
+
+export interface DriverTarget {
+  readonly url: string;
+  readonly protocol: Protocol;
 }
 
 /** The number of distinct names in a run. They are used round-robin. */
@@ -98,8 +89,3 @@ export interface LockClient {
 }
 
 export type Connect = (target: unknown, shape: Shape) => Promise<LockClient>;
-
-/** The server rejected all acquires of a block because it is overloaded. They had no effect. */
-export class Overloaded extends Error {
-  override readonly name = 'Overloaded';
-}

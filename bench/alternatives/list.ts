@@ -1,7 +1,7 @@
 /** The alternatives, in the order of the table. */
 import { ETCD3 } from './adapters/etcd3.ts';
 import { ETCD_LOCK } from './adapters/etcd-lock.ts';
-import { HOLDFAST } from './adapters/holdfast/holdfast.ts';
+import { HOLDFAST, OTHER_FRONTS } from './adapters/holdfast.ts';
 import { JOURNAL } from './adapters/journal.ts';
 import { NATS } from './adapters/nats.ts';
 import { NESTED_TXN } from './adapters/nested-txn.ts';
@@ -23,6 +23,9 @@ export const ALTERNATIVES: readonly Alternative[] = [
   ...NATS,
   ...POSTGRES,
 ];
+
+/** These are measured only if `--only` names them. */
+export const OPTIONAL = OTHER_FRONTS;
 
 /** The row that all others are compared with. */
 export const REFERENCE = 'holdfast';

@@ -1,17 +1,16 @@
 /**
  * Runs one load against one alternative, as a separate process.
  *
- *   node load.js '{"client": "redlock", "target": …, "concurrency": 8, …}'
+ *   node load.js '{"client": "file://…/redlock.js", "target": …, "concurrency": 8, …}'
  *
- * prints its LoopResult as one line of JSON.
+ * prints its LoadResult as one line of JSON.
  */
 import { randomBytes } from 'node:crypto';
-import { CLIENTS } from './connect.ts';
-import { closedLoop, openModel, type LoopResult, type LoopTime } from './measure.ts';
-import { NAME_BYTES, type ClientName, type Shape } from './alternative.ts';
+import { closedLoop, openModel, type LoopTime } from './measure.ts';
+import { NAME_BYTES, type Connect, type Shape } from './alternative.ts';
 
 export interface LoadOrder extends LoopTime {
-  readonly client: ClientName;
+  readonly client: string;
   readonly target: unknown;
   readonly names: number;
   readonly locksPerBlock: number;
@@ -35,19 +34,15 @@ function shapeOf({ names, locksPerBlock, concurrency }: LoadOrder): Shape {
   };
 }
 
-async function run(order: LoadOrder): Promise<LoopResult> {
-  const connect = await CLIENTS[order.client]();
-  const shape = shapeOf(order);
-  const client = await connect(order.target, shape);
-  const result =
-    order.opsPerSecond === undefined
-      ? await closedLoop(client, shape, order)
-      : await openModel(client, shape, order, order.opsPerSecond);
-  process.stdout.write(`${JSON.stringify(result)}\n`);
-  await client.close();
-  return result;
-}
-
-await run(JSON.parse(process.argv[2]) as LoadOrder);
+const order = JSON.parse(process.argv[2]) as LoadOrder;
+const { connect } = (await import(order.client)) as { connect: Connect };
+const shape = shapeOf(order);
+const client = await connect(order.target, shape);
+const result =
+  order.opsPerSecond === undefined
+    ? await closedLoop(client, shape, order)
+    : await openModel(client, shape, order, order.opsPerSecond);
+await new Promise((resolve) => process.stdout.write(`${JSON.stringify(result)}\n`, resolve));
+await client.close();
 // Some client libraries leave timers that would keep the process alive.
 process.exit(0);

@@ -2,27 +2,26 @@
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Cluster } from '../../test/servers/cluster.ts';
 import { aptInstall } from '../../test/servers/programs/apt.ts';
 import { oneAtATime, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
 import { Unavailable } from './alternative.ts';
 import { startServer, type Supervisor } from '../../src/cli/dev/servers/supervisor.ts';
 
-export interface ProgramOptions {
-  readonly command: string;
-  readonly args: readonly string[];
-  /** The folder for the output file. */
-  readonly folder: string;
-  /** The program is ready when it accepts connections on this port of 127.0.0.1. */
-  readonly port: number;
-}
-
-export function startProgram({ command, args, folder, port }: ProgramOptions): Promise<Supervisor> {
-  return startServer({
+/** Resolves when the program accepts connections on this port of 127.0.0.1. */
+export async function startProgram(
+  cluster: Cluster,
+  command: string,
+  args: readonly string[],
+  port: number,
+): Promise<Supervisor> {
+  const server = await startServer({
     name: command,
-    log: join(folder, 'output.log'),
-    prepare: () => ({ command, args, cwd: folder }),
+    log: join(cluster.folder, 'output.log'),
+    prepare: () => ({ command, args, cwd: cluster.folder }),
     isReady: () => takesConnections(port),
   });
+  return cluster.stopLater(server);
 }
 
 function takesConnections(port: number): Promise<boolean> {

@@ -1,10 +1,10 @@
-/** The report of a comparison: one self-contained file with a chart, the tables and the machine. */
+/** The sections of the comparison's report. */
 import { barChart } from '../../loadtest/report/charts.ts';
-import { figure, page, pairs, paragraphs, table } from '../../loadtest/report/page.ts';
+import type { Section } from '../report/report.ts';
 import { membersText, type Members } from '../system/etcd-members.ts';
-import { NOT_COMPARED } from './list.ts';
 import type { Alternative } from './alternative.ts';
-import { figureCells, guaranteeCells, verdicts, type Cells, type Figures } from './table.ts';
+import { NOT_COMPARED } from './list.ts';
+import { figureTables, guaranteeTable, verdicts, type Figures } from './table.ts';
 
 /** The throughput of all measured alternatives, fastest first, on a logarithmic axis. */
 export function throughputChart(
@@ -29,48 +29,28 @@ export function throughputChart(
   });
 }
 
-/**
- * @param method a description of how the figures were measured
- * @param host names and values that describe the machine
- */
-export function reportPage(
+export function sectionsOf(
   rows: readonly Figures[],
   alternatives: readonly Alternative[],
-  method: string,
   rate: number,
-  host: readonly (readonly [string, string])[],
   members: Members = 1,
-): string {
-  const figures = figureCells(rows, rate);
-  const missing = rows.filter((row) => row.missing !== undefined).map((row) => `${row.name}: ${row.missing}`);
-  const absent = NOT_COMPARED.map(({ name, why }) => `${name}: ${why}`);
-  const gaps = [...missing, ...absent].map((text) => `Not measured: ${text}.`);
-  return page({
-    title: 'Holdfast and other ways to take a lock',
-    intro: method,
-    sections: [
-      {
-        heading: 'Throughput',
-        html: figure(
-          throughputChart(rows, alternatives, members),
-          'Medians of all runs. Each label says whether a lock is on disk before the client receives the grant.',
-        ),
-      },
-      { heading: 'Saturated', html: html(columns(figures, [0, 1, 2, 3, 4, 5, 6])) },
-      { heading: `At ${rate} ops/s`, html: html(columns(figures, [0, 7, 8])) },
-      { heading: 'Cores while saturated', html: html(columns(figures, [0, 9, 10])) },
-      { heading: 'Guarantees', html: html(guaranteeCells(alternatives)) },
-      { heading: 'Targets', html: paragraphs([...verdicts(rows), ...gaps].join('\n\n')) },
-      { heading: 'Machine', html: pairs(host) },
-    ],
-  });
-}
-
-/** Selects columns, because the full table is too wide for a page. */
-function columns(cells: Cells, indexes: readonly number[]): Cells {
-  return cells.map((row) => indexes.map((index) => row[index]));
-}
-
-function html([head, ...rows]: Cells): string {
-  return table(head, rows);
+): Section[] {
+  const svg = throughputChart(rows, alternatives, members);
+  const caption =
+    'Medians of all runs. Each label says whether a lock is on disk before the client receives the grant.';
+  const findings = [
+    ...verdicts(rows),
+    ...rows.flatMap(({ name, missing }) =>
+      missing === undefined ? [] : `!! NOT MEASURED: ${name}: ${missing}`,
+    ),
+    ...rows.flatMap((row) =>
+      row.failed > 0 ? `!! FAILED: ${row.name}: ${JSON.stringify(row.failures)}` : [],
+    ),
+    ...NOT_COMPARED.map(({ name, why }) => `!! NOT COMPARED: ${name}: ${why}`),
+  ];
+  return [
+    { heading: 'Results', tables: figureTables(rows, rate), charts: [{ name: 'peers', svg, caption }] },
+    { heading: 'Guarantees', tables: [guaranteeTable(alternatives)] },
+    { heading: 'Targets', about: findings.join('\n\n') },
+  ];
 }

@@ -1,9 +1,10 @@
 /** Summarises the runs for printing: medians, Holdfast's lead over each alternative, and the targets. */
-import { aligned as alignedBy, digits, whole } from '../../loadtest/report/text.ts';
+import { digits, whole } from '../../loadtest/report/text.ts';
 import type { Measured } from './child.ts';
 import type { Alternative } from './alternative.ts';
 import type { AlternativeRuns } from './session.ts';
-import { median } from '../report/statistics.ts';
+import type { Table } from '../report/report.ts';
+import { median, sum } from '../report/statistics.ts';
 
 /** One row of the table. Each number is the median over the runs. */
 export interface Figures {
@@ -25,9 +26,7 @@ export interface Figures {
   readonly pacedP95Ms: number;
   /** Cores used at saturation, by process. */
   readonly cores: Readonly<Record<string, number>>;
-  /** The CPU time of Holdfast's worker per op at saturation, in µs; NaN for other services. */
-  readonly workerUs: number;
-  /** Blocks that failed or got no response, over all runs. */
+  /** Requests that failed or got no response, over all runs. */
   readonly failed: number;
   /** Failure counts by message. */
   readonly failures: Readonly<Record<string, number>>;
@@ -38,7 +37,6 @@ export interface Figures {
 
 /** Below this share of the common rate, the latencies are meaningless. */
 const HELD = 0.95;
-const NAN_MARK = '–';
 
 /** Rows in the order of `all`; `reference` is the key that the others are compared with. */
 export function figuresOf(all: readonly AlternativeRuns[], reference: string): Figures[] {
@@ -52,15 +50,20 @@ export function figuresOf(all: readonly AlternativeRuns[], reference: string): F
 
 function summarize({ peer, concurrency = NaN, saturated, paced, missing }: AlternativeRuns): Figures {
   const of = (runs: readonly Measured[], get: (run: Measured) => number): number => median(runs.map(get));
-  const rates = saturated.map((run) => run.opsPerSecond);
+  const rates = saturated.map((run) => run.achieved);
   const failures: Record<string, number> = {};
-  let failed = 0;
-  for (const run of [...saturated, ...paced]) {
-    failed += run.withoutResponse;
-    for (const [message, count] of Object.entries(run.failures)) {
-      failures[message] = (failures[message] ?? 0) + count;
-      failed += count;
-    }
+  for (const { errors, withoutResponse, cut, unsent, safety } of [...saturated, ...paced]) {
+    // An acquire that Holdfast rejects as overloaded is neither an op nor a failure.
+    const { overloaded: _, ...others } = errors;
+    const counts = {
+      ...others,
+      withoutResponse,
+      cut,
+      unsent,
+      unsafe: safety.twoHolders + safety.fallingFences,
+    };
+    for (const [what, count] of Object.entries(counts))
+      if (count > 0) failures[what] = (failures[what] ?? 0) + count;
   }
   const labels = Object.keys(saturated[0]?.cores ?? {});
   return {
@@ -74,62 +77,53 @@ function summarize({ peer, concurrency = NaN, saturated, paced, missing }: Alter
     fastest: rates.length === 0 ? NaN : Math.max(...rates),
     p50Ms: of(saturated, (run) => run.latency.p50Ms),
     p95Ms: of(saturated, (run) => run.latency.p95Ms),
-    achieved: of(paced, (run) => run.opsPerSecond / run.offeredPerSecond),
+    achieved: of(paced, (run) => run.achieved / run.offered),
     pacedP50Ms: of(paced, (run) => run.latency.p50Ms),
     pacedP95Ms: of(paced, (run) => run.latency.p95Ms),
     cores: Object.fromEntries(labels.map((label) => [label, of(saturated, (run) => run.cores[label] ?? 0)])),
-    workerUs: of(saturated, (run) => ((run.workerCores ?? NaN) * 1e6) / run.opsPerSecond),
-    failed,
+    failed: sum(Object.values(failures)),
     failures,
     ...(peer.target === undefined ? {} : { target: peer.target }),
   };
 }
 
-/** A header row followed by data rows. */
-export type Cells = readonly (readonly string[])[];
-
-export function figureCells(rows: readonly Figures[], rate: number): Cells {
+/** The rows that were measured: at saturation, and at the common rate if that was measured. */
+export function figureTables(all: readonly Figures[], rate: number): Table[] {
+  const rows = all.filter(({ missing }) => missing === undefined);
+  const saturated = rows.map((row) => [
+    ...[row.name, whole(row.opsPerSecond), `${whole(row.slowest)}–${whole(row.fastest)}`],
+    row.ratio === undefined ? '–' : `${digits(row.ratio)} ×`,
+    ...[digits(row.p50Ms), digits(row.p95Ms), row.inFlight, row.failed],
+    Object.entries(row.cores)
+      .map(([label, used]) => `${label} ${used.toFixed(2)}`)
+      .join(', '),
+  ]);
+  const paced = rows
+    .filter(({ achieved }) => !Number.isNaN(achieved))
+    .map(({ name, achieved, pacedP50Ms, pacedP95Ms }) => {
+      const times = achieved >= HELD ? [pacedP50Ms, pacedP95Ms].map(digits) : ['not sustained', ''];
+      return [name, `${whole(100 * achieved)} %`, ...times];
+    });
   const head = [
-    ...['', 'lock ops/s', 'slowest–fastest run', 'Holdfast ÷ it', 'P50 ms', 'P95 ms', 'in flight'],
-    ...[`P50 ms at ${rate}/s`, `P95 ms at ${rate}/s`, 'cores', 'failed'],
+    'lock ops/s',
+    'slowest–fastest run',
+    'Holdfast ÷ it',
+    'P50 ms',
+    'P95 ms',
+    'in flight',
+    'failed',
   ];
-  return [head, ...rows.map((row) => figureRow(row, head.length))];
-}
-
-function figureRow(row: Figures, cells: number): string[] {
-  if (row.missing !== undefined)
-    return [row.name, 'NOT MEASURED', row.missing, ...Array.from({ length: cells - 3 }, () => '')];
-  const isHeld = row.achieved >= HELD;
-  const paced = (value: number): string =>
-    isHeld || Number.isNaN(row.achieved) ? digits(value) : `not sustained (${percent(row.achieved)})`;
-  const cores = Object.entries(row.cores).map(([label, used]) => `${label} ${used.toFixed(2)}`);
   return [
-    row.name,
-    whole(row.opsPerSecond),
-    `${whole(row.slowest)}–${whole(row.fastest)}`,
-    row.ratio === undefined ? NAN_MARK : `${digits(row.ratio)} ×`,
-    digits(row.p50Ms),
-    digits(row.p95Ms),
-    String(row.inFlight),
-    paced(row.pacedP50Ms),
-    paced(row.pacedP95Ms),
-    cores.join(', '),
-    String(row.failed),
+    [['saturated', ...head, 'cores'], ...saturated],
+    ...(paced.length === 0 ? [] : [[[`at ${rate} ops/s`, 'achieved', 'P50 ms', 'P95 ms'], ...paced]]),
   ];
 }
 
 /** The guarantees of each alternative, in the configuration that was measured. */
-export function guaranteeCells(alternatives: readonly Alternative[]): Cells {
-  const head = [
-    '',
-    'on disk before the grant',
-    'fencing token',
-    'survives the loss of a node',
-    'lock of a dead client ends by',
-    'driven as',
-  ];
+export function guaranteeTable(alternatives: readonly Alternative[]): Table {
+  const head = ['on disk before the grant', 'fencing token', 'survives the loss of a node'];
   return [
-    head,
+    ['', ...head, 'lock of a dead client ends by', 'driven as'],
     ...alternatives.map((peer) => [
       peer.name,
       peer.durable,
@@ -156,15 +150,4 @@ export function verdicts(rows: readonly Figures[]): string[] {
 export function exitCodeOf(rows: readonly Figures[], isComplete: boolean): number {
   if (rows.some((row) => row.failed > 0)) return 1;
   return isComplete && rows.some((row) => row.missing !== undefined) ? 1 : 0;
-}
-
-/**
- * Pads columns to their widest cell. The reason for a missing row is excluded, because it can be very long.
- */
-export function aligned(cells: Cells): string {
-  return alignedBy(cells, (row, column) => row[1] !== 'NOT MEASURED' || column <= 1);
-}
-
-function percent(part: number): string {
-  return Number.isNaN(part) ? NAN_MARK : `${(part * 100).toFixed(0)} %`;
 }

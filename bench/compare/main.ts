@@ -11,7 +11,7 @@ import { type Row, ROWS } from './rows.ts';
 import { isSlower, judgeFigure, nextToRun, type Series } from './schedule.ts';
 import { tableOf } from './table.ts';
 import { type Pair, RUNS_MIN } from './verdict.ts';
-import { thisCheckout, versionOf } from './versions.ts';
+import { thisCheckout, versionOf } from '../runner/versions.ts';
 
 const EXIT_SLOWER = 1;
 const EXIT_NO_RESULT = 2;

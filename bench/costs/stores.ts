@@ -3,44 +3,28 @@
  * etcd (bench/load/ceiling/main.ts), and also measures it on the embedded store. The load is an open model over
  * binary WebSockets. etcd runs with fsync, and everything shares this machine.
  */
-import { join } from 'node:path';
-import { type Latency, type LoadResult } from '../../loadtest/results/result.ts';
+import { digits, mebibytes } from '../../loadtest/report/text.ts';
+import type { LoadResult } from '../../loadtest/results/result.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../test/servers/cluster.ts';
-import { folderBytes, runCeilingProgram } from '../load/driver.ts';
-import { residentBytes, type ProcessCpu } from '../../loadtest/cpu.ts';
-import { processors } from '../../loadtest/report/machine.ts';
-import { aligned, mebibytes, digits, whole } from '../../loadtest/report/text.ts';
-import { number, numbers, runScenario, scenarioCommand } from '../runner/scenario.ts';
-import { interleave } from '../runner/interleave.ts';
-import { measureLoad } from '../load/load.ts';
-import { sum } from '../report/statistics.ts';
-import { startSystem } from '../system/system.ts';
 import type { CeilingResult } from '../load/ceiling/main.ts';
+import { type Measured, runCeilingProgram } from '../load/driver.ts';
+import { coresByPart, measureLoad } from '../load/load.ts';
+import { recordsText } from '../report/report.ts';
+import { namesAmong, number, numbers, runScenario, scenarioCommand } from '../runner/scenario.ts';
+import { etcdBytesOf, folderBytes, startSystem } from '../system/system.ts';
 
-interface Options {
+interface Options extends Record<'seconds' | 'warmup' | 'shards' | 'opsPerFrame' | 'names', number> {
   readonly rates: readonly number[];
-  readonly seconds: number;
-  readonly warmup: number;
-  readonly shards: number;
   readonly workload: string;
-  readonly opsPerFrame: number;
-  readonly names: number;
-  readonly only: string;
+  readonly only: readonly string[];
   readonly nodeArgs: readonly string[];
   readonly workers: number | undefined;
 }
 
-interface Row {
-  readonly what: string;
-  readonly offered: number;
-  readonly achieved: number;
-  readonly latency: Omit<Latency, 'histogram'>;
-  readonly sendLagP50Ms: number;
-  readonly commitsPerSecond: number;
-  readonly bad: number;
-  readonly cpu: Readonly<Record<string, ProcessCpu>>;
-}
+type Row = ReturnType<typeof rowOf>;
+
+const STORES = ['ceiling', 'etcd', 'embedded'] as const;
 
 const command = scenarioCommand('stores')
   .option('--rates <ops/s,…>', 'offered rates', numbers, [66_667, 600_000])
@@ -50,7 +34,7 @@ const command = scenarioCommand('stores')
   .option('--workload <name>', 'acquire-release, renew or get', 'acquire-release')
   .option('--ops-per-frame <n>', 'ops per WebSocket frame', number, 64)
   .option('--names <n>', 'distinct locks', number, 131_072)
-  .option('--only <what,…>', 'ceiling, etcd, embedded', 'ceiling,etcd,embedded')
+  .option('--only <what,…>', 'what to measure', namesAmong(STORES), [...STORES])
   .option('--workers <n>', 'worker threads of Holdfast (default: chosen by Holdfast)', number)
   .option(
     '--node-args <flags>',
@@ -61,82 +45,97 @@ const command = scenarioCommand('stores')
   .parse();
 
 const options = command.opts<Options>();
-const { rates, seconds, warmup: warmupSeconds, workload, names, opsPerFrame } = options;
+const {
+  rates,
+  seconds,
+  warmup: warmupSeconds,
+  workload,
+  names,
+  opsPerFrame,
+  shards,
+  nodeArgs,
+  workers,
+} = options;
 const disk: string[] = [];
 
-function rowOf(what: string, result: CeilingResult | LoadResult, cpu: ReadonlyMap<string, ProcessCpu>) {
+function rowOf(
+  what: string,
+  { result, cpu }: Measured<CeilingResult | LoadResult>,
+  commitsPerSecond: number,
+  bad: number,
+) {
   const { offered, achieved, sendLag } = result;
   const { histogram: _, ...latency } = result.latency;
-  return { what, offered, achieved, latency, sendLagP50Ms: sendLag.p50Ms, cpu: Object.fromEntries(cpu) };
+  return {
+    what,
+    offered,
+    achieved,
+    latency,
+    sendLagP50Ms: sendLag.p50Ms,
+    commitsPerSecond,
+    bad,
+    cpu: Object.fromEntries(cpu),
+  };
 }
 
 async function ceiling(parent: Cluster, rate: number): Promise<Row> {
-  const cluster = await parent.startAnother('ceiling');
-  await cluster.startShards(options.shards);
-  const settings = { shards: cluster.endpoints, rate, opsPerFrame, warmupSeconds, seconds };
-  const { result, cpu } = await runCeilingProgram(settings, new Map(cluster.etcdPids));
+  const { cluster, pids } = await startSystem(parent, { shards, processes: 0 });
+  const measured = await runCeilingProgram(
+    { shards: cluster.endpoints, rate, opsPerFrame, warmupSeconds, seconds },
+    pids,
+  );
   await cluster.kill();
-  return { ...rowOf('ceiling', result, cpu), commitsPerSecond: result.commitsPerSecond, bad: 0 };
+  return rowOf('ceiling', measured, measured.result.commitsPerSecond, 0);
 }
 
 async function holdfast(parent: Cluster, store: 'etcd' | 'embedded', rate: number): Promise<Row> {
-  const { shards, nodeArgs, workers } = options;
   const system = await startSystem(parent, { store, shards, nodeArgs, lanes: workers });
-  const load = { workload, rate, seconds, warmupSeconds, names, opsPerFrame };
-  const { figures, result, cpu } = await measureLoad(system, load);
-  if (figures.failed > 0) say(`errors: ${JSON.stringify(figures.errors)}`);
+  const measured = await measureLoad(system, { workload, rate, seconds, warmupSeconds, names, opsPerFrame });
   const { cluster } = system;
-  for (const [i, [label, pid]] of cluster.etcdPids.entries()) {
-    const size = (part: string) =>
-      mebibytes(folderBytes(join(cluster.dataFolder(i), 'm0/data/member', part)));
-    const files = `database and snapshots ${size('snap')}, write-ahead log ${size('wal')}`;
-    disk.push(`${label}: ${files}, memory ${mebibytes(residentBytes(pid))} after ${rate} ops/s`);
+  for (const i of cluster.shards.keys()) {
+    const { databaseBytes, logBytes } = etcdBytesOf(system, i);
+    const files = `database and snapshots ${mebibytes(databaseBytes)}, write-ahead log ${mebibytes(logBytes)}`;
+    disk.push(`etcd s${i}: ${files} after ${rate} ops/s`);
   }
   if (store === 'embedded')
     disk.push(`embedded: data folder ${mebibytes(folderBytes(cluster.folder))} after ${rate} ops/s`);
   await cluster.stop();
-  const { commitsPerSecond, failed: bad } = figures;
-  return { ...rowOf(`Holdfast, ${store}`, result, cpu), commitsPerSecond, bad };
+  return rowOf(`Holdfast, ${store}`, measured, measured.figures.commitsPerSecond, measured.figures.failed);
 }
 
 /** The rows of one rate. */
-function lines(rows: readonly Row[]): string[][] {
+function linesOf(rows: readonly Row[]): object[] {
   const times = ({ latency }: Row): number[] => [latency.p50Ms, latency.p95Ms, latency.p99Ms];
   const base = rows.find(({ what }) => what === 'ceiling');
   return rows.map((row) => {
-    const ratios = base && row !== base ? times(row).map((ms, i) => ms / times(base)[i]) : [];
-    return [
-      ...[row.what, whole(row.offered), whole(row.achieved), ...times(row).map(digits)],
-      ...[ratios.map(digits).join(' / '), whole(row.commitsPerSecond), String(row.bad), cores(row)],
-    ];
+    const { latency: _, cpu, ...figures } = row;
+    const { front, lanes, other, etcd, load } = coresByPart(new Map(Object.entries(cpu)), workers);
+    return {
+      ...figures,
+      'P50 / P95 / P99 ms': times(row).map(digits).join(' / '),
+      '× ceiling': base
+        ? times(row)
+            .map((ms, i) => digits(ms / times(base)[i]))
+            .join(' / ')
+        : '',
+      'cores: main / workers / other / etcd / load': [front, lanes, other, etcd, load]
+        .map(digits)
+        .join(' / '),
+    };
   });
-}
-
-/** Cores by process; for Holdfast its main thread and its busiest other threads. */
-function cores(row: Row): string {
-  const short = (value: number): string => value.toFixed(2).replace(/^0/, '');
-  const parts = Object.entries(row.cpu).map(([label, { total, main, others }]) => {
-    if (!label.startsWith('holdfast')) return `${label} ${short(total)}`;
-    const busy = others.filter((value) => value >= 0.005).slice(0, 4);
-    const rest = total - main - sum(busy);
-    return `main thread ${short(main)}, other threads ${[...busy, rest].map(short).join(' + ')}`;
-  });
-  return parts.join(', ');
 }
 
 await runScenario(command, async (cluster) => {
-  const wanted = (['ceiling', 'etcd', 'embedded'] as const).filter((what) => options.only.includes(what));
-  const found = await interleave(wanted, rates.length, (what, i) => {
-    say(`${what} at ${rates[i]} ops/s for ${seconds} s`);
-    return what === 'ceiling' ? ceiling(cluster, rates[i]) : holdfast(cluster, what, rates[i]);
-  });
-  const byRate = rates.map((_, i) => found.map((rows) => rows[i]));
-  const rows = byRate.flat();
-  const head = ['', 'offered/s', 'achieved/s', 'P50 ms', 'P95 ms', 'P99 ms', '× ceiling P50/P95/P99'];
-  const lagMs = digits(Math.max(0, ...rows.map((row) => row.sendLagP50Ms)));
-  console.log(`${workload}, frames of ${opsPerFrame} ops, 8 sockets, ${seconds} s per run, ${processors()}`);
-  console.log(`Latency from the intended send time, including a driver lag of up to ${lagMs} ms at P50.`);
-  console.log(aligned([[...head, 'commits/s', 'failed', 'cores'], ...byRate.flatMap(lines)]));
-  console.log(disk.join('\n'));
-  return { rows, disk };
+  const byRate = rates.map((): Row[] => []);
+  for (const [i, rate] of rates.entries()) {
+    for (const what of STORES.filter((store) => options.only.includes(store))) {
+      say(`${what} at ${rate} ops/s for ${seconds} s`);
+      byRate[i].push(await (what === 'ceiling' ? ceiling(cluster, rate) : holdfast(cluster, what, rate)));
+    }
+  }
+  console.log(
+    `${workload}, frames of ${opsPerFrame} ops, 8 sockets. Latency includes the driver's send lag.`,
+  );
+  console.log([recordsText(byRate.flatMap(linesOf)), ...disk].join('\n'));
+  return { rows: byRate.flat(), disk };
 });

@@ -7,7 +7,7 @@ import { readPrices } from '../../src/cli/capacity/prices.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import { sum } from '../report/statistics.ts';
 import { check, errorsOf } from '../costs/scale/fit.ts';
-import { modelPoints } from '../costs/scale/measure/observe.ts';
+import { modelPoints } from '../costs/scale/observe.ts';
 import { clients } from './clients.ts';
 import { headline } from './headline.ts';
 import { levels } from './levels.ts';

@@ -10,13 +10,12 @@ import type { Report } from '../costs/regions/report.ts';
 import type { Compared } from '../runner/interleave.ts';
 import { median, mediansOf } from '../report/statistics.ts';
 import { medians } from '../costs/scale/medians.ts';
-import { isLoadSample } from '../costs/scale/point.ts';
 import type { Measured } from '../costs/scale/report.ts';
 import { coresOf } from '../slo/cores.ts';
 import { serverNodeVersion } from '../slo/facts.ts';
 import type { Outcome } from '../slo/outcome.ts';
 import { isMeasured } from '../slo/records.ts';
-import type { ServiceResult } from '../load/queue/turns.ts';
+import type { ServiceResult } from '../alternatives/waiters/turns.ts';
 
 const ALTERNATIVES = 'holdfast,holdfast-1,holdfast-http,etcd-lock,redis-always,redlock-always,postgres-rows';
 
@@ -38,7 +37,7 @@ export const PARTS = {
   regions: { args: 'regions --only latency', keep: distances },
   clients: { args: 'clients --runs 1 --seconds 10', keep: compared },
   'python-caller': { args: 'clients --only Python --callers 1 --seconds 10', keep: compared },
-  saturation: { args: 'audit 1800000 10 3 off,secured --warmup 7', keep: compared },
+  saturation: { args: 'settings 1800000 10 3 off,secured --warmup 7', keep: compared },
   model: { args: 'scale --only model --seconds 10 --warmup 1.5', keep: points },
   trail: { args: 'trail 63', keep: compared },
   publishers: { args: 'publishers 66667 10 --runs 1 --warmup 12', keep: compared },
@@ -55,7 +54,7 @@ export const PARTS = {
   overload: { args: 'overload single,owners,gateways,busy-loop,kill,one-op,http --seconds 12', keep: floods },
   reads: { args: 'cache reads --names 4096', keep: compared },
   'region-loss': { args: 'regions --only other-lost,home-lost --at-once 1', keep: distances },
-  'quorum-saturation': { args: 'audit 600000 10 1 quorum --warmup 7', keep: compared },
+  'quorum-saturation': { args: 'settings 600000 10 1 quorum --warmup 7', keep: compared },
 };
 
 export type PartName = keyof typeof PARTS;
@@ -128,7 +127,7 @@ function distances({ runs, roundTrips, figures, failures }: Report) {
 
 function points({ runs, cores, samples }: Measured) {
   // One run with rejected ops must not exclude its point from the fit.
-  return { runs, cores, samples: medians(samples, median).filter(isLoadSample) };
+  return { runs, cores, samples: medians(samples, median) };
 }
 
 function pauses({ options, figures }: { options: { runs: number }; figures: Figure[] }) {
@@ -149,7 +148,7 @@ function services({ rows }: { rows: Figures[] }) {
   return { runs: rows[0].runs, rows };
 }
 
-export function resultPath(name: PartName): string {
+function resultPath(name: PartName): string {
   return join(ROOT, 'bench/figures/results', `${name}.json`);
 }
 

@@ -3,8 +3,8 @@ import type { AuditRates } from '../../src/cli/capacity/audit.ts';
 import { coresOf, type ExtraCosts } from '../../src/cli/capacity/model.ts';
 import type { MODEL_POINTS } from '../costs/scale/dimensions.ts';
 import { fit } from '../costs/scale/fit.ts';
-import { modelPoints, settingOf } from '../costs/scale/measure/observe.ts';
-import type { LoadSample } from '../costs/scale/point.ts';
+import { modelPoints, settingOf } from '../costs/scale/observe.ts';
+import type { Sample } from '../costs/scale/point.ts';
 import type { Result } from './parts.ts';
 
 export interface AuditResults {
@@ -14,7 +14,7 @@ export interface AuditResults {
 }
 
 export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResults) {
-  const sample = (series: keyof typeof MODEL_POINTS): LoadSample => {
+  const sample = (series: keyof typeof MODEL_POINTS): Sample => {
     const found = samples.find(({ point }) => point.series === series);
     if (found === undefined) throw new Error(`the part model lacks the point "${series}"`);
     return found;
@@ -24,11 +24,11 @@ export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResul
     throw new Error('the part model sustained no point with forwarded ops');
   const costs = fit(points);
   // A slower server commits less often, so a plain difference of CPU times would hide a part of the cost.
-  const unexplainedUs = (one: LoadSample, part: keyof ExtraCosts): number => {
+  const unexplainedUs = (one: Sample, part: keyof ExtraCosts): number => {
     const setting = { ...settingOf(one.point, cores), opsPerSecond: one.achieved };
     return (1e6 * (one.cores[part] - coresOf(costs, setting, one.commitsPerSecond)[part])) / one.achieved;
   };
-  const extra = (one: LoadSample): ExtraCosts => {
+  const extra = (one: Sample): ExtraCosts => {
     const plain = sample(one.point.x === sample('baseline').point.x ? 'baseline' : 'a high rate');
     const us = (part: keyof ExtraCosts): number =>
       Math.max(0, unexplainedUs(one, part) - unexplainedUs(plain, part));

@@ -1,14 +1,11 @@
 /**
- * Runs the load driver and the ceiling as separate processes, so that they do not share an event loop with
+ * Runs the load driver and other loads as separate processes, so that they do not share an event loop with
  * the benchmark, and samples CPU times while they run.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import type { ProfileName } from '../../loadtest/schedule/profile.ts';
 import {
   hasErrorsBesidesOverload,
   isSafe,
@@ -38,24 +35,21 @@ export interface LoadRun {
   readonly rate: number;
   readonly seconds: number;
   readonly warmupSeconds: number;
-  readonly protocol?: Protocol;
-  readonly profile?: ProfileName;
-  readonly from?: number;
-  readonly to?: number;
-  readonly steps?: number;
-  readonly names?: number;
+  readonly protocol?: Protocol | undefined;
+  /** Makes the load a closed loop with this many ops in flight, whatever the rate. */
+  readonly inFlight?: number | undefined;
+  readonly names?: number | undefined;
   readonly namesFile?: string;
   readonly ownersFile?: string;
-  readonly opsPerFrame?: number;
-  readonly sockets?: number;
-  readonly clients?: number;
-  readonly holdMs?: number;
-  readonly ttlMs?: number;
-  readonly pipelining?: number;
-  readonly processes?: number;
+  readonly opsPerFrame?: number | undefined;
+  readonly sockets?: number | undefined;
+  readonly clients?: number | undefined;
+  readonly holdMs?: number | undefined;
+  readonly ttlMs?: number | undefined;
+  readonly processes?: number | undefined;
   readonly drainSeconds?: number;
-  readonly isSpinning?: boolean;
-  readonly usesSentOnce?: boolean;
+  readonly isSpinning?: boolean | undefined;
+  readonly usesSentOnce?: boolean | undefined;
   /** The benchmark causes faults, so failed ops are a result. */
   readonly expectsErrors?: boolean;
   /** A certificate authority to trust. */
@@ -72,7 +66,7 @@ export interface LoadRun {
  */
 export async function runLoadDriver(
   run: LoadRun,
-  others: ReadonlyMap<string, number>,
+  others: ReadonlyMap<string, number> = new Map(),
   signal?: AbortSignal,
 ): Promise<Measured<LoadResult>> {
   const flags: Readonly<Record<string, string | number | undefined>> = {
@@ -82,10 +76,7 @@ export async function runLoadDriver(
     seconds: run.seconds,
     warmup: run.warmupSeconds,
     protocol: run.protocol,
-    profile: run.profile,
-    from: run.from,
-    to: run.to,
-    steps: run.steps,
+    'in-flight': run.inFlight,
     names: run.names,
     'names-file': run.namesFile,
     'owners-file': run.ownersFile,
@@ -94,7 +85,6 @@ export async function runLoadDriver(
     clients: run.clients,
     hold: run.holdMs,
     ttl: run.ttlMs,
-    pipelining: run.pipelining,
     processes: run.processes,
     drain: run.drainSeconds,
     json: '-',
@@ -119,11 +109,12 @@ export async function runCeilingProgram(
   return runProgram<CeilingResult>(CEILING, [JSON.stringify(settings)], others, signal);
 }
 
-async function runProgram<T extends LoadResult | CeilingResult>(
+/** Runs a program that prints its result as JSON. `others` and `signal` work as in `runLoadDriver`. */
+export async function runProgram<T extends Record<'fromWallMs' | 'toWallMs', number>>(
   url: URL,
   args: readonly string[],
   others: ReadonlyMap<string, number>,
-  signal: AbortSignal | undefined,
+  signal?: AbortSignal,
   env = process.env,
   until?: LoadRun['until'],
 ): Promise<Measured<T>> {
@@ -160,14 +151,4 @@ function stopAfter(driver: ChildProcess, until: () => Promise<unknown>): string[
     else if (Number(atSeconds) >= 0) stopping ??= until().then(stop, stop);
   });
   return messages;
-}
-
-/** The total size of the files under a folder. */
-export function folderBytes(folder: string): number {
-  let bytes = 0;
-  for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
-    if (!entry.isFile()) continue;
-    bytes += statSync(join(entry.parentPath, entry.name), { throwIfNoEntry: false })?.size ?? 0;
-  }
-  return bytes;
 }

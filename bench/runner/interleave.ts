@@ -2,8 +2,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { aligned, digits } from '../../loadtest/report/text.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { recordText } from '../report/report.ts';
 import { mediansOf } from '../report/statistics.ts';
 import { stealFromNow } from '../report/steal.ts';
+import { variantsOf } from './versions.ts';
 
 export type Metrics = Readonly<Record<string, number>>;
 
@@ -45,13 +47,30 @@ export async function compare<N extends string, M extends Metrics>(
   const results = await interleave(names, runs, async (name, run) => {
     const steal = stealFromNow();
     const metrics = { ...(await measure(name)), steal: steal() };
-    const values = Object.entries(metrics).map(([metric, value]) => `${metric} ${digits(value)}`);
-    say(`run ${run + 1} of ${runs}, ${name}: ${values.join('  ')}`);
+    say(`run ${run + 1} of ${runs}, ${name}: ${recordText(metrics)}`);
     return metrics;
   });
   const rows = names.map((name, i) => summarize(name, results[i]));
   console.log(comparisonText(rows));
   return rows;
+}
+
+/** Like `compare`, for each name with each version of `--program`. */
+export async function compareVersions<N extends string>(
+  names: readonly N[],
+  programs: string,
+  runs: number,
+  measure: (name: N, program: string) => Promise<Metrics>,
+): Promise<Compared[]> {
+  const variants = await variantsOf(names, programs);
+  return compare(
+    variants.map(({ label }) => label),
+    runs,
+    (label) => {
+      const { name, program } = variants.find((variant) => variant.label === label)!;
+      return measure(name, program);
+    },
+  );
 }
 
 export function summarize<M extends object>(name: string, runs: readonly M[]): Compared<M> {

@@ -42,3 +42,12 @@ export function number(text: string): number {
 export function numbers(text: string): number[] {
   return text === '' ? [] : text.split(',').map(number);
 }
+
+/** Returns a parser for a list of some of these names. */
+export function namesAmong<N extends string>(allowed: readonly N[]): (text: string) => N[] {
+  return (text) => {
+    const names = text.split(',') as N[];
+    if (names.every((name) => allowed.includes(name))) return names;
+    throw new InvalidArgumentError(`Allowed: ${allowed.join(', ')}.`);
+  };
+}

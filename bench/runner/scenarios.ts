@@ -5,21 +5,16 @@ export const SCENARIOS = {
   stores: [new URL('../costs/stores.js', import.meta.url), 'etcd and local files against the ceiling'],
   slo: [new URL('../slo/main.js', import.meta.url), 'the service levels of loadtest/slo.yaml'],
   figures: [new URL('../figures/main.js', import.meta.url), 'the figures of the docs and the capacity model'],
-  audit: [
-    new URL('../costs/audit/overhead.js', import.meta.url),
-    'one load on different settings or checkouts',
+  settings: [
+    new URL('../costs/settings.js', import.meta.url),
+    'audit trail, TLS, quorum, workers or gateways',
   ],
-  secured: [
-    new URL('../costs/api/secured.js', import.meta.url),
-    'the cost of TLS, keys, rate limits and quotas',
-  ],
-  peers: [new URL('../alternatives/main.js', import.meta.url), 'other lock services, front ends or releases'],
+  peers: [new URL('../alternatives/main.js', import.meta.url), 'etcd, Redis, ZooKeeper, NATS, PostgreSQL'],
   waiters: [
     new URL('../alternatives/waiters/main.js', import.meta.url),
     'handoffs through the queue of one lock',
   ],
   caller: [new URL('../costs/api/caller.js', import.meta.url), 'one caller that takes one lock at a time'],
-  client: [new URL('../costs/api/client.js', import.meta.url), 'the TypeScript client with many callers'],
   clients: [
     new URL('../alternatives/clients/main.js', import.meta.url),
     'the four clients, and Redis libraries',
@@ -56,7 +51,6 @@ export const SCENARIOS = {
     new URL('../costs/api/neighbours.js', import.meta.url),
     'latency beside rate-limited principals',
   ],
-  rates: [new URL('../costs/api/rates.js', import.meta.url), 'the CPU time of the rate check'],
   console: [new URL('../costs/api/console.js', import.meta.url), 'the CPU time that console viewers cost'],
   trail: [new URL('../costs/audit/trail.js', import.meta.url), "the audit thread's CPU time per event"],
   publishers: [
@@ -70,7 +64,6 @@ export const SCENARIOS = {
   ],
   expiry: [new URL('../costs/worker/expiry.js', import.meta.url), 'many claims that expire at once'],
   '100k': [new URL('../costs/worker/hundred-thousand.js', import.meta.url), 'how evenly two shards are used'],
-  rounds: [new URL('../costs/worker/rounds.js', import.meta.url), 'CPU time per round, against a release'],
   lane: [new URL('../costs/worker/loop.js', import.meta.url), 'a worker alone, without sockets and store'],
   machine: [new URL('../costs/worker/machine.js', import.meta.url), 'the lock state machine alone'],
   panels: [
@@ -80,3 +73,11 @@ export const SCENARIOS = {
 } as const satisfies Record<string, readonly [program: URL, about: string]>;
 
 export type ScenarioName = keyof typeof SCENARIOS;
+
+/** The questions that people bring, and the folders of bench/ whose scenarios answer them. */
+export const QUESTIONS: Readonly<Record<string, RegExp>> = {
+  'Does my machine meet the service levels?': /^(slo|figures)\//,
+  'Did my change slow it down?': /^compare\//,
+  'How does it compare with other services?': /^alternatives\//,
+  'What does one event or feature cost?': /^costs\//,
+};

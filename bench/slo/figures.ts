@@ -21,15 +21,9 @@ import {
   type ProfileRuns,
 } from './records.ts';
 import { targetText } from './words.ts';
+import type { Chart } from '../report/report.ts';
 import { median } from '../report/statistics.ts';
 import { whole } from '../../loadtest/report/text.ts';
-
-export interface Figure {
-  /** The file name, without `.svg`. */
-  readonly name: string;
-  readonly svg: string;
-  readonly caption: string;
-}
 
 /** Points of a percentile plot per nine (90 %, 99 %, 99.9 %, ...). */
 const POINTS_A_NINE = 12;
@@ -47,7 +41,7 @@ const PARTS = [
 ];
 
 /** @param cores the machine's number of cores */
-export function profileFigures(found: ProfileRuns, cores: number): Figure[] {
+export function profileFigures(found: ProfileRuns, cores: number): Chart[] {
   const runs = found.runs.filter(isMeasured);
   const middle = middleRun(runs);
   if (middle === undefined) return [];
@@ -56,23 +50,23 @@ export function profileFigures(found: ProfileRuns, cores: number): Figure[] {
   const shown = runs.length === 1 ? '' : ` of run ${middle.run}, which has the median P95`;
   return [
     {
-      name: `${name}-percentiles`,
+      name: `figures/${name}-percentiles`,
       svg: percentiles(found, runs),
       caption: `From the intended send time${of === '' ? '' : `; each point is the median${of}`}.`,
     },
     {
-      name: `${name}-histogram`,
+      name: `figures/${name}-histogram`,
       svg: histogram(found, runs),
       caption: `All ops${of}, on a logarithmic scale.`,
     },
-    { name: `${name}-throughput`, svg: throughput(found, middle), caption: `Each second${shown}.` },
+    { name: `figures/${name}-throughput`, svg: throughput(found, middle), caption: `Each second${shown}.` },
     {
-      name: `${name}-latency`,
+      name: `figures/${name}-latency`,
       svg: latency(found, middle),
       caption: `Responses received in each second${shown}.`,
     },
     {
-      name: `${name}-cpu`,
+      name: `figures/${name}-cpu`,
       svg: processors(`CPU time by process: ${name}`, rowsOfCpu(found), cores),
       caption: `${of === '' ? '' : `Medians${of}. `}"Worker" is Holdfast's busiest thread other than the main thread.`,
     },
@@ -80,7 +74,7 @@ export function profileFigures(found: ProfileRuns, cores: number): Figure[] {
 }
 
 /** The charts that compare all profiles. */
-export function overviewFigures(profiles: readonly ProfileRuns[], cores: number): Figure[] {
+export function overviewFigures(profiles: readonly ProfileRuns[], cores: number): Chart[] {
   const measured = profiles.filter(({ runs }) => runs.some(isMeasured));
   if (measured.length === 0) return [];
   const series = measured.map(({ profile, runs }) => ({
@@ -90,13 +84,13 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
   const rows = measured.map((found) => ({ ...rowsOfCpu(found)[0], name: found.profile.name }));
   return [
     {
-      name: 'percentiles',
+      name: 'figures/percentiles',
       svg: percentileChart({ title: 'Latency by percentile', y: { label: 'latency, ms' }, series }),
       caption:
         'From the intended send time, everything on one machine; each point is the median of the runs.',
     },
     {
-      name: 'p95',
+      name: 'figures/p95',
       svg: barChart({
         title: 'P95 of each profile',
         x: { label: 'latency, ms' },
@@ -105,12 +99,12 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
       caption: 'Medians of the runs, from the intended send time.',
     },
     {
-      name: 'cpu',
+      name: 'figures/cpu',
       svg: processors('CPU time by process', rows, cores),
       caption: 'Medians of the runs. "Worker" is the busiest Holdfast thread other than the main thread.',
     },
     {
-      name: 'footprint',
+      name: 'figures/footprint',
       svg: footprint(profiles),
       caption: 'At the end of each run, in chronological order.',
     },

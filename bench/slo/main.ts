@@ -7,6 +7,7 @@ import { mkdir } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { ConfigError, EXIT_CONFIG } from '../../src/platform/config/error.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { Cluster, exitCodeOf, interruption } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import { serverRuntime } from '../../test/servers/runtime.ts';
@@ -14,9 +15,8 @@ import { machine } from '../../loadtest/report/machine.ts';
 import { versionsOf } from './facts.ts';
 import { readArguments, type Plan } from './options.ts';
 import { outcomeOf, readOutcome, type Outcome } from './outcome.ts';
-import { writeReport } from './report.ts';
-import { Runner } from './runner.ts';
-import { Servers } from './servers.ts';
+import { writeSloReport } from './report.ts';
+import { runProfiles } from './runner.ts';
 import { setupText, tableText } from './words.ts';
 import { writeResults } from '../runner/scenario.ts';
 
@@ -27,14 +27,14 @@ async function main(args: readonly string[]): Promise<number> {
   if (task === undefined) return 0;
   if ('redraw' in task) {
     const outcome = await readOutcome(task.redraw);
-    process.stdout.write(`report: ${await writeReport(outcome, task.out)}\n`);
+    process.stdout.write(`report: ${writeSloReport(outcome, task.out)}\n`);
     return 0;
   }
   const { plan } = task;
   await mkdir(plan.out, { recursive: true });
   const stopped = interruption();
   const outcome = await measure(plan, stopped);
-  const path = await writeReport(outcome, plan.out);
+  const path = writeSloReport(outcome, plan.out);
   writeResults(task.json, 'slo', outcome);
   process.stdout.write(`\n${summaryOf(outcome)}\nreport: ${path}\n`);
   if (stopped.aborted) return exitCodeOf(stopped);
@@ -45,18 +45,18 @@ async function measure(plan: Plan, stopped: AbortSignal): Promise<Outcome> {
   const startedAt = new Date().toISOString();
   const cluster = await Cluster.inTemporaryFolder('slo');
   try {
-    const servers = await Servers.start(cluster, plan.members, plan.nodeArgs, say);
-    const runner = new Runner(plan, servers, stopped, say);
+    const etcd = await provideProgram('etcd', say);
+    say(`etcd ${etcd.version}, fsync on, its data in ${cluster.folder}`);
     const facts = {
       machine: machine(cluster.folder, (await serverRuntime()).node),
-      versions: await versionsOf(ROOT, servers.etcdVersion),
+      versions: await versionsOf(ROOT, etcd.version),
     };
-    await runner.run();
+    const profiles = await runProfiles(plan, cluster, stopped);
     const { isQuick, isStretch, members, runs, config, nodeArgs } = plan;
     return outcomeOf({
       ...{ startedAt, endedAt: new Date().toISOString(), isQuick, isInterrupted: stopped.aborted },
       ...{ isStretch, members, cores: availableParallelism() },
-      ...{ runs, config, nodeArgs, profiles: runner.found, ...facts },
+      ...{ runs, config, nodeArgs, profiles, ...facts },
     });
   } finally {
     await cluster.stop();

@@ -1,176 +1,79 @@
 /**
- * Measures the profiles. A run that dies is recorded as failed, and the remaining runs continue.
- *
- *   for each run ─► for each profile ─► (ceiling) ─► new etcd and Holdfast ─► load ─► stop
+ * Measures the profiles. Each run has new servers, or it would measure the cleanup after the run before it. A run
+ * that dies is recorded as failed, and the remaining runs continue.
  */
-import { runCeilingProgram, runLoadDriver } from '../load/driver.ts';
-import type { Target } from '../system/security.ts';
+import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
+import type { TestKafka } from '../../test/servers/kafka.ts';
+import { interleave } from '../runner/interleave.ts';
+import { startKafka } from '../system/audit-lag.ts';
+import { type RunningSystem, type Setup, startSystem } from '../system/system.ts';
 import type { Profile } from './config.ts';
+import { DRAIN_SECONDS, measureCeiling, measureProfile } from './measure.ts';
 import type { Plan } from './options.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';
-import type { Servers } from './servers.ts';
-import { interleave } from '../runner/interleave.ts';
 import { percent } from './words.ts';
 
-/** How long to wait for outstanding responses. */
-const DRAIN_SECONDS = 10;
 /** Extra time per run for the driver's setup and teardown. */
 const SLACK_SECONDS = 60;
 
-export class Runner {
-  private readonly plan: Plan;
-  private readonly servers: Servers;
-  private readonly stopped: AbortSignal;
-  private readonly say: (line: string) => void;
-  private readonly runs = new Map<Profile, (Measurement | Failure)[]>();
-  private readonly ceilings = new Map<Profile, (CeilingMeasurement | Failure)[]>();
+/** @param stopped aborts the current run, whose result is discarded */
+export async function runProfiles(plan: Plan, parent: Cluster, stopped: AbortSignal): Promise<ProfileRuns[]> {
+  const { members, nodeArgs } = plan;
+  let broker: TestKafka | undefined;
+  const setupOf = async ({ servers, workers, secured, audit, redis, kafka }: Profile): Promise<Setup> => ({
+    ...{ processes: servers, lanes: workers, secured, audit, redis, nodeArgs },
+    kafka: kafka ? (broker ??= await startKafka(parent)) : undefined,
+  });
 
-  /** @param stopped aborts the current run, whose result is discarded */
-  constructor(plan: Plan, servers: Servers, stopped: AbortSignal, say: (line: string) => void) {
-    this.plan = plan;
-    this.servers = servers;
-    this.stopped = stopped;
-    this.say = say;
-    for (const profile of plan.profiles) {
-      this.runs.set(profile, []);
-      this.ceilings.set(profile, []);
-    }
-  }
-
-  async run(): Promise<void> {
-    await interleave(this.plan.profiles, this.plan.runs, async (profile, run) => {
-      // A ceiling that no target depends on runs once, which leaves the time for long warm-ups.
-      const isJudged = profile.targets.overCeilingP50Ms !== undefined;
-      if (profile.ceiling && (run === 0 || isJudged))
-        await this.keep(profile, run + 1, 'the ceiling', this.ceilings, this.ceiling);
-      await this.keep(profile, run + 1, 'Holdfast', this.runs, this.load);
-    });
-  }
-
-  get found(): ProfileRuns[] {
-    return this.plan.profiles.map((profile) => ({
-      profile,
-      runs: this.runs.get(profile)!,
-      ceilings: this.ceilings.get(profile)!,
-    }));
-  }
-
-  private async keep<T extends Measurement | CeilingMeasurement>(
+  async function attempt<T extends Pick<Measurement | CeilingMeasurement, 'result' | 'steal'>>(
     profile: Profile,
     run: number,
-    what: string,
-    kept: Map<Profile, (T | Failure)[]>,
-    measure: (profile: Profile, run: number) => Promise<T>,
-  ): Promise<void> {
-    if (this.stopped.aborted) return;
-    this.say(`run ${run} of ${this.plan.runs}: ${profile.name}, ${what} at ${profile.rate} ops/s`);
+    what: 'Holdfast' | 'the ceiling',
+    measure: (system: RunningSystem, profile: Profile, signal: AbortSignal) => Promise<T>,
+  ): Promise<((T & Omit<Failure, 'failure'>) | Failure)[]> {
+    if (stopped.aborted) return [];
+    say(`run ${run} of ${plan.runs}: ${profile.name}, ${what} at ${profile.rate} ops/s`);
     const startedAt = new Date().toISOString();
+    const cluster = await parent.startAnother('run');
     try {
-      await this.servers.beginRun();
-      const measured = await measure.call(this, profile, run);
-      const { p50Ms, p95Ms, p99Ms } = measured.result.latency;
-      this.say(
-        `  P50 ${p50Ms.toFixed(2)}  P95 ${p95Ms.toFixed(2)}  P99 ${p99Ms.toFixed(2)} ms  steal ${percent(measured.steal!)}`,
+      const setup = what === 'Holdfast' ? await setupOf(profile) : { processes: 0 };
+      const system = await startSystem(cluster, { ...setup, members });
+      const measured = await measure(system, profile, deadline(profile, stopped));
+      const [p50, p95, p99] = (['p50Ms', 'p95Ms', 'p99Ms'] as const).map((p) =>
+        measured.result.latency[p].toFixed(2),
       );
-      kept.get(profile)!.push(measured);
+      say(`  P50 ${p50}  P95 ${p95}  P99 ${p99} ms  steal ${percent(measured.steal!)}`);
+      return [{ run, startedAt, ...measured }];
     } catch (error) {
-      if (this.stopped.aborted) return;
+      if (stopped.aborted) return [];
       const failure = error instanceof Error ? error.message : String(error);
-      this.say(`  DIED: ${failure}`);
-      kept.get(profile)!.push({ run, startedAt, failure });
-    }
-  }
-
-  private async ceiling(profile: Profile, run: number): Promise<CeilingMeasurement> {
-    const startedAt = new Date().toISOString();
-    const { rate, seconds, warmupSeconds, opsPerFrame = 64 } = profile;
-    const shards = [this.servers.endpoints];
-    const { result, cpu, steal } = await runCeilingProgram(
-      { shards, rate, opsPerFrame, warmupSeconds, seconds },
-      this.servers.pids(),
-      this.deadline(profile),
-    );
-    return {
-      run,
-      startedAt,
-      result,
-      cpu: Object.fromEntries(cpu),
-      steal,
-      footprint: this.servers.footprint(),
-    };
-  }
-
-  private async load(profile: Profile, run: number): Promise<Measurement> {
-    const startedAt = new Date().toISOString();
-    const rollout = profile.rollout === true ? await this.servers.startRollout(profile) : undefined;
-    const targets = rollout ? [rollout.target] : await this.servers.startHoldfasts(profile);
-    const holdfasts = targets.map(({ server }) => server);
-    try {
-      const load = this.measure(profile, targets);
-      const measured = await (rollout?.during(load, profile.warmupSeconds, !this.plan.isQuick) ?? load);
-      this.servers.checkAlive(holdfasts);
-      return { run, startedAt, ...measured };
-    } catch (error) {
-      // If a server died, report that instead of the driver's error.
-      this.servers.checkAlive(holdfasts);
-      throw error;
+      say(`  DIED: ${failure}`);
+      return [{ run, startedAt, failure }];
     } finally {
-      await (rollout?.stop() ?? Promise.all(holdfasts.map((holdfast) => holdfast.stop())));
+      await cluster.kill();
     }
   }
 
-  private async measure(
-    profile: Profile,
-    targets: readonly Target[],
-  ): Promise<Omit<Measurement, 'run' | 'startedAt'>> {
-    const holdfasts = targets.map(({ server }) => server);
-    const countersUntilNow = await this.servers.countersFromNow(targets, profile.redis);
-    const auditLagAfter = await this.servers.auditFromNow(targets, profile);
-    const { servers, redis, names } = profile;
-    const files = servers > 1 && redis && names ? await this.servers.writeNames(holdfasts, names) : {};
-    const { result, cpu, steal } = await runLoadDriver(
-      {
-        ...sizeOf(profile),
-        ...files,
-        caFile: targets[0].caFile,
-        url: targets.map(({ wsUrl }) => wsUrl).join(','),
-        drainSeconds: DRAIN_SECONDS,
-      },
-      this.servers.pids(holdfasts),
-      this.deadline(profile),
-    );
-    const [counters, auditLagMs] = await Promise.all([countersUntilNow(), auditLagAfter(result)]);
-    const footprint = this.servers.footprint(holdfasts[0]);
-    // The per-second histograms are only needed for merging, and they make up most of the file.
-    const timeline = result.timeline.map((second) => ({ ...second, histogram: '' }));
-    const more = { steal, footprint, counters, ...(auditLagMs !== undefined && { auditLagMs }) };
-    return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), ...more };
-  }
-
-  /** Aborts a program that hangs, and any program when the gate is interrupted. */
-  private deadline({ warmupSeconds, seconds }: Profile): AbortSignal {
-    const most = warmupSeconds + seconds + DRAIN_SECONDS + SLACK_SECONDS;
-    const late = new AbortController();
-    const end = (): void => late.abort(new Error(`the run did not finish within ${most} s`));
-    setTimeout(end, most * 1000).unref();
-    return AbortSignal.any([this.stopped, late.signal]);
-  }
+  const turns = await interleave(plan.profiles, plan.runs, async (profile, run) => {
+    // A ceiling that no target depends on runs once, which leaves the time for long warm-ups.
+    const hasCeiling = profile.ceiling && (run === 0 || profile.targets.overCeilingP50Ms !== undefined);
+    return {
+      ceilings: hasCeiling ? await attempt(profile, run + 1, 'the ceiling', measureCeiling) : [],
+      runs: await attempt(profile, run + 1, 'Holdfast', (...args) => measureProfile(...args, plan.isQuick)),
+    };
+  });
+  return plan.profiles.map((profile, i) => ({
+    profile,
+    runs: turns[i].flatMap(({ runs }) => runs),
+    ceilings: turns[i].flatMap(({ ceilings }) => ceilings),
+  }));
 }
 
-/** The driver settings that a profile specifies. */
-function sizeOf(profile: Profile) {
-  const given = Object.entries({
-    protocol: profile.protocol,
-    sockets: profile.sockets,
-    opsPerFrame: profile.opsPerFrame,
-    names: profile.names,
-    clients: profile.clients,
-    processes: profile.processes,
-    holdMs: profile.holdMs,
-    ttlMs: profile.ttlMs,
-    isSpinning: profile.spin,
-    usesSentOnce: profile.sentOnce,
-  }).filter(([, value]) => value !== undefined);
-  const { workload, rate, seconds, warmupSeconds } = profile;
-  return { workload, rate, seconds, warmupSeconds, ...Object.fromEntries(given) };
+/** Aborts a program that hangs, and any program when the gate is interrupted. */
+function deadline({ warmupSeconds, seconds }: Profile, stopped: AbortSignal): AbortSignal {
+  const most = warmupSeconds + seconds + DRAIN_SECONDS + SLACK_SECONDS;
+  const late = new AbortController();
+  setTimeout(() => late.abort(new Error(`the run did not finish within ${most} s`)), most * 1000).unref();
+  return AbortSignal.any([stopped, late.signal]);
 }

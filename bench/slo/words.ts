@@ -4,7 +4,7 @@ import type { Saturation } from './cores.ts';
 import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';
 import { isLeast, type Check, type Figures, type Verdict } from './judge.ts';
-import { whole } from '../../loadtest/report/text.ts';
+import { aligned, whole } from '../../loadtest/report/text.ts';
 
 const NAMES: Readonly<Record<TargetName, string>> = {
   achieved: 'achieved',
@@ -73,7 +73,7 @@ export function verdictText(verdict: Verdict, isQuick: boolean): string {
   return verdict.met ? 'met' : 'MISSED';
 }
 
-const HEAD = ['profile', 'offered/s', 'achieved', 'P50 ms', 'P95 ms', 'P99 ms', 'verdict'];
+export const HEAD = ['profile', 'offered/s', 'achieved', 'P50 ms', 'P95 ms', 'P99 ms', 'verdict'];
 
 /** The table for the terminal, followed by the missed targets. */
 export function tableText(verdicts: readonly Verdict[], isQuick: boolean): string {
@@ -84,20 +84,11 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
       ...others.map(([label, ...cells]) => [`  ${label}`, ...cells, '']),
     ];
   });
-  const all = [HEAD, ...lines];
-  const widths = HEAD.map((_, column) => Math.max(...all.map((line) => line[column].length)));
-  const text = (line: readonly string[]): string =>
-    line
-      .map((cell, i) =>
-        i === 0 || i === HEAD.length - 1 ? cell.padEnd(widths[i]) : cell.padStart(widths[i]),
-      )
-      .join('  ')
-      .trimEnd();
   const missed = verdicts.flatMap((verdict) =>
     missedText(verdict).map((what) => `${verdict.profile}: ${what}`),
   );
   return [
-    ...all.map(text),
+    aligned([HEAD, ...lines]),
     ...(missed.length === 0
       ? []
       : ['', isQuick ? 'Missed, but not judged in a quick run:' : 'Missed:', ...missed.map((m) => `  ${m}`)]),

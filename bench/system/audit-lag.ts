@@ -1,10 +1,12 @@
 /** Measures how far the audit trail is behind when a run's load has ended. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { AUDIT_TOPIC } from '../../src/audit/kafka/event-batch.ts';
-import type { TestKafka } from '../../test/servers/kafka.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
+import { TestKafka } from '../../test/servers/kafka.ts';
 import { sum } from '../report/statistics.ts';
 import { valuesOf } from './scrape.ts';
 import { getWhenReady, type Target } from './security.ts';
+import type { RunningSystem } from './system.ts';
 
 const PARTITIONS = 6;
 const LATEST_OFFSET = -1n;
@@ -14,12 +16,28 @@ const POLL_MS = 100;
 /** Each of these ops has one event. */
 const EVENTS = ['acquire', 'release'].map((op) => `{op="${op}",code="ok"}`);
 
-export async function createAuditTopic(kafka: TestKafka): Promise<void> {
+/** Starts a broker that has the audit topic. */
+export async function startKafka(cluster: Cluster): Promise<TestKafka> {
+  const kafka = cluster.stopLater(await TestKafka.start());
   await kafka.administer((admin) => admin.createTopics({ topics: [AUDIT_TOPIC], partitions: PARTITIONS }));
+  return kafka;
+}
+
+/** Call before the load. The returned function measures the lag after it, if the system has an audit trail. */
+export async function auditLagFromNow({
+  setup: { audit, kafka },
+  targets,
+}: RunningSystem): Promise<(endedAtMs: number) => Promise<number | undefined>> {
+  const before = kafka ? await eventsInTopic(kafka) : 0;
+  return async (endedAtMs) => {
+    const lags = audit ? targets.map((target) => logLagMs(target, endedAtMs)) : [];
+    if (kafka) lags.push(kafkaLagMs(kafka, targets, before, endedAtMs));
+    return lags.length === 0 ? undefined : Math.max(...(await Promise.all(lags)));
+  };
 }
 
 /** The sum of the partitions' end offsets. */
-export async function eventsInTopic(kafka: TestKafka): Promise<number> {
+async function eventsInTopic(kafka: TestKafka): Promise<number> {
   const partitions = Array.from({ length: PARTITIONS }, (_, partitionIndex) => ({
     partitionIndex,
     timestamp: LATEST_OFFSET,
@@ -35,7 +53,7 @@ export async function eventsInTopic(kafka: TestKafka): Promise<number> {
  *
  * @param before the events that earlier runs have left in the topic
  */
-export async function kafkaLagMs(
+async function kafkaLagMs(
   kafka: TestKafka,
   targets: readonly Target[],
   before: number,
@@ -57,7 +75,7 @@ export async function kafkaLagMs(
  * Returns the lag that the log reports, or the time from the end of the load until a history query has caught up,
  * whichever is longer.
  */
-export async function logLagMs(target: Target, endedAtMs: number): Promise<number> {
+async function logLagMs(target: Target, endedAtMs: number): Promise<number> {
   const reportedMs = 1_000 * (await metricOf(target, 'holdfast_audit_lag_seconds')).get('{stage="log"}')!;
   await getWhenReady(target, '/v1/locks/any/history');
   return Math.max(reportedMs, Date.now() - endedAtMs);

@@ -4,7 +4,7 @@ export const CACHED_READS = ['holdfast_cache_hits_total', 'holdfast_cache_misses
 
 /** The sum of one sample name over all label sets; 0 if it is absent. */
 export async function scrapeSum(url: string, sample: string): Promise<number> {
-  return sumOf(await metricsOf(url), sample);
+  return sumOf(await (await fetch(`${url}/metrics`)).text(), sample);
 }
 
 /** Like `scrapeSum`, for metrics that have already been fetched. */
@@ -13,15 +13,6 @@ export function sumOf(text: string, sample: string): number {
 }
 
 /** Values by label set (`{shard="s0"}`, or '' without labels). */
-export async function scrape(url: string, sample: string): Promise<Map<string, number>> {
-  return valuesOf(await metricsOf(url), sample);
-}
-
-async function metricsOf(url: string): Promise<string> {
-  return (await fetch(`${url}/metrics`)).text();
-}
-
-/** Like `scrape`, for metrics that have already been fetched. */
 export function valuesOf(text: string, sample: string): Map<string, number> {
   const values = new Map<string, number>();
   for (const line of text.split('\n')) {

@@ -1,5 +1,6 @@
-/** Runs Holdfast with TLS, an API key, and a rate limit and quotas that no load reaches. */
-import { readFile, writeFile } from 'node:fs/promises';
+/** How to reach a process, also one with TLS, an API key, and a rate limit and quotas that no load reaches. */
+import { readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Agent, request } from 'undici';
 import { localTls } from '../../src/cli/dev/local-authority.ts';
@@ -23,56 +24,57 @@ export interface Target {
   /** The URL for the load driver, with the API key if one is needed. */
   readonly wsUrl: string;
   /** The certificate authority that the load driver must trust. */
-  readonly caFile?: string;
-  /** Returns the body of the response. Throws unless the status is 200. */
+  readonly caFile?: string | undefined;
+  readonly apiKey?: string | undefined;
+  /** Both return the body of the response, and throw unless it is a success. */
   get(path: string): Promise<string>;
+  post(path: string, body: object): Promise<string>;
 }
 
-export function plainTarget(server: HoldfastServer): Target {
-  return { server, wsUrl: server.wsUrl, get: (path) => getText(server.url + path) };
+export function targetOf(server: HoldfastServer, apiKey?: string, caFile?: string): Target {
+  const url = caFile === undefined ? server.url : server.url.replace('http', 'https');
+  const tls =
+    caFile === undefined ? {} : { dispatcher: new Agent({ connect: { ca: readFileSync(caFile) } }) };
+  const headers = {
+    'content-type': 'application/json',
+    ...(apiKey && { authorization: `Bearer ${apiKey}` }),
+  };
+  const call = async (path: string, sent?: object): Promise<string> => {
+    const post = sent && { method: 'POST', body: JSON.stringify(sent) };
+    const { statusCode, body } = await request(url + path, { headers, ...tls, ...post });
+    const text = await body.text();
+    if (statusCode >= 300) throw new Error(`${url}${path} responded with ${statusCode}: ${text}`);
+    return text;
+  };
+  const wsUrl = `${url.replace('http', 'ws').replace('//', apiKey ? `//:${apiKey}@` : '//')}/v1/ws`;
+  return { server, wsUrl, caFile, apiKey, get: call, post: call };
 }
 
-/** A process that needs an API key, without TLS. */
-export function keyedTarget(server: HoldfastServer, key: string): Target {
-  const headers = { authorization: `Bearer ${key}` };
-  const wsUrl = server.wsUrl.replace('//', `//:${key}@`);
-  return { server, wsUrl, get: (path) => getText(server.url + path, { headers }) };
-}
-
-/** Writes a file for `--keys`, with one key and its limits. */
-export async function writeKeys(folder: string): Promise<{ key: string; keysFile: string }> {
+/** Writes a file for `--keys`, with one key and its limits, and the entries of `others`. */
+export async function writeKeys(
+  folder: string,
+  others: readonly object[] = [],
+): Promise<{ key: string; file: string }> {
   const { key, id, hash } = makeKey();
-  const keysFile = join(folder, 'keys.yaml');
-  const keys = [{ id, hash, principal: PRINCIPAL, rights: ['lock', 'read', 'operate'] }];
-  await writeFile(keysFile, JSON.stringify({ keys, limits: LIMITS }));
-  return { key, keysFile };
+  const file = join(folder, 'keys.yaml');
+  const keys = [{ id, hash, principal: PRINCIPAL, rights: ['lock', 'read', 'operate'] }, ...others];
+  await writeFile(file, JSON.stringify({ keys, limits: LIMITS }));
+  return { key, file };
 }
 
-/** Starts one process on the cluster's shards, and waits until it serves. */
+/** Starts one process with TLS, and waits until it serves. */
 export async function startSecured(
   cluster: Cluster,
-  options: Omit<ServerOptions, 'folder'> = {},
+  options: Omit<ServerOptions, 'folder'>,
 ): Promise<Target> {
-  const { folder, endpoints: etcd } = cluster;
+  const { folder } = cluster;
   const tls = await localTls(join(folder, 'tls'), Date.now());
-  const { key, keysFile } = await writeKeys(folder);
-  const args = ['--tls-cert', tls.cert, '--tls-key', tls.key, '--keys', keysFile, ...(options.args ?? [])];
-  const server = cluster.stopLater(await spawnHoldfast({ etcd, ...options, folder, args }));
-  const dispatcher = new Agent({ connect: { ca: await readFile(tls.ca) } });
-  const headers = { authorization: `Bearer ${key}` };
-  const target: Target = {
-    server,
-    wsUrl: `wss://:${key}@127.0.0.1:${server.port}/v1/ws`,
-    caFile: tls.ca,
-    get: (path) => getText(`https://127.0.0.1:${server.port}${path}`, { dispatcher, headers }),
-  };
-  try {
-    await server.listening();
-    for (let i = 0; i < PROBES; i++) await getWhenReady(target, `/v1/locks/is-it-serving-${i}`);
-  } catch (error) {
-    await server.kill();
-    throw error;
-  }
+  const { key, file } = await writeKeys(folder);
+  const args = ['--tls-cert', tls.cert, '--tls-key', tls.key, '--keys', file, ...(options.args ?? [])];
+  const server = cluster.stopLater(await spawnHoldfast({ ...options, folder, args }));
+  const target = targetOf(server, key, tls.ca);
+  await server.listening();
+  for (let i = 0; i < PROBES; i++) await getWhenReady(target, `/v1/locks/is-it-serving-${i}`);
   return target;
 }
 
@@ -82,15 +84,5 @@ export async function getWhenReady(target: Target, path: string): Promise<string
     target.server.isRunning ? target.get(path) : undefined;
   const text = await until(get, { timeout: READY_MS, interval: 20 });
   if (text === undefined) throw new Error(`holdfast ended while starting: ${target.server.output}`);
-  return text;
-}
-
-async function getText(
-  url: string,
-  options: { dispatcher?: Agent; headers?: Record<string, string> } = {},
-): Promise<string> {
-  const { statusCode, body } = await request(url, options);
-  const text = await body.text();
-  if (statusCode !== 200) throw new Error(`${url} responded with ${statusCode}: ${text}`);
   return text;
 }

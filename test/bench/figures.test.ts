@@ -6,7 +6,7 @@ import { judged } from '../../bench/figures/levels.ts';
 import { plot, PLOT } from '../../bench/figures/overload.ts';
 import { PARTS, readAuditResults, readResult, rounded } from '../../bench/figures/parts.ts';
 import { refit } from '../../bench/figures/refit.ts';
-import { settingOf } from '../../bench/costs/scale/measure/observe.ts';
+import { settingOf } from '../../bench/costs/scale/observe.ts';
 import { type Circumstances, outcomeOf } from '../../bench/slo/outcome.ts';
 import { FITTED } from '../../src/cli/capacity/fitted.ts';
 import { predict, withExtraCosts } from '../../src/cli/capacity/model.ts';

@@ -1,8 +1,6 @@
-import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { comparisonText, interleave, summarize } from '../../bench/runner/interleave.ts';
-import { SCENARIOS } from '../../bench/runner/scenarios.ts';
 import { median, medianRatio, quantile } from '../../bench/report/statistics.ts';
 import { stealFromNow } from '../../bench/report/steal.ts';
 
@@ -53,11 +51,4 @@ test('steal time is a share of the ticks since the start', () => {
   const steal = stealFromNow(() => ticks);
   ticks = [550, 0, 10, 115, 0, 0, 0, 925];
   expect(steal()).toBe(0.25);
-});
-
-test('each bench: script starts the scenario of its name', () => {
-  const scripts = [...readFileSync('package.json', 'utf8').matchAll(/"bench:(\w+)": .* build(\S+\.js)"/g)];
-  expect(scripts.length).toBeGreaterThan(20);
-  for (const [, name, path] of scripts)
-    expect(SCENARIOS[name as keyof typeof SCENARIOS][0].href).toContain(path);
 });

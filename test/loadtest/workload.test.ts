@@ -26,13 +26,14 @@ describe('the built-in workloads', () => {
       ...[
         'acquire-release',
         'cached-mixed',
+        'cached-reads',
         'client-example',
         'get',
         'hold',
         'locks-some-read',
         'mixed-80-20',
       ],
-      ...['renew', 'renewals', 'small-clients'],
+      ...['renew', 'renewals', 'small-clients', 'strong-reads'],
     ]);
     expect(isForFrames({ protocol: 'json', workload: readWorkload('get') })).toBe(false);
   });

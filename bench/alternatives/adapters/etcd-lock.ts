@@ -16,7 +16,7 @@ export const ETCD_LOCK: Alternative = {
   fencing: "yes (the key's create revision)",
   nodeLoss: 'yes: three etcd members',
   expiry: 'lease of the client',
-  client: 'etcd-lock',
+  client: import.meta.url,
   locksPerBlock: 1,
   concurrencies: [1, 8, 64, 256],
   target: 100,

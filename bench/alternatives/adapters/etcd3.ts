@@ -13,7 +13,7 @@ export const ETCD3: Alternative = {
   fencing: 'not exposed by the library',
   nodeLoss: 'yes: three etcd members',
   expiry: 'lease of each lock',
-  client: 'etcd3',
+  client: import.meta.url,
   locksPerBlock: 1,
   concurrencies: [1, 8, 64, 256],
   start: startOneEtcd,

@@ -3,9 +3,10 @@
  * locks or decisions.
  */
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
-import { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
 import { leaderOf } from '../../../test/servers/etcd.ts';
-import { memberPids, type Members } from '../../system/etcd-members.ts';
+import type { Members } from '../../system/etcd-members.ts';
+import { startSystem } from '../../system/system.ts';
 import { Chain, type Arrivals } from '../../load/ceiling/chain.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 
@@ -18,15 +19,13 @@ interface Target {
 
 /** Starts one etcd cluster with fsync, configured as for Holdfast, plus `settings`. */
 export async function startOneEtcd(
-  folder: string,
+  parent: Cluster,
   members: Members,
   settings: readonly (readonly [string, string])[] = [],
 ): Promise<RunningAlternative> {
-  const cluster = new Cluster(folder);
-  await cluster.startShards(1, { members, settings });
-  const [etcd] = cluster.shards;
-  const target: Target = { endpoint: (await leaderOf(etcd)).url };
-  return { pids: new Map(memberPids(etcd)), target, stop: () => cluster.stop() };
+  const { cluster, pids } = await startSystem(parent, { processes: 0, members, etcd: { settings } });
+  const target: Target = { endpoint: (await leaderOf(cluster.shards[0])).url };
+  return { pids, target };
 }
 
 export const JOURNAL: Alternative = {
@@ -37,7 +36,7 @@ export const JOURNAL: Alternative = {
   fencing: 'no locks',
   nodeLoss: 'no locks',
   expiry: 'no locks',
-  client: 'journal',
+  client: import.meta.url,
   locksPerBlock: 64,
   concurrencies: [8, 64, 256, 512],
   start: startOneEtcd,

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { connect as connectTo } from '@nats-io/transport-node';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
 import { provideTool } from '../../../test/servers/programs/table.ts';
 import {
   Unavailable,
@@ -34,18 +35,19 @@ function nats(sync: SyncInterval): Alternative {
     fencing: 'yes (revision)',
     nodeLoss: 'yes: 3 replicas',
     expiry: 'TTL of the bucket',
-    client: 'nats',
+    client: import.meta.url,
     locksPerBlock: 1,
     concurrencies: [1, 8, 64, 256],
     // Use fresh names, because creating a deleted key takes three round trips instead of one.
     names: 4_000_000,
-    start: (folder) => start(folder, sync),
+    start: (cluster) => start(cluster, sync),
   };
 }
 
 export const NATS: readonly Alternative[] = [nats('always'), nats('2m')];
 
-async function start(folder: string, sync: SyncInterval): Promise<RunningAlternative> {
+async function start(cluster: Cluster, sync: SyncInterval): Promise<RunningAlternative> {
+  const { folder } = cluster;
   const { path: command } = await provideTool('nats').catch((error: Error) => {
     throw new Unavailable(error.message, error);
   });
@@ -56,9 +58,9 @@ async function start(folder: string, sync: SyncInterval): Promise<RunningAlterna
     configuration,
     `listen: "127.0.0.1:${port}"\njetstream {\n  store_dir: ${store}\n  sync_interval: "${sync}"\n}\n`,
   );
-  const program = await startProgram({ command, args: ['-c', configuration], folder, port });
+  const program = await startProgram(cluster, command, ['-c', configuration], port);
   const target: Target = { port };
-  return { pids: new Map([['nats', program.pid!]]), target, stop: () => program.stop() };
+  return { pids: new Map([['nats', program.pid!]]), target };
 }
 
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {

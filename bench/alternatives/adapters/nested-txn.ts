@@ -40,11 +40,11 @@ export const NESTED_TXN: Alternative = {
   fencing: 'yes (revision)',
   nodeLoss: 'yes: three etcd members',
   expiry: 'none here: a lease or a sweep costs more',
-  client: 'nested-txn',
+  client: import.meta.url,
   locksPerBlock: LOCKS_PER_TXN,
   concurrencies: [1, 2, 4, 8],
   target: 5,
-  start: (folder, members) => startOneEtcd(folder, members, SETTINGS),
+  start: (cluster, members) => startOneEtcd(cluster, members, SETTINGS),
 };
 
 class NestedTxnClient implements LockClient {

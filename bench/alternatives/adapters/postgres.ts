@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { Client } from 'pg';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
 import { startPostgres } from '../../../test/servers/postgres.ts';
 
 const USER = 'postgres';
@@ -23,9 +24,10 @@ const RELEASE = 'DELETE FROM locks WHERE name = $1 AND token = $2';
 
 interface Target {
   readonly port: number;
+  readonly kind: 'advisory' | 'rows';
 }
 
-const COMMON = { locksPerBlock: 1, concurrencies: [1, 8, 32, 128], start } as const;
+const COMMON = { locksPerBlock: 1, concurrencies: [1, 8, 32, 128], client: import.meta.url } as const;
 
 export const POSTGRES: readonly Alternative[] = [
   {
@@ -37,7 +39,7 @@ export const POSTGRES: readonly Alternative[] = [
     fencing: 'no',
     nodeLoss: 'no',
     expiry: 'end of the session',
-    client: 'postgres-advisory',
+    start: (cluster) => start(cluster, 'advisory'),
   },
   {
     ...COMMON,
@@ -48,12 +50,12 @@ export const POSTGRES: readonly Alternative[] = [
     fencing: 'yes (a sequence)',
     nodeLoss: 'only with a synchronous standby',
     expiry: 'a time in the row',
-    client: 'postgres-rows',
+    start: (cluster) => start(cluster, 'rows'),
   },
 ];
 
-async function start(folder: string): Promise<RunningAlternative> {
-  const server = await startPostgres(folder, [
+async function start(cluster: Cluster, kind: Target['kind']): Promise<RunningAlternative> {
+  const server = await startPostgres(cluster.folder, [
     'fsync=on',
     'synchronous_commit=on',
     'max_connections=300',
@@ -62,24 +64,24 @@ async function start(folder: string): Promise<RunningAlternative> {
     'max_wal_senders=0',
     'max_wal_size=4GB',
   ]);
-  const target: Target = { port: server.port };
-  return { pids: new Map([['postgres', server.pid!]]), target, stop: () => server.stop() };
+  cluster.stopLater(server);
+  const target: Target = { port: server.port, kind };
+  return { pids: new Map([['postgres', server.pid!]]), target };
 }
 
 /** Opens one connection per block in flight. A block always uses the same one, as a session lock requires. */
-async function connectAll(target: unknown, shape: Shape): Promise<Client[]> {
-  const { port } = target as Target;
+export async function connect(target: unknown, shape: Shape): Promise<LockClient> {
+  const { port, kind } = target as Target;
   const count = Math.max(CONNECTIONS_MIN, shape.concurrency);
   const clients = Array.from(
     { length: count },
     () => new Client({ port, host: '127.0.0.1', user: USER, database: USER }),
   );
   await Promise.all(clients.map((client) => client.connect()));
-  return clients;
+  return kind === 'rows' ? rowLocks(clients, shape) : advisoryLocks(clients, shape);
 }
 
-export async function connectAdvisory(target: unknown, shape: Shape): Promise<LockClient> {
-  const clients = await connectAll(target, shape);
+function advisoryLocks(clients: readonly Client[], shape: Shape): LockClient {
   const query = async (name: string, block: number): Promise<void> => {
     const text =
       name === 'take' ? 'SELECT pg_try_advisory_lock($1) AS done' : 'SELECT pg_advisory_unlock($1) AS done';
@@ -99,8 +101,7 @@ function keyOf(name: string): string {
   return createHash('sha1').update(name).digest().readBigInt64LE(0).toString();
 }
 
-export async function connectRows(target: unknown, shape: Shape): Promise<LockClient> {
-  const clients = await connectAll(target, shape);
+async function rowLocks(clients: readonly Client[], shape: Shape): Promise<LockClient> {
   await clients[0].query(TABLE);
   const tokens = new Map<number, string>();
   let claims = 0;

@@ -26,11 +26,11 @@ function pipeline(appendfsync: Appendfsync): Alternative {
     fencing: 'no',
     nodeLoss: 'no: replication is asynchronous',
     expiry: 'TTL of each lock',
-    client: 'redis-pipeline',
+    client: import.meta.url,
     locksPerBlock: 64,
     concurrencies: [8, 64, 256, 512],
     ...(appendfsync === 'always' ? { target: 1 } : {}),
-    start: (folder) => startRedises(folder, 1, appendfsync),
+    start: (cluster) => startRedises(cluster, 1, appendfsync),
   };
 }
 

@@ -1,5 +1,6 @@
 /** The Redis servers of the redlock and pipeline rows. */
 import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
 import { startDurableRedis } from '../../../test/servers/redis.ts';
 import { Unavailable, type RunningAlternative } from '../alternative.ts';
 
@@ -11,21 +12,20 @@ export interface RedisTarget {
 
 /** Starts `count` independent Redis servers, as Redlock requires. */
 export async function startRedises(
-  folder: string,
+  cluster: Cluster,
   count: number,
   appendfsync: Appendfsync,
 ): Promise<RunningAlternative> {
   const servers: RedisServer[] = [];
-  const stop = async (): Promise<void> => void (await Promise.all(servers.map((server) => server.stop())));
   try {
-    for (let i = 0; i < count; i++) servers.push(await startDurableRedis(folder, appendfsync));
+    for (let i = 0; i < count; i++)
+      servers.push(cluster.stopLater(await startDurableRedis(cluster.folder, appendfsync)));
   } catch (error) {
-    await stop();
     throw new Unavailable((error as Error).message, error);
   }
   const pids = new Map(servers.map((server, i) => [count === 1 ? 'redis' : `redis ${i}`, server.pid!]));
   const target: RedisTarget = { ports: servers.map(({ port }) => port) };
-  return { pids, target, stop };
+  return { pids, target };
 }
 
 export const DURABLE: Readonly<Record<Appendfsync, string>> = {

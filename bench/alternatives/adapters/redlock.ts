@@ -15,11 +15,11 @@ function redlock(nodes: number, appendfsync: Appendfsync): Alternative {
     fencing: 'no',
     nodeLoss: nodes === 1 ? 'no: only with five Redis' : 'a minority of them, if clocks behave',
     expiry: 'TTL of each lock',
-    client: 'redlock',
+    client: import.meta.url,
     locksPerBlock: 1,
     concurrencies: [8, 64, 256, 1_024],
     target: 20,
-    start: (folder) => startRedises(folder, nodes, appendfsync),
+    start: (cluster) => startRedises(cluster, nodes, appendfsync),
   };
 }
 

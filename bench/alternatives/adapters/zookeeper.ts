@@ -6,11 +6,13 @@
  *   acquire: create /locks/name/lock- ─► children of /locks/name: ours is the lowest ─► held
  *   release: remove it
  */
-import { access, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import zookeeper, { type Client } from 'node-zookeeper-client';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 import { providePackage, startProgram } from '../program.ts';
 
@@ -33,21 +35,16 @@ export const ZOOKEEPER: Alternative = {
   fencing: 'yes (zxid, on request)',
   nodeLoss: 'yes: ensemble of three',
   expiry: 'session of the client',
-  client: 'zookeeper',
+  client: import.meta.url,
   locksPerBlock: 1,
   concurrencies: [1, 8, 64, 256],
   names: 2_048,
   start,
 };
 
-async function start(folder: string): Promise<RunningAlternative> {
-  const isThere = async (): Promise<boolean> =>
-    (await works('java', ['-version'])) &&
-    (await access(JAR).then(
-      () => true,
-      () => false,
-    ));
-  await providePackage('zookeeper', isThere);
+async function start(cluster: Cluster): Promise<RunningAlternative> {
+  const { folder } = cluster;
+  await providePackage('zookeeper', async () => existsSync(JAR) && (await works('java', ['-version'])));
   const [port] = await freePorts(1);
   const settings = {
     dataDir: join(folder, 'data'),
@@ -67,9 +64,9 @@ async function start(folder: string): Promise<RunningAlternative> {
   );
   const java = ['-Xms512m', '-Xmx1g', '-Dzookeeper.admin.enableServer=false', '-Dzookeeper.forceSync=yes'];
   const args = [...java, '-cp', `${folder}:${JAR}`, MAIN, configuration];
-  const program = await startProgram({ command: 'java', args, folder, port });
+  const program = await startProgram(cluster, 'java', args, port);
   const target: Target = { port };
-  return { pids: new Map([['zookeeper', program.pid!]]), target, stop: () => program.stop() };
+  return { pids: new Map([['zookeeper', program.pid!]]), target };
 }
 
 class RecipeClient implements LockClient {

@@ -4,7 +4,7 @@
 import { Etcd3 } from 'etcd3';
 import { etcdLease, etcdLock, etcdUnlock } from '../services/etcd-lock.ts';
 import { GrpcConnection } from '../services/grpc.ts';
-import { hold, type LockService, type Turn } from '../../load/queue/turns.ts';
+import { hold, type LockService, type Turn } from './turns.ts';
 
 const NAME = 'the-one-lock';
 const LEASE_SECONDS = 600;

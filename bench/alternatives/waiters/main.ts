@@ -6,12 +6,14 @@
 import { processors } from '../../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
-import { judge, type LockService, type ServiceResult, turnsTable } from '../../load/queue/turns.ts';
+import { judge, type LockService, type ServiceResult } from './turns.ts';
 import { EtcdLockService } from './etcd.ts';
-import { HoldfastService } from '../../load/queue/holdfast.ts';
+import { HoldfastService } from './holdfast.ts';
 import { RedlockService } from './redlock.ts';
 import { interleave } from '../../runner/interleave.ts';
-import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { recordsText } from '../../report/report.ts';
+import { startSystem } from '../../system/system.ts';
 import { sum } from '../../report/statistics.ts';
 
 interface Options {
@@ -23,27 +25,24 @@ interface Options {
   readonly only: readonly string[];
 }
 
+const SERVICES = ['holdfast', 'holdfast-alone', 'etcd', 'redlock'];
+
 const command = scenarioCommand('waiters')
   .option('--clients <n>', 'waiting clients', number, 1_000)
   .option('--hold <ms>', 'how long each client holds the lock', number, 1)
   .option('--runs <n>', 'runs of each service, interleaved', number, 3)
   .option('--seconds <s>', 'repeat the queue until its handoffs have taken this long', number, 0)
   .option('--warmup <s>', 'the same before each run, not measured', number, 0)
-  .option('--only <service,…>', 'holdfast, holdfast-alone, etcd, redlock', (text) => text.split(','), [
-    'holdfast',
-    'holdfast-alone',
-    'etcd',
-    'redlock',
-  ])
+  .option('--only <service,…>', 'the services to measure', namesAmong(SERVICES), SERVICES)
   .parse();
 
 /** Starts the servers that a service needs. Stopping `cluster` stops them. */
 async function start(name: string, cluster: Cluster): Promise<LockService> {
   if (name === 'redlock') return cluster.stopLater(await RedlockService.start(cluster.folder));
-  await cluster.startShards(1);
-  if (name === 'etcd') return cluster.stopLater(new EtcdLockService(cluster.shards[0].endpoints[0]));
-  const { places } = await cluster.startProcesses(name === 'holdfast-alone' ? 1 : 2);
-  return new HoldfastService(places.map(({ wsUrl }) => wsUrl));
+  const processes = { etcd: 0, 'holdfast-alone': 1 }[name] ?? 2;
+  const system = await startSystem(cluster, { processes });
+  if (name === 'etcd') return cluster.stopLater(new EtcdLockService(system.cluster.endpoints[0][0]));
+  return new HoldfastService(system.targets.map(({ wsUrl }) => wsUrl));
 }
 
 async function queues(
@@ -75,7 +74,7 @@ await runScenario(command, async (cluster) => {
   const results = await measure(options, cluster);
   process.stdout.write(
     `${options.clients} clients, each holds the lock for ${options.hold} ms; ${processors()}\n` +
-      `${turnsTable(results)}\n`,
+      `${recordsText(results)}\n`,
   );
   const bad = results.some(({ served, overlaps }) => served !== options.clients || overlaps > 0);
   process.exitCode = bad ? 1 : 0;

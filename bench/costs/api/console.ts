@@ -3,12 +3,13 @@
  * watch a console page, and without viewers before and after.
  */
 import type { Browser, BrowserContext } from 'playwright-core';
-import { CpuSampler } from '../../../loadtest/cpu.ts';
 import { openChromium } from '../../../test/servers/programs/chromium.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { type HoldfastServer, pause } from '../../../test/servers/holdfast.ts';
-import { runLoadDriver } from '../../load/driver.ts';
-import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { fill } from '../../load/load.ts';
+import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { startSystem } from '../../system/system.ts';
+import { coresOf, Threads } from '../../system/threads.ts';
 
 interface Options {
   readonly locks: number;
@@ -26,12 +27,12 @@ async function run({ locks, viewers, seconds, only }: Options, cluster: Cluster)
     rows.push({ what, cores });
     console.log(`${what}: ${(cores * 100).toFixed(2)} % of a core`);
   };
-  const server = await cluster.startHoldfast();
+  const system = await startSystem(cluster, { store: 'embedded' });
+  const [{ server }] = system.targets;
   const browser = await openChromium();
   if (browser === undefined) throw new Error('there is no browser');
   cluster.stopLater({ stop: () => browser.close() });
-  const load = { url: server.wsUrl, workload: 'hold', rate: 100_000, seconds: 1, warmupSeconds: 0 };
-  await runLoadDriver({ ...load, names: locks }, new Map());
+  await fill(system, locks);
   // Let the server finish the background work that the new locks cause.
   await pause(seconds * 250);
   const measureIdle = async (): Promise<void> =>
@@ -62,18 +63,16 @@ function openViews(browser: Browser, count: number, url: string) {
 }
 
 async function coresDuring(server: HoldfastServer, work: () => Promise<void>): Promise<number> {
-  const sampler = new CpuSampler(new Map([['server', server.pid]]));
-  const from = performance.timeOrigin + performance.now();
+  const threads = new Threads(server.pid);
   await work();
-  sampler.stop();
-  return sampler.between(from, Infinity).get('server')!.total;
+  return coresOf(threads.use());
 }
 
 const command = scenarioCommand('console')
   .option('--locks <n>', 'held locks', number, 100_000)
   .option('--viewers <n>', 'pages that are open at once', number, 10)
   .option('--seconds <s>', 'measured time per page', number, 50)
-  .option('--only <page,…>', Object.keys(PAGES).join(', '), (text) => text.split(','), Object.keys(PAGES))
+  .option('--only <page,…>', 'the pages to view', namesAmong(Object.keys(PAGES)), Object.keys(PAGES))
   .parse();
 const options = command.opts<Options>();
 await runScenario(command, (cluster) => run(options, cluster));

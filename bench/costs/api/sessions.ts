@@ -1,25 +1,21 @@
 /** `npm run bench -- sessions`: the server's CPU time per op for locks in sessions, against plain locks. */
-import { execFile } from 'node:child_process';
-import { resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { Option } from 'commander';
-import { CpuSampler } from '../../../loadtest/cpu.ts';
-import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
-import { compare, type Metrics } from '../../runner/interleave.ts';
+import { runProgram } from '../../load/driver.ts';
 import { coresByPart, holdfastCores } from '../../load/load.ts';
+import { compareVersions, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { programsOption } from '../../runner/versions.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
 import type { CallersResult, CallersSettings, Usage } from './session-callers.ts';
 
-const CALLERS = fileURLToPath(new URL('./session-callers.js', import.meta.url));
+const CALLERS = new URL('./session-callers.js', import.meta.url);
 const USAGES: readonly Usage[] = ['plain', 'session', 'short'];
 
 interface Options extends Omit<CallersSettings, 'url' | 'usage'> {
   readonly only: readonly Usage[];
   readonly runs: number;
   readonly secured?: true;
-  readonly against?: string;
+  readonly program: string;
 }
 
 const command = scenarioCommand('sessions')
@@ -35,7 +31,7 @@ const command = scenarioCommand('sessions')
   .option('--warmup <s>', 'warm-up before each run', number, 5)
   .option('--runs <n>', 'runs of each usage', number, 3)
   .option('--secured', 'with TLS, an API key, a rate limit and quotas')
-  .option('--against <folder>', 'also measure this built checkout')
+  .addOption(programsOption())
   .parse();
 const options = command.opts<Options>();
 
@@ -43,24 +39,25 @@ async function measure({ targets, pids }: RunningSystem, usage: Usage): Promise<
   const [{ wsUrl: url, caFile }] = targets;
   const settings: CallersSettings = { ...options, url, usage };
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: caFile };
-  const sampler = new CpuSampler(pids);
-  const running = promisify(execFile)(process.execPath, [CALLERS, JSON.stringify(settings)], { env });
-  killAtExit(running.child);
-  const { stdout } = await running.finally(() => sampler.stop());
-  const { ops, fromWallMs, toWallMs } = JSON.parse(stdout) as CallersResult;
+  const { result, cpu } = await runProgram<CallersResult>(
+    CALLERS,
+    [JSON.stringify(settings)],
+    pids,
+    undefined,
+    env,
+  );
+  const { ops, fromWallMs, toWallMs } = result;
   const opsPerSecond = (1_000 * ops) / (toWallMs - fromWallMs);
-  const cores = coresByPart(sampler.between(fromWallMs, toWallMs));
+  const cores = coresByPart(cpu);
   const us = (used: number): number => (1e6 * used) / opsPerSecond;
   return { opsPerSecond, us: us(holdfastCores(cores)), mainUs: us(cores.front), workerUs: us(cores.lanes) };
 }
 
 await runScenario(command, async (cluster) => {
-  const { only, against, secured, runs } = options;
-  const names = against === undefined ? only : only.flatMap((usage) => [usage, `${usage}@${against}`]);
-  const rows = await compare(names, runs, async (name) => {
-    const [usage, folder] = name.split(/@(.*)/);
-    const system = await startSystem(cluster, { secured, ...(folder && { program: resolve(folder) }) });
-    const metrics = await measure(system, usage as Usage);
+  const { only, secured, runs } = options;
+  const rows = await compareVersions(only, options.program, runs, async (usage, program) => {
+    const system = await startSystem(cluster, { secured, program });
+    const metrics = await measure(system, usage);
     await system.cluster.kill();
     return metrics;
   });

@@ -6,13 +6,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ticksOf } from '../../../loadtest/cpu.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
-import { TestKafka } from '../../../test/servers/kafka.ts';
-import { runLoadDriver } from '../../load/driver.ts';
-import { compare } from '../../runner/interleave.ts';
+import type { TestKafka } from '../../../test/servers/kafka.ts';
+import { applyLoad } from '../../load/load.ts';
+import { compare, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { sum } from '../../report/statistics.ts';
 import { startSystem, totalsOf } from '../../system/system.ts';
-import { createAuditTopic, eventsInTopic, kafkaLagMs } from '../../system/audit-lag.ts';
+import { auditLagFromNow, startKafka } from '../../system/audit-lag.ts';
 
 const command = scenarioCommand('publishers')
   .argument('[ops/s]', 'offered rate', number, 66_667)
@@ -39,55 +39,32 @@ function auditThreadOf(pid: number): string {
   return found;
 }
 
-async function measure(
-  parent: Cluster,
-  kafka: TestKafka,
-  processes: number,
-): Promise<Record<string, number>> {
-  const before = await eventsInTopic(kafka);
-  const { cluster, targets, pids } = await startSystem(parent, {
-    processes,
-    args: ['--kafka', kafka.address],
+async function measure(parent: Cluster, kafka: TestKafka, processes: number): Promise<Metrics> {
+  const system = await startSystem(parent, { processes, kafka });
+  const lagAfter = await auditLagFromNow(system);
+  const threads = system.targets.map(({ server }) => auditThreadOf(server.pid));
+  const sample = async (): Promise<{ ticks: number; events: number[] }> => ({
+    ticks: sum(threads.map((path) => ticksOf(path) ?? 0)),
+    events: (await Promise.all(system.targets.map((one) => totalsOf([one], [PUBLISHED])))).flat(),
   });
-  try {
-    const threads = targets.map(({ server }) => auditThreadOf(server.pid));
-    const sample = async (): Promise<{ ticks: number; events: number[] }> => ({
-      ticks: sum(threads.map((path) => ticksOf(path) ?? 0)),
-      events: (await Promise.all(targets.map((one) => totalsOf([one], [PUBLISHED])))).flat(),
-    });
-    const url = targets.map(({ wsUrl }) => wsUrl).join(',');
-    const load = {
-      url,
-      workload: 'client-example',
-      rate,
-      seconds,
-      warmupSeconds,
-      sockets: 9,
-      opsPerFrame: 64,
-    };
-    const [from, { result }] = await Promise.all([
-      pause(1_000 * warmupSeconds).then(sample),
-      runLoadDriver(load, pids),
-    ]);
-    // On a saturated machine the threads fall behind, so their time counts until the last event is published.
-    const lagMs = await kafkaLagMs(kafka, targets, before, result.toWallMs);
-    const to = await sample();
-    const shares = to.events.map((events, i) => events - from.events[i]);
-    return {
-      cpuUsPerEvent: (US_PER_TICK * (to.ticks - from.ticks)) / sum(shares),
-      largestShare: Math.max(...shares) / sum(shares),
-      achieved: result.achieved,
-      p50Ms: result.latency.p50Ms,
-      p95Ms: result.latency.p95Ms,
-      lagMs,
-    };
-  } finally {
-    await cluster.stop();
-  }
+  const [from, { result }] = await Promise.all([
+    pause(1_000 * warmupSeconds).then(sample),
+    applyLoad(system, { workload: 'client-example', rate, seconds, warmupSeconds, sockets: 9 }),
+  ]);
+  // On a saturated machine the threads fall behind, so their time counts until the last event is published.
+  const lagMs = (await lagAfter(result.toWallMs))!;
+  const to = await sample();
+  await system.cluster.stop();
+  const shares = to.events.map((events, i) => events - from.events[i]);
+  const cpuUsPerEvent = (US_PER_TICK * (to.ticks - from.ticks)) / sum(shares);
+  const {
+    achieved,
+    latency: { p50Ms, p95Ms },
+  } = result;
+  return { cpuUsPerEvent, largestShare: Math.max(...shares) / sum(shares), achieved, p50Ms, p95Ms, lagMs };
 }
 
 await runScenario(command, async (cluster) => {
-  const kafka = cluster.stopLater(await TestKafka.start());
-  await createAuditTopic(kafka);
+  const kafka = await startKafka(cluster);
   return { rows: await compare(['1', '3'], runs, (processes) => measure(cluster, kafka, Number(processes))) };
 });

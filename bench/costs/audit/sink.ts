@@ -13,12 +13,11 @@ import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { ROOT } from '../../../test/servers/holdfast.ts';
 import { chained } from '../../../test/servers/audit-events.ts';
-import { TestKafka } from '../../../test/servers/kafka.ts';
 import { startPostgres } from '../../../test/servers/postgres.ts';
 import { serverRuntime } from '../../../test/servers/runtime.ts';
 import { CoresSampler } from '../../system/cores.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { createAuditTopic } from '../../system/audit-lag.ts';
+import { startKafka } from '../../system/audit-lag.ts';
 
 const command = scenarioCommand('sink')
   .argument('[events]', 'events that are in Kafka at the start, to measure the peak rate', number, 2_000_000)
@@ -87,8 +86,7 @@ async function feed(producer: KafkaProducer): Promise<void> {
 await runScenario(command, async (cluster) => {
   await chmod(cluster.folder, 0o711);
   const settings = ['shared_buffers=1GB', 'max_wal_size=8GB', 'synchronous_commit=on'];
-  const kafka = cluster.stopLater(await TestKafka.start());
-  await createAuditTopic(kafka);
+  const kafka = await startKafka(cluster);
   const postgres = cluster.stopLater(await startPostgres(cluster.folder, settings));
   const producer = new KafkaProducer({ brokers: [kafka.address], ca: undefined, login: undefined });
   await send(producer, events);

@@ -11,46 +11,35 @@ import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
-import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
-import { ROOT } from '../../../test/servers/holdfast.ts';
-import { startRedis } from '../../../test/servers/redis.ts';
-import { runLoadDriver } from '../../load/driver.ts';
 import { CACHED_READS } from '../../system/scrape.ts';
 import { medianRatio } from '../../report/statistics.ts';
 import { comparisonText, interleave, type Metrics, summarize } from '../../runner/interleave.ts';
-import { costsPerOp, measureLoad } from '../../load/load.ts';
+import { applyLoad, costsPerOp, measureLoad } from '../../load/load.ts';
 import { type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 
-export interface LocksOptions {
-  readonly rate: number;
-  readonly reads: number;
-  readonly readNames: number;
-  readonly seconds: number;
-  readonly turns: number;
-  readonly warmup: number;
-}
+export type LocksOptions = Readonly<
+  Record<'rate' | 'reads' | 'readNames' | 'seconds' | 'turns' | 'warmup', number>
+>;
 
 const PROCESSES = 3;
 const SOCKETS = 12;
 const NAMES = 32_768;
-const READS = join(ROOT, 'bench/costs/cache', 'reads.yaml');
 const READS_PER_FRAME = 16;
 /** The maximum slowdown that a cache may cause. */
 const PART = 0.05;
 
 async function load(system: RunningSystem, options: LocksOptions, seconds: number): Promise<Metrics> {
   const { rate, reads, readNames } = options;
-  const url = system.targets.map(({ wsUrl }) => wsUrl).join(',');
-  const all = { url, namesFile: namesFileOf(system), seconds, warmupSeconds: 1, sockets: SOCKETS };
-  const read = { workload: READS, rate: reads, names: readNames, opsPerFrame: READS_PER_FRAME };
+  const all = { namesFile: namesFileOf(system), seconds, warmupSeconds: 1, sockets: SOCKETS };
+  const read = { workload: 'cached-reads', rate: reads, names: readNames, opsPerFrame: READS_PER_FRAME };
   const [{ figures, cpu }] = await Promise.all([
     measureLoad(system, { ...all, workload: 'acquire-release', rate, names: NAMES }),
-    reads > 0 && runLoadDriver({ ...all, ...read }, new Map()),
+    reads > 0 && applyLoad(system, { ...all, ...read }),
   ]);
   const { achieved, p50Ms, p95Ms } = figures;
   const [hits, misses] = await totalsOf(system.targets, CACHED_READS);
-  const redisUs = (1e6 * cpu.get('redis')!.total) / achieved;
+  const redisUs = (1e6 * (cpu.get('redis')?.total ?? 0)) / achieved;
   return { achieved, p50Ms, p95Ms, ...costsPerOp(figures), redisUs, hits: hits / Math.max(1, hits + misses) };
 }
 
@@ -59,12 +48,10 @@ function namesFileOf({ cluster }: RunningSystem): string {
 }
 
 /** Starts both clusters in the given order and loads them alternately. */
-async function inOrder(cluster: Cluster, redis: RedisServer, options: LocksOptions, caches: boolean[]) {
+async function inOrder(cluster: Cluster, options: LocksOptions, caches: boolean[]) {
   const systems: RunningSystem[] = [];
-  for (const hasCache of caches) {
-    const args = hasCache ? ['--redis', `redis://127.0.0.1:${redis.port}`] : [];
-    const system = await startSystem(cluster, { processes: PROCESSES, args });
-    system.pids.set('redis', redis.pid!);
+  for (const redis of caches) {
+    const system = await startSystem(cluster, { processes: PROCESSES, redis });
     const run = randomBytes(3).toString('hex');
     const names = Array.from({ length: NAMES }, (_, i) => `${run}-${String(i).padStart(8, '0')}`);
     await writeFile(namesFileOf(system), names.join('\n'));
@@ -80,9 +67,8 @@ async function inOrder(cluster: Cluster, redis: RedisServer, options: LocksOptio
 
 /** Sets the exit code to 1 unless the locks are as fast with a cache as without. */
 export async function locks(cluster: Cluster, options: LocksOptions): Promise<object> {
-  const redis = cluster.stopLater(await startRedis(cluster.folder));
-  const [offFirst, onSecond] = await inOrder(cluster, redis, options, [false, true]);
-  const [onFirst, offSecond] = await inOrder(cluster, redis, options, [true, false]);
+  const [offFirst, onSecond] = await inOrder(cluster, options, [false, true]);
+  const [onFirst, offSecond] = await inOrder(cluster, options, [true, false]);
   const off = summarize('cache off', [...offFirst, ...offSecond]);
   const on = summarize('cache on', [...onSecond, ...onFirst]);
   const [rate, p95] = ['achieved', 'p95Ms'].map((name) => medianRatio(on.runs, off.runs, (run) => run[name]));

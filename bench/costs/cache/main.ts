@@ -13,7 +13,7 @@ import { Option } from 'commander';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { ROOT } from '../../../test/servers/holdfast.ts';
-import { scrape } from '../../system/scrape.ts';
+import { valuesOf } from '../../system/scrape.ts';
 import { FAULTY, type FaultyRedis } from './faults.ts';
 import { locks, type LocksOptions } from './locks.ts';
 import { reads, type ReadsOptions } from './reads.ts';
@@ -21,7 +21,7 @@ import { Releases } from './releases.ts';
 import { measureLoad } from '../../load/load.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { quantile } from '../../report/statistics.ts';
-import { startSystem } from '../../system/system.ts';
+import { type RunningSystem, startSystem } from '../../system/system.ts';
 
 interface CheckOptions {
   readonly rate: number;
@@ -52,7 +52,7 @@ async function check(cluster: Cluster, options: CheckOptions): Promise<object> {
   await releases.stop();
   const cores = [...cpu].map(([name, { total }]) => `${name} ${total.toFixed(2)}`).join(', ');
   say(`load: ${result.answered} responses, errors ${JSON.stringify(result.errors)}  cores: ${cores}`);
-  return report(urls, releases);
+  return report(system, releases);
 }
 
 async function failInTurns({ faults }: FaultyRedis, everyS: number, isOver: Promise<boolean>): Promise<void> {
@@ -64,13 +64,14 @@ async function failInTurns({ faults }: FaultyRedis, everyS: number, isOver: Prom
   }
 }
 
-async function report(urls: readonly string[], { staleMs, failures }: Releases): Promise<object> {
+async function report({ targets }: RunningSystem, { staleMs, failures }: Releases): Promise<object> {
   const counts = new Map<string, number>();
+  const texts = await Promise.all(targets.map((target) => target.get('/metrics')));
   for (const name of ['hits', 'misses', 'errors', 'checks']) {
-    for (const url of urls) {
-      for (const [labels, count] of await scrape(url, `holdfast_cache_${name}_total`))
-        counts.set(`${name}${labels}`, (counts.get(`${name}${labels}`) ?? 0) + count);
-    }
+    for (const [labels, count] of texts.flatMap((text) => [
+      ...valuesOf(text, `holdfast_cache_${name}_total`),
+    ]))
+      counts.set(`${name}${labels}`, (counts.get(`${name}${labels}`) ?? 0) + count);
   }
   for (const [name, count] of counts) process.stdout.write(`${name} ${count}\n`);
   const at = (part: number): string => (quantile(staleMs, part) || 0).toFixed(1);

@@ -5,8 +5,7 @@ import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { eachEntry } from '../../../src/storage/store.ts';
 import type { HeldLocks } from '../../../test/chaos/held-locks.ts';
 import { Line } from '../../../test/chaos/line.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import type { Processes } from '../../../test/servers/processes.ts';
+import type { RunningSystem } from '../../system/system.ts';
 import { median } from '../../report/statistics.ts';
 import { failover, type Figure } from './failover.ts';
 
@@ -17,19 +16,18 @@ const KEYS_MAX_LOCKS = 1_000_000;
 
 /** Compares the cluster as it is with the same cluster after `ops` more. Each kill shortens journals, so each run ages it again. */
 export async function aged(
-  cluster: Cluster,
-  processes: Processes,
+  system: RunningSystem,
   held: HeldLocks,
   runs: number,
   ops: number,
 ): Promise<Figure[]> {
-  const [young] = await failover('kill', cluster, processes, held, runs);
+  const [young] = await failover('kill', system, held, runs);
   let keys = 0;
   const times: number[] = [];
   for (let run = 0; run < runs; run++) {
-    await trickle(processes.places[0].wsUrl, `job/${run}`, ops);
-    for (const endpoints of cluster.endpoints) keys = Math.max(keys, await countKeys(endpoints));
-    const [{ value }] = await failover('kill', cluster, processes, held, 1);
+    await trickle(system.targets[0].wsUrl, `job/${run}`, ops);
+    for (const endpoints of system.cluster.endpoints) keys = Math.max(keys, await countKeys(endpoints));
+    const [{ value }] = await failover('kill', system, held, 1);
     times.push(value);
   }
   const after = `after ${whole(ops)} unbatched ops`;

@@ -6,12 +6,15 @@ import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { pathToFileURL } from 'node:url';
 import type * as Client from '../../../src/client/index.ts';
-import { pause, ROOT } from '../../../test/servers/holdfast.ts';
+import { pause } from '../../../test/servers/holdfast.ts';
 import type { ManagedProcess } from '../../../test/servers/processes.ts';
 import { TcpBalancer } from '../../../test/servers/tcp-balancer.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { programOption, versionOf } from '../../runner/versions.ts';
+import { recordText } from '../../report/report.ts';
 import { sum } from '../../report/statistics.ts';
 import { scrapeSum } from '../../system/scrape.ts';
+import { startSystem } from '../../system/system.ts';
 
 interface Options {
   readonly clients: number;
@@ -29,10 +32,11 @@ const command = scenarioCommand('connections')
   .option('--ttl-ms <ms>', 'TTL of their locks', number, 10_000)
   .option('--seconds <s>', 'observed time after the restart', number, 120)
   .option('--balancer', 'connect through a TCP balancer instead of a list of URLs')
-  .option('--program <folder>', 'the built checkout whose server and client run', ROOT)
+  .addOption(programOption())
   .parse();
 const options = command.opts<Options>();
-const clientFile = pathToFileURL(join(options.program, 'dist/client/index.js'));
+const { program } = await versionOf(options.program);
+const clientFile = pathToFileURL(join(program, 'dist/client/index.js'));
 const { Holdfast } = (await import(clientFile.href)) as typeof Client;
 
 async function restart(places: readonly ManagedProcess[]): Promise<object> {
@@ -54,8 +58,7 @@ async function restart(places: readonly ManagedProcess[]): Promise<object> {
 }
 
 await runScenario(command, async (cluster) => {
-  await cluster.startShards(1);
-  const { places } = await cluster.startProcesses(3, { program: options.program });
+  const { places } = (await startSystem(cluster, { processes: 3, program })).processes!;
   const balancer = await TcpBalancer.start(places.map(({ port }) => port));
   const url = options.balancer ? balancer.url : places.map((place) => place.url);
   const clients = Array.from({ length: options.clients }, () => new Holdfast({ url, ttlMs: options.ttlMs }));
@@ -66,14 +69,9 @@ await runScenario(command, async (cluster) => {
   const sample = async (when: string, more: object = {}): Promise<void> => {
     const sockets = await scrapeAll('holdfast_sockets');
     const moveRequests = sum(await scrapeAll('holdfast_balance_move_requests_total'));
-    rows.push({
-      when,
-      sockets,
-      moveRequests,
-      lost: locks.filter(({ signal }) => signal.aborted).length,
-      ...more,
-    });
-    console.log(JSON.stringify(rows.at(-1)));
+    const lost = locks.filter(({ signal }) => signal.aborted).length;
+    rows.push({ when, sockets, moveRequests, lost, ...more });
+    console.log(recordText(rows.at(-1)!));
   };
   try {
     for (let at = 0; at < clients.length; at += STARTED_AT_ONCE) {

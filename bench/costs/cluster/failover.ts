@@ -8,15 +8,15 @@ import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { HeldLocks } from '../../../test/chaos/held-locks.ts';
 import { Steady } from '../../../test/chaos/steady.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
 import { pause } from '../../../test/servers/holdfast.ts';
 import { Owners } from '../../../test/servers/owners.ts';
-import type { ManagedProcess, Processes } from '../../../test/servers/processes.ts';
-import { runLoadDriver } from '../../load/driver.ts';
+import type { ManagedProcess } from '../../../test/servers/processes.ts';
+import { applyLoad } from '../../load/load.ts';
 import { until } from '../../../test/patience.ts';
-import { scrapeSum } from '../../system/scrape.ts';
+import type { Target } from '../../system/security.ts';
+import { growthFromNow, type RunningSystem, totalsOf } from '../../system/system.ts';
 import { interleave } from '../../runner/interleave.ts';
-import { median, quantile, sum } from '../../report/statistics.ts';
+import { median, quantile } from '../../report/statistics.ts';
 import { whole } from '../../../loadtest/report/text.ts';
 import { stealFromNow } from '../../report/steal.ts';
 
@@ -67,8 +67,7 @@ const LOADED_FACTOR = 2;
 /** Strikes each process in turn, and asks the next one for the locks of the victim. That one also gets the load. */
 export async function failover(
   fault: keyof typeof FAULTS,
-  cluster: Cluster,
-  processes: Processes,
+  system: RunningSystem,
   held: HeldLocks,
   runs: number,
   load?: Load,
@@ -76,23 +75,23 @@ export async function failover(
   const { medianMs, worstMs, begin, end } = FAULTS[fault];
   const title =
     FAULTS[fault].title + (load ? ` after ${load.seconds} s at ${whole(load.rate)} ops/s` : ' while idle');
+  const processes = system.processes!;
   const { places } = processes;
   const times: number[] = [];
   const steals: number[] = [];
   for (let run = 0; run < runs; run++) {
-    await standbysLoaded(processes);
+    await standbysLoaded(system);
     const victim = places[run % places.length];
-    const owners = await Owners.read(cluster.endpoints);
-    const names = held.onePerSlot(owners).filter((name) => owners.addressOf(name) === victim.address);
-    const { wsUrl } = places[(run + 1) % places.length];
+    const names = await namesOf(victim, system, held);
+    const successor = system.targets[(run + 1) % places.length];
     const strike = async (): Promise<number> => {
       const [from, steal] = [performance.now(), stealFromNow()];
       begin(victim);
-      await held.renew(wsUrl, names);
+      await held.renew(successor.wsUrl, names);
       steals.push(steal());
       return performance.now() - from;
     };
-    times.push(await (load ? underLoad(load, wsUrl, strike) : strike()));
+    times.push(await (load ? underLoad(system, successor, load, strike) : strike()));
     say(`${victim.name}, ${title}: ${names.length} slots served after ${times[run].toFixed(0)} ms`);
     await end(victim);
     await processes.settled();
@@ -106,23 +105,32 @@ export async function failover(
   return [{ ...figure('median', 0.5, medianMs), fault: title, times, steals }, figure('worst', 1, worstMs)];
 }
 
-/** A release, or a process with HOLDFAST_STANDBY=off, has neither copies nor a lag. */
-export async function standbysLoaded({ places }: Processes): Promise<void> {
-  const total = async (metric: string) =>
-    sum(await Promise.all(places.map(({ url }) => scrapeSum(url, metric))));
+/** One held lock of each slot that the process owns. */
+export async function namesOf(
+  owner: ManagedProcess,
+  { cluster }: RunningSystem,
+  held: HeldLocks,
+): Promise<string[]> {
+  const owners = await Owners.read(cluster.endpoints);
+  return held.onePerSlot(owners).filter((name) => owners.addressOf(name) === owner.address);
+}
+
+/** An older release, or a process with HOLDFAST_STANDBY=off, has neither copies nor a lag. */
+export async function standbysLoaded({ targets }: RunningSystem): Promise<void> {
   await until(async () => {
-    const slots = await total('holdfast_standby_slots');
-    return [0, LIMITS.slots].includes(slots) && (await total('holdfast_standby_lag_seconds')) === 0;
+    const [slots, lag] = await totalsOf(targets, ['holdfast_standby_slots', 'holdfast_standby_lag_seconds']);
+    return [0, LIMITS.slots].includes(slots) && lag === 0;
   }, STANDBY_POLL);
 }
 
 export async function underLoad<T>(
+  system: RunningSystem,
+  through: Target,
   { rate, seconds }: Load,
-  url: string,
   strike: () => Promise<T>,
 ): Promise<T> {
   const run = {
-    url,
+    through: [through],
     workload: 'acquire-release',
     rate,
     seconds: seconds + LOAD_AFTER_SECONDS,
@@ -130,7 +138,7 @@ export async function underLoad<T>(
     expectsErrors: true,
   };
   const [{ result }, measured] = await Promise.all([
-    runLoadDriver(run, new Map()),
+    applyLoad(system, run),
     pause(seconds * 1_000).then(strike),
   ]);
   if (!isSafe(result)) throw new Error(`violations: ${result.safety.examples.join('; ')}`);
@@ -140,12 +148,12 @@ export async function underLoad<T>(
 
 /** Restarts a single process at once, in turns after SIGTERM and after kill -9. Times count from its exit. */
 export async function restart(
-  cluster: Cluster,
+  system: RunningSystem,
   target: ManagedProcess,
   held: HeldLocks,
   runs: number,
 ): Promise<Figure[]> {
-  const names = held.onePerSlot(await Owners.read(cluster.endpoints));
+  const names = held.onePerSlot(await Owners.read(system.cluster.endpoints));
   const times = await interleave(['stop', 'kill'] as const, runs, async (how) => {
     await target[how]();
     const from = performance.now();
@@ -164,15 +172,10 @@ export async function restart(
 
 /** Serves a steady load while busy loops compete for the CPU. */
 export async function overload(
-  cluster: Cluster,
-  { places }: Processes,
+  { cluster, targets }: RunningSystem,
   { busyLoops, busySeconds, rate, groups }: Record<'busyLoops' | 'busySeconds' | 'rate' | 'groups', number>,
 ): Promise<Figure[]> {
-  const evictions = async (): Promise<number> => {
-    const counts = await Promise.all(places.map(({ url }) => scrapeSum(url, 'holdfast_evictions_total')));
-    return sum(counts);
-  };
-  const before = await evictions();
+  const evictions = await growthFromNow(targets, ['holdfast_evictions_total']);
   say(`${busyLoops} busy loops for ${busySeconds} s`);
   const loops = Array.from({ length: busyLoops }, () => {
     const loop = new Child({ command: process.execPath, args: ['--eval', 'for (;;);'], stdio: 'ignore' });
@@ -180,7 +183,7 @@ export async function overload(
   });
   const responseMs = 2 * LIMITS.requestTimeoutMsDefault;
   const steady = new Steady({
-    processes: places.map(({ wsUrl }) => wsUrl),
+    processes: targets.map(({ wsUrl }) => wsUrl),
     rate,
     groups,
     ttlMs: 30_000,
@@ -193,7 +196,7 @@ export async function overload(
   if (steady.wrong.length > 0) throw new Error(`violations: ${steady.wrong.join('; ')}`);
   const beside = `${busySeconds} s beside ${busyLoops} busy loops`;
   return [
-    { what: `${beside}: evictions`, value: (await evictions()) - before, unit: '', target: 0 },
+    { what: `${beside}: evictions`, value: (await evictions())[0], unit: '', target: 0 },
     { what: `${beside}: slowest op`, value: quantile(steady.take().tookMs, 1), unit: 'ms', target: Infinity },
   ];
 }

@@ -13,8 +13,6 @@
  * It exits with 1 if there was a violation. test/chaos/processes.etcd.test.ts runs a short version of
  * `events`.
  */
-import { resolve } from 'node:path';
-import { InvalidArgumentError } from 'commander';
 import { processors } from '../../../loadtest/report/machine.ts';
 import { printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -24,29 +22,20 @@ import type { Cluster } from '../../../test/servers/cluster.ts';
 import type { Processes } from '../../../test/servers/processes.ts';
 import { aged } from './aged.ts';
 import { failover, type Figure, figureLine, overload, restart } from './failover.ts';
-import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { programOption, versionOf } from '../../runner/versions.ts';
+import { startSystem } from '../../system/system.ts';
 
 const PARTS = ['kill', 'freeze', 'aged', 'loaded', 'events', 'busy', 'restart'];
+const DEFAULT_PARTS = PARTS.filter((part) => part !== 'busy');
 
-interface Options {
+type Counts = 'held' | 'runs' | 'processes' | 'shards' | 'agedOps' | 'busyLoops' | 'groups' | 'contenders';
+type RatesAndTimes = 'rate' | 'loadRate' | 'loadSeconds' | 'busySeconds' | 'down' | 'away' | 'calm';
+
+interface Options extends Readonly<Record<Counts | RatesAndTimes, number>> {
   readonly only: readonly string[];
-  readonly held: number;
-  readonly runs: number;
-  readonly loadRate: number;
-  readonly loadSeconds: number;
-  readonly agedOps: number;
-  readonly program: string | undefined;
-  readonly busyLoops: number;
-  readonly busySeconds: number;
+  readonly program: string;
   readonly members: 1 | 3;
-  readonly processes: number;
-  readonly shards: number;
-  readonly rate: number;
-  readonly groups: number;
-  readonly contenders: number;
-  readonly down: number;
-  readonly away: number;
-  readonly calm: number;
   readonly short: boolean;
 }
 
@@ -68,27 +57,14 @@ function slowLines({ event, slotPauseMs }: EventReport): string[] {
   return [`SLOW (${event}): a slot paused for ${slotPauseMs.toFixed(0)} ms; the target is ${targetMs} ms`];
 }
 
-function parseParts(text: string): string[] {
-  const parts = text.split(',');
-  if (parts.every((part) => PARTS.includes(part))) return parts;
-  throw new InvalidArgumentError(`The parts are ${PARTS.join(', ')}.`);
-}
-
 const command = scenarioCommand('faults')
-  .option('--only <parts>', `some of ${PARTS.join(', ')}`, parseParts, [
-    'kill',
-    'freeze',
-    'aged',
-    'loaded',
-    'events',
-    'restart',
-  ])
+  .option('--only <parts>', `some of ${PARTS.join(', ')}`, namesAmong(PARTS), DEFAULT_PARTS)
   .option('--held <n>', 'locks that are held all the time', number, 100_000)
   .option('--runs <n>', 'repetitions of kill, freeze, aged, loaded and restart', number, 5)
   .option('--load-rate <ops/s>', 'load in the part loaded', number, 66_667)
   .option('--load-seconds <s>', 'how long it runs before each kill', number, 70)
   .option('--aged-ops <n>', 'unbatched ops before each kill in the part aged', number, 60_000)
-  .option('--program <folder>', 'measure another built checkout, such as a release', (path) => resolve(path))
+  .addOption(programOption())
   .option('--busy-loops <n>', 'competing processes in the part busy', number, 4)
   .option('--busy-seconds <s>', 'duration of the part busy', number, 600)
   .option('--processes <n>', 'Holdfast processes', number, 3)
@@ -135,24 +111,25 @@ function eventLines(options: Options, { reports, claims }: Faults, { places }: P
   ];
 }
 
-async function run(options: Options, cluster: Cluster): Promise<object> {
-  const { only, runs, members, program } = options;
-  await cluster.startShards(options.shards, { members });
-  const processes = await cluster.startProcesses(options.processes, program ? { program } : {});
+async function run(options: Options, parent: Cluster): Promise<object> {
+  const { only, runs, members, shards } = options;
+  const { program } = await versionOf(options.program);
+  const system = await startSystem(parent, { shards, members, processes: options.processes, program });
+  const { cluster } = system;
+  const processes = system.processes!;
   const [first, ...others] = processes.places;
   const held = await HeldLocks.acquire(first.wsUrl, 'held', options.held);
   const figures: Figure[] = [];
   for (const fault of ['kill', 'freeze'] as const)
-    if (only.includes(fault)) figures.push(...(await failover(fault, cluster, processes, held, runs)));
-  if (only.includes('aged')) figures.push(...(await aged(cluster, processes, held, runs, options.agedOps)));
+    if (only.includes(fault)) figures.push(...(await failover(fault, system, held, runs)));
+  if (only.includes('aged')) figures.push(...(await aged(system, held, runs, options.agedOps)));
   const load = { rate: options.loadRate, seconds: options.loadSeconds };
-  if (only.includes('loaded'))
-    figures.push(...(await failover('kill', cluster, processes, held, runs, load)));
+  if (only.includes('loaded')) figures.push(...(await failover('kill', system, held, runs, load)));
   const faults = only.includes('events') ? await events(options, cluster, processes) : undefined;
-  if (only.includes('busy')) figures.push(...(await overload(cluster, processes, options)));
+  if (only.includes('busy')) figures.push(...(await overload(system, options)));
   if (only.includes('restart')) {
     for (const place of others) await place.stop();
-    figures.push(...(await restart(cluster, first, held, runs)));
+    figures.push(...(await restart(system, first, held, runs)));
   }
   await processes.kill();
   const lines = [

@@ -13,10 +13,9 @@ import type { Cluster } from '../../../test/servers/cluster.ts';
 import { type HoldfastServer, pause } from '../../../test/servers/holdfast.ts';
 import { Owners } from '../../../test/servers/owners.ts';
 import type { ManagedProcess } from '../../../test/servers/processes.ts';
-import { delayEtcd } from '../../system/delay.ts';
 import { applicationText, SmallApplication } from '../../load/small-application.ts';
-import { totalsOf } from '../../system/system.ts';
-import { keyedTarget, type Target, writeKeys } from '../../system/security.ts';
+import { applyWeights } from '../../system/shards.ts';
+import { pidsOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import { underLoad } from './failover.ts';
 import { fillOwners } from './fill-owners.ts';
 
@@ -26,16 +25,13 @@ export interface EventOptions {
   readonly shards: number;
   readonly processes: number;
   readonly rate: number;
-  readonly program?: string | undefined;
+  readonly program: string;
   readonly logs?: string;
 }
 
-interface System {
-  readonly cluster: Cluster;
-  readonly targets: readonly Target[];
+interface System extends RunningSystem {
   readonly owners: readonly ManagedProcess[];
   readonly apiKey: string;
-  readonly relayPids: readonly number[];
 }
 
 const RESTART_AFTER_MS = 1_000;
@@ -63,27 +59,20 @@ const EVENTS = {
     await victim.start();
     return { stopMs };
   },
-  'etcd-pause': ({ cluster }) =>
-    freeze(cluster.shards.flatMap(({ members }) => members.map(({ pid }) => pid!))),
+  'etcd-pause': (system) => freeze(pidsOf(system, 'etcd')),
   async 'etcd-quorum'({ cluster }) {
     const majorities = cluster.shards.flatMap(({ members }) => members.slice(1));
     for (const member of majorities) member.pause();
     await pause(ETCD_PAUSE_MS);
     for (const member of majorities) member.resume();
   },
-  'etcd-cut': ({ relayPids }) => freeze(relayPids),
-  async 'add-shard'({ cluster, owners, targets, apiKey }) {
-    await cluster.startShards(1);
-    const shards = cluster.endpoints.map((endpoints, i) => ({ name: `s${i}`, engine: 'etcd', endpoints }));
-    const response = await fetch(`${owners[0].url}/v1/shards/apply`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json', authorization: `Bearer ${apiKey}` },
-      body: JSON.stringify({ shards: shards.map((shard) => ({ ...shard, weight: 1 })) }),
-    });
-    if (!response.ok) throw new Error(`the shard was not added: ${await response.text()}`);
-    const status = async (): Promise<{ slotsToMove: number }> =>
-      JSON.parse(await targets[0].get('/v1/shards?brief=true'));
-    await until(async () => (await status()).slotsToMove === 0, SETTLE_POLL);
+  'etcd-cut': (system) => freeze(pidsOf(system, 'relay')),
+  async 'add-shard'(system) {
+    await system.cluster.startShards(1);
+    await applyWeights(
+      system,
+      system.cluster.shards.map(() => 1),
+    );
   },
   async 'restart-all'({ owners }) {
     await Promise.all(owners.map((owner) => owner.kill()));
@@ -112,9 +101,9 @@ export function parseEvents(text: string): EventName[] {
   throw new InvalidArgumentError(`Allowed: all, or a list of ${EVENT_NAMES.join(', ')}.`);
 }
 
-export async function measureEvents(options: EventOptions, cluster: Cluster): Promise<object> {
-  const system = await start(options, cluster);
-  const { owners, targets, apiKey } = system;
+export async function measureEvents(options: EventOptions, parent: Cluster): Promise<object> {
+  const system = await start(options, parent);
+  const { cluster, owners, targets, apiKey } = system;
   const startedAt = performance.now();
   const wsUrls = targets.map(({ wsUrl }) => wsUrl);
   await fillOwners(wsUrls, await Owners.read(cluster.endpoints), options.locks);
@@ -139,7 +128,7 @@ export async function measureEvents(options: EventOptions, cluster: Cluster): Pr
     };
     const load = { rate: options.rate, seconds: LOAD_BEFORE_SECONDS };
     try {
-      rows.push(await (load.rate > 0 ? underLoad(load, targets[0].wsUrl, measure) : measure()));
+      rows.push(await (load.rate > 0 ? underLoad(system, targets[0], load, measure) : measure()));
     } finally {
       if (options.logs) writeLogs(options.logs, [...earlier, ...owners.map(({ server }) => server)]);
     }
@@ -152,18 +141,10 @@ async function start(
   { events, shards, processes, program }: EventOptions,
   cluster: Cluster,
 ): Promise<System> {
-  await cluster.startShards(shards, { members: events.includes('etcd-quorum') ? 3 : 1 });
-  const relayed = events.includes('etcd-cut') ? cluster.endpoints : [];
-  const relays = await Promise.all(
-    relayed.map((urls) => Promise.all(urls.map((url) => delayEtcd(cluster, url, 0)))),
-  );
-  const etcd = relays.length > 0 ? relays.map((shard) => shard.map(({ url }) => url)) : cluster.endpoints;
-  const relayPids = relays.flat().map(({ relayPid }) => relayPid);
-  const { key: apiKey, keysFile } = await writeKeys(cluster.folder);
-  const setup = { args: ['--keys', keysFile], ...(program && { program }) };
-  const { places: owners } = await cluster.startProcesses(processes, { ...setup, apiKey, etcd });
-  const targets = owners.map(({ server }) => keyedTarget(server, apiKey));
-  return { cluster, owners, apiKey, targets, relayPids };
+  const members = events.includes('etcd-quorum') ? 3 : 1;
+  const relayed = events.includes('etcd-cut');
+  const system = await startSystem(cluster, { shards, members, relayed, processes, program, keyed: true });
+  return { ...system, owners: system.processes!.places, apiKey: system.targets[0].apiKey! };
 }
 
 /** Returns the time since which all locks are served, no slot moves, and every slot has a standby copy. */

@@ -6,23 +6,10 @@
  */
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import { Owners } from '../../../test/servers/owners.ts';
-import { processors } from '../../../loadtest/report/machine.ts';
-import { aligned } from '../../../loadtest/report/text.ts';
+import { recordsText } from '../../report/report.ts';
 import { number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { costsPerOp, measureLoad } from '../../load/load.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
-
-interface Options {
-  readonly processes: readonly number[];
-  readonly shards: number;
-  readonly rate: number;
-  readonly ladder: readonly number[];
-  readonly seconds: number;
-  readonly ladderSeconds: number;
-  readonly warmup: number;
-  readonly names: number;
-  readonly opsPerFrame: number;
-}
 
 type Kind = 'local' | 'forwarded';
 
@@ -49,7 +36,10 @@ const command = scenarioCommand('processes')
   .option('--ops-per-frame <n>', 'ops per WebSocket frame', number, 64)
   .parse();
 
-const options = command.opts<Options>();
+const options = command.opts<
+  Record<'processes' | 'ladder', number[]> &
+    Record<'shards' | 'rate' | 'seconds' | 'ladderSeconds' | 'warmup' | 'names' | 'opsPerFrame', number>
+>();
 
 async function measure(system: RunningSystem, kind: Kind, rate: number, seconds: number) {
   const { warmup: warmupSeconds, names, opsPerFrame } = options;
@@ -62,7 +52,8 @@ async function measure(system: RunningSystem, kind: Kind, rate: number, seconds:
   });
   // If slots changed their owner, local and forwarded requests were mixed.
   const moved = before.moved(await Owners.read(system.cluster.endpoints));
-  return { processes, kind, ...figures, ...costsPerOp(figures), bad: figures.failed, moved };
+  const { offered, achieved, p50Ms, p95Ms, p99Ms, failed: bad } = figures;
+  return { processes, kind, offered, achieved, p50Ms, p95Ms, p99Ms, ...costsPerOp(figures), bad, moved };
 }
 
 /** Measures the common rate, and then climbs the ladder until a rate is not sustained. */
@@ -76,21 +67,6 @@ async function climb(system: RunningSystem, kind: Kind): Promise<Row[]> {
   const best = Math.max(0, ...rows.filter(isSustained).map(({ offered }) => offered));
   console.log(`${system.targets.length} processes, ${kind}: sustained ${best.toFixed(0)} ops/s`);
   return rows;
-}
-
-function table(rows: readonly Row[]): string {
-  const head = [
-    ...['processes', 'names', 'offered/s', 'achieved/s', 'P50 ms', 'P95 ms', 'P99 ms'],
-    ...['µs/op: main threads', 'other threads', 'etcd', 'load', 'failed', 'slots moved'],
-  ];
-  const lines = rows.map((row) => [
-    ...[String(row.processes), row.kind, row.offered.toFixed(0), row.achieved.toFixed(0)],
-    ...[row.p50Ms, row.p95Ms, row.p99Ms, row.frontUs, row.restUs, row.etcdUs, row.loadUs].map((n) =>
-      n.toFixed(2),
-    ),
-    ...[String(row.bad), String(row.moved)],
-  ]);
-  return aligned([head, ...lines]);
 }
 
 function hopText(local: Row, forwarded: Row): string {
@@ -113,6 +89,6 @@ await runScenario(command, async (cluster) => {
     rows.push(...local, ...forwarded);
     await system.cluster.kill();
   }
-  console.log(`\nframes of ${opsPerFrame} ops, ${shards} etcd shards, ${processors()}\n${table(rows)}`);
+  console.log(`\nframes of ${opsPerFrame} ops, ${shards} etcd shards\n${recordsText(rows)}`);
   return { rows };
 });

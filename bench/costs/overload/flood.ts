@@ -6,11 +6,11 @@ import { residentBytes } from '../../../loadtest/cpu.ts';
 import type { LoadResult } from '../../../loadtest/results/result.ts';
 import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
-import { type LoadRun, runLoadDriver } from '../../load/driver.ts';
+import type { LoadRun } from '../../load/driver.ts';
+import { applyLoad } from '../../load/load.ts';
 import { SmallApplication } from '../../load/small-application.ts';
 import { sum } from '../../report/statistics.ts';
-import { type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
-import type { Target } from '../../system/security.ts';
+import { entriesOf, pidsOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import type { Case, Traffic } from './cases.ts';
 
 export interface FloodOptions {
@@ -19,7 +19,7 @@ export interface FloodOptions {
   readonly seconds: number;
   /** The length of the warm-up, of the measurement of the capacity, and of the flood's unmeasured start. */
   readonly warmup: number;
-  readonly program?: string;
+  readonly program: string;
 }
 
 /** No cluster keeps up with this rate, so the number of open requests limits the load. */
@@ -43,7 +43,7 @@ export async function measureFloods(
 ): Promise<FloodFigures[]> {
   const { setup, traffic } = which;
   const { factors, warmup, program } = options;
-  const system = await startSystem(parent, { ...setup, ...(program && { program }) });
+  const system = await startSystem(parent, { ...setup, program });
   const urls = entriesOf(system).map(({ server }) => server.url);
   const app = system.cluster.stopLater(await SmallApplication.start({ urls }));
   const closedLoop = { rate: UNREACHABLE_RATE, seconds: warmup, warmupSeconds: 0 };
@@ -101,11 +101,6 @@ async function flood(
   };
 }
 
-/** The processes that clients connect to. */
-function entriesOf({ gateways, targets }: RunningSystem): readonly Target[] {
-  return gateways.length > 0 ? gateways : targets;
-}
-
 /** Also returns the highest resident memory of each process. */
 async function drive(
   system: RunningSystem,
@@ -113,15 +108,14 @@ async function drive(
   open: number,
   pace: Pick<LoadRun, 'rate' | 'seconds' | 'warmupSeconds'>,
 ): Promise<{ result: LoadResult; memory: number[] }> {
-  const urls = entriesOf(system).map(({ wsUrl }) => wsUrl);
-  const url = hasOneTarget ? urls[0] : urls.join(',');
-  const pids = [...system.targets, ...system.gateways].map(({ server }) => server.pid);
+  const through = entriesOf(system).slice(0, hasOneTarget ? 1 : undefined);
+  const pids = pidsOf(system, 'holdfast');
   let memory = pids.map(residentBytes);
   const sampler = setInterval(() => {
     memory = pids.map((pid, i) => Math.max(memory[i], existsSync(`/proc/${pid}`) ? residentBytes(pid) : 0));
   }, MEMORY_SAMPLE_MS);
   const names = { names: open, ...(load.protocol && { clients: open }) };
-  const run = { ...load, ...pace, ...names, url, workload: 'client-example', expectsErrors: true };
-  const { result } = await runLoadDriver(run, new Map()).finally(() => clearInterval(sampler));
+  const run = { ...load, ...pace, ...names, through, workload: 'client-example', expectsErrors: true };
+  const { result } = await applyLoad(system, run).finally(() => clearInterval(sampler));
   return { result, memory };
 }

@@ -6,14 +6,6 @@ import { join } from 'node:path';
 import { drawGraph, drawTable, readPanels } from './draw.ts';
 import { runScenario, scenarioCommand } from '../../runner/scenario.ts';
 
-interface Flags {
-  readonly prometheus: string;
-  readonly url: string;
-  readonly minutes: string;
-  readonly window: string;
-  readonly out: string;
-}
-
 const command = scenarioCommand('panels')
   .option(
     '--prometheus <url>',
@@ -25,7 +17,7 @@ const command = scenarioCommand('panels')
   .option('--window <duration>', 'window for rates: four times the scrape interval', '40s')
   .option('--out <folder>', 'output folder', 'reports/panels')
   .parse();
-const { prometheus, url, minutes, window, out } = command.opts<Flags>();
+const { prometheus, url, minutes, window, out } = command.opts<Record<string, string>>();
 
 mkdirSync(out, { recursive: true });
 const to = Date.now() / 1_000;

@@ -4,20 +4,20 @@
  * nothing else running. It then runs several services in parallel while regions are cut off, killed and
  * restored. Needs root and Linux; see network.ts.
  */
-import { Option } from 'commander';
-import { processors } from '../../../loadtest/report/machine.ts';
+import { machine, processors } from '../../../loadtest/report/machine.ts';
 import { Exit } from '../../../src/cli/exit.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { FAULTS } from './faults.ts';
 import { missing, REGIONS } from './network.ts';
-import { markdown, type Report, write } from './report.ts';
+import { type Report, sectionsOf } from './report.ts';
 import { QUIET } from './quiet.ts';
 import type { Figure, Scenario } from './scenario.ts';
 import { RegionalService } from './service.ts';
-import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { printed, writeReport } from '../../report/report.ts';
+import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 
 interface Options {
-  readonly only: string;
+  readonly only: readonly string[];
   readonly runs: number;
   readonly seconds: number;
   readonly atOnce: number;
@@ -27,9 +27,7 @@ interface Options {
 const GROUPS: Readonly<Record<string, readonly Scenario[]>> = { quiet: QUIET, faults: FAULTS };
 const names = [...Object.keys(GROUPS), ...[...QUIET, ...FAULTS].map(({ name }) => name)];
 const command = scenarioCommand('regions')
-  .addOption(
-    new Option('--only <names>', `scenarios or groups to run: ${names.join(', ')}`).default('quiet,faults'),
-  )
+  .option('--only <names>', `some of ${names.join(', ')}`, namesAmong(names), Object.keys(GROUPS))
   .option('--runs <n>', 'runs of each scenario', number, 1)
   .option('--seconds <s>', 'duration of the random faults', number, 600)
   .option(
@@ -38,7 +36,7 @@ const command = scenarioCommand('regions')
     number,
     2,
   )
-  .option('--out <folder>', 'output folder for regions.md and regions.json', 'reports/regions')
+  .option('--out <folder>', 'output folder for the report', 'reports/regions')
   .parse();
 const options = command.opts<Options>();
 
@@ -47,7 +45,7 @@ const failures: string[] = [];
 
 /** The selected scenarios of a group, each repeated `--runs` times. */
 function wanted(group: string): Scenario[] {
-  const only = options.only.split(',');
+  const { only } = options;
   const scenarios = GROUPS[group].filter(({ name }) => only.includes(group) || only.includes(name));
   return scenarios.flatMap((scenario) => Array.from({ length: options.runs }, () => scenario));
 }
@@ -109,8 +107,14 @@ if (lacks !== undefined) {
 }
 await runScenario(command, async (cluster) => {
   const report = await measure(cluster);
-  write(options.out, report);
-  process.stdout.write(markdown(report));
+  const sections = sectionsOf(report);
+  writeReport(
+    options.out,
+    'regions',
+    { title: 'Holdfast: regions', intro: '', sections, machine: machine(cluster.folder) },
+    report,
+  );
+  console.log(printed(sections, true));
   process.exitCode = report.failures.length === 0 ? 0 : 1;
   return report;
 });

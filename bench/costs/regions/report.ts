@@ -1,8 +1,7 @@
-/** Writes what was measured as JSON and Markdown. */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+/** The report of the regions. */
 import type { Figure } from './scenario.ts';
-import { median } from '../../report/statistics.ts';
+import type { Section } from '../../report/report.ts';
+import { median, sum } from '../../report/statistics.ts';
 
 export interface Report {
   readonly at: string;
@@ -19,18 +18,12 @@ export interface Report {
 const LOST_SECONDS_MAX = 259;
 
 /** One row per figure, with the median and the worst run. The worst run decides the verdict. */
-export function markdown({ machine, runs, roundTrips, figures, failures }: Report): string {
+export function sectionsOf({ machine, runs, roundTrips, figures, failures }: Report): Section[] {
   const distances = Object.entries(roundTrips).map(([key, ms]) => `${key} ${rounded(ms)} ms`);
-  return [
-    `${machine}. Runs per scenario: ${runs}. Round trips: ${distances.join(', ')}.`,
-    '',
-    '| what | target | median | worst | |',
-    '| --- | --- | --- | --- | --- |',
-    ...byWhat(figures).map(row),
-    ...month(figures),
-    ...failures.map((failure) => `\nFailed: ${failure}`),
-    '',
-  ].join('\n');
+  const method = `${machine}. Runs per scenario: ${runs}. Round trips: ${distances.join(', ')}.`;
+  const about = [method, ...failures.map((failure) => `Failed: ${failure}`)].join('\n\n');
+  const targets = [['what', 'target', 'median', 'worst', ''], ...byWhat(figures).map(row)];
+  return [{ heading: 'Three regions', about, tables: [targets, ...month(figures)] }];
 }
 
 /** Groups the figures of all runs, best first. */
@@ -43,40 +36,35 @@ function byWhat(figures: readonly Figure[]): Figure[][] {
   return [...rows.values()].map((all) => all.sort((a, b) => a.value - b.value));
 }
 
-function row(all: readonly Figure[]): string {
+function row(all: readonly Figure[]): string[] {
   const [{ what, unit, max }] = all;
   const worst = all.at(-1)!.value;
-  const shown = [median(all.map(({ value }) => value)), worst].map(rounded).join(' | ');
-  if (max === Infinity) return `| ${what} (${unit}) | | ${shown} | |`;
-  return `| ${what} | ≤ ${max} ${unit} | ${shown} | ${worst <= max ? 'met' : '**missed**'} |`;
+  const shown = [median(all.map(({ value }) => value)), worst].map(rounded);
+  if (max === Infinity) return [`${what} (${unit})`, '', ...shown, ''];
+  return [what, `≤ ${max} ${unit}`, ...shown, worst <= max ? 'met' : '**missed**'];
 }
 
 /**
  * The time that clients of global locks lose per month, if every fault is as bad as the worst one measured.
  */
-function month(figures: readonly Figure[]): string[] {
-  const faults = byWhat(figures.filter(({ timesAMonth }) => timesAMonth !== undefined)).map((all) => {
-    const { what, value, timesAMonth = 0 } = all.at(-1)!;
-    return { what, value, timesAMonth, seconds: value * timesAMonth };
-  });
-  if (faults.length === 0) return [];
-  const sum = faults.reduce((all, { seconds }) => all + seconds, 0);
-  return [
-    '',
-    '| global names, clients outside a lost region | s per fault | faults per month (assumed) | s per month |',
-    '| --- | --- | --- | --- |',
-    ...faults.map(
-      ({ what, value, timesAMonth, seconds }) =>
-        `| ${what} | ${rounded(value)} | ${timesAMonth} | ${rounded(seconds)} |`,
-    ),
-    `| all, of ${LOST_SECONDS_MAX} s (99.99 %): ${sum <= LOST_SECONDS_MAX ? 'met' : '**missed**'} | | | ${rounded(sum)} |`,
+function month(figures: readonly Figure[]): string[][][] {
+  const worst = byWhat(figures.filter(({ timesAMonth }) => timesAMonth !== undefined)).map((all) =>
+    all.at(-1)!,
+  );
+  if (worst.length === 0) return [];
+  const lost = worst.map(({ value, timesAMonth }) => value * timesAMonth!);
+  const verdict = sum(lost) <= LOST_SECONDS_MAX ? 'met' : '**missed**';
+  const table = [
+    [
+      'global names, clients outside a lost region',
+      's per fault',
+      'faults per month (assumed)',
+      's per month',
+    ],
+    ...worst.map(({ what, value, timesAMonth }, i) => [what, ...[value, timesAMonth!, lost[i]].map(rounded)]),
+    [`all, of ${LOST_SECONDS_MAX} s (99.99 %): ${verdict}`, '', '', rounded(sum(lost))],
   ];
-}
-
-export function write(folder: string, report: Report): void {
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, 'regions.json'), JSON.stringify(report, undefined, 2));
-  writeFileSync(join(folder, 'regions.md'), markdown(report));
+  return [table];
 }
 
 function rounded(value: number): string {

@@ -1,5 +1,5 @@
 /** The dimensions of `bench:scale`. Most of them vary one setting of the baseline. */
-import type { Dimension, Load, LoadPoint, System } from './point.ts';
+import type { Dimension, Load, Point, Settings, System } from './point.ts';
 
 export const BASE_SYSTEM: System = { store: 'etcd', shards: 1, processes: 1, lanes: 1, distanceMs: 0 };
 
@@ -19,27 +19,39 @@ export const BASE_LOAD: Load = {
   owner: 'any',
 };
 
+/** What a point changes about the baseline. */
+type Change = { system?: Partial<System>; load?: Partial<Load>; held?: number };
+
+function point(x: number, series: string, { system, load, held = 0 }: Change): Point {
+  return { x, series, system: { ...BASE_SYSTEM, ...system }, load: { ...BASE_LOAD, ...load }, held };
+}
+
 function perSecond(rate: number): string {
   return `${rate.toLocaleString('en-US')} ops/s`;
 }
 
-/** The rates at which a dimension is measured, one series each. */
-function ratesOf({ isQuick }: { readonly isQuick: boolean }): number[] {
-  return isQuick ? [QUICK_RATE] : [BASE_RATE, HIGH_RATE];
+/** One series for each rate, with a point at each of `xs`. */
+function atRates(rates: readonly number[], xs: readonly number[], change: (x: number) => Change): Point[] {
+  return rates.flatMap((rate) =>
+    xs.map((x) => point(x, perSecond(rate), { ...change(x), load: { rate, ...change(x).load } })),
+  );
 }
+
+const baseRate = ({ isQuick }: Settings): number => (isQuick ? QUICK_RATE : BASE_RATE);
+const bothRates = ({ isQuick }: Settings): number[] => (isQuick ? [QUICK_RATE] : [BASE_RATE, HIGH_RATE]);
 
 const idle: Dimension = {
   name: 'idle',
   title: 'Idle',
   about:
-    'one process with one worker and no requests; targets: < 1 % of a core, < 150 MB, and < 300 MB with 10,000 sockets',
+    'one process with one worker and one read per second; targets: < 1 % of a core, < 150 MB, and < 300 MB with 10,000 sockets',
   axis: { label: 'open sockets', isLog: false },
   points: ({ isQuick }) =>
     (['etcd', 'embedded'] as const).flatMap((store) =>
-      (isQuick ? [0, 200] : [0, 10_000]).map((sockets) => ({
-        ...{ kind: 'idle', x: sockets, series: store, sockets },
-        system: { ...BASE_SYSTEM, store },
-      })),
+      [1, isQuick ? 200 : 10_000].map((sockets) => {
+        const load = { workload: 'strong-reads', rate: 1, opsPerFrame: 1, names: 16, sockets };
+        return point(sockets, store, { system: { store }, load });
+      }),
     ),
 };
 
@@ -51,10 +63,7 @@ const rate: Dimension = {
   about: 'one etcd shard, one process with one worker; frames of 64 ops, 8 sockets',
   axis: { label: 'offered ops/s', isLog: true },
   points: ({ isQuick }) =>
-    (isQuick ? [2_000, 8_000] : RATES).map((offered) => ({
-      ...{ kind: 'load', x: offered, series: 'one shard, one worker', system: BASE_SYSTEM },
-      load: { ...BASE_LOAD, rate: offered },
-    })),
+    (isQuick ? [2_000, 8_000] : RATES).map((x) => point(x, 'one shard, one worker', { load: { rate: x } })),
 };
 
 const batch: Dimension = {
@@ -62,17 +71,11 @@ const batch: Dimension = {
   title: 'Ops per frame',
   about: 'one etcd shard, one process with one worker, 8 sockets',
   axis: { label: 'ops per frame', isLog: true },
-  points: ({ isQuick }) => {
-    const rate = isQuick ? QUICK_RATE : BASE_RATE;
-    return (isQuick ? [1, 64] : [1, 4, 16, 64, 256]).map((opsPerFrame) => ({
-      ...{ kind: 'load', x: opsPerFrame, series: perSecond(rate), system: BASE_SYSTEM },
-      load: { ...BASE_LOAD, opsPerFrame, rate },
-    }));
-  },
+  points: (settings) =>
+    atRates([baseRate(settings)], settings.isQuick ? [1, 64] : [1, 4, 16, 64, 256], (x) => ({
+      load: { opsPerFrame: x },
+    })),
 };
-
-const TOGETHER = 20_000;
-const SOCKETS = [1, 10, 100, 1_000, 10_000];
 
 const clients: Dimension = {
   name: 'clients',
@@ -80,17 +83,14 @@ const clients: Dimension = {
   about: 'one etcd shard, one process; frames of one op',
   axis: { label: 'sockets', isLog: true },
   points: ({ isQuick }) => {
-    const point = (series: string, sockets: number, rate: number): LoadPoint => ({
-      ...{ kind: 'load', x: sockets, series, system: BASE_SYSTEM },
-      load: { ...BASE_LOAD, opsPerFrame: 1, sockets, rate },
-    });
-    const together = isQuick ? 2_000 : TOGETHER;
-    const each = isQuick ? [100] : [1_000, 10_000];
+    const of = (series: string, sockets: number, rate: number): Point =>
+      point(sockets, series, { load: { opsPerFrame: 1, sockets, rate } });
+    const total = isQuick ? 2_000 : 20_000;
     return [
-      ...(isQuick ? [1, 100] : SOCKETS).map((sockets) =>
-        point(`${perSecond(together)} in total`, sockets, together),
+      ...(isQuick ? [1, 100] : [1, 10, 100, 1_000, 10_000]).map((x) =>
+        of(`${perSecond(total)} in total`, x, total),
       ),
-      ...each.map((sockets) => point('one op/s per socket', sockets, sockets)),
+      ...(isQuick ? [100] : [1_000, 10_000]).map((x) => of('one op/s per socket', x, x)),
     ];
   },
 };
@@ -101,13 +101,7 @@ const shards: Dimension = {
   about: 'one member each, all on this machine; one process with one worker, which commits to every shard',
   axis: { label: 'shards', isLog: false },
   points: (settings) =>
-    ratesOf(settings).flatMap((rate) =>
-      (settings.isQuick ? [1, 2] : [1, 2, 4]).map((count) => ({
-        ...{ kind: 'load', x: count, series: perSecond(rate) },
-        system: { ...BASE_SYSTEM, shards: count },
-        load: { ...BASE_LOAD, rate },
-      })),
-    ),
+    atRates(bothRates(settings), settings.isQuick ? [1, 2] : [1, 2, 4], (x) => ({ system: { shards: x } })),
 };
 
 const workers: Dimension = {
@@ -115,21 +109,10 @@ const workers: Dimension = {
   title: 'Workers per process',
   about: 'one etcd shard, one process; each worker commits independently',
   axis: { label: 'workers', isLog: false },
-  points: (settings) =>
-    ratesOf(settings).flatMap((rate) =>
-      [1, 2].map((count) => ({
-        ...{ kind: 'load', x: count, series: perSecond(rate) },
-        system: { ...BASE_SYSTEM, lanes: count },
-        load: { ...BASE_LOAD, rate },
-      })),
-    ),
+  points: (settings) => atRates(bothRates(settings), [1, 2], (lanes) => ({ system: { lanes } })),
 };
 
-const SERIES: readonly { readonly series: string; readonly owner: Load['owner'] }[] = [
-  { series: 'own names', owner: 'own' },
-  { series: 'names of others (forwarded)', owner: 'others' },
-  { series: 'any names', owner: 'any' },
-];
+const OWNERS = { own: 'own names', others: 'names of others (forwarded)', any: 'any names' } as const;
 
 const processes: Dimension = {
   name: 'processes',
@@ -137,14 +120,12 @@ const processes: Dimension = {
   about:
     'one etcd shard; one driver per process, using names that this process, other processes or any process owns',
   axis: { label: 'processes', isLog: false },
-  points: ({ isQuick }) =>
-    (isQuick ? [1, 2] : [1, 2, 3]).flatMap((count) =>
+  points: (settings) =>
+    (settings.isQuick ? [1, 2] : [1, 2, 3]).flatMap((x) =>
       // A single process owns everything, so all series share that point.
-      (count === 1 ? SERIES.slice(0, 1) : SERIES).map(({ series, owner }) => ({
-        ...{ kind: 'load', x: count, series },
-        system: { ...BASE_SYSTEM, processes: count },
-        load: { ...BASE_LOAD, owner, rate: isQuick ? QUICK_RATE : BASE_RATE },
-      })),
+      (x === 1 ? (['own'] as const) : (['own', 'others', 'any'] as const)).map((owner) =>
+        point(x, OWNERS[owner], { system: { processes: x }, load: { owner, rate: baseRate(settings) } }),
+      ),
     ),
 };
 
@@ -152,18 +133,18 @@ const contention: Dimension = {
   name: 'contention',
   title: 'Waiters for one lock',
   about:
-    'each client waits, holds the lock for 1 ms and releases it; 10 JSON WebSockets per process; one etcd shard',
+    'each client waits, holds the lock for 1–2 ms and releases it; one etcd shard; latency is from a release to the next grant',
   axis: { label: 'waiting clients', isLog: true },
   points: ({ isQuick }) =>
-    [1, 2].flatMap((processes) =>
-      (isQuick ? [10] : [10, 100, 900]).map((waiters) => ({
-        ...{ kind: 'queue', x: waiters, series: processes === 1 ? 'one process' : `${processes} processes` },
-        ...{ waiters, holdMs: 1, system: { ...BASE_SYSTEM, processes } },
-      })),
+    ['one process', '2 processes'].flatMap((series, i) =>
+      (isQuick ? [10] : [10, 100, 900]).map((waiters) =>
+        point(waiters, series, {
+          system: { processes: i + 1 },
+          load: { workload: 'waiters', waiters, names: 1 },
+        }),
+      ),
     ),
 };
-
-const NAMES = 1_000;
 
 const hotNames: Dimension = {
   name: 'hot-names',
@@ -171,17 +152,11 @@ const hotNames: Dimension = {
   about:
     'non-waiting acquires of 1,000 names with Zipf exponent s; held for 5 ms; rejections count as responses',
   axis: { label: 's (0: uniform)', isLog: false },
-  points: ({ isQuick }) => {
-    const rate = isQuick ? 2_000 : 10_000;
-    return (isQuick ? [0, 1] : [0, 0.5, 1, 1.5]).map((zipf) => ({
-      ...{ kind: 'load', x: zipf, series: perSecond(rate), system: BASE_SYSTEM },
-      load: { ...BASE_LOAD, opsPerFrame: 1, names: NAMES, rate, zipf },
-    }));
-  },
+  points: ({ isQuick }) =>
+    atRates([isQuick ? 2_000 : 10_000], isQuick ? [0, 1] : [0, 0.5, 1, 1.5], (zipf) => ({
+      load: { opsPerFrame: 1, names: 1_000, zipf },
+    })),
 };
-
-/** So slow that no op waits for another one's commit. */
-const SINGLE = { series: 'one op at a time', load: { ...BASE_LOAD, rate: 20, sockets: 1, opsPerFrame: 1 } };
 
 const distance: Dimension = {
   name: 'distance',
@@ -190,43 +165,38 @@ const distance: Dimension = {
     'a delay is added to each round trip between Holdfast and etcd; one shard, one process with one worker',
   axis: { label: 'ms added to a round trip', isLog: false },
   points: (settings) => {
-    const loads = ratesOf(settings).map((rate) => ({
-      series: perSecond(rate),
-      load: { ...BASE_LOAD, rate },
-    }));
-    return (settings.isQuick ? loads : [SINGLE, ...loads]).flatMap(({ series, load }) =>
-      (settings.isQuick ? [0, 5] : [0, 1, 5, 20]).map((distanceMs) => ({
-        ...{ kind: 'load', x: distanceMs, series, load },
-        system: { ...BASE_SYSTEM, distanceMs },
-      })),
-    );
+    const xs = settings.isQuick ? [0, 5] : [0, 1, 5, 20];
+    // So slow that no op waits for another one's commit.
+    const load = { rate: 20, sockets: 1, opsPerFrame: 1 };
+    const single = xs.map((x) => point(x, 'one op at a time', { system: { distanceMs: x }, load }));
+    const loaded = atRates(bothRates(settings), xs, (x) => ({ system: { distanceMs: x } }));
+    return settings.isQuick ? loaded : [...single, ...loaded];
   },
 };
 
-const PAUSES = [
-  ['compaction-batch-limit', '1000'],
-  ['compaction-sleep-interval', '10ms'],
-] as const;
-
-const VARIANTS: readonly { readonly series: string; readonly etcd: NonNullable<System['etcd']> }[] = [
-  { series: 'as `holdfast up` sets it', etcd: {} },
-  { series: 'GOGC=50', etcd: { gogc: 50 } },
-  { series: 'GOGC=400', etcd: { gogc: 400 } },
-  { series: 'backend-batch-interval 10 ms', etcd: { settings: [['backend-batch-interval', '10ms']] } },
-  { series: 'backend-batch-interval 1 s', etcd: { settings: [['backend-batch-interval', '1s']] } },
-  { series: "etcd's own compaction pauses", etcd: { settings: PAUSES } },
-];
+const ETCD_VARIANTS: Readonly<Record<string, NonNullable<System['etcd']>>> = {
+  'as `holdfast up` sets it': {},
+  'GOGC=50': { gogc: 50 },
+  'GOGC=400': { gogc: 400 },
+  'backend-batch-interval 10 ms': { settings: [['backend-batch-interval', '10ms']] },
+  'backend-batch-interval 1 s': { settings: [['backend-batch-interval', '1s']] },
+  "etcd's own compaction pauses": {
+    settings: [
+      ['compaction-batch-limit', '1000'],
+      ['compaction-sleep-interval', '10ms'],
+    ],
+  },
+};
 
 const etcdSettings: Dimension = {
   name: 'etcd-settings',
   title: 'etcd settings',
   about: 'one etcd shard, one process with one worker; frames of 64 ops, 8 sockets',
   axis: { label: 'shards', isLog: false },
-  points: ({ isQuick }) =>
-    (isQuick ? VARIANTS.slice(0, 2) : VARIANTS).map(({ series, etcd }) => ({
-      ...{ kind: 'load', x: 1, series, system: { ...BASE_SYSTEM, etcd } },
-      load: { ...BASE_LOAD, rate: isQuick ? QUICK_RATE : BASE_RATE },
-    })),
+  points: (settings) =>
+    Object.entries(ETCD_VARIANTS)
+      .slice(0, settings.isQuick ? 2 : undefined)
+      .map(([series, etcd]) => point(1, series, { system: { etcd }, load: { rate: baseRate(settings) } })),
 };
 
 const HELD = [0, 10_000, 100_000, 1_000_000, 10_000_000];
@@ -236,11 +206,10 @@ const held: Dimension = {
   title: 'Names held',
   about: 'these locks stay held while others are acquired and released; one etcd shard, one process',
   axis: { label: 'names held', isLog: false },
-  points: ({ isQuick, heldMax }) =>
-    (isQuick ? [0, 5_000] : HELD.filter((names) => names <= heldMax)).map((names) => ({
-      ...{ kind: 'load', x: names, series: 'with held locks', system: BASE_SYSTEM, held: names },
-      load: { ...BASE_LOAD, rate: isQuick ? QUICK_RATE : BASE_RATE },
-    })),
+  points: (settings) => {
+    const xs = settings.isQuick ? [0, 5_000] : HELD.filter((names) => names <= settings.heldMax);
+    return atRates([baseRate(settings)], xs, (x) => ({ held: x }));
+  },
 };
 
 /** The points that the capacity model is fitted to. The first point of a system also warms it up. */
@@ -261,8 +230,6 @@ export const MODEL_POINTS = {
   '1,000,000 held locks': { held: 1_000_000 },
 } satisfies Record<string, Change>;
 
-type Change = { system?: Partial<System>; load?: Partial<Load>; held?: number };
-
 const model: Dimension = {
   name: 'model',
   title: 'Inputs of the capacity model',
@@ -271,17 +238,13 @@ const model: Dimension = {
   points: ({ isQuick, heldMax }) =>
     Object.entries<Change>(MODEL_POINTS).map(([series, change]) => {
       const shrunk = (size = 0): number => Math.round(isQuick ? size / 5 : size);
-      const load = {
-        ...BASE_LOAD,
-        names: 32_768,
-        ...change.load,
-        rate: shrunk(change.load?.rate ?? BASE_RATE),
-      };
-      const locks = Math.min(shrunk(change.held), heldMax);
-      const system = { ...BASE_SYSTEM, ...change.system };
+      const load = { names: 32_768, ...change.load, rate: shrunk(change.load?.rate ?? BASE_RATE) };
+      const one = point(load.rate, series, { ...change, load, held: Math.min(shrunk(change.held), heldMax) });
       // Idle systems use CPU time too, so only those whose costs are subtracted run side by side.
-      const group = [system.shards, system.processes, system.distanceMs, locks].join();
-      return { kind: 'load', x: load.rate, series, system, load, held: locks, group };
+      return {
+        ...one,
+        group: [one.system.shards, one.system.processes, one.system.distanceMs, one.held].join(),
+      };
     }),
 };
 

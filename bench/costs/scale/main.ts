@@ -7,6 +7,7 @@
  *   npm run bench:scale -- --only batch,distance    selected dimensions
  *   npm run bench:scale -- --plan 10000000          size a deployment for this rate, from the last run
  */
+import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +18,7 @@ import { serverRuntime } from '../../../test/servers/runtime.ts';
 import { DIMENSIONS } from './dimensions.ts';
 import { fit } from './fit.ts';
 import { medians } from './medians.ts';
-import { modelPoints } from './measure/observe.ts';
+import { modelPoints } from './observe.ts';
 import {
   DEFAULT_LIMITS,
   planFor,
@@ -26,11 +27,12 @@ import {
   reachableLimits,
 } from '../../../src/cli/capacity/plan.ts';
 import type { Dimension, Settings } from './point.ts';
-import { assumptions, printed, sectionsOf, writeReport, type Measured } from './report.ts';
+import { assumptions, sectionsOf, type Measured } from './report.ts';
 import { Runner } from './runner.ts';
-import { coefficientTable, markdown, planTable, text, type Table } from './tables.ts';
-import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { readResult, resultPath, store } from '../../figures/parts.ts';
+import { coefficientTable, planTable } from './tables.ts';
+import { printed, writeReport } from '../../report/report.ts';
+import { namesAmong, number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { ROOT } from '../../../test/servers/holdfast.ts';
 
 interface Options {
   readonly only: readonly string[];
@@ -46,6 +48,7 @@ interface Options {
   readonly p50?: number;
   readonly from?: string;
   readonly keepReference?: boolean;
+  readonly json: string;
 }
 
 const SECONDS = 20;
@@ -53,39 +56,25 @@ const QUICK_SECONDS = 1;
 /** Long enough for the JIT compiler to finish with a fresh process. */
 const WARMUP_SECONDS = 5;
 
-const command = scenarioCommand('scale');
+/** The points behind `holdfast capacity`, which `npm run bench -- figures` stores. */
+const REFERENCE = join(ROOT, 'bench/figures/results/model.json');
+const NAMES = DIMENSIONS.map(({ name }) => name);
 
-function readOptions(): Options {
-  const list = (text: string): string[] => text.split(',');
-  const names = DIMENSIONS.map(({ name }) => name);
-  command
-    .option('--only <dimension,…>', names.join(', '), list, names)
-    .option('--seconds <s>', `measured time of a point (default ${SECONDS}, quick ${QUICK_SECONDS})`, number)
-    .option('--warmup <s>', `warm-up at the same rate (default ${WARMUP_SECONDS}, quick 0.5)`, number)
-    .option('--runs <n>', 'interleaved runs of each point; medians are printed', number, 1)
-    .option('--quick', 'smoke test: few points, low rates, short runs')
-    .option(
-      '--held <names>',
-      'maximum number of held locks; 10,000,000 takes minutes and 6 GB',
-      number,
-      1_000_000,
-    )
-    .option('--out <folder>', 'output folder for the report', join('reports', 'scale'))
-    .option('--markdown', 'print tables as Markdown')
-    .option('--plan <ops/s,…>', 'size a deployment for these rates, without measuring', (t) =>
-      list(t).map(Number),
-    )
-    .option('--shards <n>', 'with --plan: also size a single cluster with this many shards', number)
-    .option('--p50 <ms>', 'with --plan: the maximum P50 (default 5, or more for a slow machine)', number)
-    .option('--from <file>', 'report or plan from this scale.json, without measuring')
-    .option('--keep-reference', 'store the results for `npm run bench -- figures`')
-    .parse();
-  const options = command.opts<Options>();
-  const unknown = options.only.filter((name) => !names.includes(name));
-  if (unknown.length > 0)
-    command.error(`unknown dimension ${unknown.join(', ')}; allowed: ${names.join(', ')}`);
-  return options;
-}
+const command = scenarioCommand('scale')
+  .option('--only <dimension,…>', 'the dimensions to measure', namesAmong(NAMES), NAMES)
+  .option('--seconds <s>', `measured time of a point (default ${SECONDS}, quick ${QUICK_SECONDS})`, number)
+  .option('--warmup <s>', `warm-up at the same rate (default ${WARMUP_SECONDS}, quick 0.5)`, number)
+  .option('--runs <n>', 'interleaved runs of each point; medians are printed', number, 1)
+  .option('--quick', 'smoke test: few points, low rates, short runs')
+  .option('--held <names>', 'the most held locks; 10,000,000 take minutes and 6 GB', number, 1_000_000)
+  .option('--out <folder>', 'output folder for the report', join('reports', 'scale'))
+  .option('--markdown', 'print tables as Markdown')
+  .option('--plan <ops/s,…>', 'size a deployment for these rates, without measuring', numbers)
+  .option('--shards <n>', 'with --plan: also size a single cluster with this many shards', number)
+  .option('--p50 <ms>', 'with --plan: the maximum P50 (default 5, or more for a slow machine)', number)
+  .option('--from <file>', 'report or plan from this scale.json, without measuring')
+  .option('--keep-reference', 'then pass the results to `npm run bench -- figures model`')
+  .parse();
 
 async function measure(
   cluster: Cluster,
@@ -110,23 +99,20 @@ async function measure(
 }
 
 function readRun(path: string): Measured {
-  return JSON.parse(readFileSync(path, 'utf8')) as Measured;
+  const measured = JSON.parse(readFileSync(path, 'utf8')) as Measured;
+  // Earlier versions stored other figures for the dimensions idle and contention.
+  return { ...measured, samples: measured.samples.filter(({ point }) => 'load' in point) };
 }
 
-/** Reads the file given with --from, or else the last full run, or else the stored reference. */
-function measuredBefore({ from, out }: Options): {
-  measured: Pick<Measured, 'at' | 'samples' | 'cores'>;
-  path: string;
-} {
-  if (from !== undefined) return { measured: readRun(from), path: from };
+/** The file given with --from, or else the last full run, or else the stored reference. */
+function sourceOf({ from, out }: Options): string {
   const last = join(out, 'scale.json');
-  const measured = existsSync(last) ? readRun(last) : undefined;
-  if (measured?.isQuick === false) return { measured, path: last };
-  return { measured: readResult('model'), path: resultPath('model') };
+  return from ?? (existsSync(last) && !readRun(last).isQuick ? last : REFERENCE);
 }
 
 function plan(options: Options, rates: readonly number[]): object {
-  const { measured, path } = measuredBefore(options);
+  const path = sourceOf(options);
+  const measured = readRun(path);
   const points = modelPoints(medians(measured.samples), measured.cores);
   const costs = fit(points);
   const limits = { ...DEFAULT_LIMITS, p50Ms: options.p50 ?? reachableLimits(costs).p50Ms };
@@ -136,17 +122,15 @@ function plan(options: Options, rates: readonly number[]): object {
     ...rates.map((rate) => planFor(costs, rate, limits)),
     ...single.filter((one): one is Plan => one !== undefined),
   ];
-  const shown = (table: Table): string => (options.markdown ? markdown(table) : text(table));
-  const lines = [
-    shown(planTable(plans, limits)),
+  const about = [
+    `From ${points.length} points of ${measured.at} (${path}). Assumptions:`,
+    ...assumptions(limits).map((line) => `- ${line}`),
     ...(single.includes(undefined)
       ? [`One cluster of ${shards} shards cannot sustain the rate within the limits.`]
       : []),
-    `\nFrom ${points.length} points of ${measured.at} (${path}). Assumptions:`,
-    ...assumptions(limits).map((line) => `- ${line}`),
-    `\n${shown(coefficientTable(costs))}`,
-  ];
-  process.stdout.write(`${lines.join('\n')}\n`);
+  ].join('\n');
+  const tables = [planTable(plans, limits), coefficientTable(costs)];
+  console.log(printed([{ heading: 'Plan', about, tables }], options.markdown));
   return { plans, costs };
 }
 
@@ -156,13 +140,20 @@ async function main(cluster: Cluster, options: Options): Promise<object> {
   const measured =
     options.from === undefined ? await measure(cluster, options, dimensions) : readRun(options.from);
   const sections = sectionsOf(measured, dimensions);
-  process.stdout.write(`\n${printed(sections, options.markdown ?? false)}\n`);
-  say(`report: ${writeReport(measured, sections, options.out)}`);
-  if (options.keepReference === true) await store('model', ['scale', ...process.argv.slice(2)], measured);
-  const failed = measured.samples.some((sample) => 'failed' in sample && sample.failed > 0);
-  if (measured.failures.length > 0 || failed) process.exitCode = 1;
+  console.log(printed(sections, options.markdown));
+  const intro =
+    (measured.isQuick ? 'This is a smoke test, so the figures are meaningless. ' : '') +
+    `${measured.runs} run(s) of ${measured.seconds} s per point, medians; real etcd with fsync, ` +
+    'open model: latency counts from the intended send time. The servers and the load share one machine.';
+  const report = { title: 'Holdfast: the cost of scale', intro, sections, machine: measured.machine };
+  say(`report: ${writeReport(options.out, 'scale', report, measured)}`);
+  if (measured.failures.length > 0 || measured.samples.some(({ failed }) => failed > 0)) process.exitCode = 1;
   return measured;
 }
 
-const options = readOptions();
+const options = command.opts<Options>();
 await runScenario(command, (cluster) => main(cluster, options));
+if (options.keepReference) {
+  const figures = [join(ROOT, 'build/bench/run.js'), 'figures', 'model', '--from', options.json];
+  execFileSync(process.execPath, figures, { stdio: 'inherit' });
+}

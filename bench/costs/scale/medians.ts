@@ -18,6 +18,6 @@ export function medians(samples: readonly Sample[], failures: Failures = sum): S
 function combine(samples: readonly Sample[], failures: Failures): Sample {
   const cores = mediansOf(samples.map((sample) => sample.cores));
   const memory = mediansOf(samples.map((sample) => sample.memory));
-  const failed = failures(samples.map((sample) => ('failed' in sample ? sample.failed : 0)));
+  const failed = failures(samples.map((sample) => sample.failed));
   return { ...mediansOf(samples), cores, memory, run: samples[0].run, failed };
 }

@@ -8,9 +8,8 @@ import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { fill, measureLoad } from '../../load/load.ts';
-import { measureIdle } from './measure/idle.ts';
-import { measureQueue } from './measure/queue.ts';
 import type { Dimension, Load, Point, Sample, Settings } from './point.ts';
+import { recordText } from '../../report/report.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
 import { interleave } from '../../runner/interleave.ts';
 
@@ -23,6 +22,7 @@ export interface Failure {
 
 /** A system of a group gets this many warm-ups before its first point. */
 const FIRST_WARMUPS = 6;
+const WAIT_MS = 300_000;
 
 export class Runner {
   readonly samples: Sample[] = [];
@@ -50,12 +50,10 @@ export class Runner {
     say(`${dimension.title}: ${point.x} ${dimension.axis.label}, ${point.series} (run ${run + 1})`);
     try {
       const system = await this.systemFor(point);
-      this.samples.push({
-        dimension: dimension.name,
-        run,
-        ...(await measure(system, point, this.settings)),
-      });
-      say(`  ${summaryOf(this.samples.at(-1)!)}`);
+      const sample = { dimension: dimension.name, run, ...(await measure(system, point, this.settings)) };
+      this.samples.push(sample);
+      const { offered, achieved, p50Ms, p95Ms, failed } = sample;
+      say(`  ${recordText({ offered, achieved, p50Ms, p95Ms, failed })}`);
     } catch (error) {
       const reason = (error as Error).message;
       this.failures.push({ dimension: dimension.name, point, run, reason });
@@ -70,7 +68,7 @@ export class Runner {
   }
 
   private async systemFor(point: Point): Promise<RunningSystem> {
-    const held = point.kind === 'load' ? (point.held ?? 0) : 0;
+    const held = point.held ?? 0;
     const key = JSON.stringify([point.system, held]);
     if (this.systems.has(key)) return this.systems.get(key)!;
     if (!point.group) await this.stop();
@@ -84,34 +82,33 @@ export class Runner {
   }
 }
 
-async function measure(system: RunningSystem, point: Point, settings: Settings) {
-  if (point.kind === 'idle') return measureIdle(system, point, settings);
-  if (point.kind === 'queue') return measureQueue(system, point, settings);
-  const { seconds, warmupSeconds } = settings;
+async function measure(system: RunningSystem, point: Point, { seconds, warmupSeconds }: Settings) {
+  const { waiters } = point.load;
   const workload = await workloadOf(point.load, system.cluster.folder);
-  const { figures } = await measureLoad(system, { ...point.load, workload, seconds, warmupSeconds });
-  return { point, ...figures, distanceMs: system.distanceMs, depthMax: LIMITS.pipelineDepthMax };
+  const queue = waiters && { clients: waiters, inFlight: waiters };
+  const { figures, result } = await measureLoad(system, {
+    ...point.load,
+    ...queue,
+    workload,
+    seconds,
+    warmupSeconds,
+  });
+  // The time in a queue grows with its length, so a queue is judged by its handoffs, each a release and a grant.
+  const { p50Ms, p95Ms, p99Ms, count } = result.handOff;
+  const handOffs = waiters && { p50Ms, p95Ms, p99Ms, achieved: (2 * count) / seconds };
+  return { point, ...figures, ...handOffs, distanceMs: system.distanceMs, depthMax: LIMITS.pipelineDepthMax };
 }
 
-/** Returns the driver's workload: its name, or a generated file if the load has a Zipf distribution. */
-async function workloadOf({ workload, zipf, rate, names }: Load, folder: string): Promise<string> {
-  if (zipf === undefined) return workload;
-  const path = join(folder, `zipf-${zipf}.yaml`);
-  const popularity = zipf === 0 ? 'uniform' : { zipf };
-  const steps = { expect: ['lock_held'], cycle: ['acquire', { hold: 5 }, 'release'] };
-  await writeFile(path, JSON.stringify({ about: 'hot names', rate, names, popularity, ...steps }));
+/** Returns the driver's workload: its name, or a generated file if clients compete for the names. */
+async function workloadOf({ workload, zipf, waiters }: Load, folder: string): Promise<string> {
+  if (zipf === undefined && waiters === undefined) return workload;
+  const path = join(folder, 'contended.yaml');
+  const steps = waiters
+    ? { waitMs: WAIT_MS, cycle: ['acquire', { hold: 1 }, 'release'] }
+    : { expect: ['lock_held'], cycle: ['acquire', { hold: 5 }, 'release'] };
+  await writeFile(
+    path,
+    JSON.stringify({ about: 'contended', popularity: zipf ? { zipf } : 'uniform', ...steps }),
+  );
   return path;
-}
-
-function summaryOf(sample: Sample): string {
-  const memory = `${(sample.memory.holdfast / 1e6).toFixed(0)} MB`;
-  if ('threads' in sample) {
-    return `${(100 * (sample.cores.front + sample.cores.other)).toFixed(2)} % of a core, ${memory}`;
-  }
-  const times = `P50 ${sample.p50Ms.toFixed(2)}, P95 ${sample.p95Ms.toFixed(2)} ms`;
-  const failed = sample.failed === 0 ? '' : `, FAILED ${sample.failed}`;
-  if ('handOffsPerSecond' in sample) {
-    return `${sample.handOffsPerSecond.toFixed(0)} hand-offs/s, ${times}${failed}`;
-  }
-  return `${sample.achieved.toFixed(0)} of ${sample.offered.toFixed(0)} ops/s, ${times}, ${memory}${failed}`;
 }

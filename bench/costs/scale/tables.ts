@@ -1,44 +1,23 @@
 /** Builds the result tables, shared by the terminal, Markdown and HTML. Pure. */
-import { aligned, digits as ms, markdownTable, whole } from '../../../loadtest/report/text.ts';
+import { digits as ms, whole } from '../../../loadtest/report/text.ts';
+import type { Table } from '../../report/report.ts';
 import { errorsOf, productCores, type Checked } from './fit.ts';
 import { utilizationOf, type Coefficients } from '../../../src/cli/capacity/model.ts';
-import type { ModelPoint } from './measure/observe.ts';
+import type { ModelPoint } from './observe.ts';
 import type { Plan, PlanLimits } from '../../../src/cli/capacity/plan.ts';
 import { coresOf as planCores } from '../../../src/cli/capacity/plan.ts';
-import {
-  isIdleSample,
-  isLoadSample,
-  isQueueSample,
-  type Dimension,
-  type IdleSample,
-  type LoadSample,
-  type QueueSample,
-  type Sample,
-} from './point.ts';
+import type { Dimension, Sample } from './point.ts';
 
-export interface Table {
-  readonly head: readonly string[];
-  readonly rows: readonly (readonly string[])[];
-}
-
-const IDLE_THREADS = 5;
 /** Up to this utilisation of the busiest thread or the machine, a point has spare capacity. */
 const MODERATE_LOAD = 0.65;
 
+/** @param samples those of this dimension */
 export function tableOf(dimension: Dimension, samples: readonly Sample[]): Table {
-  const own = samples.filter((sample) => sample.dimension === dimension.name);
-  const idle = own.filter(isIdleSample);
-  if (idle.length > 0) return idleTable(dimension, idle);
-  const queue = own.filter(isQueueSample);
-  return queue.length > 0 ? queueTable(dimension, queue) : loadTable(dimension, own.filter(isLoadSample));
-}
-
-function loadTable(dimension: Dimension, samples: readonly LoadSample[]): Table {
   const hasRelay = samples.some(({ cores }) => cores.relay > 0);
   const hasDistance = samples.some(({ distanceMs }) => distanceMs > 0);
   const hasRejections = samples.some(({ refused: rejected }) => rejected > 0);
-  return {
-    head: [
+  return [
+    [
       ...[dimension.axis.label, '', 'offered/s', 'achieved/s', 'P50 / P95 / P99 ms', 'commits/s'],
       ...[
         'ops/commit',
@@ -48,7 +27,7 @@ function loadTable(dimension: Dimension, samples: readonly LoadSample[]): Table 
       ...['Holdfast MB', 'etcd MB', 'failed', ...(hasRejections ? ['rejected %'] : [])],
       ...(hasDistance ? ['ms added, as measured'] : []),
     ],
-    rows: samples.map((sample) => [
+    ...samples.map((sample) => [
       ...[axisValue(sample.point.x), sample.point.series, whole(sample.offered), whole(sample.achieved)],
       [sample.p50Ms, sample.p95Ms, sample.p99Ms].map(ms).join(' / '),
       whole(sample.commitsPerSecond),
@@ -59,53 +38,17 @@ function loadTable(dimension: Dimension, samples: readonly LoadSample[]): Table 
       ...(hasRejections ? [(100 * sample.refused).toFixed(1)] : []),
       ...(hasDistance ? [sample.distanceMs.toFixed(2)] : []),
     ]),
-  };
-}
-
-function queueTable(dimension: Dimension, samples: readonly QueueSample[]): Table {
-  return {
-    head: [
-      ...[dimension.axis.label, '', 'hand-offs/s', 'P50 / P95 ms', 'in order'],
-      ...['cores: main / workers / other / etcd / load', 'Holdfast MB', 'failed'],
-    ],
-    rows: samples.map((sample) => [
-      ...[whole(sample.point.x), sample.point.series, whole(sample.handOffsPerSecond)],
-      `${ms(sample.p50Ms)} / ${ms(sample.p95Ms)}`,
-      sample.isInOrder ? 'yes' : 'no',
-      ...[cores(sample, false), megabytes(sample.memory.holdfast), whole(sample.failed)],
-    ]),
-  };
-}
-
-function idleTable(dimension: Dimension, samples: readonly IdleSample[]): Table {
-  const percent = (used: number): string => (100 * used).toFixed(2);
-  return {
-    head: [
-      ...[dimension.axis.label, '', '% of a core', 'etcd %', 'MB', 'MB before the sockets', 'KB/socket'],
-      'busiest threads: % of a core (wakes/s)',
-    ],
-    rows: samples.map((sample) => {
-      const { point, memory, before } = sample;
-      const threads = sample.threads.slice(0, IDLE_THREADS);
-      const each = (memory.holdfast - before) / 1e3 / Math.max(1, point.sockets);
-      return [
-        ...[whole(point.x), point.series, percent(sample.cores.front + sample.cores.other)],
-        ...[percent(sample.cores.etcd), megabytes(memory.holdfast), megabytes(before)],
-        point.sockets === 0 ? '' : each.toFixed(1),
-        threads.map((t) => `${t.name} ${percent(t.cores)} (${whole(t.wakes)})`).join(', '),
-      ];
-    }),
-  };
+  ];
 }
 
 /** Compares each point with the predictions of fits with and without it. */
 export function modelTable(checked: readonly Checked<ModelPoint>[]): Table {
-  return {
-    head: [
+  return [
+    [
       ...['point', 'P50 ms: measured', 'model (error)', 'unseen', 'commit ms: measured', 'model (error)'],
       ...['commits/s: measured', 'model (error)', 'cores without load: measured', 'model (error)', 'unseen'],
     ],
-    rows: checked.map(({ observation, fitted, unseen }) => {
+    ...checked.map(({ observation, fitted, unseen }) => {
       const { sample, p50Ms, commitMs, commitsPerSecond } = observation;
       const used = productCores(observation.cores);
       return [
@@ -116,7 +59,7 @@ export function modelTable(checked: readonly Checked<ModelPoint>[]): Table {
         ...[used.toFixed(2), against(productCores(fitted.cores), used, two), two(productCores(unseen.cores))],
       ];
     }),
-  };
+  ];
 }
 
 /**
@@ -130,67 +73,56 @@ export function errorTable(checked: readonly Checked<ModelPoint>[]): Table {
     { name: `up to ${percent(MODERATE_LOAD)} in use`, of: checked.filter(hasCapacity) },
     { name: 'nearer to the limit', of: checked.filter((one) => !hasCapacity(one)) },
   ];
-  return {
-    head: [
-      'points',
-      'count',
-      'P50: fitted',
-      'unseen',
-      'commits/s: fitted',
-      'unseen',
-      'cores: fitted',
-      'unseen',
-    ],
-    rows: groups
+  return [
+    ['points', 'count', 'P50: fitted', 'unseen', 'commits/s: fitted', 'unseen', 'cores: fitted', 'unseen'],
+    ...groups
       .filter(({ of }) => of.length > 0)
       .map(({ name, of }) => {
         const [fitted, unseen] = [errorsOf(of, 'fitted'), errorsOf(of, 'unseen')];
         const pairs = [fitted.p50, unseen.p50, fitted.commits, unseen.commits, fitted.cores, unseen.cores];
         return [name, whole(of.length), ...pairs.map(percent)];
       }),
-  };
+  ];
 }
 
 export function coefficientTable(costs: Coefficients): Table {
   const us = (value: number): string => `${value.toPrecision(3)} µs`;
   const percent = (value: number): string => `${(value / 1e4).toFixed(2)} % of a core`;
   const { front, lanes: workers, other, etcd, load, roundTrip, answering } = costs;
-  return {
-    head: ['cost', 'per op', 'per frame', 'per commit', 'other', 'constant'],
-    rows: [
-      [
-        ...['main thread', us(front.op), us(front.frame), us(front.round)],
-        ...[
-          `${us(front.forward)} per forwarded op (both main threads)`,
-          `${percent(front.second)} per process`,
-        ],
-      ],
-      ['worker', us(workers.op), '', us(workers.commit), '', `${percent(workers.second)} per worker`],
-      ['other threads', us(other.op), '', '', '', `${percent(other.second)} per process`],
-      ['etcd', us(etcd.op), '', us(etcd.commit), '', `${percent(etcd.second)} per shard`],
-      ['load driver', us(load.op), us(load.frame), '', '', percent(load.second)],
-      [
-        ...['commit round trip', `${roundTrip.perOpMs.toPrecision(3)} ms`, '', `${ms(roundTrip.baseMs)} ms`],
-        `${ms(roundTrip.perNeighbourMs)} ms per additional worker on the shard; ${ms(roundTrip.queueMs)} ms × u/(1−u)`,
-        '',
-      ],
-      [
-        ...['rest of the P50', '', '', `${ms(answering.overheadMs)} ms`],
-        `${ms(answering.hopMs)} ms per hop; ${ms(answering.queueMs)} ms × u/(1−u); P95 = ${two(answering.p95OfP50)} × P50`,
-        '',
+  return [
+    ['cost', 'per op', 'per frame', 'per commit', 'other', 'constant'],
+    [
+      ...['main thread', us(front.op), us(front.frame), us(front.round)],
+      ...[
+        `${us(front.forward)} per forwarded op (both main threads)`,
+        `${percent(front.second)} per process`,
       ],
     ],
-  };
+    ['worker', us(workers.op), '', us(workers.commit), '', `${percent(workers.second)} per worker`],
+    ['other threads', us(other.op), '', '', '', `${percent(other.second)} per process`],
+    ['etcd', us(etcd.op), '', us(etcd.commit), '', `${percent(etcd.second)} per shard`],
+    ['load driver', us(load.op), us(load.frame), '', '', percent(load.second)],
+    [
+      ...['commit round trip', `${roundTrip.perOpMs.toPrecision(3)} ms`, '', `${ms(roundTrip.baseMs)} ms`],
+      `${ms(roundTrip.perNeighbourMs)} ms per additional worker on the shard; ${ms(roundTrip.queueMs)} ms × u/(1−u)`,
+      '',
+    ],
+    [
+      ...['rest of the P50', '', '', `${ms(answering.overheadMs)} ms`],
+      `${ms(answering.hopMs)} ms per hop; ${ms(answering.queueMs)} ms × u/(1−u); P95 = ${two(answering.p95OfP50)} × P50`,
+      '',
+    ],
+  ];
 }
 
 export function planTable(plans: readonly Plan[], limits: PlanLimits): Table {
-  return {
-    head: [
+  return [
+    [
       ...['ops/s', 'clusters', 'shards / owners / workers / gateways', 'total shards', 'total processes'],
       ...['P50 / P95 ms', 'ops/commit', 'commits/s per shard', 'cores: Holdfast', 'cores: etcd'],
       ...['ops/s per core', 'first limit'],
     ],
-    rows: plans.map((plan) => [
+    ...plans.map((plan) => [
       ...[whole(plan.opsPerSecond), whole(plan.clusters)],
       [plan.shards, plan.processes, plan.lanes, plan.gateways].join(' / '),
       `${plan.clusters * plan.shards} (${plan.clusters * plan.shards * limits.membersPerShard} members)`,
@@ -200,20 +132,12 @@ export function planTable(plans: readonly Plan[], limits: PlanLimits): Table {
       ...[plan.holdfastCores.toFixed(1), plan.etcdCores.toFixed(1)],
       ...[whole(plan.opsPerSecond / planCores(plan)), plan.limit.what],
     ]),
-  };
-}
-
-export function text({ head, rows }: Table): string {
-  return aligned([head, ...rows]);
-}
-
-export function markdown({ head, rows }: Table): string {
-  return markdownTable([head, ...rows]);
+  ];
 }
 
 function cores({ cores: used }: Sample, hasRelay: boolean): string {
   const parts = [used.front, used.lanes, used.other, used.etcd, used.load];
-  return [...parts, ...(hasRelay ? [used.relay] : [])].map(two).join(' / ');
+  return [...parts, ...(hasRelay ? [used.relay] : [])].map((part) => part.toFixed(3)).join(' / ');
 }
 
 function against(model: number, measured: number, shown: (value: number) => string): string {

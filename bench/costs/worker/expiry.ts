@@ -4,20 +4,16 @@
  * their memory, the longest pauses of the garbage collector, and the latency of
  * other locks before, during and after.
  */
-import { processors } from '../../../loadtest/report/machine.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { pause, type HoldfastServer } from '../../../test/servers/holdfast.ts';
-import { runLoadDriver } from '../../load/driver.ts';
+import { applyLoad } from '../../load/load.ts';
+import { recordText } from '../../report/report.ts';
+import { type RunningSystem, startSystem } from '../../system/system.ts';
 import { residentBytes } from '../../../loadtest/cpu.ts';
 import { scrapeSum } from '../../system/scrape.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 
-interface Options {
-  readonly claims: number;
-  readonly ttl: number;
-  readonly rate: number;
-  readonly seconds: number;
-}
+type Options = Readonly<Record<'claims' | 'ttl' | 'rate' | 'seconds', number>>;
 
 const OTHERS = { workload: 'acquire-release', warmupSeconds: 1, names: 8_192 } as const;
 /** The claims are acquired in this many runs of the load driver. */
@@ -55,31 +51,26 @@ async function expiring(server: HoldfastServer, claims: number, rest: number): P
   }
 }
 
-async function others(server: HoldfastServer, options: Options, when: string): Promise<object> {
-  const { rate, seconds } = options;
-  const { result } = await runLoadDriver({ ...OTHERS, url: server.wsUrl, rate, seconds }, new Map());
-  const { p50Ms, p95Ms, p99Ms, maxMs } = result.latency;
-  console.log(
-    `${rate} ops/s on other locks ${when}: P50 ${p50Ms.toFixed(2)}, P95 ${p95Ms.toFixed(2)}, P99 ${p99Ms.toFixed(2)}, ` +
-      `max ${maxMs.toFixed(0)} ms; achieved ${result.achieved.toFixed(0)}, errors ${JSON.stringify(result.errors)}`,
-  );
-  return { p50Ms, p95Ms, p99Ms, maxMs, achieved: result.achieved };
+async function others(system: RunningSystem, { rate, seconds }: Options, when: string): Promise<object> {
+  const { latency, achieved, errors } = (await applyLoad(system, { ...OTHERS, rate, seconds })).result;
+  const { p50Ms, p95Ms, p99Ms, maxMs } = latency;
+  const figures = { p50Ms, p95Ms, p99Ms, maxMs, achieved, errors };
+  console.log(`${rate} ops/s on other locks ${when}: ${recordText(figures)}`);
+  return figures;
 }
 
 async function run(options: Options, cluster: Cluster): Promise<object> {
   const { claims, ttl } = options;
-  await cluster.startShards(1);
-  const server = await cluster.startHoldfast({ nodeArgs: ['--trace-gc'] });
+  const system = await startSystem(cluster, { nodeArgs: ['--trace-gc'] });
+  const [{ server }] = system.targets;
   const empty = residentBytes(server.pid);
-  const before = await others(server, options, 'before');
+  const before = await others(system, options, 'before');
   const startedAt = performance.now();
   for (let part = 0; part < PARTS; part++) {
     // Later parts get a shorter TTL, so that all parts expire at the same time.
     const ttlMs = ttl * 1_000 - Math.round(performance.now() - startedAt);
     const names = Math.ceil(claims / PARTS);
-    const hold = { url: server.wsUrl, workload: 'hold', rate: 64, seconds: 1, warmupSeconds: 0 } as const;
-    const { result } = await runLoadDriver({ ...hold, names, ttlMs }, new Map());
-    if (Object.keys(result.errors).length > 0) console.log(`errors: ${JSON.stringify(result.errors)}`);
+    await applyLoad(system, { workload: 'hold', rate: 64, seconds: 1, warmupSeconds: 0, names, ttlMs });
   }
   const held = await scrapeSum(server.url, 'holdfast_held');
   const bytes = (residentBytes(server.pid) - empty) / held;
@@ -89,9 +80,9 @@ async function run(options: Options, cluster: Cluster): Promise<object> {
   );
   const gone = expiring(server, held, held / 1_000);
   while ((await scrapeSum(server.url, 'holdfast_held')) > held * 0.99) await pause(POLL_MS);
-  const during = await others(server, options, 'while they expire');
+  const during = await others(system, options, 'while they expire');
   console.log(`all of them were gone ${(await gone).toFixed(1)} s after the first`);
-  const after = await others(server, options, 'afterwards');
+  const after = await others(system, options, 'afterwards');
   console.log(`longest pauses of the garbage collector:\n  ${longestPauses(server.output).join('\n  ')}`);
   return { held, bytesPerClaim: bytes, expirySeconds: await gone, before, during, after };
 }
@@ -102,6 +93,4 @@ const command = scenarioCommand('expiry')
   .option('--rate <ops/s>', 'load on other locks meanwhile', number, 5_000)
   .option('--seconds <s>', 'duration of each measurement', number, 15)
   .parse();
-const options = command.opts<Options>();
-console.log(`${options.claims} claims, ${processors()}`);
-await runScenario(command, (cluster) => run(options, cluster));
+await runScenario(command, (cluster) => run(command.opts<Options>(), cluster));

@@ -3,121 +3,93 @@
  * Holdfast and of each etcd, and the time until another process has taken over
  * the locks after a `kill -9`. With --events, it measures a cluster instead.
  */
-import { resolve } from 'node:path';
 import { mebibytes } from '../../../loadtest/report/text.ts';
 import { reportOf } from '../../../loadtest/results/summary.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { pause, spawnHoldfast, type HoldfastServer } from '../../../test/servers/holdfast.ts';
-import { provideRelease } from '../../../test/servers/release.ts';
-import { folderBytes, runLoadDriver } from '../../load/driver.ts';
 import { residentBytes } from '../../../loadtest/cpu.ts';
-import { EVENT_NAMES, type EventOptions, measureEvents, parseEvents } from '../cluster/held-events.ts';
-import { scrapeSum } from '../../system/scrape.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { until } from '../../../test/patience.ts';
+import type { Cluster } from '../../../test/servers/cluster.ts';
+import { spawnHoldfast, type HoldfastServer } from '../../../test/servers/holdfast.ts';
+import { applyLoad } from '../../load/load.ts';
+import { recordText } from '../../report/report.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { sum } from '../../report/statistics.ts';
+import { programOption, versionOf } from '../../runner/versions.ts';
+import { scrapeSum } from '../../system/scrape.ts';
+import { etcdBytesOf, memoryOf, type RunningSystem, startSystem } from '../../system/system.ts';
+import { EVENT_NAMES, type EventOptions, measureEvents, parseEvents } from '../cluster/held-events.ts';
 
 interface Options extends EventOptions {
   readonly readSeconds: number;
   readonly loadSeconds: number;
   readonly restart: boolean;
-  readonly release: boolean;
 }
 
-const SLOTS = 4_096;
-const POLL_MS = 100;
-const TAKEOVER_MS_MAX = 180_000;
+const SLOTS_OWNED = 'holdfast_slots_owned';
+const TAKEOVER_POLL = { timeout: 180_000, interval: 100 };
 
-async function run(options: Options, cluster: Cluster): Promise<object> {
+async function run(options: Options, parent: Cluster): Promise<object> {
   const { locks, shards, readSeconds, loadSeconds, program } = options;
-  await cluster.startShards(shards);
-  const version = program ? { program } : {};
-  const first = await cluster.startHoldfast(version);
-  console.log(`empty: Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`);
+  const system = await startSystem(parent, { shards, program });
+  const { cluster } = system;
+  const [{ server: first }] = system.targets;
+  console.log(`empty: ${memoryText(system)}`);
   const startedAt = performance.now();
-  const settings = {
-    url: first.wsUrl,
-    workload: 'hold',
-    rate: 100_000,
-    seconds: readSeconds,
-    warmupSeconds: 0,
-  } as const;
-  const { result } = await runLoadDriver({ ...settings, names: locks }, new Map());
+  const reads = { workload: 'hold', rate: 100_000, seconds: readSeconds, warmupSeconds: 0, names: locks };
+  const { errors } = (await applyLoad(system, reads)).result;
   const seconds = (performance.now() - startedAt) / 1000 - readSeconds;
-  console.log(
-    `${locks} locks taken in about ${seconds.toFixed(1)} s, errors ${JSON.stringify(result.errors)}`,
-  );
-  const heldNow = await scrapeSum(first.url, 'holdfast_held');
-  const bytes = residentBytes(first.pid);
-  console.log(`held: ${heldNow} by holdfast_held; Holdfast ${mebibytes(bytes)}, etcd ${etcdMemory(cluster)}`);
-  for (const [i] of cluster.shards.entries())
-    console.log(`etcd s${i} on disk: ${mebibytes(folderBytes(cluster.dataFolder(i)))}`);
-  const etcdBytes = sum(cluster.etcdPids.map(([, pid]) => residentBytes(pid)));
-  const load = loadSeconds > 0 ? await steadyLoad(first, loadSeconds) : undefined;
+  console.log(`${locks} locks taken in about ${seconds.toFixed(1)} s, errors ${JSON.stringify(errors)}`);
+  // A worker counts its claims only periodically.
+  if (Object.keys(errors).length === 0)
+    await until(() => reaches(first, 'holdfast_held', locks), TAKEOVER_POLL);
+  const held = await scrapeSum(first.url, 'holdfast_held');
+  const { holdfast: bytes, etcd: etcdBytes } = memoryOf(system);
+  console.log(`held: ${held} by holdfast_held; ${memoryText(system)}`);
+  for (let i = 0; i < shards; i++) console.log(`etcd s${i} on disk: ${recordText(etcdBytesOf(system, i))}`);
+  const load = loadSeconds > 0 ? await steadyLoad(system, loadSeconds) : undefined;
   const { folder, endpoints } = cluster;
-  const standby = cluster.stopLater(await spawnHoldfast({ ...version, folder, etcd: endpoints }));
+  const standby = cluster.stopLater(await spawnHoldfast({ program, folder, etcd: endpoints }));
   await standby.listening();
   const killedAt = performance.now();
   first.signal('SIGKILL');
-  const { requestedMs, halfMs, allMs } = await served(standby, killedAt);
+  const [requestedMs, halfMs, allMs] = await Promise.all([
+    msUntil(killedAt, async () => (await fetch(`${standby.url}/v1/locks/asked`)).ok),
+    msUntil(killedAt, () => reaches(standby, SLOTS_OWNED, LIMITS.slots / 2)),
+    msUntil(killedAt, () => reaches(standby, SLOTS_OWNED, LIMITS.slots)),
+  ]);
   // A worker counts its claims when the takeover is over, and after its pause.
-  await reaches(standby, 'holdfast_held', heldNow, killedAt);
+  await msUntil(killedAt, () => reaches(standby, 'holdfast_held', held));
   const kept = await scrapeSum(standby.url, 'holdfast_held');
   console.log(`after kill -9 the standby served a requested lock after ${requestedMs} ms,`);
   console.log(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
   console.log(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
   console.log(takeovers(standby));
   await standby.kill();
-  const results = { held: heldNow, bytes, etcdBytes, load, requestedMs, halfMs, allMs, kept };
+  const results = { held, bytes, etcdBytes, load, requestedMs, halfMs, allMs, kept };
   if (!options.restart) return results;
   const againAt = performance.now();
-  const again = await cluster.startHoldfast(version);
-  const restartMs = await owns(again, SLOTS, againAt);
+  const again = await cluster.startHoldfast({ program });
+  const restartMs = await msUntil(againAt, () => reaches(again, SLOTS_OWNED, LIMITS.slots));
   console.log(`killed again, and a new process started: all slots served after ${restartMs} ms`);
   console.log(takeovers(again));
   return { ...results, restartMs };
 }
 
-async function steadyLoad({ wsUrl: url }: HoldfastServer, seconds: number): Promise<object> {
-  const load = { url, workload: 'client-example', rate: 66_667, seconds, warmupSeconds: seconds / 2 };
-  const { result } = await runLoadDriver(load, new Map());
+async function steadyLoad(system: RunningSystem, seconds: number): Promise<object> {
+  const load = { workload: 'client-example', rate: 66_667, seconds, warmupSeconds: seconds / 2 };
+  const { result } = await applyLoad(system, load);
   console.log(reportOf(result));
   return { achieved: result.achieved, p50Ms: result.latency.p50Ms, p95Ms: result.latency.p95Ms };
 }
 
-/** How long after `since` the server serves one requested lock, half of the slots, and all slots. */
-async function served(
-  server: HoldfastServer,
-  since: number,
-): Promise<Record<'requestedMs' | 'halfMs' | 'allMs', number>> {
-  const requested = async (): Promise<number> => {
-    while (!(await fetch(`${server.url}/v1/locks/asked`)).ok) await pause(POLL_MS);
-    return Math.round(performance.now() - since);
-  };
-  const [requestedMs, halfMs, allMs] = await Promise.all([
-    requested(),
-    owns(server, SLOTS / 2, since),
-    owns(server, SLOTS, since),
-  ]);
-  return { requestedMs, halfMs, allMs };
-}
-
-function owns(server: HoldfastServer, slots: number, since: number): Promise<number> {
-  return reaches(server, 'holdfast_slots_owned', slots, since);
-}
-
-/** Returns how long after `since` the metric has reached `value`. */
-async function reaches(
-  server: HoldfastServer,
-  metric: string,
-  value: number,
-  since: number,
-): Promise<number> {
-  while ((await scrapeSum(server.url, metric)) < value) {
-    if (performance.now() - since > TAKEOVER_MS_MAX)
-      throw new Error(`${metric} stays below ${value}: ${server.output}`);
-    await pause(POLL_MS);
-  }
+async function msUntil(since: number, condition: () => Promise<boolean>): Promise<number> {
+  await until(condition, TAKEOVER_POLL);
   return Math.round(performance.now() - since);
+}
+
+/** Throws the server's output while the metric is lower, which `until` reports if it gives up. */
+async function reaches(server: HoldfastServer, metric: string, value: number): Promise<boolean> {
+  if ((await scrapeSum(server.url, metric)) >= value) return true;
+  throw new Error(`${metric} stays below ${value}: ${server.output}`);
 }
 
 /** The server's own log lines about takeovers. */
@@ -126,15 +98,15 @@ function takeovers(server: HoldfastServer): string {
   return lines.map((line) => `  ${line}`).join('\n');
 }
 
-function etcdMemory({ etcdPids }: Cluster): string {
-  return etcdPids.map(([, pid]) => mebibytes(residentBytes(pid))).join(' + ');
+function memoryText(system: RunningSystem): string {
+  const { holdfast, etcd } = memoryOf(system);
+  return `Holdfast ${mebibytes(holdfast)}, etcd ${mebibytes(etcd)}`;
 }
 
 const command = scenarioCommand('held')
   .option('--locks <n>', 'held locks', number, 1_000_000)
   .option('--shards <n>', 'etcd shards', number, 2)
-  .option('--release', 'measure the released version', false)
-  .option('--program <folder>', 'measure another built checkout', (folder) => resolve(folder))
+  .addOption(programOption())
   .option('--read-seconds <s>', 'reads of them before the kill', number, 3)
   .option('--load-seconds <s>', 'then the load of the profile steady, on other locks', number, 0)
   .option('--no-restart', 'skip the second kill')
@@ -144,6 +116,6 @@ const command = scenarioCommand('held')
   .option('--logs <folder>', "with --events: keep the servers' logs here")
   .parse();
 const options = command.opts<Options>();
-const program = options.release ? (await provideRelease()).path : options.program;
+const { program } = await versionOf(options.program);
 const measure = options.events.length > 0 ? measureEvents : run;
 await runScenario(command, (cluster) => measure({ ...options, program }, cluster));

@@ -5,60 +5,45 @@
  */
 import { failuresOf } from '../../../loadtest/results/result.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
-import { runLoadDriver } from '../../load/driver.ts';
-import { scrape } from '../../system/scrape.ts';
+import { applyLoad } from '../../load/load.ts';
+import { recordText } from '../../report/report.ts';
+import { sum } from '../../report/statistics.ts';
+import { valuesOf } from '../../system/scrape.ts';
+import { startSystem } from '../../system/system.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 
 const OPS_PER_FRAME = 50;
 const RATE = 50_000;
 const SHARE_MIN = 0.4;
 
-/** Each shard's part of a metric, between two scrapes. */
-function shares(after: Map<string, number>, before = new Map<string, number>()): Map<string, number> {
-  const grown = [...after].map(([labels, value]): [string, number] => [
-    labels,
-    value - (before.get(labels) ?? 0),
-  ]);
-  const total = grown.reduce((sum, [, value]) => sum + value, 0);
-  return new Map(
-    grown.map(([labels, value]) => [/shard="([^"]*)"/.exec(labels)?.[1] ?? labels, value / total]),
-  );
-}
-
-function shown(parts: ReadonlyMap<string, number>): string {
-  return [...parts].map(([shard, share]) => `${shard} ${(share * 100).toFixed(1)} %`).join(', ');
+/** Each shard's part of a metric. */
+function sharesOf(metrics: string, metric: string): Record<string, number> {
+  const values = valuesOf(metrics, metric);
+  const total = sum(values.values());
+  return Object.fromEntries([...values].map(([labels, n]) => [/shard="(.*?)"/.exec(labels)![1], n / total]));
 }
 
 async function run(cluster: Cluster, locks: number): Promise<object> {
-  await cluster.startShards(2);
-  const server = await cluster.startHoldfast();
-  const before = await scrape(server.url, 'holdfast_commit_ops_sum');
+  const system = await startSystem(cluster, { shards: 2 });
   // Each arrival takes the next block of names, so every lock is taken exactly once.
-  const seconds = (2 * locks) / RATE;
-  const settings = {
-    url: server.wsUrl,
+  const times = { rate: RATE, seconds: (2 * locks) / RATE, warmupSeconds: 0, holdMs: 500 };
+  const { result } = await applyLoad(system, {
+    ...times,
     workload: 'acquire-release',
-    rate: RATE,
-    seconds,
-    warmupSeconds: 0,
-  } as const;
-  const { result } = await runLoadDriver(
-    { ...settings, names: locks, opsPerFrame: OPS_PER_FRAME, holdMs: 500 },
-    new Map(),
+    names: locks,
+    opsPerFrame: OPS_PER_FRAME,
+  });
+  const metrics = await system.targets[0].get('/metrics');
+  const [slots, ops] = ['holdfast_slots_owned', 'holdfast_commit_ops_sum'].map((name) =>
+    sharesOf(metrics, name),
   );
-  const slots = shares(await scrape(server.url, 'holdfast_slots_owned'));
-  const ops = shares(await scrape(server.url, 'holdfast_commit_ops_sum'), before);
   const { errors, byOp, latency } = result;
   const taken = byOp['acquire'].count;
   const failed = failuresOf(result);
-  const lines = [
-    `${taken} different locks taken, all released, ${failed} failures ${JSON.stringify(errors)}`,
-    `p50 ${latency.p50Ms.toFixed(2)} ms, p95 ${latency.p95Ms.toFixed(2)} ms`,
-    `slots: ${shown(slots)}`,
-    `ops: ${shown(ops)}`,
-  ];
-  process.stdout.write(`${lines.join('\n')}\n`);
-  const smallestShare = Math.min(...slots.values(), ...ops.values());
+  console.log(`${taken} different locks taken, all released, ${failed} failures ${JSON.stringify(errors)}`);
+  console.log(`p50 ${latency.p50Ms.toFixed(2)} ms, p95 ${latency.p95Ms.toFixed(2)} ms`);
+  console.log(`share of the slots: ${recordText(slots)}\nshare of the ops: ${recordText(ops)}`);
+  const smallestShare = Math.min(...Object.values(slots), ...Object.values(ops));
   process.exitCode = taken === locks && failed === 0 && smallestShare >= SHARE_MIN ? 0 : 1;
   return { taken, failed, smallestShare };
 }

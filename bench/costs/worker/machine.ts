@@ -10,8 +10,8 @@ import { EFFECT_BYTES_MAX, EffectWriter } from '../../../src/lock/journal/effect
 import { apply, expire, Outcome } from '../../../src/lock/machine.ts';
 import { Slot } from '../../../src/lock/slot.ts';
 import { TimingWheel } from '../../../src/lock/table/timing-wheel.ts';
-import type { MachineObserver } from '../../../src/lock/machine-observer.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
+import { DEAF } from '../../load/ceiling/entry.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { median } from '../../report/statistics.ts';
 
@@ -22,17 +22,6 @@ const ENTRY_BYTES = 900 * 1024;
 /** Ops per simulated round trip, after which the TTLs of their grants start. */
 const ROUND_OPS = 512;
 const BATCHES = 101;
-
-/** An observer that ignores all events: the benchmark has no waiters or listeners. */
-export const DEAF: MachineObserver = {
-  granted() {},
-  rejected() {},
-  lost() {},
-  contended() {},
-  changed() {},
-  needsArming() {},
-  scheduleExpiry() {},
-};
 
 export interface MachineReport {
   readonly claims: number;

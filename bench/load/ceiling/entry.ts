@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { EffectWriter } from '../../../src/lock/journal/effects.ts';
 import { apply, Outcome } from '../../../src/lock/machine.ts';
-import { DEAF } from '../../costs/worker/machine.ts';
+import type { MachineObserver } from '../../../src/lock/machine-observer.ts';
 import { Slot } from '../../../src/lock/slot.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 
@@ -14,6 +14,17 @@ const CAPACITY_BYTES = 1024 * 1024;
 /** A realistic fencing counter, which takes three bytes to encode. */
 const COUNTER = 100_000;
 const TTL_MS = 30_000;
+
+/** An observer that ignores all events: a benchmark has no waiters or listeners. */
+export const DEAF: MachineObserver = {
+  granted() {},
+  rejected() {},
+  lost() {},
+  contended() {},
+  changed() {},
+  needsArming() {},
+  scheduleExpiry() {},
+};
 
 export interface EntryTemplate {
   /** One entry with alternating grants and releases. */

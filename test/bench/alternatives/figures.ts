@@ -2,14 +2,12 @@
 import type { Measured } from '../../../bench/alternatives/child.ts';
 import { ALTERNATIVES } from '../../../bench/alternatives/list.ts';
 import type { AlternativeRuns } from '../../../bench/alternatives/session.ts';
+import { newResult } from '../slo/found.ts';
 
 /** A run as a load process reports it. */
 export function measured(opsPerSecond: number, extra: Partial<Measured> = {}): Measured {
-  const latency = { count: 1, p50Ms: 1, p95Ms: 2, p99Ms: 3, p999Ms: 4, maxMs: 5 };
-  const window = { fromWallMs: 0, toWallMs: 1_000 };
-  const cores = { server: 0.5, load: 0.25 };
-  const common = { offeredPerSecond: opsPerSecond, failures: {}, withoutResponse: 0, refused: 0, cores };
-  return { opsPerSecond, latency, ...window, ...common, ...extra };
+  const rates = { achieved: opsPerSecond, offered: opsPerSecond };
+  return { ...newResult(), ...rates, cores: { server: 0.5, load: 0.25 }, ...extra };
 }
 
 /** Runs of a real alternative with synthetic rates. */
@@ -20,7 +18,7 @@ export function runs(
 ): AlternativeRuns {
   return {
     peer: ALTERNATIVES.find((peer) => peer.key === key)!,
-    sweep: [{ concurrency: 8, opsPerSecond: 10, p95Ms: 2 }],
+    sweep: [{ concurrency: 8, opsPerSecond: 10 }],
     concurrency: 8,
     saturated: rates.map((rate) => measured(rate)),
     paced: rates.map(() => measured(500)),

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { closedLoop, openModel } from '../../../bench/alternatives/measure.ts';
-import { type LockClient, Overloaded, type Shape } from '../../../bench/alternatives/alternative.ts';
+import type { LockClient, Shape } from '../../../bench/alternatives/alternative.ts';
 
 vi.mock('node:timers/promises', () => {
   const after = (ms = 0) => new Promise((resolve) => setTimeout(resolve, Math.max(1, ms)));
@@ -61,7 +61,7 @@ test('the closed loop keeps the given number of blocks in flight, each used by o
   expect(memory.openMax).toBe(4);
   expect(memory.wrong).toBe(0);
   expect(memory.used.size).toBe(12);
-  expect(result.failures).toEqual({});
+  expect(result.errors).toEqual({});
   expect(result.latency.p50Ms).toBeGreaterThan(4);
   expect(result.toWallMs - result.fromWallMs).toBeCloseTo(400, 3);
 });
@@ -69,9 +69,9 @@ test('the closed loop keeps the given number of blocks in flight, each used by o
 test('the rate of the closed loop follows from the response time, and counts names, not blocks', async () => {
   const result = await virtual(closedLoop(new Memory(20), shape(100, 5, 64), { warmupMs: 0, ms: 600 }));
   const ideal = (5 * 64 * 1000) / 20;
-  expect(result.opsPerSecond).toBeLessThanOrEqual(ideal * 1.05);
-  expect(result.opsPerSecond).toBeGreaterThan(ideal * 0.95);
-  expect(result.offeredPerSecond).toBe(result.opsPerSecond);
+  expect(result.achieved).toBeLessThanOrEqual(ideal * 1.05);
+  expect(result.achieved).toBeGreaterThan(ideal * 0.95);
+  expect(result.offered).toBe(ideal);
   expect(result.latency.count % 64).toBe(0);
 });
 
@@ -84,7 +84,7 @@ test('responses during the warm-up are not counted', async () => {
   clearTimeout(slower);
   expect(performance.now() - started).toBeGreaterThan(500);
   expect(result.latency.count).toBeLessThanOrEqual(2);
-  expect(result.opsPerSecond).toBeLessThanOrEqual(2 / 0.4);
+  expect(result.achieved).toBeLessThanOrEqual(2 / 0.4);
 });
 
 test('failed acquires are counted by message and not released, and many of them end the run', async () => {
@@ -98,25 +98,10 @@ test('failed acquires are counted by message and not released, and many of them 
   const result = await virtual(closedLoop(failing, shape(8, 2), { warmupMs: 0, ms: 20_000 }));
   expect(performance.now() - started).toBeLessThan(5_000);
   expect(released).toBe(0);
-  expect(result.opsPerSecond).toBe(0);
-  const count = result.failures['it is held'];
+  expect(result.achieved).toBe(0);
+  const count = result.errors['it is held'];
   expect(count).toBeGreaterThanOrEqual(100);
   expect(count).toBeLessThan(110);
-});
-
-test('overload rejections are neither ops nor failures, and the closed loop continues', async () => {
-  const memory = new Memory(50);
-  let rejections = 200;
-  const full: LockClient = {
-    acquire: (block) => (rejections-- > 0 ? Promise.reject(new Overloaded()) : memory.acquire(block)),
-    release: (block) => memory.release(block),
-    close: async () => {},
-  };
-  const result = await virtual(closedLoop(full, shape(200, 200), { warmupMs: 0, ms: 500 }));
-  expect(result.failures).toEqual({});
-  expect(result.refused).toBe(200);
-  expect(result.opsPerSecond).toBeGreaterThan(0);
-  expect(memory.wrong).toBe(0);
 });
 
 test('the open model sends on schedule without waiting for responses, and measures from the intended time', async () => {
@@ -124,7 +109,7 @@ test('the open model sends on schedule without waiting for responses, and measur
   const result = await virtual(openModel(memory, shape(1_000, 1), { warmupMs: 0, ms: 500 }, 200));
   expect(memory.openMax).toBeGreaterThan(15);
   expect(memory.wrong).toBe(0);
-  expect(result.offeredPerSecond).toBeCloseTo(200, 0);
+  expect(result.offered).toBeCloseTo(200, 0);
   expect(result.latency.p50Ms).toBeGreaterThan(245);
   expect(result.withoutResponse).toBe(0);
 });
@@ -134,7 +119,7 @@ test('a stall counts towards the latency of every op that was due during it', as
   const stall = setTimeout(() => vi.advanceTimersByTime(200), 250);
   const result = await virtual(openModel(memory, shape(1_000, 1), { warmupMs: 0, ms: 400 }, 400));
   clearTimeout(stall);
-  expect(result.offeredPerSecond).toBeCloseTo(400, 0);
+  expect(result.offered).toBeCloseTo(400, 0);
   expect(result.latency.maxMs).toBeGreaterThan(150);
 });
 
@@ -146,13 +131,13 @@ test('the open model reports ops without a response, and does not reuse a name t
   };
   const result = await virtual(openModel(deaf, shape(10, 1), { warmupMs: 0, ms: 200 }, 200, 20));
   expect(result.withoutResponse).toBe(10);
-  expect(result.failures).toEqual({ 'all names are still in flight': 10 });
-  expect(result.opsPerSecond).toBe(0);
+  expect(result.errors).toEqual({ 'all names are still in flight': 10 });
+  expect(result.achieved).toBe(0);
 });
 
 test("the open model does not count the warm-up's backlog", async () => {
   const memory = new Memory(500);
   setTimeout(() => (memory.delayMs = 1), 499);
   const result = await virtual(openModel(memory, shape(1_000, 1), { warmupMs: 500, ms: 1_000 }, 200));
-  expect(result).toMatchObject({ offeredPerSecond: 200, opsPerSecond: 200 });
+  expect(result).toMatchObject({ offered: 200, achieved: 200 });
 });

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { ALTERNATIVES, REFERENCE } from '../../../bench/alternatives/list.ts';
-import { reportPage, throughputChart } from '../../../bench/alternatives/report.ts';
+import { sectionsOf, throughputChart } from '../../../bench/alternatives/report.ts';
 import { figuresOf } from '../../../bench/alternatives/table.ts';
+import { printed } from '../../../bench/report/report.ts';
 import { measured, runs } from './figures.ts';
 
 const missing = { sweep: [], saturated: [], paced: [], missing: 'there is no <Go>' };
@@ -30,18 +31,16 @@ test('there is a chart even when nothing could be measured', () => {
   );
 });
 
-test('the page is self-contained, and lists missing alternatives with the reason', () => {
-  const html = reportPage(rows, ALTERNATIVES, 'How it was done.', 500, [['cores', '2']]);
-  expect(html).not.toMatch(/(src|href)="http/);
-  expect(html).toContain('there is no &lt;Go&gt;');
-  expect(html).toContain('Not measured: Consul');
-  expect(html).toContain('125 ×');
-  expect(html).toContain('How it was done.');
+test('the report lists missing alternatives with the reason', () => {
+  const text = printed(sectionsOf(rows, ALTERNATIVES, 500));
+  expect(text).toContain('NOT MEASURED: NATS KV create, sync always: there is no <Go>');
+  expect(text).toContain('NOT COMPARED: Consul');
+  expect(text).toContain('125 ×');
+  expect(text).not.toContain('NaN');
 });
 
-test('failures appear in the table', () => {
-  const bad = runs('etcd3', [10], { saturated: [measured(10, { failures: { 'it is held': 7 } })] });
-  expect(reportPage(figuresOf([bad], REFERENCE), ALTERNATIVES, '', 500, [])).toMatch(
-    /<td class="right">7<\/td>/,
-  );
+test('failures appear in the report', () => {
+  const bad = runs('etcd3', [10], { saturated: [measured(10, { errors: { 'it is held': 7 } })] });
+  const text = printed(sectionsOf(figuresOf([bad], REFERENCE), ALTERNATIVES, 500));
+  expect(text).toContain('FAILED: etcd3 Lock (npm): {"it is held":7}');
 });

@@ -1,13 +1,14 @@
 import { expect, test } from 'vitest';
 import { BASE_LOAD, BASE_SYSTEM, DIMENSIONS } from '../../../bench/costs/scale/dimensions.ts';
 import { medians } from '../../../bench/costs/scale/medians.ts';
-import { modelPoints, settingOf } from '../../../bench/costs/scale/measure/observe.ts';
-import type { LoadPoint, LoadSample } from '../../../bench/costs/scale/point.ts';
-import { markdown, tableOf, text } from '../../../bench/costs/scale/tables.ts';
+import { modelPoints, settingOf } from '../../../bench/costs/scale/observe.ts';
+import type { Point, Sample } from '../../../bench/costs/scale/point.ts';
+import { tableOf } from '../../../bench/costs/scale/tables.ts';
+import { printed } from '../../../bench/report/report.ts';
 
-const POINT: LoadPoint = { kind: 'load', x: 1, series: 'a', system: BASE_SYSTEM, load: BASE_LOAD };
+const POINT: Point = { x: 1, series: 'a', system: BASE_SYSTEM, load: BASE_LOAD };
 
-function sample(of: Partial<LoadSample> = {}): LoadSample {
+function sample(of: Partial<Sample> = {}): Sample {
   return {
     ...{ dimension: 'shards', run: 0, point: POINT, offered: 66_667, achieved: 66_000 },
     ...{ p50Ms: 2, p95Ms: 6, p99Ms: 9, commitsPerSecond: 500, commitMs: 1.5 },
@@ -22,7 +23,7 @@ test('runs of a point become one sample, field by field; failures add up', () =>
     sample({ run, p50Ms, failed: run, memory: { holdfast: 100 + p50Ms, etcd: 1 } }),
   );
   const other = sample({ point: { ...POINT, x: 2 } });
-  const [one, two] = medians([...runs, other]) as LoadSample[];
+  const [one, two] = medians([...runs, other]);
   expect(one).toMatchObject({ p50Ms: 4, failed: 3, memory: { holdfast: 104 }, point: { x: 1 } });
   expect(two.point.x).toBe(2);
 });
@@ -49,11 +50,10 @@ test('the forwarded share follows from who owns the names', () => {
 
 test('a table shows its figures as text and as Markdown', () => {
   const shards = DIMENSIONS.find(({ name }) => name === 'shards')!;
-  const table = tableOf(shards, [sample(), sample({ dimension: 'lanes' })]);
-  expect(table.rows).toHaveLength(1);
-  expect(text(table)).toContain('2.00 / 6.00 / 9.00');
-  expect(markdown(table).split('\n')[1]).toMatch(/^\|( --- \|)+$/);
-  expect(markdown(table)).toContain('0.10 / 0.40 / 0.05 / 0.50 / 0.20');
+  const sections = [{ heading: 'Shards', tables: [tableOf(shards, [sample()])] }];
+  expect(printed(sections)).toContain('2.00 / 6.00 / 9.00');
+  expect(printed(sections, true)).toMatch(/^\|( --- \|)+$/m);
+  expect(printed(sections, true)).toContain('0.100 / 0.400 / 0.050 / 0.500 / 0.200');
 });
 
 test('every dimension has distinct points, in quick and full runs', () => {

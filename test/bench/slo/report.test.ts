@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { medianPercentiles } from '../../../bench/slo/figures.ts';
 import { outcomeOf, type Outcome } from '../../../bench/slo/outcome.ts';
 import type { ProfileRuns } from '../../../bench/slo/records.ts';
-import { writeReport } from '../../../bench/slo/report.ts';
+import { writeSloReport } from '../../../bench/slo/report.ts';
 import { latencies, newCeiling, newFound, newProfile, newRun } from './found.ts';
 import { useFolder } from '../../folder.ts';
 
@@ -33,7 +33,7 @@ function newOutcome(profiles: readonly ProfileRuns[], isQuick = false): Outcome 
 }
 
 async function reportOf(outcome: Outcome): Promise<string> {
-  return readFile(await writeReport(outcome, folder), 'utf8');
+  return readFile(writeSloReport(outcome, folder), 'utf8');
 }
 
 test('the report contains all results, escaped', async () => {

@@ -1,8 +1,7 @@
 /** Converts measured points to the model's inputs. Pure. */
-import type { Observation } from '../fit.ts';
-import type { Setting } from '../../../../src/cli/capacity/model.ts';
-import type { LoadPoint, LoadSample, Sample } from '../point.ts';
-import { isLoadSample } from '../point.ts';
+import type { Observation } from './fit.ts';
+import type { Setting } from '../../../src/cli/capacity/model.ts';
+import type { Point, Sample } from './point.ts';
 
 /** How often per second the load driver's timer fires. Everything that is due is then sent at once. */
 const TICKS_PER_SECOND = 900;
@@ -12,10 +11,10 @@ const TICKS_PER_SECOND = 900;
 const HELD = 0.97;
 
 export interface ModelPoint extends Observation {
-  readonly sample: LoadSample;
+  readonly sample: Sample;
 }
 
-export function settingOf(point: LoadPoint, cores: number): Setting {
+export function settingOf(point: Point, cores: number): Setting {
   const { system, load } = point;
   const isLocal = load.owner === 'own' || system.processes === 1;
   const others = (system.processes - 1) / system.processes;
@@ -33,7 +32,6 @@ export function settingOf(point: LoadPoint, cores: number): Setting {
 /** Selects the points that the model covers: default settings on etcd, only lock ops, and no overload. */
 export function modelPoints(samples: readonly Sample[], cores: number): ModelPoint[] {
   return samples
-    .filter(isLoadSample)
     .filter(({ point }) => point.system.store === 'etcd' && point.system.etcd === undefined)
     .filter(({ point }) => !point.system.secured && !point.system.audit)
     .filter(({ point }) => point.load.workload === 'acquire-release' && point.load.zipf === undefined)

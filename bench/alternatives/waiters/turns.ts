@@ -2,7 +2,6 @@
  * What the lock services of `npm run bench:waiters` have in common: each lets
  * clients queue for one lock, and records when each client got and released it.
  */
-import { aligned } from '../../../loadtest/report/text.ts';
 import { quantile } from '../../report/statistics.ts';
 
 /** When one client held the lock, in ms of the monotonic clock. */
@@ -72,29 +71,4 @@ export function hold(holdMs: number): Promise<void> {
     };
     look();
   });
-}
-
-/** The table that is printed. */
-export function turnsTable(results: readonly ServiceResult[]): string {
-  const head = [
-    '',
-    'on disk before the grant',
-    'served',
-    'in order',
-    'seconds',
-    'hand-offs/s',
-    'P50 ms',
-    'P95 ms',
-  ];
-  const rows = results.map((result) => [
-    result.name,
-    result.durability,
-    String(result.served),
-    result.overlaps > 0 ? `OVERLAPS: ${result.overlaps}` : result.inOrder ? 'yes' : 'no',
-    result.seconds.toFixed(2),
-    result.handOffsPerSecond.toFixed(0),
-    result.p50Ms.toFixed(2),
-    result.p95Ms.toFixed(2),
-  ]);
-  return aligned([head, ...rows]);
 }
