@@ -2,14 +2,15 @@
 import type { AcquireOptions } from './acquire-options.ts';
 import type { LockState, Verdict } from './protocol/response.ts';
 import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
-import { callOnce } from './transport/single-call.ts';
+import { callOnce } from './locks/single-call.ts';
 import { PLAIN_TERMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { badRequest, quote } from './errors.ts';
 import { adopt, renewByToken } from './locks/by-token.ts';
 import type { CloseOptions } from './locks/closing.ts';
 import { FOREVER, HeldLock } from './locks/held-lock.ts';
-import { type Host, systemHost } from './host.ts';
+import { systemHost } from './host.ts';
+import type { Host } from './transport/host.ts';
 import type { HttpServer } from './transport/http.ts';
 import { Keeper } from './locks/keeper.ts';
 import { withKeyFallback } from './transport/key-fallback.ts';

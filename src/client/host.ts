@@ -1,29 +1,10 @@
-/** The environment that the client runs in: Node, a browser, or a model of both in tests. */
+/** The clock, timers and sockets of Node or of a browser. */
 import { clockOf } from './locks/deadline.ts';
 import { warn } from './options.ts';
 import { sendHttp } from './transport/any-socket.ts';
-import type { SendHttp } from './transport/web-socket.ts';
-import { openSocket, type OpenSocket } from './transport/socket.ts';
-import { type Timer, Timers, TURN_END } from './timers.ts';
-
-export interface Host {
-  /** Elapsed milliseconds, including time when the machine slept. */
-  now(): number;
-  /** Calls `run` once, about `delayMs` from now. */
-  after(delayMs: number, run: () => void): Timer;
-  /** Calls `run` once, after the current code and all microtasks that it causes. */
-  atTurnEnd(run: () => void): void;
-  /** Replaces `after` for the grace period of `close`. */
-  afterGrace?(delayMs: number, run: () => void): Timer;
-  /** Tells the user of a problem that fails no call. */
-  warn?(message: string): void;
-  /** A random number from 0 to less than 1. */
-  random(): number;
-  /** Request ids count on from here, so that a test can reach their wraparound. */
-  readonly lastRequestId?: number;
-  readonly openSocket: OpenSocket;
-  readonly sendHttp: SendHttp;
-}
+import type { Host } from './transport/host.ts';
+import { openSocket } from './transport/socket.ts';
+import { Timers, TURN_END } from './timers.ts';
 
 export function systemHost(): Host {
   const timers = new Timers();

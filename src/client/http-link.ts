@@ -16,7 +16,7 @@ import { type HoldfastError, UnavailableError } from './errors.ts';
 import { callHttp, responseOf, type JsonResponse } from './transport/http.ts';
 import { BATCH_OPS_MAX, REQUEST_MS, REQUEST_MS_MAX, TICK_MS, WATCH_MS } from './limits.ts';
 import type { Link, LinkEvents, OpenTransport } from './transport/link.ts';
-import type { Host } from './host.ts';
+import type { Host } from './transport/host.ts';
 import { Silence } from './transport/silence.ts';
 import { isProblem, jsonOf, rejectionOf } from './transport/socket.ts';
 import type { ClusterReport } from './transport/web-socket.ts';

@@ -5,7 +5,7 @@ import type { HttpServer } from './transport/http.ts';
 import type { Keeper } from './locks/keeper.ts';
 import { SILENCE_MS } from './limits.ts';
 import { ping } from './protocol/ops.ts';
-import { callOnce } from './transport/single-call.ts';
+import { callOnce } from './locks/single-call.ts';
 import { checkOptions } from './options.ts';
 import { alsoIterable } from './pages.ts';
 import { queryOf, readJson } from './transport/reading.ts';

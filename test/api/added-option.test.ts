@@ -1,7 +1,7 @@
 /** Adds an option, `extra`, to the declarations alone, to test the extension of the binary formats. */
 import { expect, test, vi } from 'vitest';
 import { Writer } from '../../src/client/protocol/bytes.ts';
-import { writeCall } from '../../src/client/protocol/codec.ts';
+import { writeCall } from '../../src/client/transport/codec.ts';
 import { Call, PLAIN_TERMS } from '../../src/client/transport/call.ts';
 import { readForward, writeForward } from '../../src/cluster/peers/forward.ts';
 import { Kind, Op as ReleasedOp } from '../../src/platform/op.ts';

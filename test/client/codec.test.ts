@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { OpResponse } from '../../src/client/protocol/response.ts';
 import { Writer } from '../../src/client/protocol/bytes.ts';
 import { Call, PLAIN_TERMS } from '../../src/client/transport/call.ts';
-import { readResponses, writeCall } from '../../src/client/protocol/codec.ts';
+import { readResponses, writeCall } from '../../src/client/transport/codec.ts';
 import { codeOf, isRetryable } from '../../src/client/errors.ts';
 import {
   BUFFER_BYTES,

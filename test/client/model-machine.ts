@@ -4,7 +4,7 @@
  */
 import { clockOf } from '../../src/client/locks/deadline.ts';
 import { UnavailableError } from '../../src/client/errors.ts';
-import type { Host } from '../../src/client/host.ts';
+import type { Host } from '../../src/client/transport/host.ts';
 import type { HttpResponse } from '../../src/client/transport/web-socket.ts';
 import { rejectionOf, type Socket, type SocketEvents } from '../../src/client/transport/socket.ts';
 import type { Timer } from '../../src/client/timers.ts';

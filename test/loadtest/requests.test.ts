@@ -10,7 +10,7 @@ import { FramesEngine } from '../../loadtest/frames/engine.ts';
 import { readOptions } from '../../loadtest/options.ts';
 import { failureOf } from '../../loadtest/results/summary.ts';
 import { Writer } from '../../src/client/protocol/bytes.ts';
-import { writeCall } from '../../src/client/protocol/codec.ts';
+import { writeCall } from '../../src/client/transport/codec.ts';
 import { Call } from '../../src/client/transport/call.ts';
 import { Kind } from '../../src/platform/op.ts';
 

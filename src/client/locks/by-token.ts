@@ -5,7 +5,7 @@ import { integerOf, textOf, tokenOf, ttlOf } from '../options.ts';
 import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { Call } from '../transport/call.ts';
-import { callOnce, type Query } from '../transport/single-call.ts';
+import { callOnce, type Query } from './single-call.ts';
 import { FOREVER, HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { LockHandle } from './lock.ts';

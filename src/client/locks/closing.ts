@@ -3,7 +3,7 @@
  *
  *   calls fail, signals abort ─► grace: holders release ─► the rest is released or left ─► disconnected
  */
-import type { Host } from '../host.ts';
+import type { Host } from '../transport/host.ts';
 import { GRACE_MS, TTL_MS } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Timer } from '../timers.ts';

@@ -6,7 +6,7 @@
 import type { OpResponse } from '../protocol/response.ts';
 import { Connection, type ConnectionEvents, type ConnectionSettings } from '../transport/connection.ts';
 import type { LossReason } from '../errors.ts';
-import type { Host } from '../host.ts';
+import type { Host } from '../transport/host.ts';
 import type { Link } from '../transport/link.ts';
 import { type CloseOptions, Closing } from './closing.ts';
 import type { KeptLock } from './kept-lock.ts';

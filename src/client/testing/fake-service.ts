@@ -6,7 +6,8 @@
  */
 import { badRequest } from '../errors.ts';
 import { Holdfast, type HoldfastOptions } from '../holdfast.ts';
-import { type Host, systemHost } from '../host.ts';
+import { systemHost } from '../host.ts';
+import type { Host } from '../transport/host.ts';
 import { NAME_CHARACTERS_MAX, SETTLE_TURNS } from '../limits.ts';
 import { checkOptions, integerOf, textOf } from '../options.ts';
 import { EXPIRED, NO_REQUEST, SESSION_ENDED } from '../protocol/wire.ts';

@@ -4,7 +4,7 @@
  *
  * Unlike the real service it forgets no name and no token, because it lives only as long as a test.
  */
-import type { Host } from '../host.ts';
+import type { Host } from '../transport/host.ts';
 import { TTL_MS, WAITERS_MAX } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import { MODES } from '../protocol/response.ts';

@@ -17,7 +17,7 @@ import type { Cluster } from './dialing/cluster.ts';
 import { backoffMs, Dialer, type Servers } from './dialing/dialer.ts';
 import { errorOf, HoldfastError, UnavailableError } from '../errors.ts';
 import { FlowControl } from './flow-control.ts';
-import type { Host } from '../host.ts';
+import type { Host } from './host.ts';
 import {
   BACKOFF_MS,
   CONTINUE_AFTER_MS,

@@ -1,5 +1,5 @@
 /** Keeps an `apiKey` function that is slow or fails from delaying renewals while its last token is valid. */
-import type { Host } from '../host.ts';
+import type { Host } from './host.ts';
 import { KEY_WAIT_MS } from '../limits.ts';
 import type { ApiKey } from './api-key.ts';
 import type { LinkEvents, OpenLink, OpenTransport } from './link.ts';

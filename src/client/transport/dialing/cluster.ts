@@ -8,7 +8,7 @@
  * An older server names no cluster. It is accepted, so that rolling upgrades work.
  */
 import { type HoldfastError, UnavailableError } from '../../errors.ts';
-import type { Host } from '../../host.ts';
+import type { Host } from '../host.ts';
 import { BACKOFF_MS_MAX, SILENCE_MS, START_OVER_MS } from '../../limits.ts';
 import type { ClusterReport } from '../web-socket.ts';
 

@@ -5,7 +5,7 @@
  * Later it measures again, because the nearest server may be back.
  */
 import { type HoldfastError, UnavailableError } from '../../errors.ts';
-import type { Host } from '../../host.ts';
+import type { Host } from '../host.ts';
 import type { OpResponse } from '../../protocol/response.ts';
 import { type Candidate, choiceAt, choose, commonestCluster, nearest } from './choice.ts';
 import { Cluster } from './cluster.ts';

@@ -1,8 +1,8 @@
 /** Calls that need one request and one response. */
 import type { OpResponse } from '../protocol/response.ts';
-import { Call, PLAIN_TERMS, type Terms } from './call.ts';
+import { Call, PLAIN_TERMS, type Terms } from '../transport/call.ts';
 import { errorOf, located } from '../errors.ts';
-import type { Keeper } from '../locks/keeper.ts';
+import type { Keeper } from './keeper.ts';
 
 export interface Query extends Partial<Terms> {
   readonly op: number;

@@ -6,12 +6,12 @@
  *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section* permits:u16*
  */
 import { INTEGER_OPTIONS } from '../acquire-options.ts';
-import { type OpResponse, type Holder, MODES } from './response.ts';
-import { Reader, TOO_SHORT, type Writer } from './bytes.ts';
-import { PLAIN_TERMS, type Call } from '../transport/call.ts';
-import * as Op from './ops.ts';
+import { type OpResponse, type Holder, MODES } from '../protocol/response.ts';
+import { Reader, TOO_SHORT, type Writer } from '../protocol/bytes.ts';
+import { PLAIN_TERMS, type Call } from './call.ts';
+import * as Op from '../protocol/ops.ts';
 import { codeOf } from '../errors.ts';
-import * as Wire from './wire.ts';
+import * as Wire from '../protocol/wire.ts';
 
 /** The fields of each body. All numbers, including the lengths of strings, come first; the strings follow. */
 const BODIES: Readonly<Record<number, number>> = {
