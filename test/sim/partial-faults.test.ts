@@ -147,6 +147,8 @@ describe.each(SEEDS)('seed %i, a process that has lost an empty shard', (seed) =
     await load.run(LIMITS.leaseTtlMs + NORMAL_AGAIN_MS);
     expect(slotsIn(cluster.stores[1])).toBeGreaterThan(0);
     expect(cluster.processes.map(isReady)).toEqual([false, true, true]);
+    const [, one, other] = cluster.processes.map(({ front }) => front.core.routing.ownedCount);
+    expect(one + other).toBe(cluster.slots.length);
   });
 });
 
