@@ -59,7 +59,7 @@ export async function runDuet(
     measuring,
     ...sides.map(({ system }) => drive(system, row, pace, until)),
   ]);
-  const observations = await Promise.all(sides.map((side, i) => observe(side, work[i], results[i])));
+  const observations = await Promise.all(sides.map((side, i) => observe(side, work[i], results[i], pace)));
   await Promise.all(sides.map(({ system }) => system.cluster.kill()));
   return observations;
 }
@@ -112,14 +112,20 @@ async function completedOps({ targets }: RunningSystem): Promise<number> {
   return sum(series.map(([labels, count]) => (labels.includes('code="ok"') ? count : 0)));
 }
 
-async function observe({ application }: Side, work: Work, result: LoadResult): Promise<Observation> {
+async function observe(
+  { application }: Side,
+  work: Work,
+  result: LoadResult,
+  { rate }: Pace,
+): Promise<Observation> {
   // The driver that warmed up first has recorded seconds before the measured time.
   const skippedSeconds = (work.fromWallMs - result.fromWallMs) / 1_000;
   const seconds = result.timeline.filter(({ atSeconds }) => atSeconds > skippedSeconds);
   const { p50Ms, p95Ms, answered, errors } = mergeSeconds(seconds, 0);
   const seen = await application?.take();
   return {
-    completed: work.opsPerSecond,
+    // A version that works off a backlog from the warm-up is not faster than one that had none.
+    completed: Math.min(work.opsPerSecond, rate),
     cpuUsPerOp: (work.cores * 1e6) / Math.max(1, work.opsPerSecond),
     p50Ms,
     p95Ms,

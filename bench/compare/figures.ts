@@ -3,7 +3,7 @@ import type { Criteria } from './verdict.ts';
 
 /** What one version did in one run. */
 export interface Observation {
-  /** Successful ops per second, counted by the servers. */
+  /** Successful ops per second, counted by the servers, up to the offered rate. */
   readonly completed: number;
   /** Of all Holdfast processes, without etcd and the driver. */
   readonly cpuUsPerOp: number;

@@ -32,8 +32,8 @@ const command = scenarioCommand('compare')
   .option('--only <row,…>', 'run only these rows', rowNames)
   .option('--runs <n>', `the most runs of a row; a verdict needs ${RUNS_MIN}`, count, 10)
   .option('--minutes <n>', `after this time, no row gets more than ${RUNS_MIN} runs`, number, 9)
-  .option('--seconds <s>', 'the measured time of a run', positive, 4)
-  .option('--warmup <s>', 'the load before the measured time', positive, 3)
+  .option('--seconds <s>', 'the measured time of a run', positive, 6)
+  .option('--warmup <s>', 'the load before the measured time', positive, 2)
   .addHelpText('after', HELP)
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT_NO_RESULT))
   .parse();
@@ -61,7 +61,7 @@ function count(text: string): number {
 async function rateOf(cluster: Cluster, programs: Pair<string>, row: Row): Promise<number> {
   if (typeof row.rate === 'number') return row.rate;
   const closedLoop = { ...row, load: { ...row.load, names: OPEN_AT_CAPACITY }, figures: [] };
-  const pace = { rate: UNREACHABLE_RATE, warmupSeconds: options.warmup, seconds: options.seconds / 2 };
+  const pace = { rate: UNREACHABLE_RATE, warmupSeconds: options.warmup * 1.5, seconds: options.seconds / 3 };
   const observations = await runDuet(cluster, programs, closedLoop, pace);
   return Math.ceil(row.rate.timesCapacity * Math.max(1, ...observations.map(({ completed }) => completed)));
 }
@@ -69,8 +69,8 @@ async function rateOf(cluster: Cluster, programs: Pair<string>, row: Row): Promi
 async function addRun(cluster: Cluster, programs: Pair<string>, series: Series, rate: number): Promise<void> {
   const { name, figures, runs } = series;
   const row = ROWS[name];
-  const { length = 1 } = row;
-  const pace = { rate, warmupSeconds: options.warmup * length, seconds: options.seconds * length };
+  const { warmup = 1, measured = 1 } = row.longer ?? {};
+  const pace = { rate, warmupSeconds: options.warmup * warmup, seconds: options.seconds * measured };
   // Starting first must favour neither version.
   const inTurn = <T>([a, b]: readonly T[]): Pair<T> => (runs.length % 2 === 0 ? [a, b] : [b, a]);
   const run: Pair<Observation> = inTurn(await runDuet(cluster, inTurn(programs), row, pace));

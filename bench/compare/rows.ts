@@ -20,8 +20,8 @@ export interface Row {
   readonly load: Omit<LoadRun, 'url' | 'rate' | 'seconds' | 'warmupSeconds'>;
   /** For each version: ops/s, or a multiple of the capacity, which is then measured first. */
   readonly rate: number | { readonly timesCapacity: number };
-  /** Multiplies the warm-up and the measured time. */
-  readonly length?: number;
+  /** Factors for a row that needs more time. */
+  readonly longer?: { readonly warmup?: number; readonly measured?: number };
   readonly afterWarmup?: (system: RunningSystem) => void;
   readonly figures: readonly Figure[];
 }
@@ -44,7 +44,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
     load: { workload: 'acquire-release' },
     rate: { timesCapacity: 2 },
     // It must outlast the TTL of the application's locks.
-    length: 1.5,
+    longer: { measured: 1.5 },
     figures: [noisy(CPU), noisy(COMPLETED), APPLICATION_P99, APPLICATION_LOST],
   },
   cluster: {
@@ -72,7 +72,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
     load: { workload: 'acquire-release' },
     rate: 25_000,
     // A process is lenient until it has served many ops, and a backlog takes seconds to grow.
-    length: 2,
+    longer: { warmup: 3, measured: 1.5 },
     afterWarmup: ({ relays }) => relays[0].setRoundTrip(100),
     figures: [noisy(CPU), COMPLETED, P95, REJECTED],
   },
