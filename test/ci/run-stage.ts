@@ -26,8 +26,10 @@ export async function runStage(stage: Stage, files: readonly TestFile[], isPart:
   console.log(`== ${stage.name}: ${stage.purpose}${settings.length > 0 ? ';' : ''}${settings.join('')}`);
   const paths = files.map(({ path }) => path);
   const limitMs = STAGE_MS[stage.level];
-  if (stage.isCheck)
-    return { failure: await run(['npm', 'run', '--silent', stage.script!], env, limitMs), files: [] };
+  if (stage.isCheck) {
+    const check = ['npm', 'run', '--silent', stage.script!, '--', ...(stage.args ?? [])];
+    return { failure: await run(check, env, limitMs), files: [] };
+  }
   if (stage.script !== undefined) {
     const npm = stage.script === 'test' ? ['npm', 'test'] : ['npm', 'run', stage.script];
     return runTests([...npm, '--', ...(isPart ? paths : [])], paths, env, limitMs);

@@ -24,6 +24,8 @@ export interface Stage {
   readonly purpose: string;
   /** A script in package.json. Without one, the stage runs vitest on its files. */
   readonly script?: string;
+  /** The arguments of a check. */
+  readonly args?: readonly string[];
   /** The script is a check, so nothing in it counts as a test. */
   readonly isCheck?: true;
   /** It runs the files of these groups that no stage names. */
@@ -116,8 +118,8 @@ export const STAGES: readonly Stage[] = [
     level: 'ci',
     purpose: 'tests with both leases and a JVM or compiler: the soak test, the four clients, network faults',
     groups: ['audit', 'clients', 'long', 'network', 'tools'],
-    // With the default failure timeout, it allows no eviction besides those that it causes.
-    paths: ['chaos/eviction.etcd'],
+    // The first allows no eviction besides those that it causes, and the second loads both cores.
+    paths: ['chaos/eviction.etcd', 'bench/compare/compare.bench'],
     workers: 1,
     env: LATEST_RELEASE_ONLY,
   },
@@ -261,6 +263,8 @@ export const STAGES: readonly Stage[] = [
     level: 'full',
     purpose: 'the packages of a release, installed and used',
     script: 'release',
+    // No stage depends on the machine's speed. The nightly workflow compares in a job of its own.
+    args: ['--no-compare'],
     isCheck: true,
   },
   { name: 'image', level: 'full', purpose: 'the image; needs Linux and root', script: 'test:image' },

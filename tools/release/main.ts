@@ -1,4 +1,6 @@
 /** `npm run release` publishes nothing. build/release/ exists afterwards only if every package has worked. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,13 +22,19 @@ import {
 import { run } from './run.ts';
 import { installServer, verifyBuild, verifyChart, verifyJars, verifyNpm, verifyWheel } from './verify.ts';
 
-program.name('npm run release').description('build and try all packages, for build/release/').parse();
+const options = program
+  .name('npm run release')
+  .description('build and try all packages, for build/release/')
+  .option('--no-compare', 'do not compare the speed with that of the latest release')
+  .parse()
+  .opts<{ compare: boolean }>();
 
 const destination = join(ROOT, 'build/release');
 const scratch = mkdtempSync(join(tmpdir(), 'holdfast-release-'));
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]));
+const usersEnv = { ...process.env };
 // npm installs the native modules for the Node that runs it.
 process.env['HOLDFAST_TEST_NODE'] = process.execPath;
 
@@ -34,6 +42,19 @@ process.env['HOLDFAST_TEST_NODE'] = process.execPath;
 function step(title: string): string {
   console.log(title);
   return mkdtempSync(join(scratch, 'step-'));
+}
+
+/** Runs on the image's Node, as every benchmark does, and shows its progress. */
+async function compareSpeed(): Promise<void> {
+  console.log('comparing the speed with that of the latest release');
+  const args = ['build/bench/run.js', 'compare'];
+  const child = spawn(process.execPath, args, { cwd: ROOT, env: usersEnv, stdio: 'inherit' });
+  // SIGTERM lets it stop its servers.
+  process.once('exit', () => child.kill('SIGTERM'));
+  const [code] = await once(child, 'exit');
+  if (code === 0) return;
+  const reason = code === 1 ? 'it is slower than the latest release' : 'its speed could not be compared';
+  throw new Error(`${reason}. To release it anyway: npm run release -- --no-compare`);
 }
 
 try {
@@ -61,6 +82,7 @@ try {
   await verifyJars(step('trying the jars'), out, url);
   await verifyChart(step('rendering the chart'), out, helm);
   await server.stop();
+  if (options.compare) await compareSpeed();
 
   const checksums = checksumsOf(out);
   writeFileSync(join(out, 'SHA256SUMS'), checksums);
