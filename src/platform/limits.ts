@@ -138,7 +138,7 @@ export const LIMITS = {
   /** While shedding, frames wait this long. Shedding ends when nothing was shed for `shedCalmMs`. */
   shedAgeMs: 100,
   shedCalmMs: 300,
-  /** Upkeep passes its own socket's frames after this time. One sweep searches this many requests for it. */
+  /** Upkeep passes its own socket's frames after this time. One sweep searches at most this many requests for it. */
   upkeepWaitMs: 500,
   searchedOpsMax: 8_192,
   /** Ops of light callers that are admitted without room, between two sweeps. */

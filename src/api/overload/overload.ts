@@ -48,8 +48,10 @@ export class Overload {
   isShedding = false;
   private readonly settings: OverloadSettings;
   private readonly waiting = new WaitingFlows();
-  /** Ops admitted in this event-loop turn, and ops of light callers admitted without room since the last sweep. */
+  /** Ops admitted in this event-loop turn, and since the last sweep. */
   private turnOps = 0;
+  private sweepOps = 0;
+  /** Ops of light callers that were admitted without room since the last sweep. */
   private lightOps = 0;
   /** The highest rank that found no room, since the last sweep and in the interval before. */
   private heaviest = 0;
@@ -81,9 +83,7 @@ export class Overload {
   /** Decides on `count` requests that have just arrived. If undefined, the caller must pass them to `hold`. */
   decide(flow: Flow, count: number, now: number): Verdict | undefined {
     this.count(flow, count, now);
-    const isNext =
-      this.waiting.ops === 0 || (flow.first === undefined && flow.rank < this.waiting.lowestRank);
-    return isNext ? this.reserve(flow, count) : undefined;
+    return this.waiting.isAhead(flow) ? this.reserve(flow, count) : undefined;
   }
 
   hold(flow: Flow, requests: Waiting): void {
@@ -143,7 +143,9 @@ export class Overload {
     this.isShedding = !isOutage && now - this.shedAt < LIMITS.shedCalmMs;
     const patience = now - this.outageAt < 2 * requestTimeoutMs ? OUTAGE_PATIENCE : PATIENCE;
     const oldest = now - Math.min(patience * requestTimeoutMs, this.isShedding ? LIMITS.shedAgeMs : Infinity);
-    let budget: number = LIMITS.searchedOpsMax;
+    // The search for upkeep parses frames, so it gets only the time that serving has left over.
+    let budget = LIMITS.searchedOpsMax - 2 * this.sweepOps;
+    this.sweepOps = 0;
     for (const flow of this.waiting.all()) {
       this.expire(flow, oldest, isOutage);
       budget -= flow.advanceUpkeep?.(now - LIMITS.upkeepWaitMs, budget) ?? 0;
@@ -161,6 +163,7 @@ export class Overload {
     if (verdict === undefined) return undefined;
     if (this.turnOps === 0) this.defer(this.endTurn);
     this.turnOps += count;
+    this.sweepOps += count;
     return verdict;
   }
 
@@ -188,7 +191,7 @@ export class Overload {
 
   private drain(): void {
     const { waiting } = this;
-    for (let flow = waiting.lightest; flow?.first !== undefined; flow = waiting.lightest) {
+    for (let flow = waiting.next; flow?.first !== undefined; flow = waiting.next) {
       let served = 0;
       while (flow.first !== undefined && served < QUANTUM_OPS) {
         const { count } = flow.first;

@@ -1,31 +1,46 @@
-/** The callers with waiting requests, ordered by rank. Callers of one rank take turns. */
+/**
+ * The callers with waiting requests, ordered by rank. Callers of one rank take turns. Between the two lowest ranks
+ * the older request goes first if they are neighbours, because equal callers can have either one.
+ */
 import { LIMITS } from '../../platform/limits.ts';
-import type { Flow, Waiting } from './flows.ts';
+import { type Flow, isMuchLighter, type Waiting } from './flows.ts';
+
+interface Line {
+  readonly rank: number;
+  /** A flow stays until it comes first, even if nothing of it waits any more. */
+  readonly flows: Flow[];
+}
 
 export class WaitingFlows {
   /** The number and size of all waiting requests. */
   ops = 0;
   private bytes = 0;
-  /** Sorted. A flow stays in its line until it comes first, even if nothing of it waits any more. */
-  private readonly lines: { readonly rank: number; readonly flows: Flow[] }[] = [];
+  /** Sorted by rank. */
+  private readonly lines: Line[] = [];
 
   get isOverfull(): boolean {
     return this.ops > LIMITS.queuedOpsMax || this.bytes > LIMITS.queuedBytesMax;
   }
 
-  get lowestRank(): number {
-    return this.lightest === undefined ? Infinity : this.lines[0].rank;
+  /** The flow to serve next. */
+  get next(): Flow | undefined {
+    const first = this.lineAt(0);
+    const second = this.lineAt(1);
+    if (first === undefined || second === undefined || isMuchLighter(first.rank, second.rank))
+      return first?.flows[0];
+    const [lighter, heavier] = [first.flows[0], second.flows[0]];
+    return heavier.first!.receivedAt < lighter.first!.receivedAt ? heavier : lighter;
   }
 
-  /** The flow to serve next. */
-  get lightest(): Flow | undefined {
-    while (this.lines.length > 0 && this.lines[0].flows[0].first === undefined) this.removeFirst();
-    return this.lines[0]?.flows[0];
+  /** Whether new requests of the flow go before all that wait. */
+  isAhead(flow: Flow): boolean {
+    if (this.ops === 0) return true;
+    return flow.first === undefined && isMuchLighter(flow.rank, this.lineAt(0)!.rank);
   }
 
   /** Lightest first. */
   all(): Flow[] {
-    return this.lightest === undefined ? [] : this.lines.flatMap(({ flows }) => flows);
+    return this.lineAt(0) === undefined ? [] : this.lines.flatMap(({ flows }) => flows);
   }
 
   add(flow: Flow, requests: Waiting): void {
@@ -46,11 +61,19 @@ export class WaitingFlows {
     return requests;
   }
 
-  /** The lightest flow has had its turn, and lines up again by its present rank. */
+  /** The flow has had its turn, and lines up again by its present rank. */
   rotate(flow: Flow): void {
-    if (this.lines[0]?.flows[0] !== flow) return;
-    this.removeFirst();
+    const index = this.lines.findIndex(({ flows }) => flows[0] === flow);
+    if (index < 0) return;
+    this.removeFirst(index);
     if (flow.first !== undefined) this.line(flow);
+  }
+
+  /** Returns a line whose first flow has waiting requests. */
+  private lineAt(index: number): Line | undefined {
+    while (index < this.lines.length && this.lines[index].flows[0].first === undefined)
+      this.removeFirst(index);
+    return this.lines.at(index);
   }
 
   private line(flow: Flow): void {
@@ -62,9 +85,9 @@ export class WaitingFlows {
     flow.isInLine = true;
   }
 
-  private removeFirst(): void {
-    const { flows } = this.lines[0];
+  private removeFirst(index: number): void {
+    const { flows } = this.lines[index];
     flows.shift()!.isInLine = false;
-    if (flows.length === 0) this.lines.shift();
+    if (flows.length === 0) this.lines.splice(index, 1);
   }
 }

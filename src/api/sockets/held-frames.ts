@@ -3,7 +3,8 @@
  * leave a frame early:
  *
  * - Pings, at once. They concern no lock, and a client that gets no response leaves.
- * - Renewals and releases that have waited for long, unless an earlier request names the same lock or session.
+ * - Renewals and releases that have waited for long in a slow queue, unless an earlier request names
+ *   the same lock or session.
  */
 import { isUpkeep, PING } from '../../platform/op.ts';
 import type { FrameFormat, RequestBytes } from '../../protocol/frame-format.ts';

@@ -59,6 +59,16 @@ describe('under a flood', () => {
     expect(flood.completed).toBeGreaterThan(0.4 * CAPACITY * 2_000);
   });
 
+  it('callers with about the same rate wait equally long', () => {
+    const model = new Model(CAPACITY);
+    // They have two ranks, because a power of two lies between their rates.
+    const callers = Array.from({ length: 7 }, (_, i) => model.call(15 + i / 2));
+    model.run(4_000);
+    model.run(3_000);
+    const slowest = callers.map(({ slowestMs }) => slowestMs);
+    expect(Math.max(...slowest)).toBeLessThan(2 * Math.min(...slowest));
+  });
+
   it('a principal gains nothing from many light connections', () => {
     const model = new Model(CAPACITY);
     const modest = model.call(5, { principal: 'modest' });
