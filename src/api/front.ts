@@ -124,6 +124,7 @@ export class Front {
       endsConnection: () => dependencies.balancer?.endsConnection() ?? false,
       restriction: () => core.restriction ?? core.health.cutOff,
       overload: core.overload,
+      shedReport: core.overload.report,
       originAllowed: (origin) =>
         settings.allowOrigins.includes(origin) || settings.allowOrigins.includes('*'),
       logError: (error, requestId) =>

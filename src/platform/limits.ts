@@ -275,6 +275,11 @@ export const LIMITS = {
   workerTickMs: 20,
   /** Tick interval of an idle worker, unless a claim expires sooner. Far shorter than the worker's lease. */
   workerIdleTickMs: 200,
+  /** How long a worker scans slots for listings and the busiest locks before it lets other ops pass. */
+  scanStepMs: 2,
+  /** Listings that one process runs at once, and that may wait there. Every other expensive route has as many. */
+  expensiveReadsRunningMax: 8,
+  expensiveReadsWaitingMax: 1_024,
   /** Rows read for one page of a listing. Beyond this the page ends early, with a cursor. */
   listRowsMax: 50_000,
   /** The first step of a listing queries this many terms. Each step may render about this many pages. */

@@ -10,6 +10,7 @@ import { HttpClient } from './http.ts';
 import { BinarySocket, JsonSocket } from './sockets.ts';
 import { useFolder } from '../folder.ts';
 import { TEST_SEED } from '../seed.ts';
+import { until } from '../patience.ts';
 
 const SEED = Number(process.env['HOLDFAST_FUZZ_SEED'] ?? TEST_SEED);
 const RUNS = Number(process.env['HOLDFAST_FUZZ_RUNS'] ?? 60);
@@ -121,7 +122,7 @@ describe('a lock with many holders', () => {
   test('many such batches at once fit into the heap, and release their budget', async () => {
     const replies = await Promise.all(Array.from({ length: 12 }, () => client.batch(gets.slice(0, 50))));
     expect(replies.map(({ status }) => status)).toEqual(replies.map(() => 200));
-    expect((await client.batch(gets.slice(0, 10))).body.results.at(-1).status).toBe(200);
+    await until(async () => (await client.batch(gets.slice(0, 10))).body.results.at(-1).status === 200);
   });
 
   test('a frame gets a response to each read, but only a limited number of states', async () => {

@@ -53,6 +53,7 @@ export function hashOf(name: string): number {
 }
 
 export function tokenBytes(token: string): Uint8Array {
+  if (token.startsWith('raw:')) return encoder.encode(token.slice(4));
   if (!token.startsWith('uuid:')) return encoder.encode(token.padEnd(22, '~'));
   const bytes = new Uint8Array(16);
   bytes.set(encoder.encode(token.slice(5)).subarray(0, 16));

@@ -21,6 +21,7 @@ const CHOICES: LimitChoices = {
   journalEntriesMax: [DEFAULTS.journalEntriesMax, DEFAULTS.journalEntriesMax, 60],
   journalStepEntries: [DEFAULTS.journalStepEntries, 4],
   listRowsMax: [DEFAULTS.listRowsMax, 3],
+  scanStepMs: [DEFAULTS.scanStepMs, 0],
   listPageBytesMax: [DEFAULTS.listPageBytesMax, 300],
   postponedExpiriesMax: [DEFAULTS.postponedExpiriesMax, 2],
   takeoverStepBytes: [DEFAULTS.takeoverStepBytes, 500],

@@ -13,6 +13,7 @@ import { type Route, type RouteId, ROUTES } from '../../protocol/openapi/routes.
 import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
 import type { ClusterView } from '../health/cluster.ts';
 import type { HostCheck } from '../auth/host-check.ts';
+import { ExpensiveReads } from '../overload/expensive-reads.ts';
 import type { HttpRequest, HttpResponse } from '../server/listener.ts';
 import { countMessage } from '../server/turn.ts';
 import { type ActivityContext, submitActivity, submitActivityHistory } from './handlers/activity.ts';
@@ -105,7 +106,7 @@ export class Http {
       releaseLock: (exchange, request) => this.release(exchange, request),
       getLock: (exchange) => this.get(exchange),
       verifyLock: (exchange) => this.ofLock(exchange, new OneRequest(Kind.verify)),
-      getLockHistory: (exchange) => this.historyOf(exchange),
+      getLockHistory: this.expensive((exchange) => this.historyOf(exchange)),
       listLocks: this.shared((exchange) => this.list(exchange)),
       getTopLocks: this.shared((exchange) => this.top(exchange, false)),
       getTopLocksHistory: this.shared((exchange) => this.top(exchange, true)),
@@ -125,7 +126,7 @@ export class Http {
       acceptRestoredShard: (exchange) => this.changeShards(exchange, 'restored'),
       replaceLostShard: (exchange) => this.changeShards(exchange, 'lost'),
 
-      getAuditEvents: (exchange) => serveAudit(settings, exchange),
+      getAuditEvents: this.expensive((exchange) => serveAudit(settings, exchange)),
       getActivity: this.shared((exchange) => this.activity(exchange)),
       getActivityHistory: this.shared((exchange) => this.activityHistory(exchange)),
       getCaller: plain((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))),
@@ -208,12 +209,17 @@ export class Http {
     exchange.fault('method_not_allowed', `${routeOf(path).route} allows ${allow}.`, { Allow: allow });
   }
 
-  /** Lets console viewers that accept a slightly older response share one (shared-responses.ts). */
+  /** Gives the route its own queue, so that a flood or an outage behind one route does not block the others. */
+  private expensive(handler: (exchange: Exchange) => void): (exchange: Exchange) => void {
+    const reads = new ExpensiveReads(this.settings);
+    return (exchange) => reads.submit(exchange, () => handler(exchange));
+  }
+
+  /** An expensive read whose response is shared by console viewers that accept a slightly older one. */
   private shared(handler: (exchange: Exchange) => void): Handler {
+    const submit = this.expensive(handler);
     return (exchange, request) =>
-      this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () =>
-        exchange.guard(() => handler(exchange)),
-      );
+      this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () => submit(exchange));
   }
 
   private acquire(exchange: Exchange, headers: RequestHeaders): void {

@@ -12,18 +12,16 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { TimerDelays } from '../../platform/metrics/event-loop.ts';
 import { Kind, Op } from '../../platform/op.ts';
-import { readTopQuery } from '../../protocol/binary/top.ts';
 import type { HomeTargets } from '../../storage/slots/home-plan.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { Buffers } from '../channel/buffers.ts';
 import type { SocketCounts, Emit } from '../channel/messages.ts';
-import { BatchBytes, readRecord, sizeAt, slotAt } from '../channel/op-record.ts';
+import { BatchBytes, readRecord, recordBytes, sizeAt, slotAt } from '../channel/op-record.ts';
 import type { WorkerTtls } from '../maintenance/worker-ttls.ts';
-import { LongestHeld } from '../ops/activity/longest-held.ts';
 import { prefetch } from '../ops/fast-path/prefetch.ts';
 import { Quotas } from '../ops/quotas.ts';
-import { list } from '../ops/responses/listing.ts';
-import { respondWithTop } from '../ops/responses/top-response.ts';
+import { SlotScanner } from '../ops/scans/scanner.ts';
+import { Scans } from '../ops/scans/scans.ts';
 import { Expiry } from '../ops/slots/expiry.ts';
 import { NOT_SERVED } from '../ops/slots/served-slots.ts';
 import type { WorkerDependencies } from '../shard/dependencies.ts';
@@ -45,7 +43,7 @@ export class WorkerLoop {
   private received = 0;
   /** The next tick is later than LIMITS.workerTickMs, because there was nothing to do. */
   private resting = false;
-  private readonly longestHeld = new LongestHeld();
+  private readonly scans: Scans;
   /** The places in which this process has yielded. */
   private readonly yielded = new Set<string | undefined>();
   private isLeaving = false;
@@ -60,6 +58,7 @@ export class WorkerLoop {
     this.delays = new TimerDelays(dependencies.counters);
     const expiry = new Expiry(this.clock.now(), () => this.endRest());
     this.host = new WorkerHost({ ...dependencies, emit }, this.shards, expiry);
+    this.scans = new Scans(this.host, new SlotScanner(this.host));
     for (const store of dependencies.stores) this.createShard(store);
   }
 
@@ -90,6 +89,7 @@ export class WorkerLoop {
     if (slots.restarts.isPending) slots.restarts.armFor(batch);
     for (const { intake } of this.shards) intake.beginBatch(batch, now);
     let isFree = true;
+    let scanBytes = 0;
     for (let at = this.decideFast(batch, 0, seen); at < length; at = this.decideFast(batch, at, seen)) {
       if (this.keepRest(batch, at, seen)) {
         isFree = false;
@@ -98,7 +98,8 @@ export class WorkerLoop {
       at = readRecord(batch, at, op);
       this.received++;
       if (op.kind === Kind.list) {
-        this.takeList(now);
+        this.scans.add(op);
+        scanBytes += recordBytes(op);
         continue;
       }
       const shard = served.shardSeenBy(op.slot, seen);
@@ -110,6 +111,8 @@ export class WorkerLoop {
     this.publishDecided();
     bounced.flush();
     slots.batchDone(seen);
+    if (scanBytes < length) this.scans.sawOtherOps();
+    this.scans.proceed();
     this.host.dependencies.onProgress();
   }
 
@@ -139,18 +142,6 @@ export class WorkerLoop {
       else isWorking ||= ownedSlots.size > 0;
     }
     this.host.counters.setProgress(this.received - waiting, setAside, isWorking);
-  }
-
-  /** Responds to `op`, which requests a page of a listing or the busiest locks. */
-  private takeList(now: number): void {
-    const { op, longestHeld } = this;
-    const { activity, served } = this.host;
-    const ownedSlots = served.owned;
-    const { intake, ownedSlots: ofShard } = this.shards[op.hash];
-    const query = readTopQuery(op);
-    if (query === undefined)
-      return intake.takeList(op, now, (round) => list(round, op, ofShard, ownedSlots.length, now));
-    respondWithTop(intake.rejections, op, query, { activity, longestHeld, ownedSlots }, now);
   }
 
   /**
@@ -262,7 +253,8 @@ export class WorkerLoop {
   async stop(): Promise<void> {
     for (const shard of this.shards) shard.drain();
     // The remaining slots of a shard are unavailable until its term ends, so it waits for no other shard.
-    await Promise.all(this.shards.map((shard) => this.until(() => shard.isQuiet).then(() => shard.stop())));
+    const isDone = (shard: ShardWorker): boolean => shard.isQuiet && this.scans.isIdle;
+    await Promise.all(this.shards.map((shard) => this.until(() => isDone(shard)).then(() => shard.stop())));
     this.kill();
   }
 
@@ -270,6 +262,7 @@ export class WorkerLoop {
   kill(): void {
     this.alive = false;
     this.timer?.cancel();
+    this.scans.stop();
     for (const shard of this.shards) shard.kill();
   }
 

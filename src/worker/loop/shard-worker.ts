@@ -183,6 +183,7 @@ export class ShardWorker {
     // Other tasks wait for a read of the terms, which such a leader delays.
     if (this.store.leaderLinks?.areSuspect) this.tasks.runIfDue('leader_links');
     this.attached.cachedNames.sweep(now);
+    this.attached.notifications.watches.resume(now);
     this.moves.refill(now);
     this.handovers.pace.advance(this.host.counters.decided, now);
     this.proceed(now);

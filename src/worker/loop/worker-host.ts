@@ -12,6 +12,7 @@ import { Activity } from '../ops/activity/activity.ts';
 import { BouncedOps } from '../ops/bounced-ops.ts';
 import { Delivery } from '../ops/delivery.ts';
 import type { Quotas } from '../ops/quotas.ts';
+import { StateAdmission } from '../ops/responses/state-admission.ts';
 import { ResponseMessages } from '../ops/responses/response-messages.ts';
 import type { Expiry } from '../ops/slots/expiry.ts';
 import type { ServedSlots } from '../ops/slots/served-slots.ts';
@@ -39,6 +40,7 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
   readonly bounced: BouncedOps;
   readonly activity: Activity;
   readonly budget: BackgroundBudget;
+  readonly largeStates = new StateAdmission();
   readonly homes = new HomePlan();
   newestPlan: RepairHost['newestPlan'];
   readonly ttls: WorkerTtls;

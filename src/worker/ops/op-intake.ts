@@ -24,6 +24,7 @@ import type { Delivery } from './delivery.ts';
 import { FastPath, type FastPathHost } from './fast-path/fast-path.ts';
 import { prefetch } from './fast-path/prefetch.ts';
 import type { Quotas } from './quotas.ts';
+import type { StateAdmission } from './responses/state-admission.ts';
 import { decide, isShed, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
@@ -42,6 +43,7 @@ interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
   readonly quotas: Quotas | undefined;
   readonly cacheConnection: number;
   readonly bounced: BouncedOps;
+  readonly largeStates: StateAdmission;
   readonly delivery: Pick<Delivery, 'reject'>;
 }
 
@@ -93,11 +95,10 @@ export class OpIntake {
     else this.keepWaiting(op, now);
   }
 
-  /** Handles a request for one page of a listing. It needs a round trip, but no slot. */
-  takeList(op: Op, now: number, write: (round: Round) => void): void {
-    if (this.roundTrips.currentTerm !== undefined && this.roundTrips.acceptsOps(now))
-      write(this.attached.notifications.round);
-    else this.reject(op, CODES.shard_unavailable.wire);
+  /** The open round, if it accepts a page of a listing now. A page needs a round trip, but no slot. */
+  roundForListing(now: number): Round | undefined {
+    const isOpen = this.roundTrips.currentTerm !== undefined && this.roundTrips.acceptsOps(now);
+    return isOpen ? this.attached.notifications.round : undefined;
   }
 
   /**
@@ -162,6 +163,7 @@ export class OpIntake {
     const isKept = (op.flags & OpFlag.forwarded) !== 0;
     const ageMs = this.roundTrips.ageMs(owned, now);
     if (ageMs > (isKept ? LIMITS.cacheFillAgeMsMax : LIMITS.cachedAgeMsMax)) return false;
+    if (!this.host.largeStates.admits(owned.slot, op, now)) return false;
     const start = writeAgedLock(this.rejections.responses, owned.slot, op, now, ageMs);
     this.rejections.add(op, 0, 0, start);
     this.largeReads.record(op, this.rejections.responses.length - start);
@@ -192,7 +194,8 @@ export class OpIntake {
     else if (this.shard.space.state !== 'enough' && isShed(owned.slot, op))
       this.reject(op, CODES.overloaded.wire);
     // In the round, so that the rejection follows the responses that used up the limit.
-    else if (this.largeReads.isOverLimit(op)) reject(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
+    else if (this.largeReads.isOverLimit(op) || !this.host.largeStates.admits(owned.slot, op, now))
+      reject(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
     else if (decide(owned.slot, op, now, this.attached.notifications)) this.roundTrips.slotChanged(owned);
     this.largeReads.record(op, round.responses.length - start);
   }

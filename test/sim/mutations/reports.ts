@@ -58,4 +58,11 @@ export const REPORT_MUTATIONS: readonly Mutation[] = [
     profile: 'calmSide',
     seeds: 30,
   },
+  {
+    name: 'a page that was begun in one term is confirmed by the next',
+    file: 'src/worker/ops/scans/scanner.ts',
+    find: 'shard.currentTerm === term',
+    replace: 'true',
+    tests: 'test/worker/ops/scans.test.ts',
+  },
 ];

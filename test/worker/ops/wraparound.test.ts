@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import { histogramSize, SPAN_BOUNDS_MS } from '../../../src/platform/metrics/counters.ts';
 import { LongestHeld } from '../../../src/worker/ops/activity/longest-held.ts';
-import type { OwnedSlot } from '../../../src/worker/term/owned-slot.ts';
 import { SlotRig } from '../../lock/slot-rig.ts';
 import { alone, claim, release } from '../attached-clients-rig.ts';
 
@@ -34,6 +33,9 @@ it('lists a lock from before the overflow as held longer than one from after it'
     rig.run({ kind: 'acquire', name: `lock ${now}`, token: `uuid:${now}`, ttlMs: 30_000 });
     rig.trip();
   }
-  const found = new LongestHeld().find(new Uint8Array(0), [{ slot: rig.slot } as OwnedSlot], rig.now);
+  const slots = { slots: 1, armedSlot: () => rig.slot, clock: { now: () => rig.now } };
+  const scan = new LongestHeld().find(new Uint8Array(0), slots);
+  scan.next();
+  const found = scan.next().value!;
   expect(found.map(({ fencingToken }) => fencingToken)).toEqual([1, 2]);
 });

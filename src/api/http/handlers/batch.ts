@@ -25,6 +25,7 @@ import type { Responder } from '../../multi-step/coordination.ts';
 import { coordinatorOf } from '../../multi-step/coordinators.ts';
 import { countsTowardRate } from '../../auth/identity.ts';
 import type { Exchange } from '../exchange.ts';
+import { originOf } from '../../overload/expensive-reads.ts';
 import type { Flow, Verdict } from '../../overload/flows.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 import { mayHoldLock } from '../../orphans.ts';
@@ -72,6 +73,7 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
   const admission = {
     flow: flowOf(context, exchange),
+    origin: originOf(exchange),
     address: exchange.recordedAddress,
     receivedAt: context.clock.now(),
   };
@@ -84,6 +86,7 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
 
 /** What is known about a batch when its turn has come. The exchange may have been aborted by then. */
 interface Admitted {
+  readonly origin: number;
   readonly flow: Flow;
   readonly address: Uint8Array;
   readonly receivedAt: number;
@@ -171,6 +174,7 @@ class Batch implements Connection {
   private readonly number: number;
   private readonly address: Uint8Array;
   private readonly flow: Flow;
+  private readonly origin: number;
   private readonly verdict: Verdict;
   private readonly receivedAt: number;
   private readonly requests: JsonRequest[] = [];
@@ -207,6 +211,7 @@ class Batch implements Connection {
     this.results = new Array<string>(items.length).fill('');
     this.address = admitted.address;
     this.flow = admitted.flow;
+    this.origin = admitted.origin;
     this.verdict = admitted.verdict;
     this.number = context.connections.add(this);
     this.receivedAt = admitted.receivedAt;
@@ -264,6 +269,7 @@ class Batch implements Connection {
     op.receivedAt = this.receivedAt;
     if (!this.context.overload.admits(op, this.flow, this.verdict)) return this.reject(i, 'overloaded');
     op.setAddress(this.address);
+    if (op.kind === Kind.get) op.origin = this.origin;
     if (coordinatorOf(op, this.context.coordinators) !== undefined) return this.sendInSteps(i, op);
     op.id = i;
     op.connection = this.number;

@@ -26,6 +26,7 @@ import { renderState } from '../../../protocol/json/response.ts';
 import { ListPage, readListCover, readListEntry, readListPage } from '../../../protocol/binary/page.ts';
 import { checkName, checkOwner, decodeText } from '../../../protocol/field-checks.ts';
 import type { Connection } from '../../connections.ts';
+import { reportShed } from '../../overload/expensive-reads.ts';
 import type { Exchange } from '../exchange.ts';
 import type { HttpContext } from './ops.ts';
 import { ListScope, type Position } from './list-scope.ts';
@@ -290,6 +291,7 @@ class Listing implements Connection {
 
   private fail(code: ErrorCode, detail?: string): void {
     this.leave();
+    if (code === 'overloaded' && this.exchange.waiting) reportShed(this.context, this.exchange);
     this.exchange.fault(CODES[code].status === 503 ? code : 'shard_unavailable', detail);
   }
 

@@ -4,7 +4,6 @@
  * coordinator (coordination.ts).
  */
 import type { Routing } from '../../../cluster/routing/routing.ts';
-import type { Clock } from '../../../platform/clock.ts';
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse, Section } from '../../../protocol/binary/response.ts';
@@ -19,15 +18,14 @@ import type { OpenRequest, Coordinator, Responder } from '../../multi-step/coord
 import { type Coordinators, coordinatorOf } from '../../multi-step/coordinators.ts';
 import type { Exchange } from '../exchange.ts';
 import { mayHoldLock, type Orphans } from '../../orphans.ts';
+import { type ExpensiveReadsSettings, originOf } from '../../overload/expensive-reads.ts';
 import type { Flow } from '../../overload/flows.ts';
 import type { Overload } from '../../overload/overload.ts';
 import type { Stalls } from '../../admission/stalls.ts';
 
-export interface HttpContext {
-  readonly requestTimeoutMs: number;
+export interface HttpContext extends ExpensiveReadsSettings {
   readonly connections: Connections;
   readonly routing: Routing;
-  readonly clock: Clock;
   readonly coordinators: Coordinators;
   readonly keyedTokens: KeyedTokens;
   readonly stalls: Stalls;
@@ -82,6 +80,7 @@ export function submitOne(
   if (overload.isShedding && !overload.admitsSingle(op, flowOf(context, exchange)))
     return exchange.fault('overloaded');
   op.setAddress(exchange.recordedAddress);
+  if (op.kind === Kind.get) op.origin = originOf(exchange);
   const coordinator = coordinatorOf(op, context.coordinators);
   if (coordinator !== undefined) {
     new Coordinated(exchange, builder.request(), context.coordinators.orphans).submit(op, coordinator);

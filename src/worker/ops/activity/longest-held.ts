@@ -7,11 +7,19 @@
  * scanned so far.
  */
 import { Buffer } from 'node:buffer';
+import type { Clock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { heldSince } from '../../../lock/held-time.ts';
 import { RowKind } from '../../../lock/table/row-kinds.ts';
-import type { OwnedSlot } from '../../term/owned-slot.ts';
+
+export interface ScannedSlots {
+  /** How many slots the cluster has. */
+  readonly slots: number;
+  /** Returns the slot with all its TTLs running, or undefined if the worker doesn't serve it. */
+  armedSlot(number: number): Slot | undefined;
+  readonly clock: Pick<Clock, 'now'>;
+}
 
 /** A claim that may have ended since it was found. */
 export interface HeldClaim {
@@ -56,17 +64,19 @@ export class LongestHeld {
   /** By prefix (latin1), least recently used first. */
   private readonly passes = new Map<string, Pass>();
 
-  /** Returns claims on locks whose keys begin with `prefix`, the oldest first. */
-  find(prefix: Uint8Array, ownedSlots: readonly (OwnedSlot | undefined)[], now: number): HeldClaim[] {
+  /** Returns claims on locks whose keys begin with `prefix`, the oldest first. Yields after each slot. */
+  *find(prefix: Uint8Array, { slots, armedSlot, clock }: ScannedSlots): Generator<void, HeldClaim[]> {
     const pass = this.passOf(Buffer.from(prefix).toString('latin1'));
     let scanned = 0;
-    for (let i = 0; i < ownedSlots.length && scanned < LIMITS.topClaimsMax; i++) {
-      const owned = ownedSlots[pass.next];
-      if (owned !== undefined) scanned += search(owned.slot, prefix, pass.found, now);
-      if (++pass.next < ownedSlots.length) continue;
-      pass.known = pass.found;
-      pass.found = new Oldest();
-      pass.next = 0;
+    for (let i = 0; i < slots && scanned < LIMITS.topClaimsMax; i++) {
+      const slot = armedSlot(pass.next);
+      if (slot !== undefined) scanned += search(slot, prefix, pass.found, clock.now());
+      if (++pass.next === slots) {
+        pass.known = pass.found;
+        pass.found = new Oldest();
+        pass.next = 0;
+      }
+      if (slot !== undefined && slot.count > 0) yield;
     }
     return [...pass.known.sorted(), ...pass.found.sorted()].sort((a, b) => a.grantedAt - b.grantedAt);
   }

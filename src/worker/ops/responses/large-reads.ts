@@ -10,7 +10,7 @@ import { LIMITS } from '../../../platform/limits.ts';
 import { Kind, type Op } from '../../../platform/op.ts';
 
 export const TOO_MANY_LARGE_READS =
-  'This lock has many holders, and was read too often at once. Nothing was changed; try again.';
+  'This lock has many holders, and such locks are being read too often. Nothing was changed; try again.';
 
 export class LargeReads {
   private connection = 0;

@@ -1,5 +1,5 @@
 /**
- * Writes one page of a listing: the held locks in this worker's slots of one shard,
+ * Builds one page of a listing, slot by slot: the held locks in this worker's slots of one shard,
  * ordered by slot and name, from a cursor on. A lock is listed when a get would show
  * a holder. Like any read, the response is sent after a round trip. The number of rows
  * read for one page is bounded, not only the number of matches.
@@ -9,55 +9,111 @@ import { LIMITS } from '../../../platform/limits.ts';
 import { hasWeightedHolder, heldLocks, holdersOf } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import type { Op } from '../../../platform/op.ts';
-import { addClaimEntry, OpResponse, writeResponse } from '../../../protocol/binary/response.ts';
+import {
+  addClaimEntry,
+  entryExpiresAt,
+  OpResponse,
+  writeResponse,
+} from '../../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../../protocol/bytes.ts';
 import { type ListQuery, readListQuery } from '../../../protocol/binary/list-query.ts';
 import { beginListEntry, beginListPage, endListPage } from '../../../protocol/binary/page.ts';
 import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
-import type { OwnedSlot } from '../../term/owned-slot.ts';
+import { costMsOf } from './state-cost.ts';
 import type { Round } from './round.ts';
 
 const response = new OpResponse();
-const page = new GrowingBytes();
 
 interface Query extends ListQuery {
   readonly now: number;
 }
 
-/** Writes the page that `op` asks for into `round`. `slots`: how many slots the cluster has. */
-export function list(
-  round: Round,
-  op: Op,
-  ownedSlots: ReadonlyMap<number, OwnedSlot>,
-  slots: number,
-  now: number,
-): void {
-  const query: Query = { ...readListQuery(op), now };
-  const numbers = [...ownedSlots.keys()].filter((slot) => slot >= query.cursor.slot).sort((a, b) => a - b);
-  beginListPage(page);
-  let scanned = 0;
-  let left = query.limit;
-  let next = slots;
-  const covered: number[] = [];
-  for (const number of numbers) {
-    if (left <= 0 || scanned >= LIMITS.listRowsMax || isFull()) {
-      next = number;
-      break;
-    }
-    covered.push(number);
-    const { slot } = ownedSlots.get(number)!;
-    scanned += slot.claims.count;
-    const rows = matchingRows(slot, query);
-    const added = addRows(slot, rows, left, now);
-    if (added < rows.length) {
-      next = number;
-      break;
-    }
-    left -= added;
+export class ListingPage {
+  /** The slot to add or skip next. Once the page is complete, the next page begins there. */
+  nextSlot: number;
+  private readonly op: Op;
+  private readonly query: ListQuery;
+  private readonly slots: number;
+  private readonly bytes = new GrowingBytes();
+  private readonly covered: number[] = [];
+  /** For each listed holder: the offset of its `expiresInMs`, and until when its claim is promised. */
+  private readonly times: (readonly [at: number, promisedUntil: number])[] = [];
+  private locks = 0;
+  private scanned = 0;
+  private hasEndedEarly = false;
+
+  /** @param slots how many slots the cluster has */
+  constructor(op: Op, slots: number) {
+    this.op = op;
+    this.query = readListQuery(op);
+    this.slots = slots;
+    this.nextSlot = this.query.cursor.slot;
+    beginListPage(this.bytes);
   }
-  response.id = op.id;
-  endListPage(page, next, covered, response);
-  round.add(op, 0, 0, writeResponse(round.responses, response));
+
+  get isComplete(): boolean {
+    return this.hasEndedEarly || this.nextSlot >= this.slots;
+  }
+
+  /** Passes over a slot that the worker doesn't serve in this shard. */
+  skip(): void {
+    this.nextSlot++;
+  }
+
+  /** Adds the slot's matching locks, or ends the page where they no longer fit. */
+  add(slot: Slot, now: number): void {
+    this.hasEndedEarly = this.isFull || this.scanned >= LIMITS.listRowsMax;
+    if (this.hasEndedEarly) return;
+    this.covered.push(slot.number);
+    this.scanned += slot.claims.count;
+    if (slot.claims.count > 0) this.addRows(slot, matchingRows(slot, { ...this.query, now }));
+    if (!this.hasEndedEarly) this.nextSlot++;
+  }
+
+  /** Writes the page into `round`. Returns what it will cost to render. */
+  respond(round: Round, now: number): number {
+    const { bytes, op, times } = this;
+    for (const [at, until] of times) bytes.view.setUint32(at, Math.max(0, Math.floor(until - now)), true);
+    response.id = op.id;
+    endListPage(bytes, Math.min(this.nextSlot, this.slots), this.covered, response);
+    round.add(op, 0, 0, writeResponse(round.responses, response));
+    return costMsOf(times.length, bytes.length);
+  }
+
+  /** Also checks the size in bytes, since locks with thousands of holders may fill a page long before its limit. */
+  private get isFull(): boolean {
+    return this.locks >= this.query.limit || this.bytes.length >= LIMITS.listPageBytesMax;
+  }
+
+  private addRows(slot: Slot, rows: readonly number[]): void {
+    for (const row of rows) {
+      this.hasEndedEarly = this.isFull;
+      if (this.hasEndedEarly) return;
+      this.addRow(slot, row);
+    }
+  }
+
+  private addRow(slot: Slot, row: number): void {
+    const { bytes } = this;
+    const { claims } = slot;
+    describeLock(response, slot, row);
+    const hasPermits = hasWeightedHolder(slot, row);
+    beginListEntry(
+      bytes,
+      slot.number,
+      claims.bytes,
+      claims.keyAt(row),
+      claims.keyLength(row),
+      response,
+      hasPermits,
+    );
+    for (const holder of holdersOf(slot, row)) {
+      describeClaimEntry(response, slot, holder);
+      this.times.push([entryExpiresAt(addClaimEntry(bytes, response)), claims.promisedUntil(holder)]);
+    }
+    if (hasPermits) addHolderPermits(bytes, slot, row);
+    this.locks++;
+  }
 }
 
 /** Returns one row of each matching lock of the slot, sorted by name, starting after the cursor. */
@@ -67,41 +123,6 @@ function matchingRows(slot: Slot, query: Query): number[] {
     if (hasWantedHolder(slot, row, query) && hasWantedKey(slot, row, query)) rows.push(row);
   }
   return rows.sort((a, b) => Buffer.compare(keyOf(slot, a), keyOf(slot, b)));
-}
-
-/** Adds the locks of `rows` while they fit, at most `limit`. Returns how many were added. */
-function addRows(slot: Slot, rows: readonly number[], limit: number, now: number): number {
-  for (const [i, row] of rows.entries()) {
-    if (i === limit || isFull()) return i;
-    addRow(slot, row, now);
-  }
-  return rows.length;
-}
-
-/** Checks the size in bytes, since locks with thousands of holders may fill a page long before its limit. */
-function isFull(): boolean {
-  return page.length >= LIMITS.listPageBytesMax;
-}
-
-function addRow(slot: Slot, row: number, now: number): void {
-  const { claims } = slot;
-  describeLock(response, slot, row);
-  const hasPermits = hasWeightedHolder(slot, row);
-  beginListEntry(
-    page,
-    slot.number,
-    claims.bytes,
-    claims.keyAt(row),
-    claims.keyLength(row),
-    response,
-    hasPermits,
-  );
-  for (const holder of holdersOf(slot, row)) {
-    describeClaimEntry(response, slot, holder);
-    response.expiresInMs = Math.max(0, Math.floor(claims.promisedUntil(holder) - now));
-    addClaimEntry(page, response);
-  }
-  if (hasPermits) addHolderPermits(page, slot, row);
 }
 
 function keyOf(slot: Slot, row: number): Uint8Array {

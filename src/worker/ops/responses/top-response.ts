@@ -14,27 +14,40 @@ import { decodeText } from '../../../protocol/field-checks.ts';
 import type { TopResponse, TopLock, TopQuery, TopState } from '../../../protocol/binary/top.ts';
 import type { Holder } from '../../../protocol/claim-fields.ts';
 import type { Round } from './round.ts';
-import type { OwnedSlot } from '../../term/owned-slot.ts';
 import type { Activity, Events } from '../activity/activity.ts';
-import { type BusyNames, Event } from '../activity/busy-names.ts';
-import type { LongestHeld } from '../activity/longest-held.ts';
+import { Event } from '../activity/busy-names.ts';
+import type { LongestHeld, ScannedSlots } from '../activity/longest-held.ts';
+import { costMsOf } from './state-cost.ts';
 
-export interface BusyWorker {
+export interface BusyWorker extends ScannedSlots {
   readonly activity: Activity;
   readonly longestHeld: LongestHeld;
-  /** The slots that the worker serves, by number. */
-  readonly ownedSlots: readonly (OwnedSlot | undefined)[];
+}
+
+/** A lock with events, as it was ranked. Its entry may belong to another lock by the time that it is described. */
+interface Ranked {
+  readonly key: string;
+  readonly slot: number;
+  readonly hash: number;
+  readonly counts: readonly number[];
+  readonly sum: number;
 }
 
 const response = new OpResponse();
 
-/** Writes the response to `op`, which carries `query`, into `round`. */
-export function respondWithTop(round: Round, op: Op, query: TopQuery, worker: BusyWorker, now: number): void {
+/** Writes the response to `op`, which carries `query`, into `round`. Yields between slots, and returns its cost. */
+export function* respondWithTop(
+  round: Round,
+  op: Op,
+  query: TopQuery,
+  worker: BusyWorker,
+): Generator<void, number> {
   const prefix = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
-  const locks =
-    query.by === 'held' ? heldLocks(worker, prefix, now) : countedLocks(worker, prefix, query, now);
-  const minute = Math.floor(worker.activity.minutesAt(now));
-  const found: TopResponse = { minute, locks: firstOf(locks, query.limit) };
+  const minute = Math.floor(worker.activity.minutesAt(worker.clock.now()));
+  const locks = yield* query.by === 'held'
+    ? heldLocks(worker, prefix, query.limit)
+    : countedLocks(worker, prefix, query);
+  const found: TopResponse = { minute, locks };
   response.id = op.id;
   response.status = 200;
   response.code = 0;
@@ -43,54 +56,56 @@ export function respondWithTop(round: Round, op: Op, query: TopQuery, worker: Bu
   response.detailAt = 0;
   response.detailLength = response.detailBytes.length;
   round.add(op, 0, 0, writeResponse(round.responses, response));
-}
-
-/** The first `limit` locks. */
-function firstOf(locks: Iterable<TopLock>, limit: number): TopLock[] {
-  const first: TopLock[] = [];
-  for (const lock of locks) if (first.push(lock) >= limit) break;
-  return first;
+  return costMsOf(locks.length, response.detailLength);
 }
 
 /** The locks that have been held longest, with their state and event counts. */
-function* heldLocks(worker: BusyWorker, prefix: Uint8Array, now: number): IterableIterator<TopLock> {
-  const { activity, longestHeld, ownedSlots } = worker;
-  const seen = new Set<string>();
-  for (const { slot: number, row, fencingToken } of longestHeld.find(prefix, ownedSlots, now)) {
-    const slot = ownedSlots[number]?.slot;
+function* heldLocks(worker: BusyWorker, prefix: Uint8Array, limit: number): Generator<void, TopLock[]> {
+  const { activity, longestHeld, armedSlot, clock } = worker;
+  const locks = new Map<string, TopLock>();
+  for (const { slot: number, row, fencingToken } of yield* longestHeld.find(prefix, worker)) {
+    if (locks.size >= limit) break;
+    yield;
+    const slot = armedSlot(number);
     if (slot === undefined || !slot.hasNumber(row, fencingToken)) continue;
     const key = latin1(slot.bytes, slot.keyAt(row), slot.keyLength(row));
-    const isKnown = seen.has(key);
-    seen.add(key);
-    if (isKnown || !isVisible(key, prefix.length)) continue;
-    yield withState(key, activity.recent(number, slot.hash(row), now), stateOf(slot, row, now));
+    if (locks.has(key) || !isVisible(key, prefix.length)) continue;
+    const now = clock.now();
+    locks.set(key, withState(key, activity.recent(number, slot.hash(row), now), stateOf(slot, row, now)));
   }
+  return [...locks.values()];
 }
 
 /** The locks with most events of the kind that `by` names, most first. */
-function* countedLocks(
-  { activity, ownedSlots }: BusyWorker,
-  prefix: Uint8Array,
-  { by, isHistory }: TopQuery,
-  now: number,
-): IterableIterator<TopLock> {
+function* countedLocks(worker: BusyWorker, prefix: Uint8Array, query: TopQuery): Generator<void, TopLock[]> {
+  const { activity, armedSlot, clock } = worker;
+  const locks: TopLock[] = [];
+  for (const { key, slot, hash, counts } of rank(activity, prefix, query, clock.now()).slice(
+    0,
+    query.limit,
+  )) {
+    yield;
+    const now = clock.now();
+    const counted = activity.recent(slot, hash, now);
+    if (query.isHistory) locks.push({ key, ...counted, counts });
+    else locks.push(withState(key, counted, stateNow(armedSlot(slot), key, hash, now)));
+  }
+  return locks;
+}
+
+function rank(activity: Activity, prefix: Uint8Array, { by, isHistory }: TopQuery, now: number): Ranked[] {
   const [names, event] = by === 'rate' ? [activity.taken, Event.grant] : [activity.contended, Event.wait];
   const start = Buffer.from(prefix).toString('latin1');
   const passed = activity.minutesAt(now) % 1;
-  const found: { entry: number; counts: readonly number[]; sum: number }[] = [];
+  const found: Ranked[] = [];
   for (const entry of names.entries()) {
     const key = names.keyOf(entry);
     if (!key.startsWith(start) || !isVisible(key, start.length)) continue;
     const counts = isHistory ? names.history(entry, event) : [names.recent(entry, event, passed)];
     const sum = counts.reduce((all, count) => all + count, 0);
-    if (sum > 0) found.push({ entry, counts, sum });
+    if (sum > 0) found.push({ key, slot: names.slotOf(entry), hash: names.hashOf(entry), counts, sum });
   }
-  for (const { entry, counts } of found.sort((a, b) => b.sum - a.sum)) {
-    const key = names.keyOf(entry);
-    const counted = activity.recent(names.slotOf(entry), names.hashOf(entry), now);
-    if (isHistory) yield { key, ...counted, counts };
-    else yield withState(key, counted, stateNow(ownedSlots[names.slotOf(entry)]?.slot, names, entry, now));
-  }
+  return found.sort((a, b) => b.sum - a.sum);
 }
 
 /**
@@ -108,15 +123,8 @@ function isVisible(key: string, prefixLength: number): boolean {
 }
 
 /** undefined: the worker doesn't serve the lock. */
-function stateNow(
-  slot: Slot | undefined,
-  names: BusyNames,
-  entry: number,
-  now: number,
-): TopState | undefined {
-  if (slot === undefined) return undefined;
-  const key = Buffer.from(names.keyOf(entry), 'latin1');
-  return stateOf(slot, slot.find(key, 0, key.length, names.hashOf(entry)), now);
+function stateNow(slot: Slot | undefined, key: string, hash: number, now: number): TopState | undefined {
+  return slot && stateOf(slot, slot.find(Buffer.from(key, 'latin1'), 0, key.length, hash), now);
 }
 
 /** The state of the lock of `row`, 0 = nobody holds it. */

@@ -8,6 +8,9 @@
  * States are written when the round is sent. So a watcher gets at most one state
  * with a round, and only changes of that round or earlier ones.
  *
+ * The states of locks with many holders get only a share of the time. Beyond it, their watchers stay due, and so
+ * skip states. A watch's first state is never postponed: it was admitted like a get (state-admission.ts).
+ *
  * The watcher with attempt 0 is the cache (cached-names.ts).
  */
 import { LIMITS } from '../../../platform/limits.ts';
@@ -16,6 +19,7 @@ import { findLock } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { Kind, type Op } from '../../../platform/op.ts';
 import { OpResponse, Event, Section, writeResponse } from '../../../protocol/binary/response.ts';
+import { Debt, isLargeState, stateCostMs } from './state-cost.ts';
 import { writeLock } from './describe.ts';
 import { type Recipient, type Round, ResponseFlag } from './round.ts';
 
@@ -33,21 +37,34 @@ class WatchedLock {
   readonly watchers = new Map<string, Watcher>();
   /** The watchers that have not been sent the lock's last state. */
   readonly due = new Set<Watcher>();
+  /** The due watchers that have not been sent any state. */
+  readonly fresh = new Set<Watcher>();
 
   constructor(slot: Slot, key: Uint8Array, hash: number) {
     this.slot = slot;
     this.key = key;
     this.hash = hash;
   }
+
+  markSent(watcher: Watcher): void {
+    this.due.delete(watcher);
+    this.fresh.delete(watcher);
+  }
 }
 
 const response = new OpResponse();
 /** The identity of the cache among the watchers of a lock. */
 const CACHE = '';
+/** The share of the time for large states, and how far they may be ahead of it. */
+const SHARE = 1 / 4;
+const BURST_MS = 25;
 
 export class Watches {
   /** Locks with a watcher that is due. */
   private readonly pending = new Set<WatchedLock>();
+  /** Locks whose due watchers wait for the debt to be paid, in the order of their turns. */
+  private readonly postponed = new Set<WatchedLock>();
+  private readonly debt = new Debt(SHARE);
 
   /** True when a state must be sent with the next round. */
   get hasDue(): boolean {
@@ -59,10 +76,11 @@ export class Watches {
     const watch = this.lockOf(slot, op, keyText(op));
     const { connection, attempt, id } = op;
     const before = watch.watchers.get(identity(op));
-    if (before !== undefined) watch.due.delete(before);
+    if (before !== undefined) watch.markSent(before);
     const watcher: Watcher = { connection, attempt, id };
     watch.watchers.set(identity(op), watcher);
     watch.due.add(watcher);
+    watch.fresh.add(watcher);
     this.pending.add(watch);
   }
 
@@ -98,8 +116,8 @@ export class Watches {
 
   private drop(slot: Slot, text: string, watch: WatchedLock, identity: string, watcher: Watcher): void {
     watch.watchers.delete(identity);
-    watch.due.delete(watcher);
-    if (watch.due.size === 0) this.pending.delete(watch);
+    watch.markSent(watcher);
+    if (watch.due.size === 0) this.forget(watch);
     if (watch.watchers.size === 0) slot.extras.watched.delete(text);
   }
 
@@ -129,20 +147,45 @@ export class Watches {
     if (this.pending.size === 0) return;
     const end = round.responses.length + LIMITS.roundWatchBytesMax;
     for (const watch of this.pending) {
+      const { slot, key, hash } = watch;
+      const row = findLock(slot, key, 0, key.length, hash);
+      const isLarge = isLargeState(slot, row);
+      // Locks that were postponed earlier go first.
+      const hasTurn = this.postponed.size === 0;
       for (const watcher of watch.due) {
         if (round.responses.length >= end) return;
-        writeState(round, watch, watcher, now);
-        watch.due.delete(watcher);
+        if (isLarge && !watch.fresh.has(watcher)) {
+          if (!hasTurn || this.debt.msAt(now) >= BURST_MS) continue;
+          this.debt.add(stateCostMs(slot, row), now);
+        }
+        writeState(round, watch, row, watcher, now);
+        watch.markSent(watcher);
       }
       this.pending.delete(watch);
+      if (watch.due.size > 0) this.postponed.add(watch);
+      else this.postponed.delete(watch);
     }
+  }
+
+  /** Gives the postponed locks their next turn, if the debt allows it. Call at each tick. */
+  resume(now: number): void {
+    if (this.postponed.size === 0 || this.debt.msAt(now) >= BURST_MS) return;
+    // The first lock has had its turn.
+    const [first, ...others] = this.postponed;
+    for (const watch of [...others, first]) this.pending.add(watch);
+    this.postponed.clear();
+  }
+
+  private forget(watch: WatchedLock): void {
+    this.pending.delete(watch);
+    this.postponed.delete(watch);
   }
 
   /** Removes all watches of the slot, and calls `visit` for each watcher. */
   removeAll(slot: Slot, visit: (watcher: Watcher) => void): void {
     if (!slot.isWatched) return;
     for (const watch of slot.extras.watched.values() as IterableIterator<WatchedLock>) {
-      this.pending.delete(watch);
+      this.forget(watch);
       for (const watcher of watch.watchers.values()) if (watcher.attempt !== 0) visit(watcher);
       watch.watchers.clear();
     }
@@ -150,13 +193,18 @@ export class Watches {
   }
 }
 
-function writeState(round: Round, watch: WatchedLock, watcher: Watcher, now: number): void {
-  const { slot, key, hash } = watch;
+function writeState(
+  round: Round,
+  { slot, key }: WatchedLock,
+  row: number,
+  watcher: Watcher,
+  now: number,
+): void {
   response.id = watcher.id;
   response.status = Event.changed;
   response.code = 0;
   const named = watcher.attempt === 0 ? writeKey(round, key) : undefined;
-  const start = writeLock(round, response, slot, findLock(slot, key, 0, key.length, hash), now);
+  const start = writeLock(round, response, slot, row, now);
   round.addFor(recipientOf(watcher, slot.number, Infinity), 0, ResponseFlag.isEvent, named ?? start);
 }
 

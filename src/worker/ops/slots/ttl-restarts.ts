@@ -2,7 +2,7 @@
  * Restarts the TTLs of the slots that a worker begins to serve. Visiting millions of rows would prolong a
  * takeover, so locks with a single holder are left for later:
  *
- *   unarmed ──an op on the lock arrives, or the sweep reaches its slot──► armed, with a timer
+ *   unarmed ──an op on the lock arrives, or a scan or the sweep reaches its slot──► armed, with a timer
  *
  * Either way the TTL counts from when the slot was first served, so no response shows a difference. An
  * unarmed claim cannot expire, so a slow sweep can only make an expiry late.
@@ -15,8 +15,7 @@ import type { Slot } from '../../../lock/slot.ts';
 import { RowKind } from '../../../lock/table/row-kinds.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { WorkerCounters } from '../../../platform/metrics/counters.ts';
-import { Kind } from '../../../platform/op.ts';
-import { type BatchBytes, kindAt, RecordField, sizeAt, slotAt } from '../../channel/op-record.ts';
+import { type BatchBytes, RecordField, sizeAt, slotAt } from '../../channel/op-record.ts';
 import type { Expiry } from './expiry.ts';
 
 const { HASH, KEY, KEY_LENGTH } = RecordField;
@@ -67,7 +66,6 @@ export class TtlRestarts {
   armFor(batch: BatchBytes): void {
     const { bytes, view } = batch;
     for (let at = 0; at < batch.length; at += sizeAt(batch, at)) {
-      if (kindAt(batch, at) === Kind.list) return this.sweep(Infinity);
       const restart = this.pending.get(slotAt(batch, at));
       if (restart === undefined) continue;
       if (restart.slot.hasOldTimes) this.begin(restart);
@@ -80,15 +78,22 @@ export class TtlRestarts {
   /** Completes slots until it has visited this many rows. */
   sweep(rowsMax: number = LIMITS.ttlRestartRowsMax): void {
     let visited = 0;
-    for (const restart of this.pending.values()) {
+    for (const { slot } of this.pending.values()) {
       if (visited >= rowsMax) return;
-      const { slot } = restart;
-      if (slot.hasOldTimes) this.begin(restart);
-      const rows = slot.rows().filter((row) => isLeftOver(slot, row));
-      this.arm(restart, rows);
-      this.pending.delete(slot.number);
+      this.complete(slot);
       visited += slot.count;
     }
+  }
+
+  /** Arms what is left of the slot, and returns it. Call it before reading locks that no op has named. */
+  complete(slot: Slot | undefined): Slot | undefined {
+    const restart = slot && this.pending.get(slot.number);
+    if (slot === undefined || restart === undefined) return slot;
+    if (slot.hasOldTimes) this.begin(restart);
+    const rows = slot.rows().filter((row) => isLeftOver(slot, row));
+    this.arm(restart, rows);
+    this.pending.delete(slot.number);
+    return slot;
   }
 
   private arm({ slot, servedAt }: Restart, rows: readonly number[]): void {

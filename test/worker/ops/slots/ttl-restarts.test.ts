@@ -47,3 +47,22 @@ it('does not expire a claim whose renewal is in flight when the sweep finds it',
   expect(held()).toEqual([slot]);
   rig.check();
 });
+
+it.each([
+  ['a listing', { ttlMs: 100 }],
+  ['a query for the longest-held locks', { token: 'raw:\x02\x00\x64\x00' }],
+])('%s restarts the TTLs of only the slots that it has reached', async (_, query) => {
+  const { rig, successor, slots } = await takenOver();
+  setLimits({ scanStepMs: 0 });
+  const { restarts, served } = successor.worker.host.slots;
+  const armed = () =>
+    slots
+      .map((number) => served.owned[number]!.slot)
+      .filter((slot) => slot.promisedUntil(slot.rows()[0]) > 0);
+  const [id] = successor.send([{ kind: 'list', slot: 0, name: '', ...query }]);
+  expect(armed()).toHaveLength(1);
+  await rig.until(() => successor.responses.has(id), 1_000);
+  expect(restarts.isPending).toBe(false);
+  expect(successor.responses.get(id)!.detail.match(/lock \d+/g)).toHaveLength(slots.length);
+  rig.check();
+});

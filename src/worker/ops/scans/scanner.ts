@@ -1,0 +1,86 @@
+/** Starts the scan that an op of kind `list` asks for, and sends its response. */
+import { CODES } from '../../../platform/errors.ts';
+import type { Op } from '../../../platform/op.ts';
+import { readTopQuery } from '../../../protocol/binary/top.ts';
+import type { WorkerWith } from '../../shard/dependencies.ts';
+import type { ShardWith } from '../../term/shard-with.ts';
+import type { Activity } from '../activity/activity.ts';
+import { LongestHeld } from '../activity/longest-held.ts';
+import type { OpIntake } from '../op-intake.ts';
+import { reject } from '../responses/decide.ts';
+import { ListingPage } from '../responses/listing.ts';
+import type { Round } from '../responses/round.ts';
+import { respondWithTop } from '../responses/top-response.ts';
+import type { SlotRegistry } from '../slots/slot-registry.ts';
+import type { Scan, Scanner } from './scans.ts';
+
+interface Shard extends ShardWith<'ownedSlots' | 'currentTerm'> {
+  readonly intake: Pick<OpIntake, 'rejections' | 'roundForListing'>;
+  sendDue(): void;
+}
+
+interface Host extends WorkerWith<'clock'> {
+  readonly shards: readonly Shard[];
+  readonly slots: Pick<SlotRegistry, 'served' | 'restarts'>;
+  readonly activity: Activity;
+}
+
+export class SlotScanner implements Scanner {
+  private readonly host: Host;
+  private readonly longestHeld = new LongestHeld();
+
+  constructor(host: Host) {
+    this.host = host;
+  }
+
+  begin(op: Op): Scan {
+    const query = readTopQuery(op);
+    if (query === undefined) return this.list(op);
+    const { activity, clock, slots } = this.host;
+    const armedSlot = (number: number) => slots.restarts.complete(slots.served.owned[number]?.slot);
+    const worker = {
+      activity,
+      clock,
+      longestHeld: this.longestHeld,
+      slots: slots.served.owned.length,
+      armedSlot,
+    };
+    return respondWithTop(this.rejectionsOf(op), op, query, worker);
+  }
+
+  rejectAsOverloaded(op: Op): void {
+    reject(this.rejectionsOf(op), op, CODES.overloaded.wire);
+  }
+
+  flush(): void {
+    for (const shard of this.host.shards) shard.sendDue();
+  }
+
+  /**
+   * The page may show effects that are not committed yet. Its round trip confirms them, but only if the term is still
+   * the one that decided them.
+   */
+  private *list(op: Op): Scan {
+    const { clock, shards, slots } = this.host;
+    const shard = shards[op.hash];
+    const { currentTerm: term, intake } = shard;
+    const page = new ListingPage(op, slots.served.owned.length);
+    const mayBegin = intake.roundForListing(clock.now()) !== undefined;
+    const isValid = (): boolean => mayBegin && shard.currentTerm === term;
+    while (isValid() && !page.isComplete) {
+      const slot = slots.restarts.complete(shard.ownedSlots.get(page.nextSlot)?.slot);
+      if (slot === undefined) page.skip();
+      else page.add(slot, clock.now());
+      if (slot !== undefined && slot.count > 0) yield;
+    }
+    const round = intake.roundForListing(clock.now());
+    if (isValid() && round !== undefined) return page.respond(round, clock.now());
+    reject(intake.rejections, op, CODES.shard_unavailable.wire);
+    return 0;
+  }
+
+  /** For responses that need no round trip. The `hash` of such an op is the index of its shard. */
+  private rejectionsOf(op: Op): Round {
+    return this.host.shards[op.hash].intake.rejections;
+  }
+}
