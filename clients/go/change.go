@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// change is a renewal that the holder has asked for. A lock has one open renewal at a time, because the
-// response to an overlapping one could show a TTL that no longer applies.
+// change is a renewal that the holder has asked for. Changes take turns, but the automatic renewals don't
+// wait for them, because they may fail or take long. The TTL of the open change limits all deadlines, and
+// its success drops an open automatic renewal. So no response shows a TTL that no longer applies.
 type change struct {
 	call
 	finish func(*Error)
@@ -17,6 +18,9 @@ type change struct {
 // Renew renews the lock now, also after [MaxHold]. The options [TTL] and [Metadata] replace those of the
 // lock; no others are allowed. They may take effect even if the call fails. A lock in a session can't
 // be renewed alone.
+//
+// The call fails with the code "ttl_pending" if a late copy of an earlier Renew could shorten the TTL,
+// and MaxHold ends too soon to make up for that.
 func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 	t, err := terms{}.with(options)
 	if err != nil {
@@ -40,38 +44,52 @@ func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 	}, func() { l.cancelChange(c) })
 }
 
-// sendChange sends the oldest change in place of an open automatic renewal. Like the methods below, it
-// needs the mutex.
+// sendChange sends the oldest change. Like the methods below, it needs the mutex.
 func (l *Lock) sendChange() {
-	c := l.changes[0]
-	if l.renewal != nil {
-		l.client.conn.forget(l.renewal)
+	now := time.Now()
+	for len(l.changes) > 0 && !l.canLastFor(millis(l.changes[0].TTLMs), now) {
+		l.changes[0].finish(ttlPending(l.name, l.pendingTTL))
+		l.changes = slices.Delete(l.changes, 0, 1)
 	}
-	if c.TTLMs > 0 {
+	if len(l.changes) == 0 {
+		return
+	}
+	c := l.changes[0]
+	if ttl := millis(c.TTLMs); ttl > 0 {
 		// The service may apply a shorter TTL at any moment from now on.
-		now := time.Now()
-		l.setDeadline(now.Add(min(timeLeft(l.deadline, now), trusted(millis(c.TTLMs)))))
+		l.setDeadline(now.Add(min(timeLeft(l.deadline, now), trusted(ttl))))
+		if at := now.Add(ttl / 3); at.Before(l.nextRenewal.at) {
+			l.renewAt(at)
+		}
 	}
 	if l.deadline.Before(c.giveUpAt) {
 		c.giveUpAt = l.deadline
 	}
-	l.renewal, c.done = &c.call, l.changed
-	l.client.conn.submit(l.renewal, 0)
+	c.done = l.changed
+	l.client.conn.submit(&c.call, 0)
+}
+
+// canLastFor reports whether a renewal with this TTL keeps the lock for that long. The client trusts it
+// only for the pending TTL, which is enough while the lock renews itself.
+func (l *Lock) canLastFor(ttl time.Duration, now time.Time) bool {
+	return ttl <= l.pendingTTL || l.renewsItself(now.Add(ttl))
 }
 
 func (l *Lock) changed(m *message, err *Error) {
 	c := l.changes[0]
+	if l.check(time.Now()) == 0 {
+		// The end of the lock has told the caller.
+		return
+	}
 	l.changes = slices.Delete(l.changes, 0, 1)
 	l.recordPendingTTL(c, m)
-	l.renewed(m, err)
+	l.renewed(&c.call, m, err)
 	if l.check(time.Now()) == 0 {
 		c.finish(lostError(l.name, l.ended, l.failure))
 		return
 	}
 	c.finish(l.failure)
-	if len(l.changes) > 0 {
-		l.sendChange()
-	}
+	l.sendChange()
 }
 
 func (l *Lock) cancelChange(c *change) {
@@ -86,6 +104,7 @@ func (l *Lock) cancelChange(c *change) {
 // failChanges tells the callers that the lock has ended.
 func (l *Lock) failChanges() {
 	for _, c := range l.changes {
+		l.client.conn.forget(&c.call)
 		l.recordPendingTTL(c, nil)
 		c.finish(lostError(l.name, l.ended, l.failure))
 	}

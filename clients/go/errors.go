@@ -130,6 +130,11 @@ func sessionBound(action string) *Error {
 	return &Error{Code: "session_bound", Message: "a lock in a session can't be " + action}
 }
 
+func ttlPending(name string, pending time.Duration) *Error {
+	const format = "a late copy of an earlier renewal may still give %q a TTL of %v, so it can't be extended beyond that"
+	return &Error{Code: "ttl_pending", Message: fmt.Sprintf(format, name, pending)}
+}
+
 func closedError() *Error {
 	return &Error{Code: "closed", Message: "the client was closed"}
 }

@@ -40,6 +40,55 @@ func TestACancelledRenewalLeavesItsTTLPending(t *testing.T) {
 	equal(t, lock.Remaining() < time.Minute, true)
 }
 
+func TestTheHoldersRenewalsDoNotHoldUpTheAutomaticOnes(t *testing.T) {
+	for _, fate := range []string{"rejected", "cancelled", "ignored"} {
+		t.Run(fate, func(t *testing.T) {
+			t.Parallel()
+			s := newService(t, "renew")
+			lock := mustLock(t, acquireLater(background, s.client(), TTL(6*time.Second)))
+			timeout := patience
+			if fate == "cancelled" {
+				timeout = 10 * time.Millisecond
+			}
+			go func() {
+				for lock.Err() == nil {
+					ctx, cancel := context.WithTimeout(background, timeout)
+					_ = lock.Renew(ctx, Metadata(fields{"step": 2}))
+					cancel()
+				}
+			}()
+			r := s.next("renew")
+			for ; len(r.Metadata) > 0; r = s.next("renew") {
+				if fate == "rejected" {
+					r.reject(403, "forbidden")
+				}
+			}
+			// By now, another change has been sent or is still open.
+			time.Sleep(50 * time.Millisecond)
+			r.grant(nil)
+			for lock.Remaining() < 6*time.Second {
+				is(t, lock.Err(), nil)
+				time.Sleep(time.Millisecond)
+			}
+		})
+	}
+}
+
+func TestAnOpenChangeLimitsAnAutomaticRenewal(t *testing.T) {
+	t.Parallel()
+	s := newService(t, "renew")
+	client := s.client()
+	lock := mustLock(t, acquireLater(background, client, TTL(time.Hour)))
+	later(func() error { return lock.Renew(background, TTL(time.Minute)) })
+	// A new link resends the change, and then renews all locks.
+	s.next("renew").socket.CloseNow()
+	equal(t, s.next("renew").TTLMs, 60_000)
+	s.next("renew").grant(fields{"expiresInMs": 3_600_000})
+	mustLock(t, acquireLater(background, client))
+	is(t, lock.Err(), nil)
+	equal(t, lock.Remaining() < time.Minute, true)
+}
+
 func TestOptionsWithoutAnEffectAreRejected(t *testing.T) {
 	t.Parallel()
 	client := newService(t).client(WithDefaults(MaxHold(time.Hour)))

@@ -28,8 +28,9 @@ type Lock struct {
 	deadline       time.Time     // unless followsSession
 	expiry         entry
 	nextRenewal    entry
-	renewal        *call     // the open one
-	changes        []*change // the first is the open renewal
+	renewal        *call     // the open automatic one
+	renewedAt      time.Time // when the latest renewal that succeeded was sent
+	changes        []*change // the first is open
 	failure        *Error    // of the last renewal
 	ended          string    // the reason; empty while the lock is held
 	isReleaseSent  bool

@@ -52,10 +52,20 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 
 func (l *Lock) prolong(k *call, m *message) {
 	l.ttl = millis(m.TTLMs)
-	l.setDeadline(deadlineOf(k.sentAt, m, l.pendingTTL))
-	left := min(millis(m.ExpiresInMs), l.pendingTTL)
+	pendingTTL := l.pendingTTL
+	if len(l.changes) > 0 && l.changes[0].sends > 0 && l.changes[0].TTLMs > 0 {
+		pendingTTL = min(pendingTTL, millis(l.changes[0].TTLMs))
+	}
+	// An automatic renewal may have overtaken this one.
+	if deadline := deadlineOf(k.sentAt, m, pendingTTL); !k.sentAt.Before(l.renewedAt) {
+		l.renewedAt = k.sentAt
+		l.setDeadline(deadline)
+	} else if deadline.After(l.deadline) {
+		l.setDeadline(deadline)
+	}
+	left := min(millis(m.ExpiresInMs), pendingTTL)
 	interval := float64(left) / 3 * (1 - renewalJitter*rand.Float64())
-	l.renewAt(k.sentAt.Add(min(millis(m.WaitedMs), l.pendingTTL-left) + time.Duration(interval)))
+	l.renewAt(k.sentAt.Add(min(millis(m.WaitedMs), pendingTTL-left) + time.Duration(interval)))
 }
 
 func (l *Lock) setDeadline(deadline time.Time) {
@@ -97,12 +107,12 @@ func (l *Lock) end(reason string) {
 	delete(l.client.held, l.token)
 	l.client.expiries.remove(&l.expiry)
 	l.client.renewals.remove(&l.nextRenewal)
-	if l.renewal != nil {
-		l.client.conn.forget(l.renewal)
-		if l.failure == nil {
-			l.failure = l.client.conn.timeoutOf(l.renewal)
-		}
+	if l.failure == nil && l.renewal != nil {
+		l.failure = l.client.conn.timeoutOf(l.renewal)
+	} else if l.failure == nil && len(l.changes) > 0 {
+		l.failure = l.client.conn.timeoutOf(&l.changes[0].call)
 	}
+	l.forgetRenewal()
 	if reason != "expired" {
 		l.failure = nil
 	}
@@ -154,35 +164,48 @@ func (l *Lock) renewsItself(now time.Time) bool {
 	return l.renewUntil.IsZero() || timeLeft(l.renewUntil, now) > 0
 }
 
-// renewItself does nothing while a renewal is open, whose end schedules the next.
+// renewItself does nothing while an automatic renewal is open, whose end schedules the next.
 func (l *Lock) renewItself(now time.Time) {
 	if l.check(now) > 0 && l.renewal == nil && l.renewsItself(now) {
-		l.renewal = &call{request: l.renewRequest(), giveUpAt: l.deadline, done: l.renewed}
+		l.renewal = &call{request: l.renewRequest(), giveUpAt: l.deadline, done: l.renewedItself}
 		l.client.conn.submit(l.renewal, 0)
 	}
 }
 
-func (l *Lock) renewed(m *message, err *Error) {
-	now := time.Now()
-	// A response after the deadline does not revive the lock.
-	left := l.check(now)
-	k := l.renewal
+func (l *Lock) forgetRenewal() {
+	if l.renewal != nil {
+		l.client.conn.forget(l.renewal)
+		l.renewal = nil
+	}
+}
+
+func (l *Lock) renewedItself(m *message, err *Error) {
+	l.renewed(l.renewal, m, err)
 	l.renewal = nil
+	now := time.Now()
+	if left := l.check(now); left > 0 && l.failure != nil {
+		// The claim may still hold, so it is tried again until the deadline.
+		l.renewAt(now.Add(max(retryMin, left/3)))
+	}
+}
+
+func (l *Lock) renewed(k *call, m *message, err *Error) {
+	now := time.Now()
 	switch {
-	case left == 0:
-	case err == nil && m.Code == "":
+	case l.check(now) == 0:
+		// A response after the deadline does not revive the lock.
+	case err != nil:
+		l.failure = err
+	case m.isGone():
+		l.end(m.Code)
+	case m.Code != "":
+		l.failure = errorOf(m)
+	default:
 		l.failure = nil
+		l.forgetRenewal()
 		l.prolong(k, m)
 		if l.members != nil {
 			l.members.keptAlive(k.sentAt, now)
 		}
-	case err == nil && m.isGone():
-		l.end(m.Code)
-	default:
-		// The claim may still hold, so it is tried again until the deadline.
-		if l.failure = err; err == nil {
-			l.failure = errorOf(m)
-		}
-		l.renewAt(now.Add(max(retryMin, left/3)))
 	}
 }
