@@ -174,6 +174,30 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect([lock.fencingToken, lock.signal.aborted]).toEqual([1, false]);
   });
 
+  test.each(['succeed', 'are rejected'])(
+    "the holder's overlapping renewals cost no lock if they %s",
+    async (fate) => {
+      const stage = stageOf();
+      const { server, service, world } = stage;
+      const [accept, serve] = [server.accept.bind(server), server.serve.bind(server)];
+      const late =
+        <T>(send: (response: T) => void) =>
+        (response: T) =>
+          world.after(150, () => send(response));
+      server.accept = (send, close) => accept(late(send), close);
+      server.serve = (path, init, send, close) => serve(path, init, late(send), close);
+      const lock = await stage.acquire(5_000);
+      service.onRequest = ({ ttlMs }) => {
+        service.rejection = ttlMs > 0 && fate === 'are rejected' ? 'forbidden' : undefined;
+      };
+      for (let report = 0; report < 150; report++) {
+        lock.renew({ ttlMs: 5_000 }).catch(() => undefined);
+        await stage.pass(100);
+      }
+      lock.assertHeld();
+    },
+  );
+
   test('a shorter TTL that is retried after a later renewal still limits the trust', async () => {
     const stage = stageOf();
     const lock = await stage.acquire(60_000);

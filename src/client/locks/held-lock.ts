@@ -59,11 +59,11 @@ export class HeldLock implements KeptLock {
   #followsSession = false;
   #renewAt = Infinity;
   #dangerAt = Infinity;
-  /**
-   * The most recent renewal, until its response arrives. Responses to earlier renewals may be stale,
-   * and are ignored.
-   */
+  /** The most recent renewal, until its response arrives. */
   #renewal: Call | undefined;
+  #renewalCount = 0;
+  /** The number of the renewal that last set the TTL. Responses to earlier ones may be stale. */
+  #ttlSetBy = 0;
   /** The open renewal that the lock sent automatically. */
   #automatic: Call | undefined;
   /** The open renewals that set a TTL. */
@@ -154,7 +154,10 @@ export class HeldLock implements KeptLock {
     checkOptions('renew', options, ['ttlMs', 'metadata']);
     const ttlMs = ttlOf(options.ttlMs) ?? 0;
     const metadata = metadataJson(options.metadata);
-    if (ttlMs > 0) this.expectTtl(ttlMs);
+    if (ttlMs > 0) {
+      this.#assertCanLast(ttlMs);
+      this.expectTtl(ttlMs);
+    }
     const error = await new Promise((done) => this.#renew(ttlMs, metadata, done));
     if (this.#loss ?? error) throw this.#loss ?? error;
   }
@@ -265,17 +268,14 @@ export class HeldLock implements KeptLock {
 
   renewSoon(): void {
     this.#renewAt = Infinity;
-    if (!this.renewsItself) return;
-    // The connection retries a renewal that is still open.
-    if (this.#automatic && this.#automatic === this.#renewal) return;
-    this.#stopRenewing();
-    this.#automatic = this.#renew(0, '');
+    // The connection retries an automatic renewal that is still open. The holder's own may fail.
+    if (this.renewsItself) this.#automatic ??= this.#renew(0, '');
   }
 
   lose(reason: LossReason): void {
     if (this.#isOver) return;
     if (this.#dangerAt < Infinity) this.emit('danger');
-    const overdue = reason === 'expired' ? this.#renewal : undefined;
+    const overdue = reason === 'expired' ? (this.#automatic ?? this.#renewal) : undefined;
     const cause = this.#cause ?? (overdue && this.#keeper.connection.timeoutOf(overdue));
     this.#loss = new LockLostError(this.name, reason, cause && { cause });
     this.#stopRenewing();
@@ -333,14 +333,14 @@ export class HeldLock implements KeptLock {
     return now;
   }
 
-  #prolong({ waitedMs, expiresInMs, ttlMs }: OpResponse, { sentAt }: Call): void {
+  #prolong({ waitedMs, expiresInMs, ttlMs }: OpResponse, { sentAt }: Call, atLeastUntil = -Infinity): void {
     const shortestMs = this.session ? Infinity : this.#keeper.pendingTtls.shortestMs(this.#token);
     this.#ttlMs = ttlMs;
     // The retry of an acquire returns a claim that has less than its TTL left.
     const leftMs = Math.min(expiresInMs, shortestMs);
     // A pending TTL may have begun right after the request was sent.
     const delayMs = Math.min(waitedMs, shortestMs - leftMs);
-    this.#deadline = deadlineOf(sentAt, delayMs, leftMs);
+    this.#deadline = Math.max(atLeastUntil, deadlineOf(sentAt, delayMs, leftMs));
     if (this.session === undefined) {
       const renewAt = sentAt + delayMs + (leftMs / 3) * (1 - JITTER * this.#keeper.host.random());
       const fullMs = Math.min(ttlMs, shortestMs);
@@ -360,12 +360,13 @@ export class HeldLock implements KeptLock {
   /** `done` gets the error, if there is one. */
   #renew(ttlMs: number, metadata: string, done?: (error?: HoldfastError) => void): Call {
     const op = this.name === '' ? Op.sessionKeepAlive : Op.renew;
+    const number = ++this.#renewalCount;
     const ended = (status?: number): void => {
       this.#ttlChanges?.delete(call);
       this.#keeper.pendingTtls.settle(call, status);
     };
     const failed = (error: HoldfastError): void => {
-      if (call === this.#renewal) this.#renewalFailed(error);
+      this.#renewalFailed(error, call);
       done?.(error);
     };
     const call: Call = Object.assign(new Call(op, this.name, this.#token, this.#trustedUntil), {
@@ -377,7 +378,10 @@ export class HeldLock implements KeptLock {
           if (isGone(response.code)) this.lose(response.code);
           return failed(errorOf(response, this.name));
         }
-        if (call === this.#renewal && !this.#isOver) this.#renewed(response, call);
+        if (number > this.#ttlSetBy && !this.#isOver) {
+          if (ttlMs > 0) this.#ttlSetBy = number;
+          this.#renewed(response, call);
+        }
         done?.();
       },
       failed(error: HoldfastError) {
@@ -395,12 +399,14 @@ export class HeldLock implements KeptLock {
   }
 
   #renewed(response: OpResponse, call: Call): void {
+    const isLatest = call === this.#renewal;
     // If the call were kept until the next renewal, it would be promoted to the old generation, which
     // makes garbage collection more expensive.
-    this.#renewal = undefined;
+    if (isLatest) this.#renewal = undefined;
     this.#stopRenewing();
     this.#cause = undefined;
-    this.#prolong(response, call);
+    // A later renewal may have overtaken this one.
+    this.#prolong(response, call, isLatest ? -Infinity : this.#deadline);
     if (this.name === '') this.#keptAlive(call);
   }
 
@@ -417,13 +423,26 @@ export class HeldLock implements KeptLock {
   }
 
   /** The claim may still be valid, so the lock retries until its deadline. */
-  #renewalFailed(error: HoldfastError): void {
-    this.#renewal = undefined;
+  #renewalFailed(error: HoldfastError, call: Call): void {
+    if (call === this.#renewal) this.#renewal = undefined;
+    if (call === this.#automatic) this.#automatic = undefined;
     this.#cause = error;
     if (this.#isOver || this.session) return;
     const now = this.#keeper.host.now();
     this.#renewAt = Math.min(this.#renewAt, now + Math.max(TICK_MS, Math.floor((this.#deadline - now) / 3)));
     this.#schedule();
+  }
+
+  /** The lock is trusted only for a pending TTL, which is enough while it renews itself. */
+  #assertCanLast(ttlMs: number): void {
+    // The TTL of an open renewal is normally pending only until its response.
+    if (this.#ttlChanges?.size) return;
+    const pendingMs = this.#keeper.pendingTtls.shortestMs(this.#token);
+    if (ttlMs <= Math.max(pendingMs, this.#renewUntil - this.#keeper.host.now())) return;
+    throw new HoldfastError(
+      'ttl_pending',
+      `A late copy of an earlier renewal may still give ${quote(this.name)} a TTL of ${pendingMs} ms, so it can't be extended beyond that`,
+    );
   }
 
   /** Throws unless the lock is held, and no other re-entrant call relies on it. */

@@ -67,7 +67,10 @@ export interface Lock extends AsyncDisposable {
    * it is right even after the event loop was blocked. So is `signal.aborted`.
    */
   assertHeld(): void;
-  /** Renews the lock now. Rejects with a `LockLostError` if it was lost. */
+  /**
+   * Renews the lock now. Rejects with a `LockLostError` if it was lost. Rejects with the code `ttl_pending` if
+   * a late copy of an earlier renewal could shorten `ttlMs`, and `maxHoldMs` ends too soon to make up for that.
+   */
   renew(options?: RenewOptions): Promise<void>;
   /**
    * Turns an exclusive lock into a shared one without releasing it. Readers may get the lock as soon as
