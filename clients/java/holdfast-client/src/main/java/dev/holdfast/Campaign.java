@@ -7,14 +7,32 @@ final class Campaign {
   private Campaign() {}
 
   static <T extends Held, E extends Exception> void run(
-      Supplier<T> elect, Leader<? super T, E> leader) throws E, InterruptedException {
+      Supplier<T> elect, Connection connection, Leader<? super T, E> leader)
+      throws E, InterruptedException {
     boolean wasLost = true;
     while (wasLost) {
-      T term = HoldfastException.interruptibly(elect);
+      T term = win(elect, connection);
+      var watch = new InterruptWatch();
       try {
         wasLost = lead(term, leader);
       } finally {
+        watch.stop();
         end(term);
+      }
+      if (wasLost && watch.wasInterrupted()) {
+        var unused = Thread.interrupted();
+        throw new InterruptedException();
+      }
+    }
+  }
+
+  private static <T extends Held> T win(Supplier<T> elect, Connection connection)
+      throws InterruptedException {
+    while (true) {
+      try {
+        return HoldfastException.interruptibly(elect);
+      } catch (LockLostException e) {
+        connection.warn("A campaign lost one lock while it waited for another: " + e.getMessage());
       }
     }
   }

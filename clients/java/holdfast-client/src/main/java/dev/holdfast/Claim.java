@@ -52,6 +52,9 @@ final class Claim {
   /** Whether a keep-alive has renewed this lock, so that it has its session's deadline. */
   private volatile boolean followsSession;
 
+  /** When the latest renewal that succeeded was sent. */
+  private long renewedAt;
+
   private long ttlMs;
   private boolean needsRelease = true;
 
@@ -254,7 +257,12 @@ final class Claim {
       return;
     }
     ttlMs = response.number("ttlMs");
-    deadline = sentAt.deadline(response, renewals.pendingTtlMs);
+    Moment promised = sentAt.deadline(response, renewals.trustedTtlMs());
+    // An automatic renewal may have overtaken this one.
+    if (sentAt.monotonicMs() >= renewedAt || promised.msAfter(deadline) > 0) {
+      deadline = promised;
+    }
+    renewedAt = Math.max(renewedAt, sentAt.monotonicMs());
     expiry.set(deadline);
     renewals.scheduleAfter(response);
     if (locks != null) {

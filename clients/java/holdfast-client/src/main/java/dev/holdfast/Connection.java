@@ -153,6 +153,12 @@ final class Connection implements Dialer.Listener {
     return dialer.cluster;
   }
 
+  /** Runs on the caller's thread. */
+  void warn(String warning) {
+    loop.post(() -> Log.write(Level.WARNING, warning));
+    Log.flush(loop);
+  }
+
   /** Explains why the call has no result. Any thread may call it. */
   HoldfastException timeoutOf(Call call) {
     HoldfastException cause = trouble;

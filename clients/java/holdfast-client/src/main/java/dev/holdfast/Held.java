@@ -1,9 +1,6 @@
 package dev.holdfast;
 
-import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
-import dev.holdfast.internal.Log;
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -123,9 +120,7 @@ public abstract class Held implements AutoCloseable {
   }
 
   void warn(String warning) {
-    EventLoop loop = claims.get(0).grant.connection.loop;
-    loop.post(() -> Log.write(Level.WARNING, warning));
-    Log.flush(loop);
+    claims.get(0).grant.connection.warn(warning);
   }
 
   /** Has the next tick release the claims. It needs no memory, which an iterator would. */

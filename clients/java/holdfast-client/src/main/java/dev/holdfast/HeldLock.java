@@ -34,6 +34,11 @@ public final class HeldLock extends Held {
     return claim.grant.token;
   }
 
+  /** Returns whether {@link LockRequest#maxHold} ends its automatic renewals, or has ended them. */
+  public boolean hasMaxHold() {
+    return claim.renewals.hasMaxHold();
+  }
+
   /**
    * Renews the lock now, also after {@link LockRequest#maxHold}. Like a release, this ignores
    * interrupts. A lock in a session can't be renewed alone.
@@ -44,7 +49,12 @@ public final class HeldLock extends Held {
     change(Map.of());
   }
 
-  /** Like {@link #renew()}, with a new TTL: 1 s to 24 h. It may apply even if this throws. */
+  /**
+   * Like {@link #renew()}, with a new TTL: 1 s to 24 h. It may apply even if this throws.
+   *
+   * @throws HoldfastException with the code "ttl_pending" if a late copy of an earlier renewal
+   *     could shorten the TTL, and {@link LockRequest#maxHold} ends too soon to make up for that
+   */
   public void renew(Duration ttl) {
     change(Map.of("ttlMs", Checks.ttl(ttl)));
   }

@@ -1,5 +1,6 @@
 package dev.holdfast;
 
+import dev.holdfast.internal.Json;
 import java.time.Duration;
 import java.util.function.Supplier;
 
@@ -67,6 +68,13 @@ public class HoldfastException extends RuntimeException implements Cloneable {
   static HoldfastException sessionBound(String action) {
     return new HoldfastException(
         "session_bound", "A lock in a session can't be " + action, false, null);
+  }
+
+  static HoldfastException ttlPending(String name, long pendingMs) {
+    String risk = "A late copy of an earlier renewal may still give %s a TTL of %s ms";
+    String message = risk.formatted(Json.write(name), pendingMs);
+    return new HoldfastException(
+        "ttl_pending", message + ", so it can't be extended beyond that", false, null);
   }
 
   /** Runs a call of the client, and reports an interrupt as Java's blocking methods do. */

@@ -11,7 +11,7 @@ import java.util.concurrent.locks.Lock;
 
 /**
  * A re-entrant lock that belongs to a thread, from {@link LockRequest#asLock}. All such objects of
- * one client and name are the same lock. The options of the outermost acquire apply.
+ * one client and name are the same lock, and equal. The options of the outermost acquire apply.
  *
  * <p>Unlike a local lock, it can be lost. Entering it again then throws {@link LockLostException}.
  * So does each {@link #unlock}, which still counts, and after the last one the thread can acquire
@@ -102,6 +102,22 @@ public final class HoldfastLock implements Lock {
    */
   public boolean isLockedByCurrentThread() {
     return HOLDS.get().containsKey(key);
+  }
+
+  /** Returns how often the current thread still has to unlock, which it also must after a loss. */
+  public int getHoldCount() {
+    Hold hold = HOLDS.get().get(key);
+    return hold == null ? 0 : Math.toIntExact(hold.count);
+  }
+
+  @Override
+  public boolean equals(Object other) {
+    return other instanceof HoldfastLock lock && key.equals(lock.key);
+  }
+
+  @Override
+  public int hashCode() {
+    return key.hashCode();
   }
 
   @Override

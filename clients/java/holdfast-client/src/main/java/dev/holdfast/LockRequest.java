@@ -20,6 +20,8 @@ public final class LockRequest<T extends Held> {
   private static final long UNSET = -1;
 
   private interface Target<T extends Held> {
+    Keeper keeper();
+
     T acquire(Terms terms);
 
     default HoldfastLock asLock(LockRequest<T> request) {
@@ -36,6 +38,13 @@ public final class LockRequest<T extends Held> {
     @Override
     public HoldfastLock asLock(LockRequest<HeldLock> request) {
       return new HoldfastLock(keeper, name, request);
+    }
+  }
+
+  private record All(Keeper keeper, List<String> names) implements Target<LockGroup> {
+    @Override
+    public LockGroup acquire(Terms terms) {
+      return LockGroup.acquire(keeper, names, terms);
     }
   }
 
@@ -56,7 +65,7 @@ public final class LockRequest<T extends Held> {
     if (names.isEmpty() || Set.copyOf(names).size() < names.size()) {
       throw badRequest("lockAll needs at least one name, and none twice");
     }
-    return of(keeper, session, terms -> LockGroup.acquire(keeper, names, terms));
+    return of(keeper, session, new All(keeper, names));
   }
 
   private static <T extends Held> LockRequest<T> of(
@@ -155,13 +164,15 @@ public final class LockRequest<T extends Held> {
   /**
    * Runs {@code leader} on this thread for each term that {@link #elect} wins, and then releases
    * the term. A loss interrupts the leader, and once it has returned or thrown, the campaign joins
-   * the queue again. If the leader returns or throws without a loss, so does this method.
+   * the queue again. If the leader returns or throws without a loss, so does this method. If the
+   * application has interrupted a term, its loss ends the campaign with an {@link
+   * InterruptedException}.
    *
    * @throws HoldfastException with the code "closed" when the client is closed
    */
   public <E extends Exception> void campaign(Leader<? super T, E> leader)
       throws E, InterruptedException {
-    Campaign.run(this::elect, requireNonNull(leader, "leader"));
+    Campaign.run(this::elect, target.keeper().connection, requireNonNull(leader, "leader"));
   }
 
   /**

@@ -11,8 +11,11 @@ import java.util.concurrent.ThreadLocalRandom;
 
 /**
  * The renewals of a lock or session: the automatic ones, and the changes that its holder asks for.
- * One is open at a time, because the response to an overlapping one could show a TTL that no longer
- * applies. It runs on the event loop.
+ * It runs on the event loop.
+ *
+ * <p>Changes take turns, but the automatic renewals don't wait for them, because they may fail or
+ * take long. The TTL of the open change limits all deadlines, and its success drops an open
+ * automatic renewal. So no response shows a TTL that no longer applies.
  */
 final class Renewals {
   /** A renewal that the holder has asked for. */
@@ -31,10 +34,11 @@ final class Renewals {
   /** The end of the automatic renewals. */
   private final Moment until;
 
-  /** The first one is the open renewal. */
+  /** The first one is open. */
   private final Queue<Change> changes = new ArrayDeque<>(0);
 
-  private volatile Call open;
+  private volatile Call automatic;
+  private volatile Call change;
   private volatile HoldfastException failure;
   private boolean isStopped;
 
@@ -47,9 +51,21 @@ final class Renewals {
     next = keeper.renewals.entry(this::renew);
   }
 
+  /** Returns the longest TTL that a response can be trusted for. */
+  long trustedTtlMs() {
+    return change != null && change.fields.get("ttlMs") instanceof Long ttlMs
+        ? Math.min(pendingTtlMs, ttlMs)
+        : pendingTtlMs;
+  }
+
+  /** Without a maxHold, the renewals end a century after the grant. Any thread may call it. */
+  boolean hasMaxHold() {
+    return until.msLeft() < Limits.FOREVER_MS / 2;
+  }
+
   /** Schedules the next renewal for a third of the time that the response promises. */
   void scheduleAfter(Message response) {
-    long intervalMs = Math.min(response.number("expiresInMs"), pendingTtlMs) / 3;
+    long intervalMs = Math.min(response.number("expiresInMs"), trustedTtlMs()) / 3;
     long jitterMs =
         (long) (intervalMs * ThreadLocalRandom.current().nextDouble(Limits.RENEWAL_JITTER));
     scheduleAt(claim.deadline().plus(-2 * intervalMs - jitterMs));
@@ -61,12 +77,12 @@ final class Renewals {
     }
   }
 
-  void add(Change change) {
+  void add(Change wanted) {
     if (isStopped || claim.msLeft() == 0) {
-      change.outcome().settle(null, claim.error());
+      wanted.outcome().settle(null, claim.error());
       return;
     }
-    changes.add(change);
+    changes.add(wanted);
     if (changes.size() == 1) {
       sendChange();
     }
@@ -75,7 +91,8 @@ final class Renewals {
   void stop() {
     isStopped = true;
     next.cancel();
-    forgetOpen(NO_RESPONSE);
+    forgetAutomatic();
+    forgetChange(NO_RESPONSE);
     while (!changes.isEmpty()) {
       changes.remove().outcome().settle(null, claim.error());
     }
@@ -83,7 +100,8 @@ final class Renewals {
 
   /** Starts afresh after a task has failed halfway. */
   void recovered() {
-    forgetOpen(NO_RESPONSE);
+    forgetAutomatic();
+    forgetChange(NO_RESPONSE);
     while (!changes.isEmpty()) {
       changes.remove().outcome().settle(null, UnavailableException.failedTask());
     }
@@ -92,69 +110,101 @@ final class Renewals {
 
   /** Returns why the claim was not renewed, or null. Any thread may call it. */
   HoldfastException trouble() {
-    Call overdue = open;
+    Call open = automatic;
+    Call overdue = open == null ? change : open;
     HoldfastException last = failure;
     return last == null && overdue != null ? connection.timeoutOf(overdue) : last;
   }
 
-  /** Does nothing while a renewal is open, whose end schedules the next. */
+  /** Does nothing while an automatic renewal is open, whose end schedules the next. */
   private void renew() {
-    if (open == null && until.msLeft() > 0 && claim.deadline().msLeft() > 0) {
-      send(Map.of(), Limits.FOREVER_MS);
+    if (automatic == null && until.msLeft() > 0 && claim.deadline().msLeft() > 0) {
+      Call call = claim.grant.renewal(claim.deadline().msLeft());
+      call.handler = (response, error) -> renewed(call, response, error);
+      automatic = call;
+      connection.submit(call);
     }
   }
 
+  private void renewed(Call call, Message response, HoldfastException error) {
+    forgetAutomatic();
+    apply(call, response, error);
+    if (error != null) {
+      // The claim may still hold, so the renewal is retried until the deadline.
+      scheduleAt(Moment.now().plus(Math.max(Limits.RETRY_MIN_MS, claim.deadline().msLeft() / 3)));
+    }
+  }
+
+  /** Sends the oldest change, if there is one. */
   private void sendChange() {
-    Change change = changes.element();
-    forgetOpen(NO_RESPONSE);
-    if (change.fields().get("ttlMs") instanceof Long ttlMs) {
-      claim.expectTtl(ttlMs);
+    while (!changes.isEmpty() && !canLastFor(changes.element())) {
+      var error = HoldfastException.ttlPending(claim.grant.name, pendingTtlMs);
+      changes.remove().outcome().settle(null, error);
     }
-    send(change.fields(), change.giveUpAt() - EventLoop.now());
-  }
-
-  private void send(Map<String, Object> fields, long timeoutMs) {
-    Call call = claim.grant.renewal(Math.min(timeoutMs, claim.deadline().msLeft()));
-    call.fields = fields;
-    call.handler = (response, error) -> done(call, response, error);
-    open = call;
+    Change first = changes.peek();
+    if (first == null) {
+      return;
+    }
+    if (first.fields().get("ttlMs") instanceof Long ttlMs) {
+      claim.expectTtl(ttlMs);
+      next.advanceTo(Moment.now().plus(ttlMs / 3));
+    }
+    long timeoutMs = Math.min(first.giveUpAt() - EventLoop.now(), claim.deadline().msLeft());
+    Call call = claim.grant.renewal(timeoutMs);
+    call.fields = first.fields();
+    call.handler = (response, error) -> changed(call, response, error);
+    change = call;
     connection.submit(call);
   }
 
-  private void done(Call call, Message response, HoldfastException error) {
+  /** The claim is trusted only for the pending TTL, which is enough while it renews itself. */
+  private boolean canLastFor(Change wanted) {
+    return !(wanted.fields().get("ttlMs") instanceof Long ttlMs)
+        || ttlMs <= Math.max(pendingTtlMs, until.msLeft());
+  }
+
+  private void changed(Call call, Message response, HoldfastException error) {
+    forgetChange(response);
+    apply(call, response, error);
+    if (!changes.isEmpty()) {
+      changes.remove().outcome().settle(null, claim.msLeft() > 0 ? error : claim.error());
+    }
+    sendChange();
+  }
+
+  private void apply(Call call, Message response, HoldfastException error) {
     // The last retry may time out just before the deadline. An earlier failure says more.
     boolean hasTimedOut = error != null && EventLoop.now() >= call.giveUpAt;
     if (failure == null || !hasTimedOut) {
       failure = error;
     }
-    forgetOpen(response);
     if (error == null) {
+      forgetAutomatic();
       claim.prolong(call.sentAt, response);
     } else if (response.isGone()) {
       claim.lose(response.code());
     } else {
-      // The claim may still hold, so the renewal is retried until the deadline.
       Log.write(Level.DEBUG, "A renewal failed: " + error.getMessage());
-      scheduleAt(Moment.now().plus(Math.max(Limits.RETRY_MIN_MS, claim.deadline().msLeft() / 3)));
-    }
-    if (!changes.isEmpty()) {
-      changes.remove().outcome().settle(null, claim.msLeft() > 0 ? error : claim.error());
-    }
-    if (!changes.isEmpty()) {
-      sendChange();
     }
   }
 
-  /** Ends the open renewal. If a copy of it may still arrive, its TTL limits later deadlines. */
-  private void forgetOpen(Message response) {
-    if (open == null) {
+  private void forgetAutomatic() {
+    if (automatic != null) {
+      connection.forget(automatic);
+      automatic = null;
+    }
+  }
+
+  /** Ends the open change. If a copy of it may still arrive, its TTL limits later deadlines. */
+  private void forgetChange(Message response) {
+    if (change == null) {
       return;
     }
-    if (open.fields.get("ttlMs") instanceof Long ttlMs && open.isUnaccountedFor(response)) {
+    if (change.fields.get("ttlMs") instanceof Long ttlMs && change.isUnaccountedFor(response)) {
       pendingTtlMs = Math.min(pendingTtlMs, ttlMs);
-      keeper.recordPendingTtl(open.token, ttlMs);
+      keeper.recordPendingTtl(change.token, ttlMs);
     }
-    connection.forget(open);
-    open = null;
+    connection.forget(change);
+    change = null;
   }
 }

@@ -30,6 +30,13 @@ final class Schedule {
       entries.add(this);
     }
 
+    /** Like {@link #set}, unless the last time that was set is earlier. */
+    void advanceTo(Moment moment) {
+      if (at.msAfter(moment) > 0) {
+        set(moment);
+      }
+    }
+
     void cancel() {
       entries.remove(this);
     }

@@ -2,9 +2,12 @@ package dev.holdfast;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.util.HashSet;
+import java.util.List;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
@@ -29,12 +32,24 @@ class HoldfastLockTest extends Scripted {
   void aThreadEntersAgainWithoutARequestAndOthersStayOut() throws Exception {
     enter(lock);
     assertTrue(client.lock("a").shared().asLock().tryLock());
+    assertEquals(2, lock.getHoldCount());
+    assertEquals(0, call(lock::getHoldCount).result());
     lock.unlock();
+    assertEquals(1, lock.getHoldCount());
     lock.held().assertHeld();
     call(() -> assertThrows(IllegalMonitorStateException.class, lock::unlock)).result();
     var other = call(() -> lock.tryLock(-1, TimeUnit.SECONDS));
     server.next("acquire").reject(409, "lock_held");
     assertFalse(other.result());
+  }
+
+  @Test
+  void theLocksOfOneClientAndNameAreEqual() {
+    assertTrue(new HashSet<>(List.of(lock)).contains(client.lock("a").ttl(HOUR).asLock()));
+    assertNotEquals(lock, client.lock("b").asLock());
+    try (var other = Holdfast.connect(server.url())) {
+      assertNotEquals(lock, other.lock("a").asLock());
+    }
   }
 
   @Test

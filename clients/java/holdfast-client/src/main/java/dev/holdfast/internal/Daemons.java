@@ -19,7 +19,19 @@ public final class Daemons {
           new SynchronousQueue<>(),
           task -> newThread("task", task));
 
+  private static final class Daemon extends Thread {
+    Daemon(String role, Runnable task) {
+      // Inheriting thread-local values would run the application's code, and keep its objects
+      // alive.
+      super(null, task, "holdfast-" + role, 0, false);
+    }
+  }
+
   private Daemons() {}
+
+  public static boolean isCurrentThread() {
+    return Thread.currentThread() instanceof Daemon;
+  }
 
   /** Runs the task in the pool, and again for as long as it runs out of memory. */
   public static void runDespiteFullHeap(Runnable task) {
@@ -40,8 +52,7 @@ public final class Daemons {
   }
 
   public static Thread newThread(String role, Runnable task) {
-    // Inheriting thread-local values would run the application's code, and keep its objects alive.
-    var thread = new Thread(null, task, "holdfast-" + role, 0, false);
+    var thread = new Daemon(role, task);
     thread.setDaemon(true);
     return thread;
   }

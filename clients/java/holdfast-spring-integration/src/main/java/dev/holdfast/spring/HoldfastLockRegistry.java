@@ -36,7 +36,7 @@ public class HoldfastLockRegistry
     this.options = requireNonNull(options, "options");
   }
 
-  /** The key is a string, a number or a UUID. All objects for one key are the same lock. */
+  /** The key is a string, a number or a UUID. All objects for one key are equal. */
   @Override
   public DistributedLock obtain(Object lockKey) {
     return new RegistryLock(requestOf(lockKey));
@@ -58,7 +58,7 @@ public class HoldfastLockRegistry
 
   @Override
   public void renewLock(Object lockKey, Duration ttl) {
-    held(lockKey).renew(ttl);
+    held(lockKey).renew(RegistryLock.roundedUp(ttl));
   }
 
   /** Does nothing, because the registry keeps nothing of a lock that is not held. */

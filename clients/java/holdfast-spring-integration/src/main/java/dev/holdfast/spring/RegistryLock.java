@@ -4,35 +4,44 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import dev.holdfast.HeldLock;
 import dev.holdfast.HoldfastException;
+import dev.holdfast.HoldfastLock;
 import dev.holdfast.LockLostException;
 import dev.holdfast.LockRequest;
+import dev.holdfast.internal.Limits;
 import java.time.Duration;
 import java.util.ConcurrentModificationException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.Lock;
 import org.springframework.dao.CannotAcquireLockException;
 import org.springframework.integration.support.locks.DistributedLock;
 
 /**
- * Gives a lock the exceptions of Spring's own registries.
+ * Gives a lock the behaviour of Spring's own registries.
  *
  * <p>LockRegistryLeaderInitiator enters its lock again at each heartbeat. A lost lock must then
  * throw: after false the initiator would never unlock, and after true it would remain the leader.
+ * And a lock that can expire must be renewed by it.
  */
 final class RegistryLock implements DistributedLock {
+  private static final Duration TTL_MIN = Duration.ofMillis(Limits.TTL_MIN_MS);
+
   private final LockRequest<HeldLock> request;
-  private final Lock lock;
+  private final HoldfastLock lock;
 
   RegistryLock(LockRequest<HeldLock> request) {
     this.request = request;
     this.lock = request.asLock();
   }
 
+  /** Rounds a TTL up to the shortest of the service, because a lock may always expire late. */
+  static Duration roundedUp(Duration ttl) {
+    return !ttl.isNegative() && ttl.compareTo(TTL_MIN) < 0 ? TTL_MIN : ttl;
+  }
+
   @Override
   public void lock() {
     try {
-      lock.lock();
+      prepare().lock();
     } catch (HoldfastException e) {
       throw notAcquired(e);
     }
@@ -40,13 +49,17 @@ final class RegistryLock implements DistributedLock {
 
   @Override
   public void lock(Duration ttl) {
-    new RegistryLock(request.ttl(ttl)).lock();
+    try {
+      prepare(ttl).lock();
+    } catch (HoldfastException e) {
+      throw notAcquired(e);
+    }
   }
 
   @Override
   public void lockInterruptibly() throws InterruptedException {
     try {
-      lock.lockInterruptibly();
+      prepare().lockInterruptibly();
     } catch (HoldfastException e) {
       throw notAcquired(e);
     }
@@ -55,7 +68,7 @@ final class RegistryLock implements DistributedLock {
   @Override
   public boolean tryLock() {
     try {
-      return lock.tryLock();
+      return prepare().tryLock();
     } catch (HoldfastException e) {
       throw notAcquired(e);
     }
@@ -64,7 +77,7 @@ final class RegistryLock implements DistributedLock {
   @Override
   public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
     try {
-      return lock.tryLock(time, unit);
+      return prepare().tryLock(time, unit);
     } catch (HoldfastException e) {
       throw notAcquired(e);
     }
@@ -72,7 +85,11 @@ final class RegistryLock implements DistributedLock {
 
   @Override
   public boolean tryLock(Duration waitTime, Duration ttl) throws InterruptedException {
-    return new RegistryLock(request.ttl(ttl)).tryLock(MILLISECONDS.convert(waitTime), MILLISECONDS);
+    try {
+      return prepare(ttl).tryLock(MILLISECONDS.convert(waitTime), MILLISECONDS);
+    } catch (HoldfastException e) {
+      throw notAcquired(e);
+    }
   }
 
   @Override
@@ -90,8 +107,40 @@ final class RegistryLock implements DistributedLock {
   }
 
   @Override
+  public boolean equals(Object other) {
+    return other instanceof RegistryLock that && lock.equals(that.lock);
+  }
+
+  @Override
+  public int hashCode() {
+    return lock.hashCode();
+  }
+
+  @Override
   public String toString() {
     return lock.toString();
+  }
+
+  /** Returns the lock to enter, after renewing the current thread's hold if that can expire. */
+  private HoldfastLock prepare() {
+    if (canExpire()) {
+      lock.held().renew();
+    }
+    return lock;
+  }
+
+  /** Like {@link #prepare()}. An inner call's TTL never cuts the time of an outer one short. */
+  private HoldfastLock prepare(Duration given) {
+    Duration ttl = roundedUp(given);
+    HoldfastLock withTtl = request.ttl(ttl).asLock();
+    if (canExpire() && ttl.compareTo(lock.held().remaining()) > 0) {
+      lock.held().renew(ttl);
+    }
+    return withTtl;
+  }
+
+  private boolean canExpire() {
+    return lock.isLockedByCurrentThread() && lock.held().hasMaxHold();
   }
 
   private CannotAcquireLockException notAcquired(HoldfastException e) {

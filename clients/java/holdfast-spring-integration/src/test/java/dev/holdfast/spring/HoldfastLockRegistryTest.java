@@ -1,7 +1,10 @@
 package dev.holdfast.spring;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -10,6 +13,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.ConcurrentModificationException;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.UUID;
@@ -29,6 +33,8 @@ import org.springframework.integration.support.leader.LockRegistryLeaderInitiato
 /** Spring's own leader election, against the real server that `npm run test:clients` starts. */
 @EnabledIfEnvironmentVariable(named = "HOLDFAST_TEST_URL", matches = ".+")
 class HoldfastLockRegistryTest {
+  private static final Duration TWO_SECONDS = Duration.ofSeconds(2);
+
   private final String prefix = UUID.randomUUID() + "/";
   private final Holdfast client = Holdfast.connect(System.getenv("HOLDFAST_TEST_URL"));
   private final Holdfast other = Holdfast.connect(System.getenv("HOLDFAST_TEST_URL"));
@@ -43,6 +49,10 @@ class HoldfastLockRegistryTest {
     initiators.forEach(LockRegistryLeaderInitiator::stop);
     client.close();
     other.close();
+  }
+
+  private HoldfastLockRegistry expiring(Duration ttl) {
+    return new HoldfastLockRegistry(client, prefix, lock -> lock.ttl(ttl).maxHold(Duration.ZERO));
   }
 
   private LockRegistryLeaderInitiator start(String id, HoldfastLockRegistry locks) {
@@ -81,14 +91,47 @@ class HoldfastLockRegistryTest {
   }
 
   @Test
-  void withALockDelayAnExpiredLeaderIsRevokedBeforeTheNextIsGranted() throws Exception {
-    Duration time = Duration.ofSeconds(2);
-    var expiring =
-        new HoldfastLockRegistry(
-            client, prefix, lock -> lock.ttl(time).maxHold(Duration.ZERO).lockDelay(time));
-    start("a", expiring);
+  void withALockDelayALostLeaderIsRevokedBeforeTheNextIsGranted() throws Exception {
+    start("a", new HoldfastLockRegistry(client, prefix, lock -> lock.lockDelay(TWO_SECONDS)));
     assertEquals("a granted", events.take());
+    other.forceRelease(prefix + "leader", "test");
     rival.executeLocked("leader", () -> assertEquals("a revoked", events.poll()));
+  }
+
+  @Test
+  void heartbeatsKeepALeaderWhoseLockCanExpire() throws Exception {
+    start("a", expiring(Duration.ofSeconds(3)));
+    assertEquals("a granted", events.take());
+    start("b", rival);
+    assertNull(events.poll(4_500, MILLISECONDS));
+  }
+
+  @Test
+  void enteringAgainRaisesTheTtlOfALockThatCanExpireButNeverLowersIt() throws Exception {
+    var locks = expiring(Duration.ofMinutes(1));
+    assertTrue(locks.obtain(7).tryLock());
+    assertTrue(locks.obtain(7).tryLock(Duration.ZERO, Duration.ofHours(2)));
+    assertTrue(locks.obtain(7).tryLock(Duration.ZERO, Duration.ofMinutes(1)));
+    assertEquals(1, locks.held(7).remaining().toHours());
+  }
+
+  @Test
+  void aShortTtlIsRoundedUpAndAnInvalidOneFailsToLock() throws Exception {
+    assertTrue(registry.obtain(1).tryLock(Duration.ZERO, Duration.ofMillis(500)));
+    registry.obtain(2).lock(Duration.ofMillis(100));
+    assertTrue(registry.obtain(3).tryLock());
+    registry.renewLock(3, Duration.ofMillis(100));
+    assertTrue(registry.held(3).remaining().compareTo(TWO_SECONDS) < 0);
+    for (Duration ttl : List.of(Duration.ofDays(2), Duration.ofMillis(-1))) {
+      assertThrows(CannotAcquireLockException.class, () -> registry.obtain(4).lock(ttl));
+    }
+  }
+
+  @Test
+  void theLocksOfOneKeyAreEqual() {
+    assertTrue(new HashSet<>(List.of(registry.obtain(7))).contains(registry.obtain("7")));
+    assertNotEquals(registry.obtain(7), registry.obtain(8));
+    assertNotEquals(registry.obtain(7), rival.obtain(7));
   }
 
   @Test

@@ -1,0 +1,79 @@
+package dev.holdfast;
+
+import dev.holdfast.internal.Daemons;
+import java.nio.channels.SelectionKey;
+import java.nio.channels.Selector;
+import java.nio.channels.spi.AbstractSelectableChannel;
+import java.nio.channels.spi.AbstractSelector;
+import java.util.Set;
+
+/**
+ * Records whether the application has interrupted the current thread, until it is stopped.
+ *
+ * <p>The interrupt status can't tell: blocking methods clear it, and a loss sets it too. But
+ * between {@link #begin} and {@link #end}, each interrupt calls a selector's {@link #wakeup} on the
+ * interrupting thread. A thread has one such listener, so an operation on a NIO channel or another
+ * selector ends the watch early.
+ */
+final class InterruptWatch extends AbstractSelector {
+  private final Thread thread = Thread.currentThread();
+  private volatile boolean wasInterrupted = thread.isInterrupted();
+
+  InterruptWatch() {
+    super(null);
+    begin();
+  }
+
+  boolean wasInterrupted() {
+    return wasInterrupted;
+  }
+
+  /**
+   * Ignores a thread that restores its own status, and the client's threads, which signal losses.
+   */
+  @Override
+  public Selector wakeup() {
+    if (!thread.equals(Thread.currentThread()) && !Daemons.isCurrentThread()) {
+      wasInterrupted = true;
+    }
+    return this;
+  }
+
+  /** Must be called by the watched thread. */
+  void stop() {
+    end();
+  }
+
+  @Override
+  protected void implCloseSelector() {}
+
+  @Override
+  protected SelectionKey register(AbstractSelectableChannel channel, int ops, Object attachment) {
+    throw new UnsupportedOperationException();
+  }
+
+  @Override
+  public Set<SelectionKey> keys() {
+    return Set.of();
+  }
+
+  @Override
+  public Set<SelectionKey> selectedKeys() {
+    return Set.of();
+  }
+
+  @Override
+  public int selectNow() {
+    return 0;
+  }
+
+  @Override
+  public int select(long timeout) {
+    return 0;
+  }
+
+  @Override
+  public int select() {
+    return 0;
+  }
+}
