@@ -1,12 +1,15 @@
 """Changing a held lock, its longest and shortest hold, elections and derived names."""
 
 import asyncio
-from contextlib import suppress
+import sys
+import time
+from contextlib import closing, suppress
+from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from scripted import PATIENCE, Service, in_background
+from scripted import PATIENCE, Service, in_background, until
 
 from holdfast import (
     AsyncHoldfast,
@@ -76,6 +79,57 @@ def test_extend_adds_to_the_remaining_time(client: Holdfast) -> None:
     assert 1100 < lock.remaining() < 1200
     lock.extend(200, replace_ttl=True)
     assert 100 < lock.remaining() < 200
+
+
+@pytest.mark.parametrize("change", ["rejected", "ignored"])
+def test_the_holders_own_renewals_do_not_hold_up_the_automatic_ones(
+    client: Holdfast, service: Service, change: str
+) -> None:
+    def report() -> None:
+        while lock.remaining() > 0:
+            with suppress(HoldfastError):
+                lock.renew(metadata={"step": 2})
+
+    service.manual = {"renew"}
+    lock = client.acquire("a", ttl=6)
+    in_background(report)
+    while "metadata" in (request := service.next("renew")):
+        if change == "rejected":
+            request.reject(403, "forbidden")
+    # By now, another change has been sent or is still open.
+    time.sleep(0.05)
+    request.grant(200)
+    until(lambda: lock.remaining() > 6 or lock.lost)
+    assert not lock.lost
+    lock.release()
+
+
+def test_an_open_change_limits_an_automatic_renewal(client: Holdfast, service: Service) -> None:
+    service.manual = {"renew"}
+    lock = client.acquire("a", ttl=600)
+    in_background(lambda: lock.renew(ttl=100))
+    # A new link resends the change, and then renews all locks.
+    service.next("renew").socket.close()
+    assert service.next("renew")["ttlMs"] == 100_000
+    service.next("renew").grant(200, expiresInMs=600_000)
+    client.acquire("b")
+    assert 0 < lock.remaining() < 100
+
+
+@pytest.mark.parametrize("max_hold", [0, 9_000])
+def test_an_extension_beyond_a_pending_ttl_fails(client: Holdfast, service: Service, max_hold: int) -> None:
+    lock = client.acquire("a", ttl=600, max_hold=max_hold)
+    service.manual = {"renew"}
+    extending = in_background(lambda: lock.extend(100, replace_ttl=True))
+    first_copy = service.next("renew")
+    service.manual = set()
+    first_copy.socket.close()
+    extending.result(PATIENCE)
+    with pytest.raises(HoldfastError, match=r"ttl_pending.* 100 s"):
+        lock.extend(3_600)
+    assert all(request.get("ttlMs", 0) <= 100_000 for request in list(service.requests["renew"].queue))
+    lock.extend(100, replace_ttl=True)
+    assert 50 < lock.remaining() < 100
 
 
 def test_not_even_a_reconnect_renews_after_max_hold(client: Holdfast, service: Service) -> None:
@@ -175,6 +229,46 @@ def test_a_loss_cancels_an_async_leader(service: Service) -> None:
     assert terms[-1].lock_token in service.tokens_of("release")
 
 
+def test_a_loss_does_not_hide_a_signal_from_a_campaign(client: Holdfast, service: Service) -> None:
+    def lead(term: Lock) -> None:
+        acquire = service.next("acquire")
+        assert not service.tokens_of("release")
+        try:
+            raise KeyboardInterrupt
+        finally:
+            acquire.force()
+            term.lost.wait(PATIENCE)
+            term.assert_held()
+
+    with pytest.raises(KeyboardInterrupt):
+        client.campaign("a", lead)
+
+
+@pytest.mark.parametrize("cleanup", ["is cancelled", "raises the loss"])
+def test_a_loss_does_not_hide_a_cancellation_from_a_campaign(service: Service, cleanup: str) -> None:
+    if cleanup == "raises the loss" and sys.version_info < (3, 11):
+        pytest.skip("Python 3.10 does not count cancellations")
+    terms: list[AsyncLock] = []
+
+    async def lead(term: AsyncLock) -> None:
+        terms.append(term)
+        assert len(terms) == 1
+        try:
+            campaign.cancel()
+            await asyncio.Event().wait()
+        finally:
+            service.next("acquire").force()
+            if cleanup == "raises the loss":
+                until(lambda: term.lost)
+                term.assert_held()
+            await asyncio.Event().wait()
+
+    loop = asyncio.new_event_loop()
+    campaign = loop.create_task(AsyncHoldfast(service.url, timeout=PATIENCE).campaign("a", lead))
+    with closing(loop), pytest.raises(asyncio.CancelledError):
+        loop.run_until_complete(campaign)
+
+
 @pytest.mark.parametrize("name", ["{shop}/{order.id}", lambda order, shop: f"{shop}/{order.id}"])
 def test_a_name_is_derived_however_the_arguments_are_passed(
     client: Holdfast, service: Service, name: Any
@@ -203,3 +297,46 @@ def test_a_name_that_cannot_be_derived_is_an_error(client: Holdfast) -> None:
     without_name: Any = client.locked(pay)
     with pytest.raises(TypeError, match="needs the name"):
         without_name(7)
+
+
+@dataclass
+class Order:
+    id: int
+    database: object
+
+    def key(self) -> int:
+        return self.id
+
+
+@pytest.mark.parametrize(
+    ("name", "order"),
+    [
+        ("{order.key}", Order(7, None)),
+        ("{order}", Order(7, object())),
+        ("{order!r:.80}", [Order(7, object())]),
+        ("{order}", (item for item in "ab")),
+        ("{order}", {"a", "b"}),
+        (lambda order: f"order/{order}", object()),
+    ],
+)
+def test_a_name_that_differs_between_processes_is_an_error(client: Holdfast, name: Any, order: Any) -> None:
+    with pytest.raises(BadRequestError, match="use an attribute"):
+        client.locked(name)(lambda order: None)(order)
+
+
+def test_a_name_may_have_any_stable_text(client: Holdfast, service: Service) -> None:
+    client.locked("{order}/{text}")(lambda order, text: None)(Order(7, None), "<job at 0x10>")
+    assert service.next("acquire")["name"] == "Order(id=7, database=None)/<job at 0x10>"
+
+
+if sys.version_info >= (3, 14):
+
+    def test_a_locked_function_may_have_deferred_annotations(client: Holdfast, service: Service) -> None:
+        class Cart:
+            id = 7
+
+            @client.locked("cart/{self.id}")
+            def merge(self, other: Cart) -> None: ...  # noqa: F821
+
+        Cart().merge(Cart())
+        assert service.next("release")["name"] == "cart/7"

@@ -1,7 +1,10 @@
 """Moves to a server with fewer clients, and the behaviour under overload."""
 
 import asyncio
+import math
 import time
+from functools import partial
+from typing import Any
 
 import pytest
 from scripted import PATIENCE, Service, in_background, until
@@ -9,6 +12,8 @@ from scripted import PATIENCE, Service, in_background, until
 from holdfast import AsyncHoldfast, Holdfast, _limits
 from holdfast._call import Call
 from holdfast._leaving import Delays
+from holdfast._loop import now
+from holdfast._mailbox import RuntimeMailbox
 
 
 def test_the_old_link_serves_until_the_new_one_has_the_waits_and_watches(
@@ -71,6 +76,77 @@ def test_renewals_pass_a_backlog_of_acquires(service: Service, monkeypatch: pyte
             await tasks["h"]
 
     asyncio.run(asyncio.wait_for(main(), PATIENCE))
+
+
+def test_of_many_due_renewals_the_most_urgent_comes_first(
+    client: Holdfast, service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_limits, "RENEWALS_PER_TICK", 2)
+    for ttl in (900, 800, 500, 700, 600):
+        client.acquire(str(ttl), ttl=ttl)
+    # A new link makes all renewals due.
+    service.next("acquire").socket.close()
+    assert [service.next("renew")["name"] for _ in range(5)] == ["500", "600", "700", "800", "900"]
+
+
+def test_the_loop_turns_during_a_burst_of_posts() -> None:
+    async def main() -> None:
+        mailbox, count = RuntimeMailbox(asyncio.get_running_loop()), 20_000
+        done: list[int] = []
+        for number in range(count):
+            mailbox.post(partial(done.append, number))
+        while (before := len(done)) < count:
+            await asyncio.sleep(0)
+            assert len(done) - before <= 1_000
+        assert done == list(range(count))
+        mailbox.close()
+
+    asyncio.run(asyncio.wait_for(main(), PATIENCE))
+
+
+def test_a_tick_visits_few_of_many_open_calls(
+    client: Holdfast, service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    visited: set[int] = set()
+    timeouts_by_tick: list[int] = []
+
+    class Watched(Call):
+        def __getattribute__(self, name: str) -> Any:
+            visited.add(id(self))
+            return super().__getattribute__(name)
+
+    def tick() -> float:
+        timeouts_by_tick.append(0)
+        return math.inf
+
+    def timed_out(_outcome: object) -> None:
+        timeouts_by_tick[-1] += 1
+
+    def submit(give_up_at: float) -> None:
+        for _ in range(10_000):
+            call = Watched({"op": "acquire", "name": "a"}, give_up_at)
+            call.done = timed_out
+            core.connection.submit(call)
+
+    def await_ticks() -> None:
+        count = len(timeouts_by_tick) + 3
+        until(lambda: len(timeouts_by_tick) >= count)
+
+    monkeypatch.setattr(_limits, "DELAY", PATIENCE)
+    client.acquire("a").release()
+    service.manual = {"acquire"}
+    core = client._core()
+    monkeypatch.setattr(core, "tick", tick)
+    core.runtime.post(partial(submit, now() + 600))
+    until(lambda: service.requests["acquire"].qsize() > 10_000)
+    await_ticks()
+    visited.clear()
+    await_ticks()
+    assert len(visited) < 2_000
+
+    core.runtime.post(partial(submit, now()))
+    until(lambda: sum(timeouts_by_tick) == 10_000)
+    assert max(timeouts_by_tick) < 2_000
 
 
 def test_a_delay_is_no_reason_to_leave_an_overloaded_server() -> None:

@@ -42,6 +42,18 @@ scenario('a TTL that its holder had to send twice stays pending', async (scene) 
   expect(await lock.detach()).toMatchObject({ ttlMs: SHORT_MS, pendingTtlMs: SHORT_MS });
 });
 
+scenario("a lock that does not renew itself can't be extended beyond a pending TTL", async (scene) => {
+  const { witness, name } = scene;
+  const { tap, client } = await tapped(scene);
+  const lock = await client.acquire(name, { maxHoldMs: 0 });
+  void tap.withhold(({ op, ttlMs }) => op === 'renew' && ttlMs === SHORT_MS);
+  await lock.renew({ ttlMs: SHORT_MS });
+  await expect(lock.renew({ ttlMs: LONG_MS })).rejects.toMatchObject({ code: 'ttl_pending' });
+  expect((await witness.get(name)).holders[0].expiresInMs).toBeLessThanOrEqual(SHORT_MS);
+  await lock.renew({ ttlMs: SHORT_MS });
+  await lock.release();
+});
+
 scenario('a shorter TTL counts before its response, also in a handle', async (scene) => {
   const { tap, client } = await tapped(scene);
   const lock = await client.acquire(scene.name);

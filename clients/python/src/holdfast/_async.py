@@ -8,6 +8,7 @@ import math
 import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from functools import cached_property, partial, wraps
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
 
 from . import _limits as limits
@@ -15,7 +16,7 @@ from ._base import Acquirer, BaseClient, check_not_decorated, inherited_watch, n
 from ._blocks import Blocks, Entry, Exit
 from ._claim import Claim
 from ._core import Core
-from ._errors import HoldfastError, LockHeldError, LockLostError
+from ._errors import HoldfastError, LockHeldError, LockLostError, contexts_of
 from ._held import BaseSession, Held, LossFlag, OneLock
 from ._loop import settle
 from ._mailbox import callers_mailbox
@@ -30,6 +31,24 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 H = TypeVar("H", bound="_Awaiting")
+
+_LOSS = "The lock was lost"
+
+
+def _cancel_requests() -> int:
+    """How often the current task was cancelled. Python 3.10 does not count that."""
+    if sys.version_info >= (3, 11):
+        task = asyncio.current_task()
+        return task.cancelling() if task else 0
+    return 0
+
+
+def _hides_cancellation(error: BaseException | None) -> bool:
+    """Whether a loss has cancelled a task that was cleaning up after another cancellation."""
+    return any(
+        newer.args == (_LOSS,) and isinstance(older, asyncio.CancelledError) and older.args != (_LOSS,)
+        for newer, older in pairwise(contexts_of(error))
+    )
 
 
 class _LostEvent(LossFlag, asyncio.Event):
@@ -51,9 +70,7 @@ class _Block:
     def __init__(self) -> None:
         self._task = asyncio.current_task()
         self._has_cancelled = False
-        self._earlier_requests = 0
-        if sys.version_info >= (3, 11) and self._task is not None:
-            self._earlier_requests = self._task.cancelling()
+        self._earlier_requests = _cancel_requests()
         if self._task is not None:
             self._task.add_done_callback(self._forget)
 
@@ -63,9 +80,9 @@ class _Block:
 
     def cancel(self) -> None:
         if self._task is not None and not self._has_cancelled:
-            self._has_cancelled = self._task.cancel()
+            self._has_cancelled = self._task.cancel(_LOSS)
 
-    def leave(self) -> bool:
+    def leave(self, error: BaseException | None) -> bool:
         """Returns whether the loss, and nothing else, has cancelled the task."""
         task, self._task = self._task, None
         if task is not None:
@@ -74,8 +91,7 @@ class _Block:
             return False
         if sys.version_info >= (3, 11):
             return task.uncancel() <= self._earlier_requests
-        # Python 3.10 does not count cancellations.
-        return True
+        return not _hides_cancellation(error)
 
 
 class _Awaiting(Held):
@@ -122,7 +138,7 @@ class _Awaiting(Held):
     async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         self._entry.has_failed = error is not None
         self._entry.is_left = True
-        if self._block.leave() and isinstance(error, asyncio.CancelledError):
+        if self._block.leave(error) and isinstance(error, asyncio.CancelledError):
             error = None
         failure = None
         try:
@@ -140,8 +156,11 @@ class AsyncLock(OneLock, _Awaiting):
         await self._renew(ttl, metadata).run_async()
 
     async def extend(self, additional_time: Seconds, replace_ttl: bool = False) -> None:
-        """Renews with `additional_time` as the TTL, plus the remaining time unless `replace_ttl` is set."""
-        await self.renew(ttl=self._extended_ttl(additional_time, replace_ttl))
+        """Renews with `additional_time` as the TTL, plus the remaining time unless `replace_ttl` is set.
+
+        Fails with the code `ttl_pending` if the lock could not be trusted for that long.
+        """
+        await self._extend(additional_time, replace_ttl).run_async()
 
     async def downgrade(self) -> None:
         """Makes an exclusive lock shared. Stop writing first: readers may come in even if the call fails."""
@@ -263,6 +282,7 @@ class _Locks(Acquirer):
 
         A loss cancels `lead`. If it ends during its term, this call resigns and ends in the same way.
         """
+        earlier_requests = _cancel_requests()
         while True:
             term = None
             try:
@@ -271,6 +291,9 @@ class _Locks(Acquirer):
             except LockLostError as error:
                 if term is None or not term._campaigns_again(error):
                     raise
+                # `lead` may have caught the cancellation, or its cleanup may have noticed the loss.
+                if _cancel_requests() > earlier_requests:
+                    raise asyncio.CancelledError from error
 
     async def acquire(self, name: str, **options: Unpack[LockOptions]) -> AsyncLock:
         """Raises `LockHeldError` if the lock is held, or `WaitTimeoutError` if it still is after `wait`.

@@ -40,10 +40,11 @@ class Entry:
 # The lookups that wait for their `__enter__`, by the frame that made them: the id of the context
 # manager (or of None), the entry, and a weak reference that removes the item if the lookup is dropped.
 _lookups: dict[tuple[int, int], tuple[int, Entry, Any]] = {}
+# Since Python 3.15, `ExitStack` looks up `__exit__` through these functions, on the object.
+_STACK_HELPERS = (("inspect", "_descriptor_get"), ("contextlib", "_lookup_special"))
 
 
-def _key_of_caller(frame: FrameType | None) -> tuple[int, int]:
-    caller = frame and frame.f_back
+def _key_of(caller: FrameType | None) -> tuple[int, int]:
     return id(caller), id(caller and caller.f_code)
 
 
@@ -55,14 +56,18 @@ class Exit:
 
     def __get__(self, context: object, _owner: object = None) -> Callable[..., Any]:
         entry = Entry()
+        # Up to Python 3.14, `ExitStack` asks the class.
+        is_stack = context is None
+        caller = inspect.currentframe()
+        caller = caller and caller.f_back
+        while caller and (caller.f_globals.get("__name__"), caller.f_code.co_name) in _STACK_HELPERS:
+            caller, is_stack = caller.f_back, True
         # A traceback keeps the arguments of a function alive, but not the `partial` that called it.
-        if context is None:
-            # `ExitStack` asks the class. Dropping a stack is no reason to release, as after `pop_all`.
-            leave = partial(self._leave, entry)
-        else:
-            leave = partial(self._leave, entry, context)
+        leave = partial(self._leave, entry) if context is None else partial(self._leave, entry, context)
+        # Dropping a stack is no reason to release, as after `pop_all`.
+        if not is_stack:
             entry.anchor = weakref.ref(leave)
-        key = _key_of_caller(inspect.currentframe())
+        key = _key_of(caller)
         _lookups[key] = (id(context), entry, weakref.ref(leave, partial(_lookups.pop, key)))
         return leave
 
@@ -77,7 +82,7 @@ class Blocks(Generic[H]):
 
     def _looked_up(self, frame: FrameType | None) -> Entry | None:
         """Returns the entry of the statement that called `frame`."""
-        lookup = _lookups.pop(_key_of_caller(frame), None)
+        lookup = _lookups.pop(_key_of(frame and frame.f_back), None)
         return lookup[1] if lookup is not None and lookup[0] in (id(self), id(None)) else None
 
     def _acquire_for(self, entry: Entry) -> Any:

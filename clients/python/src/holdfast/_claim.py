@@ -7,7 +7,9 @@
 The deadline is `send time + waitedMs + expiresInMs - margin`. The service starts the TTL between the
 request and its response, and the client counts from the request, so it never stops later.
 
-A claim has at most one open renewal, so no response can be older than a change of the TTL.
+The automatic renewals don't wait for the holder's own, which may fail or take long. Those take turns.
+While one is open, its TTL limits all deadlines, and its success drops an open automatic renewal. So no
+response shows a TTL that no longer applies.
 
 There is no mutex, because a signal handler could run while a caller's thread holds it.
 """
@@ -23,7 +25,7 @@ from typing import NamedTuple, NoReturn
 from . import _limits as limits
 from ._blocks import Entry
 from ._call import Call, Outcome, failure_of
-from ._errors import HoldfastError, LockLostError, error_of, lost_error
+from ._errors import HoldfastError, LockLostError, error_of, lost_error, ttl_pending
 from ._job import Job, Pending
 from ._keeper import Keeper
 from ._loop import now
@@ -60,15 +62,19 @@ class Claim:
     # With the offset of the wall clock. It is one attribute, so that other threads read a matching pair.
     _deadline: tuple[float, float]
     _renew_at: float
+    # When the latest renewal that succeeded was sent.
+    _renewed_at = -math.inf
     # Why the last renewal failed.
     _cause: HoldfastError | None = None
+    # The open automatic renewal, and the open call of `renew`.
     _renewal: Call | None = None
+    _own_renewal: Call | None = None
     # The calls of `renew` that wait for the open one, the oldest first.
     _queued_renewals: tuple[Pending[None], ...] = ()
     _is_release_sent = False
     _releasing: Job[None] | None = None
 
-    def __init__(self, keeper: Keeper, grant: Grant) -> None:
+    def __init__(self, keeper: Keeper[Claim], grant: Grant) -> None:
         call, response, self.pending_ttl_ms, max_hold = grant
         self.name: str = call.request.get("name", "")
         self.token: str = call.request.get("lockToken") or call.request["sessionId"]
@@ -146,7 +152,7 @@ class Claim:
         return deadline - max(now(), time.time() - wall_offset)
 
     def _end(self, reason: str) -> bool:
-        renewal = self._renewal
+        renewal = self._renewal or self._own_renewal
         if reason == "expired" and self._cause is None and renewal is not None:
             self._cause = self._connection.timeout_of(renewal)
         self.keeper.polled.add(self)
@@ -226,13 +232,13 @@ class Claim:
             await releasing.join()
             releasing.result()
 
-    async def renew(self, change: Message) -> None:
+    async def renew(self, change: Message, is_extension: bool) -> None:
         """Renews now, with a new TTL or metadata if `change` has them. It must not be cancelled."""
-        while self._renewal is not None and self._renewal.is_explicit:
+        while self._own_renewal is not None:
             self._queued_renewals += (Pending(),)
             await self._queued_renewals[-1]
         try:
-            outcome = await self._change(change)
+            outcome = await self._change(change, is_extension)
         finally:
             queued, self._queued_renewals = self._queued_renewals, ()
             for turn in queued:
@@ -263,8 +269,9 @@ class Claim:
         """Stops renewing."""
         self.is_in_grace = False
         self.keeper.drop(self)
-        if self._renewal is not None:
-            self._connection.finish(self._renewal, lost_error(self.name, self._endings[0]))
+        for renewal in (self._renewal, self._own_renewal):
+            if renewal is not None:
+                self._connection.finish(renewal, lost_error(self.name, self._endings[0]))
 
     def schedule(self) -> None:
         self.keeper.deadlines.set(self.token, now() + self._time_left())
@@ -319,19 +326,21 @@ class Claim:
         elif "code" in response:
             raise error_of(response)
 
-    async def _change(self, change: Message) -> Outcome:
+    async def _change(self, change: Message, is_extension: bool) -> Outcome:
         earlier_ms, ttl_ms = self.pending_ttl_ms, change.get("ttlMs", math.inf)
         # Set before the check, so that a `detach` on another thread either sees it or prevents the request.
         self.pending_ttl_ms = min(earlier_ms, ttl_ms)
         if error := self.error():
             return error
-        # The service may apply a shorter TTL at once, and its response may never come.
         wall, moment = time.time(), now()
+        # The claim would be trusted only for the pending TTL. That is enough while it renews itself.
+        if earlier_ms < ttl_ms < math.inf and (is_extension or self._renew_until < moment + ttl_ms / 1000):
+            return ttl_pending(self.name, earlier_ms)
+        # The service may apply a shorter TTL at once, and its response may never come.
         self._deadline = (min(moment + self._time_left(), _deadline_of(moment, ttl_ms / 1000)), wall - moment)
-        if self._renewal is not None:
-            self._connection.forget(self._renewal)
+        self._renew_at = min(self._renew_at, moment + ttl_ms / 1000 / 3)
         give_up_at = now() + min(self._time_left(), self._connection.timeout)
-        call = self._renewal = Call(self._request("renew") | change, give_up_at)
+        call = self._own_renewal = Call(self._request("renew") | change, give_up_at)
         call.is_explicit = True
         self.schedule()
         outcome: Outcome
@@ -353,7 +362,10 @@ class Claim:
             waited, left = 0.0, self.pending_ttl_ms / 1000
         deadline = _deadline_of(call.sent_at, waited + left)
         self.ttl_ms = response["ttlMs"]
-        self._deadline = (deadline, call.wall_offset)
+        # An automatic renewal may have overtaken this one.
+        if call.sent_at >= self._renewed_at or deadline > self._deadline[0]:
+            self._deadline = (deadline, call.wall_offset)
+        self._renewed_at = max(self._renewed_at, call.sent_at)
         self._renew_at = call.sent_at + waited + left / 3 * (1 - limits.RENEWAL_JITTER * jitter.random())
 
     def _renew(self, give_up_at: float) -> None:
@@ -365,17 +377,23 @@ class Claim:
     def _renewed(self, call: Call, outcome: Outcome) -> None:
         # A response after the deadline does not revive the claim.
         left = self._time_to_keep()
-        self._renewal = None
+        if call.is_explicit:
+            self._own_renewal = None
+        else:
+            self._renewal = None
         if left == 0:
             return
         if isinstance(outcome, HoldfastError) or outcome.get("code") not in (None, *_GONE):
-            # The claim may still hold, so it is tried again until the deadline.
             self._cause = failure_of(outcome)
-            self._renew_at = now() + max(limits.RETRY_MIN, left / 3)
+            if not call.is_explicit:
+                # The claim may still hold, so it is tried again until the deadline.
+                self._renew_at = now() + max(limits.RETRY_MIN, left / 3)
         elif "code" in outcome:
             self.lose(outcome["code"])
         else:
-            self._cause = None
+            if self._renewal is not None:
+                self._connection.forget(self._renewal)
+            self._cause = self._renewal = None
             self._prolong(call, outcome)
         if self.keeper.holds(self):
             self.schedule()

@@ -27,6 +27,7 @@ from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, sub
 from ._leaving import RENEWALS, Delays, is_overdue
 from ._link import PING, Link
 from ._loop import now, settle
+from ._open_calls import OpenCalls
 from ._runtime import Runtime
 from ._values import Message
 from ._window import Window
@@ -71,7 +72,8 @@ class Connection:
         self._window = Window()
         self._linked_at = 0.0
         self._replaced: set[Link] = set()
-        self._open: dict[int, Call] = {}
+        self._calls = OpenCalls()
+        self._open = self._calls.by_id
         self._ids = itertools.count(1)
         # Why no server can be reached. None while a link works.
         self._trouble: HoldfastError | None = None
@@ -99,7 +101,7 @@ class Connection:
             return
         if pause > 0:
             self._register(call)
-            call.resend_at = now() + pause
+            self.resend_after(call, pause)
         else:
             self.send(call)
         self._wake()
@@ -134,8 +136,11 @@ class Connection:
                 return self._link
 
     def forget(self, call: Call) -> None:
-        self._open.pop(call.id, None)
+        self._calls.remove(call)
         self._window.backlog.pop(call.id, None)
+
+    def resend_after(self, call: Call, pause: float) -> None:
+        self._calls.resend_at(call, now() + pause)
 
     def abandon(self, release: Message, ttl: float) -> None:
         """Ends any claim or wait of the token in the background, for as long as a claim could last."""
@@ -222,7 +227,7 @@ class Connection:
             self._listener.event(message)
 
     def _responded(self, link: Link, call: Call, message: Message) -> None:
-        call.silent_for = None
+        self._calls.responded(call)
         code = message.get("code")
         if code is not None:
             self.reconsider(link, code, call)
@@ -252,7 +257,7 @@ class Connection:
         self.runtime.log.routine(logging.DEBUG, f"Retrying {call.op} of {call.name!r} after {error}")
         call.rejection = error
         call.retries += 1
-        call.resend_at = now() + pause
+        self.resend_after(call, pause)
         return True
 
     # ---- the link
@@ -272,7 +277,7 @@ class Connection:
 
     def _check_calls(self, link: Link, elapsed: float, moment: float) -> None:
         """Leaves a server that holds calls. Even a single URL may lead to another process next time."""
-        calls, tried_since = self._open.values(), max(self._linked_at, self._left_at)
+        calls, tried_since = self._calls.watched(), max(self._linked_at, self._left_at)
         for call in calls:
             if call.silent_for is not None:
                 call.silent_for += elapsed
@@ -448,11 +453,7 @@ class Connection:
     def _tick(self, elapsed: float) -> None:
         self._lock_time_left = self._listener.tick()
         moment = now()
-        for call in list(self._open.values()):
-            if moment >= call.give_up_at:
-                self.finish(call, self.timeout_of(call))
-            elif moment >= call.resend_at and call.id in self._open:
-                self.send(call)
+        has_more = self._handle_due_calls(moment)
         self._check_progress(elapsed)
         if self._open or self._lock_time_left < math.inf:
             self._idle_at = moment + limits.LINGER
@@ -464,7 +465,20 @@ class Connection:
         elif moment >= self._idle_at or self._is_retired:
             self._rest()
             return
-        self._tick_after(max(0.0, min(limits.TICK, self._lock_time_left - (now() - moment))))
+        pause = min(limits.TICK, self._lock_time_left - (now() - moment))
+        self._tick_after(0.0 if has_more else max(0.0, pause))
+
+    def _handle_due_calls(self, moment: float) -> bool:
+        """Ends or resends the calls whose time has come. Returns whether any may be left."""
+        self._calls.index()
+        for _ in range(limits.CALLS_PER_TICK):
+            if (call := self._calls.first_due(moment)) is None:
+                return False
+            if moment >= call.give_up_at:
+                self.finish(call, self.timeout_of(call))
+            else:
+                self.send(call)
+        return True
 
     def _rest(self) -> None:
         if self._ticker is not None:

@@ -41,7 +41,7 @@ class Core:
         self._settings = settings
         self._tokens = _new_tokens()
         self._closing: asyncio.Task[None] | None = None
-        self._keeper = Keeper(self.connection)
+        self._keeper: Keeper[Claim] = Keeper(self.connection)
         # By name. The service keeps one watch per name and socket, and its events serve them all.
         self._watches: dict[str, list[Watch]] = {}
 
@@ -284,7 +284,7 @@ class Core:
                 logging.WARNING, f"The service reported an error without a request: {message.get('code')}"
             )
             for watches in self._watches.values():
-                watches[-1].call.resend_at = now() + limits.RETRY_MIN
+                self.connection.resend_after(watches[-1].call, limits.RETRY_MIN)
 
 
 def _pause_after(call: Call, response: Message) -> float:

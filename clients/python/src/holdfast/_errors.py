@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from contextlib import suppress
 
 from ._values import Holder, Message, holder_of
@@ -69,6 +70,15 @@ class ClosedError(HoldfastError):
         super().__init__(message)
 
 
+def contexts_of(error: BaseException | None) -> Iterator[BaseException]:
+    """Yields the error, the one that was being handled when it was raised, and so on."""
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        seen.add(id(error))
+        yield error
+        error = error.__context__
+
+
 def subject_of(name: str) -> str:
     return f"The lock {name!r}" if name else "The session"
 
@@ -88,6 +98,11 @@ def lost_error(name: str, reason: str, cause: BaseException | None = None) -> Lo
 
 def session_bound(action: str) -> HoldfastError:
     return error_of({"code": "session_bound", "detail": f"A lock in a session can't be {action}"})
+
+
+def ttl_pending(name: str, pending_ms: float) -> HoldfastError:
+    detail = f"A late copy of an earlier renewal may still give {name!r} a TTL of {pending_ms / 1000:g} s"
+    return error_of({"code": "ttl_pending", "detail": f"{detail}, so it can't be extended beyond that"})
 
 
 def unavailable_error(message: str, cause: BaseException | None) -> UnavailableError:

@@ -13,7 +13,7 @@ from ._base import Acquirer, BaseClient, Operation, nothing_to_undo
 from ._blocks import Entry
 from ._claim import Claim
 from ._core import Core, release_all
-from ._errors import HoldfastError, LockLostError, session_bound
+from ._errors import HoldfastError, LockLostError, contexts_of, session_bound
 from ._options import Seconds, boolean_of, change_of, keep_ms_of, seconds_of
 from ._scopes import is_entered_by_with
 from ._session import BoundClaim, SessionClaim
@@ -169,25 +169,29 @@ class OneLock(Held):
             handle["pendingTtlMs"] = int(claim.pending_ttl_ms)
         return handle
 
-    def _renew(self, ttl: Seconds | None, metadata: object) -> Operation:
+    def _renew(self, ttl: Seconds | None, metadata: object, is_extension: bool = False) -> Operation:
         claim, change = self._claims[0], change_of(ttl, metadata)
         if error := claim.error():
             raise error
         if isinstance(claim, BoundClaim):
             raise session_bound("renewed alone")
-        return Operation(claim.runtime, partial(claim.renew, change), None)
+        return Operation(claim.runtime, partial(claim.renew, change, is_extension), None)
 
-    def _extended_ttl(self, additional_time: Seconds, replace_ttl: bool) -> float:
-        seconds = seconds_of("additional_time", additional_time, 0, limits.TTL_MAX)
-        if boolean_of("replace_ttl", replace_ttl):
-            return seconds
-        return max(limits.TTL_MIN, self._claims[0].remaining() + seconds)
+    def _extend(self, additional_time: Seconds, replace_ttl: bool) -> Operation:
+        ttl = seconds_of("additional_time", additional_time, 0, limits.TTL_MAX)
+        if not boolean_of("replace_ttl", replace_ttl):
+            ttl = max(limits.TTL_MIN, self._claims[0].remaining() + ttl)
+        return self._renew(ttl, None, is_extension=True)
 
     def _campaigns_again(self, error: LockLostError) -> bool:
         """Whether a term that has ended with this error is followed by another. If so, logs the loss."""
         claim = self._claims[0]
         if not claim.is_lost() or claim.runtime.is_inherited:
             return False
+        # The cleanup after a signal may have noticed the loss, whose error then hides the signal's.
+        for hidden in contexts_of(error):
+            if isinstance(hidden, KeyboardInterrupt | SystemExit):
+                raise hidden
         if claim.ended != "closed":
             cause = f" ({error.__cause__!r})" if error.__cause__ else ""
             claim.runtime.post(partial(claim.runtime.log.warning, f"{error}{cause}. Campaigning again"))

@@ -4,44 +4,61 @@ from __future__ import annotations
 
 import math
 import time
-from typing import TYPE_CHECKING
+from typing import Generic, Protocol, TypeVar
 
 from . import _limits as limits
 from ._connection import Connection
 from ._loop import now
 from ._schedule import Schedule
 
-if TYPE_CHECKING:
-    from ._claim import Claim
+
+class Kept(Protocol):
+    """What the keeper needs of a claim."""
+
+    token: str
+
+    def is_unwanted(self) -> bool: ...
+
+    def is_ending(self) -> bool: ...
+
+    def schedule(self) -> None: ...
+
+    def tick(self) -> None: ...
 
 
-class Keeper:
+C = TypeVar("C", bound=Kept)
+
+
+class Keeper(Generic[C]):
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         # By lock token or session id, like the schedules.
-        self.held: dict[str, Claim] = {}
+        self.held: dict[str, C] = {}
         self.deadlines = Schedule()
         self.renewals = Schedule()
+        # The claims whose renewal is due, by deadline.
+        self._due = Schedule()
         # Most claims are released before their first tick, which schedules them.
-        self.fresh: set[Claim] = set()
+        self.fresh: set[C] = set()
         # The claims that are in a block or are ending. An interrupt can keep their holders from calling
         # the runtime's thread, so the ticks check them in rotation. Any thread may add to this set.
-        self.polled: set[Claim] = set()
-        self._rotation: list[Claim] = []
+        self.polled: set[C] = set()
+        self._rotation: list[C] = []
         # By lock token: the shortest TTL, in ms, that a late copy of a renewal may still set.
         self.pending_ttls: dict[str, float] = {}
         # The least that the wall clock has been ahead of `now()` since the deadlines were computed.
         self._wall_offset = time.time() - now()
 
-    def holds(self, claim: Claim) -> bool:
+    def holds(self, claim: C) -> bool:
         return self.held.get(claim.token) is claim
 
-    def drop(self, claim: Claim) -> None:
+    def drop(self, claim: C) -> None:
         self.fresh.discard(claim)
         self.polled.discard(claim)
         if self.holds(claim):
             self.deadlines.remove(claim.token)
             self.renewals.remove(claim.token)
+            self._due.remove(claim.token)
             del self.held[claim.token]
 
     def add_pending_ttl(self, token: str, ttl_ms: float) -> None:
@@ -57,19 +74,34 @@ class Keeper:
         return bool(unwanted)
 
     def tick(self) -> float:
-        """Returns the seconds until the first claim ends, or infinity if there is none."""
+        """Returns the seconds until the first claim ends: infinity if there is none, 0 if work is left."""
         self._follow_wall_clock()
         for claim in self.fresh:
             claim.schedule()
         self.fresh.clear()
         moment = now()
-        for schedule in (self.deadlines, self.renewals):
-            # The claim changes its own time. So if it raises an exception, it stays due.
-            while (first := schedule.first())[0] <= moment:
-                self.held[first[1]].tick()
+        # The claim changes its own time. So if it raises an exception, it stays due.
+        while (first := self.deadlines.first())[0] <= moment:
+            self.held[first[1]].tick()
+        has_more = self._renew(moment)
         self._poll()
+        if has_more:
+            return 0.0
         # The claims of an ended session have no deadline, but need ticks until they are dropped.
         return min(self.deadlines.first()[0] - now(), limits.TTL_MAX) if self.held else math.inf
+
+    def _renew(self, moment: float) -> bool:
+        """Renews the most urgent of the claims that are due. Returns whether any may be left."""
+        while (first := self.renewals.first())[0] <= moment:
+            self._due.set(first[1], self.deadlines.time_of(first[1]))
+            self.renewals.remove(first[1])
+        for _ in range(limits.RENEWALS_PER_TICK):
+            deadline, token = self._due.first()
+            if deadline == math.inf:
+                return False
+            self.held[token].tick()
+            self._due.remove(token)
+        return True
 
     def _follow_wall_clock(self) -> None:
         """If a virtual machine was paused, only the wall clock may show that the deadlines are nearer."""

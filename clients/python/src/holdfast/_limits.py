@@ -54,6 +54,12 @@ OBSOLETE_TIMES: Final = 100
 
 # How often timeouts, retries and renewals are checked.
 TICK: Final = 0.1
+# The runtime's thread does a bounded amount of each kind of work at a time, so that a burst of calls
+# can't hold up a renewal: the renewals that a tick sends, the calls that it ends, resends or checks for
+# a delay, and the callers' functions that one turn of the loop runs.
+RENEWALS_PER_TICK: Final = 500
+CALLS_PER_TICK: Final = 1_000
+POSTS_PER_TURN: Final = 256
 # The ticks go on for this long after the last call, so a caller's retry can use a slow connect.
 LINGER: Final = 1.0
 PING_AFTER: Final = 1.0
@@ -113,8 +119,9 @@ KEY_WAIT: Final = 0.1
 KEY_FUNCTION_MAX: Final = 60.0
 # So many requests of the greatest length fit into the service's frame of 1 MiB.
 FRAME_REQUESTS: Final = 64
-# One read from a socket. It holds a few hundred responses.
-READ_BYTES: Final = 64 * 1024
+# One read from a socket. It holds a few thousand responses, which is more than a turn of the loop
+# sends requests, so that no backlog of responses grows ahead of a renewal's.
+READ_BYTES: Final = 512 * 1024
 # The service disconnects a client before it has sent that much at once.
 RECEIVED_BYTES_MAX: Final = 32 * 1024 * 1024
 

@@ -115,8 +115,8 @@ class Link:
     def _flush(self) -> None:
         requests, self._unsent = self._unsent, []
         try:
-            for at in range(0, len(requests), limits.FRAME_REQUESTS):
-                self._socket.send(_encode(requests[at : at + limits.FRAME_REQUESTS]))
+            starts = range(0, len(requests), limits.FRAME_REQUESTS)
+            self._socket.send(*[_encode(requests[at : at + limits.FRAME_REQUESTS]) for at in starts])
         except Exception as error:
             # The next link sends the requests again.
             self._socket.fail(error)

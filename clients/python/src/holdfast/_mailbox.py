@@ -8,6 +8,8 @@ import threading
 from collections import deque
 from collections.abc import Callable
 
+from . import _limits as limits
+
 
 class Mailbox:
     """Runs functions on a loop, in order. Any thread may post, and many posts share one wakeup."""
@@ -67,7 +69,11 @@ class RuntimeMailbox(Mailbox):
         self._is_draining = True
         self._drains += 1
         try:
-            for _ in range(len(self._functions)):
+            count = len(self._functions)
+            if count > limits.POSTS_PER_TURN:
+                # The rest waits for the next turn, after the ticks and the responses.
+                self.wake()
+            for _ in range(min(count, limits.POSTS_PER_TURN)):
                 self._functions.popleft()()
         finally:
             self._is_draining = False

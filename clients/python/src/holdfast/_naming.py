@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import re
+import sys
 from collections.abc import Callable
 from string import Formatter
 from typing import Any
@@ -12,15 +13,26 @@ from ._errors import BadRequestError
 
 # A template for `str.format` whose fields are parameters, or a function with the same parameters.
 Naming = str | Callable[..., str]
+# As in "<shop.Database object at 0x7f3c5e2b1d90>", also inside the text of another object.
+_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+[>;:,]")
 
 
 class _NameFormatter(Formatter):
+    """Rejects a value whose text differs between processes, because its lock would exclude nobody."""
+
     def convert_field(self, value: Any, conversion: str | None) -> Any:
-        """A name with a memory address differs in each process, so its lock would exclude nobody."""
-        kind: Any = type(value)
-        if kind.__repr__ is object.__repr__ and (conversion in ("r", "a") or kind.__str__ is object.__str__):
-            raise BadRequestError(f"a {kind.__name__} has no text for the name of a lock: use an attribute")
-        return super().convert_field(value, conversion)
+        if inspect.isroutine(value):
+            raise _unstable(f"{value.__name__} is a function, which a template does not call")
+        if isinstance(value, set | frozenset) and not all(isinstance(item, int) for item in value):
+            raise _unstable("the order of a set differs between processes")
+        converted = super().convert_field(value, conversion)
+        if not isinstance(value, str | bytes) and _ADDRESS.search(str(converted)):
+            raise _unstable(f"the text of a {type(value).__name__} contains a memory address")
+        return converted
+
+
+def _unstable(reason: str) -> BadRequestError:
+    return BadRequestError(f"{reason}: for the name of a lock, use an attribute such as an id")
 
 
 _formatter = _NameFormatter()
@@ -30,18 +42,30 @@ def namer_of(naming: Naming, function: Callable[..., object]) -> Callable[..., s
     """A call gets the same name whether it passes a value by position, by keyword or by default."""
     if not callable(function):
         raise TypeError('the decorator needs the name of a lock: write @client.locked("order/{order_id}")')
-    signature = inspect.signature(function)
+    signature = _signature_of(function)
     if not callable(naming):
         _check_template(naming, signature)
 
     def name_for(*args: object, **kwargs: object) -> str:
         bound = signature.bind(*args, **kwargs)
         bound.apply_defaults()
-        if callable(naming):
-            return naming(*bound.args, **bound.kwargs)
-        return _formatter.vformat(naming, (), bound.arguments)
+        if not callable(naming):
+            return _formatter.vformat(naming, (), bound.arguments)
+        name = naming(*bound.args, **bound.kwargs)
+        if isinstance(name, str) and _ADDRESS.search(name):
+            raise _unstable(f"{name!r} contains a memory address")
+        return name
 
     return name_for
+
+
+def _signature_of(function: Callable[..., object]) -> inspect.Signature:
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        # An annotation may name a class that does not exist yet, or only for the type checker.
+        return inspect.signature(function, annotation_format=Format.STRING)
+    return inspect.signature(function)
 
 
 def _check_template(template: str, signature: inspect.Signature) -> None:

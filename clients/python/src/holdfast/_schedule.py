@@ -24,6 +24,9 @@ class Schedule:
         heapq.heappush(self._heap, (at, key))
         self._times[key] = at
 
+    def time_of(self, key: str) -> float:
+        return self._times[key]
+
     def remove(self, key: str) -> None:
         self._times.pop(key, None)
 

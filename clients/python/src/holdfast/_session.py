@@ -18,7 +18,7 @@ _FINAL = (None, "not_held", "session_ended", "bad_request", "forbidden")
 
 
 class SessionClaim(Claim):
-    def __init__(self, keeper: Keeper, grant: Grant) -> None:
+    def __init__(self, keeper: Keeper[Claim], grant: Grant) -> None:
         self.claims: set[BoundClaim] = set()
         # Claims that may end before the session, until a keep-alive has certainly renewed them.
         self.lagging: set[BoundClaim] = set()

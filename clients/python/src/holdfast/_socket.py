@@ -43,9 +43,10 @@ class Socket(asyncio.BufferedProtocol):
         if self._failure is not None:
             asyncio.get_running_loop().call_soon(broken, self._failure)
 
-    def send(self, text: str) -> None:
+    def send(self, *texts: str) -> None:
         if self._transport is not None:
-            self._protocol.send_text(text.encode())
+            for text in texts:
+                self._protocol.send_text(text.encode())
             self._write()
 
     def close(self) -> None:
@@ -104,7 +105,8 @@ class Socket(asyncio.BufferedProtocol):
             raise protocol.parser_exc or EOFError(f"the server has closed it with {protocol.close_rcvd}")
 
     def _write(self) -> None:
-        for data in self._protocol.data_to_send():
-            # After a few writes to a broken transport, asyncio would call log handlers on this thread.
-            if self._transport is not None and not self._transport.is_closing():
-                self._transport.write(data)
+        # Each system call gives up the GIL, and a busy program returns it only after 5 ms.
+        data = b"".join(self._protocol.data_to_send())
+        # After a few writes to a broken transport, asyncio would call log handlers on this thread.
+        if self._transport is not None and not self._transport.is_closing():
+            self._transport.write(data)

@@ -95,8 +95,11 @@ class Lock(OneLock, _Blocking):
         self._renew(ttl, metadata).run()
 
     def extend(self, additional_time: Seconds, replace_ttl: bool = False) -> None:
-        """Renews with `additional_time` as the TTL, plus the remaining time unless `replace_ttl` is set."""
-        self.renew(ttl=self._extended_ttl(additional_time, replace_ttl))
+        """Renews with `additional_time` as the TTL, plus the remaining time unless `replace_ttl` is set.
+
+        Fails with the code `ttl_pending` if the lock could not be trusted for that long.
+        """
+        self._extend(additional_time, replace_ttl).run()
 
     def downgrade(self) -> None:
         """Makes an exclusive lock shared. Stop writing first: readers may come in even if the call fails."""
