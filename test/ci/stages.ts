@@ -78,7 +78,8 @@ export const STAGES: readonly Stage[] = [
   {
     name: 'compute',
     level: 'ci',
-    purpose: 'tests that depend on no lease: models, tooling, the archive, the alert rules, deployment files',
+    purpose:
+      "tests that depend on no lease: models, tooling, the clients' linters, the archive, alert rules, deployment files",
     groups: ['heavy', 'package'],
     paths: [
       'audit/live/archive.audit',
@@ -87,6 +88,7 @@ export const STAGES: readonly Stage[] = [
       'audit/live/stores.audit',
       'doctor/archive.audit',
       'clients/exports.clients',
+      'clients/linters.clients',
       'dev/provide-',
       'observe/rules.tools',
       'deploy/machine.tools',
@@ -193,8 +195,8 @@ export const STAGES: readonly Stage[] = [
   {
     name: 'client-builds',
     level: 'full',
-    purpose: 'the linters, unit tests and guides of the Python, Go and Java clients',
-    paths: ['java.clients', 'packages.clients'],
+    purpose: 'the unit tests and guides of the Python, Go and Java clients, and the oldest and newest Python',
+    paths: ['java.clients', 'packages.clients', 'python-versions.clients'],
     workers: 1,
   },
   {

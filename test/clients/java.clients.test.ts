@@ -104,7 +104,7 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     folder = await temporaryFolder();
     server = await startRestored(folder.path, ['--allow-host', 'locks.test']);
     await copyJavaSources(folder.path);
-    const build = ['mvn', ...MAVEN_FLAGS, '-Plint', 'verify'];
+    const build = ['mvn', ...MAVEN_FLAGS, 'verify'];
     report = await run(folder.path, build, { HOLDFAST_TEST_URL: server.url });
     const modules = ['holdfast-shedlock', 'holdfast-spring-integration', 'holdfast-client'];
     const paths = modules.map((module) => classPathOf(join(folder.path, 'clients/java', module, 'target')));
@@ -127,7 +127,7 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     await folder?.remove();
   });
 
-  test('JUnit, google-java-format and Error Prone pass, and nothing is skipped', () => {
+  test('JUnit passes, and nothing is skipped', () => {
     expect(report.match(/Tests run: [1-9]\d*, Failures: 0, Errors: 0, Skipped: 0$/gm)).toHaveLength(3);
   });
 

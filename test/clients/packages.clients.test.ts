@@ -1,24 +1,12 @@
-/** The linters, type checkers and unit tests of the Python and Go clients, and the examples of their pages. */
+/** The unit tests of the Python and Go clients, and the examples of their pages. */
 import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { cacheFolder } from '../../src/cli/dev/programs/provide.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { type HoldfastServer, ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { startPostgres } from '../servers/postgres.ts';
 import { startRestored } from './restored-server.ts';
-import {
-  DRIVERS,
-  GO_CLIENT,
-  goMissing,
-  PYTHON,
-  PYTHON_CLIENT,
-  pythonMissing,
-  run,
-  staticcheckMissing,
-} from './toolchains.ts';
-
-const BENCH = join(ROOT, 'bench/alternatives/clients');
+import { GO_CLIENT, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
@@ -69,14 +57,6 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
 
   test('pytest', () => python('pytest', '--quiet'));
 
-  test('mypy --strict', () => python('mypy', '--cache-dir', cacheFolder('mypy'), 'src', 'tests', DRIVERS));
-
-  test('ruff', async () => {
-    const settings = ['--no-cache', '--config', 'pyproject.toml', '.', join(ROOT, 'test/clients'), BENCH];
-    await python('ruff', 'check', ...settings);
-    await python('ruff', 'format', '--check', ...settings);
-  });
-
   test('the installed package runs the examples of its guide and of the README', async () => {
     const site = join(folder.path, 'site');
     const offline = ['--no-index', '--no-deps', '--no-build-isolation', '--no-compile'];
@@ -92,6 +72,7 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
       'shipping under order/42',
       'continuing export',
       "kept with {'step': 'upload'}",
+      'reacquired for at most 10 s: True',
       'scheduling invoices',
       'scheduling reminders',
       "[('index/a', 'exclusive'), ('index/b', 'shared')]",
@@ -103,7 +84,6 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
 });
 
 describe.skipIf(goMissing).concurrent('Go', () => {
-  const MODULES = [GO_CLIENT, join(DRIVERS, 'go')];
   const FENCING_TEST = join(import.meta.dirname, 'fencing_test.go');
   const isBilling = (code: string): boolean => code.startsWith('package billing');
 
@@ -111,15 +91,6 @@ describe.skipIf(goMissing).concurrent('Go', () => {
   test('go test -race, with the examples', async () => {
     const command = ['go', 'test', '-race', '-count=1', '-parallel=16', '-v'];
     expect(await run(GO_CLIENT, command, { HOLDFAST_URL: '' })).toContain('--- PASS: ExampleLock_Detach');
-  });
-
-  test('gofmt and go vet', async () => {
-    expect(await run(ROOT, ['gofmt', '-l', ...MODULES, BENCH, FENCING_TEST])).toBe('');
-    for (const module of MODULES) await run(module, ['go', 'vet', './...']);
-  });
-
-  test.skipIf(staticcheckMissing)('staticcheck', async () => {
-    await run(GO_CLIENT, [process.env['HOLDFAST_STATICCHECK']!, './...']);
   });
 
   test('a module of its own runs the examples of the guide and of the README', async () => {

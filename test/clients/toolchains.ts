@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { ROOT } from '../servers/holdfast.ts';
 
-const isMissing = (name: string): boolean => (process.env[`HOLDFAST_${name}_MISSING`] ?? '') !== '';
+export const isMissing = (name: string): boolean => (process.env[`HOLDFAST_${name}_MISSING`] ?? '') !== '';
 
 export const pythonMissing = isMissing('PYTHON_TOOLS');
 export const goMissing = isMissing('GO');

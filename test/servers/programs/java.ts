@@ -45,16 +45,25 @@ export async function classPathOf(target: string): Promise<string> {
   return [join(target, 'classes'), join(target, 'test-classes'), dependencies].join(delimiter);
 }
 
-/** Compiles the module once per state of the sources, and returns its class path. */
-export async function buildJavaProgram(module: string): Promise<string> {
-  const hash = createHash('sha256').update(module);
-  for (const path of await sourceFiles()) hash.update(await readFile(join(ROOT, path)));
+/** Runs Maven on a copy of the sources, unless it has succeeded on the same ones. Returns the path of `result`. */
+async function runMavenOnce(title: string, result: string, ...args: string[]): Promise<string> {
+  const hash = createHash('sha256').update(args.join());
+  for (const path of await sourceFiles()) hash.update(path).update(await readFile(join(ROOT, path)));
   const version = hash.digest('hex').slice(0, 12);
-  const result = join(module, 'target/classpath');
   const source = cachedInPlace(`java-${version}`, result, 'building it with Maven', async (folder) => {
     await copyJavaSources(folder);
-    await mustRun('mvn', [...MAVEN_FLAGS, '--quiet', '-pl', `../../${module}`, '-am', 'compile'], folder);
+    await mustRun('mvn', [...MAVEN_FLAGS, '--quiet', ...args], folder);
   });
-  const { path } = await provide({ title: module, sources: [{ ...source, version }] });
-  return classPathOf(dirname(path));
+  return (await provide({ title, sources: [{ ...source, version }] })).path;
+}
+
+/** Compiles the module, and returns its class path. */
+export async function buildJavaProgram(module: string): Promise<string> {
+  const result = join(module, 'target/classpath');
+  return classPathOf(dirname(await runMavenOnce(module, result, '-pl', `../../${module}`, '-am', 'compile')));
+}
+
+/** Checks all modules and their tests with javac's warnings, Error Prone and google-java-format. */
+export async function lintJava(): Promise<void> {
+  await runMavenOnce('Java sources that pass the linters', '', '-Plint', 'test-compile', 'spotless:check');
 }

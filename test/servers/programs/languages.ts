@@ -4,10 +4,12 @@ import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, printsVersion, provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
 import { cachedInPlace } from './sources.ts';
+import { provideTool } from './table.ts';
 
 /** The Python client's only dependency. */
 export const WEBSOCKETS = 'websockets==17.4';
-const PYTHON_TOOLS = [WEBSOCKETS, 'hatchling==1.33.0', 'mypy==2.5.0', 'pytest==9.2.0', 'ruff==0.17.8'];
+const PYTEST = 'pytest==9.2.0';
+const PYTHON_TOOLS = [WEBSOCKETS, 'hatchling==1.33.0', 'mypy==2.5.0', PYTEST, 'ruff==0.17.8'];
 /** The programs in which the Python client is tested. pip compiles uWSGI. */
 export const PYTHON_HOSTS = [
   WEBSOCKETS,
@@ -33,6 +35,16 @@ export async function provideVirtualEnvironment(packages: readonly string[] = PY
     minVersion: '3.11',
     sources: [installed('python3')],
   });
+  return provideEnvironmentOf(python, packages);
+}
+
+/** The oldest or the newest Python and websockets that the client allows, with pytest. */
+export async function providePythonAt(end: 'oldest' | 'newest'): Promise<Binary> {
+  const websockets = end === 'oldest' ? 'websockets==15.0' : WEBSOCKETS;
+  return provideEnvironmentOf(await provideTool(`python-${end}`), [websockets, PYTEST]);
+}
+
+function provideEnvironmentOf(python: Binary, packages: readonly string[]): Promise<Binary> {
   const key = createHash('sha256').update(packages.join()).digest('hex').slice(0, 12);
   const name = `python-${python.version}-${key}`;
   const source = cachedInPlace(name, 'bin/python', 'installing it with pip', async (folder) => {

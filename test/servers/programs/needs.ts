@@ -6,7 +6,13 @@ import { provideRelease, RELEASES } from '../release.ts';
 import { serverRuntime } from '../runtime.ts';
 import { installJavaInCi } from './apt.ts';
 import { buildJavaProgram, JAVA_DRIVER, provideJdk } from './java.ts';
-import { provideGo, provideStaticcheck, provideVirtualEnvironment, PYTHON_HOSTS } from './languages.ts';
+import {
+  provideGo,
+  providePythonAt,
+  provideStaticcheck,
+  provideVirtualEnvironment,
+  PYTHON_HOSTS,
+} from './languages.ts';
 import { OTHER_NODES, provideNode } from './node.ts';
 import { provideNpmTools } from './npm.ts';
 import { provideTool, type ToolName } from './table.ts';
@@ -22,6 +28,8 @@ export const ANNOUNCED = {
   ALERTMANAGER: () => provideTool('alertmanager'),
   PYTHON_TOOLS: () => provideVirtualEnvironment(),
   PYTHON_HOSTS: () => provideVirtualEnvironment(PYTHON_HOSTS),
+  PYTHON_OLDEST: () => providePythonAt('oldest'),
+  PYTHON_NEWEST: () => providePythonAt('newest'),
   GO: provideGo,
   JDK: provideJdk,
   STATICCHECK: provideStaticcheck,
@@ -49,6 +57,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/conformance\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
   [/python-hosts\.clients/, ['PYTHON_HOSTS']],
+  [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],
   [/soak\.audit/, ['REDIS_SERVER']],
   [/stores\.audit/, tools('pgbouncer')],
