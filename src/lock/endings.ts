@@ -3,6 +3,7 @@
  * session or batch. queue.ts decides who gets the lock next.
  */
 import { EndReason, RowKind } from './table/row-kinds.ts';
+import { recordLoss } from './table/stubs.ts';
 import { closeStub, endClaim, endBoundRow } from './transitions.ts';
 import type { Decision } from './decision.ts';
 import { LostEvent } from './machine-observer.ts';
@@ -54,12 +55,12 @@ export function closeWithClaims(decision: Decision, stub: number, reason: EndRea
   let ended = 0;
   decision.nextNumber();
   effects.closed(slot, stub, reason);
-  closeStub(slot, stub, now, (row) => {
+  closeStub(slot, stub, reason, now, (row) => {
     const contendedLock = slot.contendedLockOf(row);
     if (slot.claims.kind(row) === RowKind.waiter) {
       endWaiter(decision, row);
     } else {
-      ended++;
+      if (ended++ === 0 && reason === EndReason.expired) recordLoss(slot.arena, stub, now);
       applyClaimEnd(decision, row, EndReason.sessionEnded);
     }
     if (contendedLock !== undefined && contendedLock.waiters.size > 0) slot.extras.backlog.add(contendedLock);

@@ -107,6 +107,8 @@ export function expire(
   if (!claims.exists(row)) return 0;
   const kind = claims.kind(row);
   if (!claims.hasOwnTime(row) && kind !== RowKind.waiter) return Infinity;
+  // A wide session's deadline gives its stubs timers when it passes.
+  if ((slot.arena.deadlineOf(row - slot.arena.base)?.freeAt ?? now) > now) return Infinity;
   const freeAt = claims.freeAt(row);
   if (freeAt > now) return freeAt;
   decision.begin(slot, now, effects, observer);

@@ -1,10 +1,7 @@
 /** The result of an op. One object is reused for all ops. */
 import { CODES, type ErrorCode } from '../platform/errors.ts';
+import { SessionSlot, type SessionSlots } from './session-state/session-slots.ts';
 import type { ClaimTable } from './table/claim-table.ts';
-
-/** A slot's state in a session: `pending` until the session has a lock there, then `active`. */
-export const SessionSlot = { pending: 0, active: 1 } as const;
-export type SessionSlot = (typeof SessionSlot)[keyof typeof SessionSlot];
 
 export class Outcome {
   /** HTTP status. Undefined while `queued` is not 0, because there is no final response yet. */
@@ -45,8 +42,10 @@ export class Outcome {
   limit = 0;
   /** Get, lock_held: the remaining lock delay in ms, 0 = no delay. */
   retryAfterMs = 0;
-  /** sessionRenew, sessionGet, sessionEnd: the session's slots. Valid until the next op. */
-  sessionSlots: ReadonlyMap<number, SessionSlot> | undefined;
+  /** sessionRenew, sessionGet, sessionEnd, widening: the session's slots. Valid until the next op. */
+  sessionSlots: SessionSlots | undefined;
+  /** Ops with the flag `wide` on a wide session: its age in ms, Infinity if that is unknown. Otherwise -1. */
+  wideAgeMs = -1;
   /** sessionJoin: the former state of the slot; `pending` also for a new one. */
   slotState: SessionSlot = SessionSlot.pending;
 
@@ -67,6 +66,7 @@ export class Outcome {
     this.limit = 0;
     this.retryAfterMs = 0;
     this.sessionSlots = undefined;
+    this.wideAgeMs = -1;
     this.slotState = SessionSlot.pending;
   }
 

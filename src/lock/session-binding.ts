@@ -1,17 +1,21 @@
 /**
  * Binds claims to sessions and atomic batches. In each slot, a row called a stub
  * represents the session or batch. The slot creates the stub with the first claim
- * or waiter that is bound to it.
+ * or waiter that is bound to it. For a session, that needs the flag `newStub` or a deadline
+ * that is open (session-state/session-deadlines.ts).
  */
 import { copyWords, viewOf } from '../platform/byte-ranges.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { BATCH_KEY, type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
+import type { EffectWriter } from './journal/effects.ts';
 import type { Outcome } from './outcome.ts';
+import type { Slot } from './slot.ts';
 import { beginStubKey, STUB_KEY_BYTES_MAX } from './keys.ts';
 import { ClaimSource } from './table/row-fields.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
-import { boundCount } from './table/stubs.ts';
+import type { SessionDeadline, StubName } from './session-state/session-deadlines.ts';
+import { boundCount, linkStub } from './table/stubs.ts';
 import { openStub } from './transitions.ts';
 import type { Decision } from './decision.ts';
 
@@ -58,8 +62,7 @@ export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
   if (op.sessionLength > 0) {
     // `endExpired` may have closed the stub.
     if (!claims.exists(bindings.stub)) bindings.stub = 0;
-    bindings.needsStub =
-      bindings.stub === 0 && (op.flags & OpFlag.newStub) !== 0 && !wasClosed(decision, op, STUB_KEY);
+    bindings.needsStub = bindings.stub === 0 && mayCreateStub(decision, op);
     const isOwnStub =
       bindings.stub !== 0 && claims.hasPrincipal(bindings.stub, op.bytes, op.principalAt, op.principalLength);
     if (!isOwnStub && !bindings.needsStub) out.reject('session_ended');
@@ -74,10 +77,23 @@ export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
   return out.code === 0;
 }
 
+function mayCreateStub(decision: Decision, op: Op): boolean {
+  if (wasClosed(decision, op, STUB_KEY)) return false;
+  return (
+    (op.flags & OpFlag.newStub) !== 0 ||
+    (deadlineOf(decision.slot)?.isOpen(decision.slot, decision.now) ?? false)
+  );
+}
+
+/** The deadline of the session whose key `stubKey` built last. */
+function deadlineOf(slot: Slot): SessionDeadline | undefined {
+  return slot.arena.deadlines?.find(slot.shard, source);
+}
+
 /**
  * Creates the missing stubs.
  *
- * @param ttlMs TTL of a new session stub
+ * @param ttlMs TTL of a new session stub, if the op has the flag `newStub`
  */
 export function createBindings(
   decision: Decision,
@@ -86,13 +102,39 @@ export function createBindings(
 ): { readonly stub: number; readonly batch: number } {
   if (bindings.needsStub) {
     stubKey(op, STUB_KEY, op.sessionAt, op.sessionLength);
-    bindings.stub = createStub(decision, RowKind.stub, ttlMs);
+    bindings.stub = createSessionStub(decision, op, ttlMs);
   }
   if (bindings.needsBatch) {
     stubKey(op, BATCH_KEY, op.batchAt, op.batchLength);
     bindings.batch = createStub(decision, RowKind.batch, LIMITS.unconfirmedMs);
   }
   return bindings;
+}
+
+function createSessionStub(decision: Decision, op: Op, ttlMs: number): number {
+  const { slot, effects } = decision;
+  const deadline = deadlineOf(slot);
+  if ((op.flags & OpFlag.newStub) === 0)
+    return createLinkedStub(slot, source, decision.nextNumber(), deadline!, effects);
+  const row = createStub(decision, RowKind.stub, ttlMs);
+  if (deadline !== undefined) linkStub(slot.arena, row, slot.number, deadline);
+  return row;
+}
+
+/** Creates a session's stub that has no time of its own, as the effect `number`. */
+export function createLinkedStub(
+  slot: Slot,
+  from: StubSource,
+  number: number,
+  deadline: SessionDeadline,
+  effects: EffectWriter,
+): number {
+  from.hash = number >>> 0;
+  const row = openStub(slot, from, RowKind.stub, number, deadline.ttlMs);
+  effects.opened(slot, row);
+  slot.claims.setFreeAt(row, 0);
+  linkStub(slot.arena, row, slot.number, deadline);
+  return row;
 }
 
 /** Creates a stub with the key that `stubKey` built last. */
@@ -130,8 +172,19 @@ function wasClosed({ slot, now }: Decision, op: Op, mark: number): boolean {
   return slot.hasEndedStub(source.bytes, 0, source.keyLength, now);
 }
 
-const source = new ClaimSource(new Uint8Array(STUB_KEY_BYTES_MAX + LIMITS.principalBytesMax));
-const sourceView = new DataView(source.bytes.buffer);
+/** The key of a stub, directly followed by its principal. */
+export class StubSource extends ClaimSource implements StubName {
+  readonly view: DataView;
+  readonly at = 0;
+
+  constructor() {
+    super(new Uint8Array(STUB_KEY_BYTES_MAX + LIMITS.principalBytesMax));
+    this.view = new DataView(this.bytes.buffer);
+  }
+}
+
+const source = new StubSource();
+const sourceView = source.view;
 
 /**
  * Builds the key of a stub: the op's namespace, the mark of a stub, and the id at

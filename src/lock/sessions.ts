@@ -3,18 +3,22 @@
  * slots.
  *
  *   session       opened ── renewed … ──► ended or expired
- *     its slots   pending (joined) ──► active
+ *     its slots   pending (joined) ──► active ──the session is widened──► pending
  *   session stub  created with the first claim ── renewed … ──► ended or expired, with all its claims
  *   batch stub    created with the first pending claim ──► confirmed, ended or expired
  *
  * Ops on stubs are sent between processes. The sender checks the session itself first.
+ * docs/internals/sessions.md explains narrow and wide sessions.
  */
 import { LIMITS } from '../platform/limits.ts';
-import { Kind, type Op } from '../platform/op.ts';
+import { Kind, type Op, OpFlag } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
+import { heldSince } from './held-time.ts';
 import { renewRow } from './claim-ops.ts';
 import { hasLostPrincipal } from './journal/session-labels.ts';
-import { type Outcome, SessionSlot } from './outcome.ts';
+import { SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
+import type { Outcome } from './outcome.ts';
+import { SessionSlot } from './session-state/session-slots.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
 import { boundCount } from './table/stubs.ts';
 import { confirmBatch, openStub, setSessionSlot } from './transitions.ts';
@@ -28,9 +32,15 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   if (row === 0 || !mayUse(decision, row, op)) return out.reject('session_ended');
   out.status = 200;
   out.setClaim(slot.claims, row);
+  const knowsWide = (op.flags & OpFlag.wide) !== 0;
+  if (knowsWide && op.kind === Kind.sessionJoin) widen(decision, row, op.fencingToken);
+  if (knowsWide) out.wideAgeMs = wideAgeMs(decision, row);
+  const isWide = out.wideAgeMs >= 0;
   switch (op.kind) {
     case Kind.sessionRenew:
       out.sessionSlots = slot.extras.sessionSlots.get(row);
+      // A wide session must not outlive its stubs, because it can't tell later that some are missing.
+      if (isWide && (op.flags & OpFlag.afterStubs) === 0) return;
       slot.claims.disarm(row);
       out.armable = true;
       return;
@@ -42,11 +52,43 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
       closeWithClaims(decision, row, EndReason.released);
       return;
     case Kind.sessionJoin:
+      if (knowsWide) {
+        out.sessionSlots = slot.extras.sessionSlots.get(row);
+        return;
+      }
       out.slotState = slot.extras.sessionSlots.get(row)!.get(op.fencingToken) ?? SessionSlot.pending;
       return joinSlot(decision, row, op.fencingToken, SessionSlot.pending);
     default:
-      return joinSlot(decision, row, op.fencingToken, SessionSlot.active);
+      return joinSlot(decision, row, op.fencingToken, isWide ? SessionSlot.pending : SessionSlot.active);
   }
+}
+
+/** See `Outcome.wideAgeMs`. The stored form of a wide session is just a long list of pending slots. */
+function wideAgeMs({ slot, now }: Decision, row: number): number {
+  const { pendingCount, wasWidened } = slot.extras.sessionSlots.get(row)!;
+  if (pendingCount <= LIMITS.narrowSessionSlotsMax) return -1;
+  if (slot.fencingToken(row) <= slot.servedFrom) return Infinity;
+  if (!wasWidened) return -1;
+  return slot.promisedUntil(row) === 0 ? 0 : heldSince(slot.grantedAt(row), now);
+}
+
+/**
+ * Joins all slots of a place, of which `last` is the highest, and makes the session's active slots pending. The
+ * sender has found their stubs. Stops when the entry is full; the response shows how far it got.
+ */
+function widen(decision: Decision, row: number, last: number): void {
+  const { slot, effects } = decision;
+  const slots = slot.extras.sessionSlots.get(row)!;
+  const makePending = (of: number): void => {
+    if (effects.bytesLeft() < 2 * SHORT_EFFECT_BYTES_MAX) return;
+    decision.nextNumber();
+    effects.joined(slot, row, of, SessionSlot.pending);
+    slots.set(of, SessionSlot.pending);
+  };
+  slots.wasWidened = true;
+  for (let of = last - (last % LIMITS.slots); of <= last; of++)
+    if (slots.get(of) === undefined) makePending(of);
+  for (const [of, state] of slots.few) if (state === SessionSlot.active) makePending(of);
 }
 
 function openSession(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -72,10 +114,7 @@ function openSession(decision: Decision, found: number, op: Op, out: Outcome): v
   out.setClaim(claims, row);
 }
 
-/**
- * Records that the session has locks in the slot `of`. The state never changes from
- * active back to pending.
- */
+/** Records that the session has locks in the slot `of`. An active slot stays active. */
 function joinSlot(decision: Decision, row: number, of: number, state: SessionSlot): void {
   const { slot, effects } = decision;
   const before = slot.extras.sessionSlots.get(row)!.get(of);

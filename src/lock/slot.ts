@@ -13,7 +13,7 @@ import { ClaimTable } from './table/claim-table.ts';
 import type { ContendedLock } from './table/contended-lock.ts';
 import { EndedTokens } from './table/ended-tokens.ts';
 import { latin1 } from './latin1.ts';
-import type { SessionSlot } from './outcome.ts';
+import type { SessionSlots } from './session-state/session-slots.ts';
 import { RowFlag } from './table/row-kinds.ts';
 import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
 import { findStub } from './table/stubs.ts';
@@ -28,7 +28,7 @@ const CLAIM_BYTES = 18;
 const ENDED_BYTES = 11;
 const FRAME_BYTES = 32;
 
-const { COUNTER, CHANGED_IN, SERVED_FROM, FLAGS } = SummaryField;
+const { COUNTER, CHANGED_IN, SERVED_FROM, FLAGS, SHARD, ANNOUNCEMENT } = SummaryField;
 const { EXTRAS, CLEAN } = SummaryFlag;
 
 /** The largest `sizeBytes` that a slot with these rows can have, however many ended tokens it remembers. */
@@ -66,7 +66,7 @@ class Extras {
   /** Every row of a contended lock → its ContendedLock. */
   readonly contendedLocks = new Map<number, ContendedLock>();
   /** Row of a session → the slots that it has locks in. */
-  readonly sessionSlots = new Map<number, Map<number, SessionSlot>>();
+  readonly sessionSlots = new Map<number, SessionSlots>();
   /** The tokens of ended claims that were acquired with an Idempotency-Key. */
   readonly endedKeyed = new EndedTokens(LIMITS.idempotencyWindowMs);
 
@@ -125,6 +125,16 @@ export class Slot extends ClaimTable {
   }
   set changedIn(round: number) {
     this.summary.setFloat64(this.summaryAt + CHANGED_IN, round, true);
+  }
+
+  /** The index of the shard in which the worker serves the slot. */
+  get shard(): number {
+    return this.summary.getInt32(this.summaryAt + SHARD, true);
+  }
+
+  /** The number of the announcement with which the worker began to serve the slot. */
+  get announcement(): number {
+    return this.summary.getInt32(this.summaryAt + ANNOUNCEMENT, true);
   }
 
   /** Records whether the slot has had no effect since its last checkpoint began. */

@@ -6,8 +6,8 @@
 import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../platform/op.ts';
 import type { ClaimSource } from './table/row-fields.ts';
 import { ContendedLock } from './table/contended-lock.ts';
-import { addStub, bindRow, boundRows, removeStub, unbindRow } from './table/stubs.ts';
-import type { SessionSlot } from './outcome.ts';
+import { addStub, bindRow, boundCount, boundRows, removeStub, unbindRow } from './table/stubs.ts';
+import { type SessionSlot, SessionSlots } from './session-state/session-slots.ts';
 import { EndReason, MODE_UNIT, RowFlag, RowKind } from './table/row-kinds.ts';
 import type { Slot } from './slot.ts';
 
@@ -156,7 +156,7 @@ export function openStub(
   const { claims } = slot;
   if (kind === RowKind.session) {
     const session = claims.insert(from, number, ttlMs, kind);
-    slot.extras.sessionSlots.set(session, new Map());
+    slot.extras.sessionSlots.set(session, new SessionSlots());
     return session;
   }
   const row = claims.insert(from, number, ttlMs, kind | RowFlag.byNumber);
@@ -171,10 +171,23 @@ export function boundRowsOf(slot: Slot, stub: number): number[] {
 
 /**
  * Removes a session or stub. Calls `endRow` for each row that is bound to a stub.
- * The key is remembered, so that a late request can't open it again.
+ * The key is remembered, so that a late request can't open it again. The exception is a session's stub that
+ * expires empty: nothing was lost, and the session may need it again at once.
  */
-export function closeStub(slot: Slot, stub: number, now: number, endRow: (row: number) => void): void {
+export function closeStub(
+  slot: Slot,
+  stub: number,
+  reason: EndReason,
+  now: number,
+  endRow: (row: number) => void,
+): void {
   const { claims } = slot;
+  if (
+    reason === EndReason.expired &&
+    claims.kind(stub) === RowKind.stub &&
+    boundCount(slot.arena, stub) === 0
+  )
+    return dropStub(slot, stub);
   if (claims.kind(stub) !== RowKind.session) for (const row of boundRowsOf(slot, stub)) endRow(row);
   slot.rememberStub(stub, now);
   dropStub(slot, stub);

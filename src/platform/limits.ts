@@ -80,6 +80,11 @@ export const LIMITS = {
   idempotencyWindowMs: 300_000,
   /** Claims per session, all of which are released when the session ends. */
   sessionLocksMax: 100_000,
+  /**
+   * A session that uses more slots becomes wide (docs/internals/sessions.md). That takes about as long as
+   * joining this many slots one by one.
+   */
+  narrowSessionSlotsMax: 16,
   /** Locks per page of a listing, to keep a response small. */
   listLimitMax: 1_000,
   listLimitDefault: 100,

@@ -161,6 +161,23 @@ export const OpFlag = {
    * so no copy of it can arrive later. Versions that don't know the flag ignore it in a forward.
    */
   sentOnce: 64,
+  /**
+   * Only on ops on sessions and their stubs, which reuse the bit of `newStub`. Versions that don't know the
+   * flag treat every session as narrow (docs/internals/sessions.md).
+   *
+   *   sessionRenew, -Get, -End  a wide session lists its slots as bits, and sessionRenew doesn't extend it
+   *   sessionJoin               widens the session: joins the slot and all lower ones of its place
+   *   sessionActivate           set by the worker: a wide session keeps the slot pending
+   *   stubRenew, stubEnd        for all slots of the term. A renewal's `fencingToken` is the session's age in ms
+   */
+  wide: 64,
+  /** Only on a wide sessionRenew, which reuses the bit of `resumed`: all stubs are renewed, so extend it. */
+  afterStubs: 16,
+  /**
+   * Only on a wide stubRenew, which reuses the bit of `resumed`: the home lists all slots of this place, and
+   * none as active. So the worker may create and remove stubs on its own.
+   */
+  opensPlace: 16,
 } as const;
 
 /** The acquire options among the fields of `Op`. protocol/acquire-options.ts declares their rules. */

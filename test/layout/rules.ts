@@ -34,6 +34,7 @@ const PURE_PLATFORM = [
   'platform/errors',
   'platform/limits',
   'platform/op',
+  'platform/slot-set',
   'platform/tables/table-hash',
 ];
 

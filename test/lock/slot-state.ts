@@ -99,7 +99,7 @@ export function durableState(slot: Slot): unknown {
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   const sessions = [...slot.extras.sessionSlots].map(([row, slots]) => ({
     number: claims.fencingToken(row),
-    slots: [...slots],
+    slots: [...slots].sort(([a], [b]) => a - b),
   }));
   sessions.sort((a, b) => a.number - b.number);
   const onStubs = slot

@@ -110,6 +110,10 @@ export function setOverloadLimits(random: Random): void {
   validateLimits(limits);
 }
 
+export function setWideSessionLimits(random: Random): void {
+  limits.narrowSessionSlotsMax = random.pick([0, 1]);
+}
+
 export function restoreLimits(): void {
   Object.assign(limits, DEFAULTS);
 }

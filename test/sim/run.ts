@@ -15,6 +15,7 @@ import {
   setEvictionLimits,
   setOverloadLimits,
   setPlaceLimits,
+  setWideSessionLimits,
   widenLimits,
 } from './drawn-limits.ts';
 import { drawFeatures, type Features } from './features/features.ts';
@@ -126,6 +127,7 @@ export async function run(seed: number, profileName?: ProfileName, chosen?: Feat
   drawLimits(random.fork('limits'), profile);
   if (features.includes('places')) setPlaceLimits(SLOTS / 2);
   if (features.includes('overload')) setOverloadLimits(random.fork('overload'));
+  if (features.includes('wideSessions')) setWideSessionLimits(random.fork('wideSessions'));
   const evictions = profile.evictions ?? random.fork('evictions').pick<Evictions>(['none', 'normal']);
   setEvictionLimits(evictions);
   const machines = profile.embedded ? 1 : MACHINES;

@@ -144,12 +144,26 @@ class Batch implements AtomicBatch {
     for (const part of groups[next]) part.isSent = true;
     fanOut({
       items: groups[next].flatMap(({ items }) => items),
-      send: (item, done) => {
-        this.batch.acquire(op, item);
-        this.calls.callAt(item.slot, op, RetryOn.unserved, done);
-      },
+      send: (item, done) => this.sendAcquire(item, done),
       responded: (item, reply) => this.acquired(item, reply),
       finished: () => this.acquire(groups, next + 1),
+    });
+  }
+
+  /** A slot that this process took for active may have no stub, if the session is wide. Then it joins after all. */
+  private sendAcquire(item: AtomicItem, done: Done, isRetry = false): void {
+    const { batch, calls } = this;
+    const { membership, slot } = item;
+    const hasJoined = membership === undefined || membership.isNew || isRetry;
+    batch.acquire(op, item);
+    calls.callAt(slot, op, RetryOn.unserved, (reply) => {
+      if (hasJoined || reply.response.code !== CODES.session_ended.wire) return done(reply);
+      membership.name.atHome(op, Kind.sessionJoin, batch.receivedAt, slot);
+      calls.call(op, RetryOn.unknown, (joined) => {
+        if (joined.response.code !== 0) return done(joined);
+        this.joined(membership, joined);
+        this.sendAcquire(item, done, true);
+      });
     });
   }
 

@@ -39,6 +39,7 @@ export function createCoordinators(
   const slots = {
     map,
     slotOfKey: locator.slotOfKey.bind(locator),
+    placeAround: locator.placeAround.bind(locator),
     submitAt: routing.submitAt.bind(routing),
   };
   // Created first, so that sweeps and shutdown reach it before the calls that adopt its first attempts.

@@ -29,6 +29,7 @@
  *                    because of its own pending claim, so it is not retried after an
  *                    unknown outcome
  */
+import type { OwnerMap } from '../../cluster/routing/owner-map.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
 import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -44,8 +45,12 @@ import { KeptOps } from './kept-ops.ts';
 export interface Slots {
   slotOfKey(bytes: Uint8Array, keyAt: number, keyLength: number, namespaceLength: number): number;
   submitAt(op: Op, slot: number): void;
-  /** The term that owns a slot, as far as this process knows. */
-  readonly map: { at(slot: number): { readonly id: string } | undefined };
+  /** The lowest and the highest slot of this slot's place. */
+  placeAround(slot: number): { readonly first: number; readonly last: number };
+  /** The terms that own the slots, as far as this process knows. */
+  readonly map: Pick<OwnerMap, 'slotsWithOwnerOf' | 'allKnowWideSessions'> & {
+    at(slot: number): { readonly id: string } | undefined;
+  };
 }
 
 /** After which errors a call is sent again while there is time. Each level includes the ones before it. */

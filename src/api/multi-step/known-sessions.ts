@@ -4,6 +4,8 @@
  *
  *   active slots    the session has a stub there, so an acquire can go straight to the
  *                   lock. If the slot has no such stub, it says so, and the entry is removed
+ *   wide            the session is wide, so an acquire can go straight to the lock in any slot
+ *   joined          the slots that this process has joined one by one since it last widened the session
  *   promised until  every stub of the session lasts at least until then. Reported when one
  *                   of them cannot be reached
  *   full            the session had its maximum of locks when it was last renewed through
@@ -13,11 +15,14 @@
  * The size is limited: the most recently used sessions are kept.
  */
 import { LIMITS } from '../../platform/limits.ts';
+import { placeOf } from '../../storage/slots/places.ts';
 import type { SessionName } from './session-name.ts';
 
 interface Known {
   /** A sparse bit set of slots: `slot >> 5` → the bits of 32 slots. */
   readonly active: Map<number, number>;
+  isWide: boolean;
+  joined: number[] | undefined;
   promisedUntil: number;
   full: boolean;
 }
@@ -32,7 +37,7 @@ export class KnownSessions {
   private readonly sessions = new Map<string, Known>();
   /** Number of sessions plus number of entries in their sets of slots. */
   private count = 0;
-  /** The last entry of `sessions`. Consecutive acquires share a session, and reordering a Map is slow. */
+  /** The entry that was used last. Consecutive acquires share a session, and reordering a Map is slow. */
   private newest: Known | undefined;
   private newestName: SessionName | undefined;
 
@@ -45,7 +50,12 @@ export class KnownSessions {
   }
 
   isActive(name: SessionName, slot: number): boolean {
-    return ((this.use(name)?.active.get(slot >> 5) ?? 0) & bitOf(slot)) !== 0;
+    const known = this.use(name);
+    return known !== undefined && (known.isWide || ((known.active.get(slot >> 5) ?? 0) & bitOf(slot)) !== 0);
+  }
+
+  isWide(name: SessionName): boolean {
+    return this.use(name)?.isWide ?? false;
   }
 
   isFull(name: SessionName): boolean {
@@ -58,11 +68,38 @@ export class KnownSessions {
   }
 
   activated(name: SessionName, slot: number): void {
-    const { active } = this.make(name);
+    const { active, isWide } = this.make(name);
+    if (isWide) return;
     const bits = active.get(slot >> 5);
     if (bits === undefined) this.count++;
     active.set(slot >> 5, (bits ?? 0) | bitOf(slot));
     this.evict();
+  }
+
+  widened(name: SessionName): void {
+    const known = this.make(name);
+    known.isWide = true;
+    this.count -= known.active.size;
+    known.active.clear();
+    this.evict();
+  }
+
+  narrowed(name: SessionName): void {
+    const known = this.use(name);
+    if (known !== undefined) known.isWide = false;
+  }
+
+  /** Records that an acquire has to join this slot. Returns true if the session should be widened instead. */
+  joins(name: SessionName, slot: number): boolean {
+    const known = this.make(name);
+    const joined = (known.joined ??= []);
+    this.evict();
+    if (joined.includes(slot)) return false;
+    joined.push(slot);
+    if (joined.filter((other) => placeOf(other) === placeOf(slot)).length <= LIMITS.narrowSessionSlotsMax)
+      return false;
+    known.joined = undefined;
+    return true;
   }
 
   /**
@@ -94,6 +131,8 @@ export class KnownSessions {
     if (known === undefined) return undefined;
     this.newestName = name;
     this.newest = known;
+    // The order matters only for evictions.
+    if (2 * this.count < this.slotsMax) return known;
     this.sessions.delete(name.text);
     this.sessions.set(name.text, known);
     return known;
@@ -102,7 +141,7 @@ export class KnownSessions {
   private make(name: SessionName): Known {
     let known = this.use(name);
     if (known === undefined) {
-      known = { active: new Map(), promisedUntil: 0, full: false };
+      known = { active: new Map(), isWide: false, joined: undefined, promisedUntil: 0, full: false };
       this.sessions.set(name.text, known);
       this.newest = known;
       this.newestName = name;

@@ -4,7 +4,8 @@
  *   joining ─► acquiring ─► activating ─► done
  *
  *   joining     sends sessionJoin to the session's home: the slot is about to get locks.
- *               Skipped while this process knows that the slot is active
+ *               Skipped while this process knows that the slot is active, or the session
+ *               wide. After several joins it widens the session, and waits for that instead
  *   acquiring   sends the acquire. In a slot that was not active it may create the stub
  *               there, with the TTL of the session
  *   activating  sends sessionActivate to the home. The claim is reported only after this,
@@ -22,8 +23,9 @@
  *   the slot declines to create a stub,        joins again: the session has ended, or, if
  *   because one of the session has ended      an unused stub was not renewed in time,
  *   there recently                            shard_unavailable for a while
- *   the slot has no stub, but the home says   session_ended; the next keep-alive finds
- *   that the slot is active                   the same and ends the session
+ *   the slot has no stub, but the home says   joins again: the session may have been widened.
+ *   that the slot is active                   Then session_ended; the next keep-alive finds
+ *                                             the same and ends the session
  *   the acquire is rejected                   a pending slot, perhaps with an empty
  *                                             stub: both end with the session
  *   the home rejects the activation with      the stub is ended with all its claims,
@@ -45,11 +47,13 @@ import { KeptOps } from './kept-ops.ts';
 import type { KnownSessions } from './known-sessions.ts';
 import { promisedUntil, writeTimes } from './claim-times.ts';
 import { SessionName } from './session-name.ts';
+import type { SessionWidenings } from './keep-alives/session-widening.ts';
 
 export interface SessionAcquireSettings {
   readonly calls: InternalCalls;
   readonly known: KnownSessions;
   readonly waits: Coordinator;
+  readonly widenings: SessionWidenings;
 }
 
 /** Once the home has confirmed twice that the session is alive, the acquire does not join again. */
@@ -70,6 +74,7 @@ export class SessionAcquire implements AdoptedAcquire {
   private readonly calls: InternalCalls;
   private readonly known: KnownSessions;
   private readonly waits: Coordinator;
+  private readonly widenings: SessionWidenings;
   private readonly name: SessionName;
   private readonly record: string;
   private readonly namespaceLength: number;
@@ -83,14 +88,16 @@ export class SessionAcquire implements AdoptedAcquire {
   private wait: OpenRequest | undefined;
   /** Number of joins so far. 0 means that the slot is active as far as this process knows. */
   private joins = 0;
+  private hasWaitedForWidening = false;
   private isNew = false;
   private ttlMs = 0;
 
-  constructor({ calls, known, waits }: SessionAcquireSettings, request: Op) {
+  constructor({ calls, known, waits, widenings }: SessionAcquireSettings, request: Op) {
     const { bytes, keyAt, keyLength, namespaceLength, tokenAt, tokenLength, flags } = request;
     this.calls = calls;
     this.known = known;
     this.waits = waits;
+    this.widenings = widenings;
     this.name = SessionName.ofClaim(request);
     this.record = kept.keep(request);
     this.namespaceLength = namespaceLength;
@@ -143,9 +150,23 @@ export class SessionAcquire implements AdoptedAcquire {
 
   private join(): void {
     this.state = 'joining';
+    if (this.joins === 0 && !this.hasWaitedForWidening && this.waitsForWidening()) return;
     this.joins++;
     this.name.atHome(op, Kind.sessionJoin, this.lastStepsFrom(), this.slot);
     this.calls.call(op, RetryOn.unknown, (reply) => this.joined(reply));
+  }
+
+  private waitsForWidening(): boolean {
+    const { known, widenings, name, slot } = this;
+    const widened = (): void => {
+      if (this.state !== 'joining') return;
+      if (!known.isActive(name, slot)) this.join();
+      else if (!this.acquire()) this.fault('overloaded');
+    };
+    this.hasWaitedForWidening = true;
+    if (widenings.waitFor(name, widened)) return true;
+    if (known.joins(name, slot)) widenings.start(name, slot);
+    return widenings.waitFor(name, widened);
   }
 
   private joined({ response, source, at, end }: Reply): void {
@@ -191,7 +212,7 @@ export class SessionAcquire implements AdoptedAcquire {
     const { known, name, slot } = this;
     if (response.code === CODES.session_ended.wire) {
       known.forgetSlot(name, slot);
-      if (this.joins === 0 || (this.isNew && this.joins < JOINS_MAX)) return this.join();
+      if (this.joins < JOINS_MAX) return this.join();
       // The home says that the session is alive but has no active stub here: a stub of it has just ended
       // in this slot.
       if (this.isNew) return this.fault('shard_unavailable', STUB_ENDED);

@@ -1,19 +1,18 @@
 /**
- * Runs sessions for the clients of this process. The home of a session is the slot that its id hashes to. The
- * home records in which slots the session has locks. Each of those slots has a stub, to which the session's
- * claims in that slot belong. The home and the stubs each have the session's TTL and expire on their own
- * unless they are renewed, so anything left half done is gone within one TTL.
+ * Runs sessions for the clients of this process (docs/internals/sessions.md). The home of a session is the slot
+ * that its id hashes to. The home lists the slots in which the session may have locks. A slot with locks has a
+ * stub, to which the session's claims in that slot belong. The home and the stubs each have the session's TTL
+ * and expire on their own unless they are renewed, so anything left half done is gone within one TTL.
  *
  *   open       sends sessionOpen to the home
  *   get        sends sessionGet to the home: the time of the session itself
- *   keep-alive sends sessionRenew to the home, then stubRenew to all its slots
+ *   keep-alive sends sessionRenew to the home, then renews the stubs (keep-alives/session-renewal.ts). The
+ *              home of a wide session is extended last, and only if all stubs were renewed
  *                all renewed               ─► 200 with the earliest expiry
- *                an active stub is missing ─► the session is ended at its home, 410;
+ *                locks are lost            ─► the session is ended at its home, 410;
  *                                             the other stubs expire by their TTL
  *                a stub cannot be reached  ─► 503 with the earliest certain expiry. The
  *                                             session goes on: stubs last until they expire
- *              A pending slot without a stub is ignored: no claim there was reported to
- *              anybody. A pending slot with a stub is renewed like the others.
  *   end        sends sessionGet to learn the slots (if the response to sessionEnd is lost,
  *              nobody reports them again), then sessionEnd to the home. The session is over
  *              from then on. Then it sends stubEnd to all slots. The client gets 204 when
@@ -26,6 +25,8 @@
  */
 import { Kind, Op, OpFlag } from '../../platform/op.ts';
 import { OpResponse, ResponseBytes, Section, writeResponse } from '../../protocol/binary/response.ts';
+import { readSessionSlots, readWideSlots } from '../../protocol/binary/session-slots.ts';
+import { SlotSet } from '../../platform/slot-set.ts';
 import { copyOf } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
@@ -39,10 +40,14 @@ import type {
   SessionCoordinator,
 } from './coordination.ts';
 import { fanOut } from './fan-out.ts';
+import { KeepAliveBatches } from './keep-alives/keep-alive-batches.ts';
 import type { KnownSessions } from './known-sessions.ts';
 import { promisedUntil, writeTimes } from './claim-times.ts';
-import { SessionAcquire } from './session-acquire.ts';
+import { SessionAcquire, type SessionAcquireSettings } from './session-acquire.ts';
+import { cover, StubResults } from './keep-alives/session-cover.ts';
 import { SessionName } from './session-name.ts';
+import { SessionRenewal } from './keep-alives/session-renewal.ts';
+import { SessionWidenings } from './keep-alives/session-widening.ts';
 
 export interface SessionsSettings {
   readonly calls: InternalCalls;
@@ -51,42 +56,22 @@ export interface SessionsSettings {
   readonly waits: Coordinator;
 }
 
-/** A slot in which a session has locks, or is about to. */
-export interface SessionSlot {
-  readonly slot: number;
-  readonly isActive: boolean;
-}
-
-const SLOT_BYTES = 3;
-
-/** slots := (slot:u16 state:u8)*, in a response from the session's home. */
-export function readSessionSlots({
-  sections,
-  detailBytes,
-  detailAt,
-  detailLength,
-}: OpResponse): SessionSlot[] {
-  const slots: SessionSlot[] = [];
-  if ((sections & Section.detail) === 0) return slots;
-  for (let at = detailAt; at + SLOT_BYTES <= detailAt + detailLength; at += SLOT_BYTES) {
-    slots.push({ slot: detailBytes[at] | (detailBytes[at + 1] << 8), isActive: detailBytes[at + 2] === 1 });
-  }
-  return slots;
-}
-
 const op = new Op();
 
 export class Sessions implements SessionCoordinator {
-  private readonly settings: SessionsSettings;
+  private readonly settings: SessionAcquireSettings;
+  private readonly keepAlives: KeepAliveBatches;
 
   constructor(settings: SessionsSettings) {
-    this.settings = settings;
+    this.keepAlives = new KeepAliveBatches(settings.calls.clock);
+    this.settings = { ...settings, widenings: new SessionWidenings(settings) };
   }
 
   isSingleStep(request: Op): boolean {
     if (request.sessionLength === 0) return false;
     const { calls, known } = this.settings;
     const name = SessionName.ofClaim(request);
+    if (known.isWide(name)) return !known.isFull(name);
     const slot = calls.slots.slotOfKey(
       request.bytes,
       request.keyAt,
@@ -118,7 +103,8 @@ export class Sessions implements SessionCoordinator {
         run.get();
         break;
       case Kind.sessionRenew:
-        run.renew();
+        if (this.settings.known.isWide(run.name)) this.keepAlives.add(() => run.renew());
+        else run.renew();
         break;
       default:
         run.end();
@@ -129,27 +115,35 @@ export class Sessions implements SessionCoordinator {
 
 const response = new OpResponse();
 
+interface SlotList {
+  readonly slots: SlotSet;
+  readonly isWide: boolean;
+}
+
+/** All slots in a successful response of the home. */
+function listOf(response: OpResponse): SlotList {
+  const wide = readWideSlots(response);
+  const slots = wide?.pending ?? new SlotSet();
+  for (const { slot } of readSessionSlots(response)) slots.add(slot);
+  return { slots, isWide: wide !== undefined };
+}
+
 /** One request on the session itself. */
 class SessionRequest implements OpenRequest {
+  readonly name: SessionName;
+  private readonly settings: SessionAcquireSettings;
   private readonly calls: InternalCalls;
   private readonly known: KnownSessions;
-  private readonly name: SessionName;
   private readonly receivedAt: number;
   /** The session's id if the binary parser generated it, since the client learns it from the response. */
   private readonly madeId: Uint8Array | undefined;
   private responder: Responder | undefined;
   private readonly out = new ResponseBytes(new ArrayBuffer(256));
 
-  // ---- state of a keep-alive
-  private ttlMs = 0;
-  private until = Infinity;
-  private locks = 0;
-  private isMissing = false;
-  private isUnreachable = false;
-
-  constructor({ calls, known }: SessionsSettings, request: Op, responder: Responder) {
-    this.calls = calls;
-    this.known = known;
+  constructor(settings: SessionAcquireSettings, request: Op, responder: Responder) {
+    this.settings = settings;
+    this.calls = settings.calls;
+    this.known = settings.known;
     this.name = SessionName.ofKey(request);
     this.receivedAt = request.receivedAt;
     const { bytes, tokenAt, tokenLength, flags } = request;
@@ -192,63 +186,63 @@ class SessionRequest implements OpenRequest {
   }
 
   renew(): void {
+    const renewal = new SessionRenewal(this.settings, this.name, this.receivedAt);
     this.atHome(Kind.sessionRenew, RetryOn.unknown, (reply) => {
       if (reply.response.code !== 0) return this.pass(reply);
-      this.ttlMs = reply.response.ttlMs;
-      this.until = promisedUntil(reply.response, this.receivedAt);
-      const slots = readSessionSlots(reply.response);
-      fanOut({
-        items: slots,
-        send: ({ slot }, done) => {
-          this.name.atStub(op, Kind.stubRenew, this.receivedAt);
-          op.ttlMs = this.ttlMs;
-          this.calls.callAt(slot, op, RetryOn.shed, done);
-        },
-        responded: (slot, renewed) => this.renewed(slot, renewed),
-        finished: () => this.renewedAll(),
-      });
+      renewal.read(reply.response);
+      const homeUntil = promisedUntil(reply.response, this.receivedAt);
+      // Stubs are renewed from now on, and so are those in slots that join after the list was read.
+      renewal.until = this.receivedAt + reply.response.waitedMs + renewal.ttlMs;
+      renewal.renewListed(() =>
+        renewal.renewWide(() => {
+          if (renewal.wide !== undefined && renewal.isComplete) this.renewHome(renewal);
+          else this.renewed(renewal, homeUntil);
+        }),
+      );
     });
   }
 
   end(): void {
-    this.atHome(Kind.sessionGet, RetryOn.unknown, (got) => {
+    this.atHome(Kind.sessionGet, RetryOn.shed, (got) => {
       if (got.response.code !== 0) return this.pass(got);
-      const before = readSessionSlots(got.response);
+      const before = listOf(got.response);
       this.atHome(Kind.sessionEnd, RetryOn.shed, (ended) => {
         const isGone = ended.response.code === CODES.session_ended.wire;
         if (ended.response.code !== 0 && !isGone) return this.pass(ended);
-        const slots = [...before, ...readSessionSlots(ended.response)];
         // If no attempt had an unknown outcome, something else ended the session.
         const isOurs = !isGone || ended.retried;
-        this.endStubs(slots, () => (isOurs ? this.respondEnded() : this.fault('session_ended')));
+        const list = isGone ? before : listOf(ended.response);
+        this.endStubs(list, () => (isOurs ? this.respondEnded() : this.fault('session_ended')));
       });
     });
   }
 
-  private renewed({ slot, isActive }: SessionSlot, { response }: Reply): void {
-    if (response.code === 0) {
-      this.until = Math.min(this.until, promisedUntil(response, this.receivedAt));
-      if (response.sections & Section.queue) this.locks += response.queueLength;
-      if (isActive) this.known.activated(this.name, slot);
-    } else if (response.code !== CODES.session_ended.wire) this.isUnreachable = true;
-    else if (isActive) this.isMissing = true;
+  private renewHome(renewal: SessionRenewal): void {
+    const extended = (reply: Reply): void => {
+      const { response } = reply;
+      if (response.code === CODES.session_ended.wire) return this.pass(reply);
+      renewal.isUnreachable = response.code !== 0;
+      this.renewed(renewal, response.code === 0 ? promisedUntil(response, this.receivedAt) : Infinity);
+    };
+    this.atHome(Kind.sessionRenew, RetryOn.shed, extended, OpFlag.afterStubs);
   }
 
-  private renewedAll(): void {
+  private renewed(renewal: SessionRenewal, homeUntil: number): void {
     const { known, name } = this;
-    if (this.isMissing) return this.endIncomplete();
-    if (this.isUnreachable) {
-      const certain = Math.min(this.until, known.promisedUntil(name));
-      return this.unavailable(certain);
-    }
-    known.promised(name, this.until);
-    known.counted(name, this.locks);
+    const until = Math.min(homeUntil, renewal.until);
+    if (renewal.isLost) return this.endIncomplete();
+    if (renewal.isUnreachable)
+      return this.unavailable(Math.min(until, known.promisedUntil(name)), renewal.ttlMs);
+    known.promised(name, until);
+    known.counted(name, renewal.locks);
+    const { slotToWiden } = renewal;
+    if (slotToWiden >= 0) this.settings.widenings.start(name, slotToWiden);
     response.status = 200;
     response.code = 0;
     response.sections = Section.claim;
     response.fencingToken = 0;
-    response.ttlMs = this.ttlMs;
-    this.respond(response, this.until);
+    response.ttlMs = renewal.ttlMs;
+    this.respond(response, until);
   }
 
   /**
@@ -260,24 +254,33 @@ class SessionRequest implements OpenRequest {
     this.atHome(Kind.sessionEnd, RetryOn.shed, () => this.fault('session_ended'));
   }
 
-  private endStubs(slots: readonly SessionSlot[], finished: () => void): void {
-    const { calls, known, name, receivedAt } = this;
+  /** Calls `finished` when all stubs have ended, or when the request's time is up. */
+  private endStubs({ slots, isWide }: SlotList, finished: () => void): void {
+    const { calls, known, name } = this;
     const { clock } = calls;
+    const receivedAt = clock.now();
+    const timer = clock.after(Math.max(0, this.receivedAt + calls.requestTimeoutMs - receivedAt), finished);
+    const ended = (): void => {
+      timer.cancel();
+      finished();
+    };
+    const fill = (op: Op): void => name.atStub(op, Kind.stubEnd, clock.now());
     known.forget(name);
+    if (isWide) return cover({ calls, slots, results: new StubResults(), receivedAt, fill, finished: ended });
     fanOut({
-      items: [...new Set(slots.map(({ slot }) => slot))],
+      items: [...slots],
       send: (slot, done) => {
-        name.atStub(op, Kind.stubEnd, clock.now());
+        fill(op);
         calls.callAt(slot, op, RetryOn.shed, done);
       },
       responded() {},
-      finished,
-      time: { clock, until: receivedAt + calls.requestTimeoutMs },
+      finished: ended,
     });
   }
 
-  private atHome(kind: number, retryOn: RetryOn, done: (reply: Reply) => void): void {
+  private atHome(kind: number, retryOn: RetryOn, done: (reply: Reply) => void, flags = 0): void {
     this.name.atHome(op, kind, this.receivedAt);
+    op.flags = OpFlag.wide | flags;
     this.calls.call(op, retryOn, done);
   }
 
@@ -320,7 +323,7 @@ class SessionRequest implements OpenRequest {
   /**
    * Responds with shard_unavailable, together with the time for which the session is still certain to last.
    */
-  private unavailable(until: number): void {
+  private unavailable(until: number, ttlMs: number): void {
     const { out, receivedAt } = this;
     const now = this.calls.clock.now();
     const { status, wire } = CODES.shard_unavailable;
@@ -328,7 +331,7 @@ class SessionRequest implements OpenRequest {
     response.code = wire;
     response.sections = Section.claim | Section.queue;
     response.fencingToken = 0;
-    response.ttlMs = this.ttlMs;
+    response.ttlMs = ttlMs;
     response.waitedMs = Math.max(0, Math.floor(now - receivedAt));
     response.expiresInMs = Math.max(0, Math.floor(until - now));
     response.queueLength = 0;

@@ -2,6 +2,7 @@
  * Maps each slot to its owning term across all processes, according to the records in the shards. The
  * map may be stale, in which case the process that wrongly receives an op rejects it with `not_owner`.
  */
+import { SlotSet } from '../../platform/slot-set.ts';
 import {
   type WorkerOwners,
   type WorkerTerms,
@@ -26,6 +27,8 @@ export class OwnerMap {
   private readonly shards: readonly string[];
   private readonly bySlot: (Term | undefined)[];
   private readonly byId = new Map<string, Term>();
+  /** The results of `slotsWithOwnerOf` since an owner last changed. */
+  private readonly slotsByOwner = new Map<Term | undefined, SlotSet>();
   /**
    * By slot: its epoch in the last accepted message. Messages from different shards may arrive out of
    * order.
@@ -76,6 +79,7 @@ export class OwnerMap {
       const after = owner === NO_TERM ? undefined : this.intern(terms[owner], shard);
       if (after === before) continue;
       this.bySlot[slot] = after;
+      if (this.slotsByOwner.size > 0) this.slotsByOwner.clear();
       if (after !== undefined) after.slots++;
       if (before !== undefined) {
         before.slots--;
@@ -124,6 +128,19 @@ export class OwnerMap {
     return slots;
   }
 
+  /** The slots with the same owner as this one, or without an owner like it. Don't change the result. */
+  slotsWithOwnerOf(slot: number): SlotSet {
+    const owner = this.bySlot[slot];
+    let slots = this.slotsByOwner.get(owner);
+    if (slots === undefined) {
+      slots = new SlotSet();
+      for (let other = 0; other < this.bySlot.length; other++)
+        if (this.bySlot[other] === owner) slots.add(other);
+      this.slotsByOwner.set(owner, slots);
+    }
+    return slots;
+  }
+
   /** All live terms. */
   *living(): IterableIterator<Term & { readonly info: TermInfo }> {
     for (const term of this.byId.values()) {
@@ -134,6 +151,12 @@ export class OwnerMap {
   /** Whether the process of every live term, in any shard, reads this format of claims. */
   allReadClaimFormat(format: number): boolean {
     for (const { info } of this.byId.values()) if ((info?.claimFormat ?? format) < format) return false;
+    return true;
+  }
+
+  /** Whether the process of every live term, in any shard, knows wide sessions. */
+  allKnowWideSessions(): boolean {
+    for (const { info } of this.byId.values()) if (info?.lacksWideSessions) return false;
     return true;
   }
 

@@ -2,6 +2,7 @@
  * Finds the slot of an op: hashes the lock's name, or only the {tag} in it. Names with the same tag
  * share a slot.
  */
+import { LIMITS } from '../../platform/limits.ts';
 import { BATCH_KEY, Kind, type Op, SESSION_KEY, STUB_KEY } from '../../platform/op.ts';
 import { hashBytes, slotHash, slotOf, type HashKey } from '../../storage/slots/hash.ts';
 import type { Places } from '../../storage/slots/places.ts';
@@ -33,6 +34,16 @@ export class SlotLocator {
     const nameAt = op.keyAt + op.namespaceLength;
     const forSlot = slotHash(op.bytes, op.keyAt, op.keyLength, nameAt, op.hash, this.hashKey);
     op.slot = slotOf(forSlot, this.slots);
+  }
+
+  /** The lowest and the highest slot of this slot's place. */
+  placeAround(slot: number): { first: number; last: number } {
+    const first = slot - (slot % LIMITS.slots);
+    return { first, last: first + this.slotsFrom(first) - 1 };
+  }
+
+  protected slotsFrom(first: number): number {
+    return Math.min(LIMITS.slots, this.slots - first);
   }
 
   /**
@@ -71,6 +82,10 @@ export class PlaceLocator extends SlotLocator {
     if (bytes[nameAt] === STUB_KEY || bytes[nameAt] === BATCH_KEY) return true;
     if (this.places.check(bytes, nameAt, end - nameAt) !== '') return false;
     return slot === this.slotFor(bytes, keyAt, keyLength, nameAt, hash);
+  }
+
+  protected override slotsFrom(first: number): number {
+    return this.places.slotsAround(first);
   }
 
   private slotFor(bytes: Uint8Array, keyAt: number, keyLength: number, nameAt: number, hash: number): number {

@@ -20,7 +20,7 @@ import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../platform/limits.ts';
 import { ByteReader, JournalError } from './codec.ts';
 import { SLOT_MAX } from './effects.ts';
-import { SessionSlot } from '../outcome.ts';
+import { SessionSlot } from '../session-state/session-slots.ts';
 import { ClaimRecord, readClaim, readStub } from './records.ts';
 
 export const CHECKPOINT_VERSION = 1;

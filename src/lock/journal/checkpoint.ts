@@ -19,7 +19,7 @@ import {
 } from './checkpoint-reader.ts';
 import { ByteWriter, JournalError } from './codec.ts';
 import type { EndedTokens } from '../table/ended-tokens.ts';
-import { SessionSlot } from '../outcome.ts';
+import { SessionSlot } from '../session-state/session-slots.ts';
 import {
   CLAIM_BYTES_MAX,
   claimFlags,
@@ -142,11 +142,12 @@ function putStub(chunks: ChunkWriter, slot: Slot, row: number, handOverAt?: numb
   writer.varint(slot.claims.fencingToken(row));
   writeStub(writer, slot, row);
   putLeft(writer, slot, row, handOverAt);
-  for (const [of, state] of slot.extras.sessionSlots.get(row) ?? []) {
+  if (slot.claims.kind(row) !== RowKind.session) return;
+  slot.extras.sessionSlots.get(row)!.each((of, state) => {
     const joined = chunks.record();
     joined.u8(RecordKind.joined | (state === SessionSlot.active ? JOINED_ACTIVE : 0));
     joined.varint(of);
-  }
+  });
 }
 
 /** Writes all rows of the lock that `row` finds. Returns how many of them are claims. */

@@ -11,7 +11,7 @@ import { readCheckpoint } from './checkpoint-reader.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
 import { decodeGroup } from './group-checkpoint.ts';
 import { fingerprintText } from '../table/ended-tokens.ts';
-import { SessionSlot } from '../outcome.ts';
+import { SessionSlot } from '../session-state/session-slots.ts';
 import type { ClaimRecord } from './records.ts';
 import { isLostPrincipal, withRepairedLabels } from './session-labels.ts';
 import { RowKind } from '../table/row-kinds.ts';

@@ -25,7 +25,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
 import { ByteReader, ByteWriter, JournalError } from './codec.ts';
-import type { SessionSlot } from '../outcome.ts';
+import type { SessionSlot } from '../session-state/session-slots.ts';
 import {
   CLAIM_BYTES_MAX,
   ClaimFlag,

@@ -156,7 +156,8 @@ function applyToRow(slot: Slot, row: number, effect: Effect, now: number): boole
         endClaim(slot, holder, EndReason.forced, now);
       return true;
     case EffectKind.closed:
-      if (isStub) closeStub(slot, row, now, (onStub) => endBoundRow(slot, onStub, now));
+      if (isStub)
+        closeStub(slot, row, effect.reason as EndReason, now, (onStub) => endBoundRow(slot, onStub, now));
       return isStub;
     case EffectKind.confirmed:
       if (kind === RowKind.batch) confirmBatch(slot, row, () => {});

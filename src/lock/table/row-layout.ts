@@ -15,7 +15,8 @@
  *   60 grantedAt u32, in units of GRANTED_UNIT_MS
  *
  * A row without metadata stores its listener's socket in the metadata word, if that
- * socket is in this process. Other listeners are in a hash table (listeners.ts).
+ * socket is in this process. Other listeners are in a hash table (listeners.ts). A session's
+ * stub stores the id of its deadline there, if it is linked to one (lock/session-state/session-deadlines.ts).
  *
  * Some rows have extra words after their strings, for rare fields (row-options.ts).
  *
@@ -24,7 +25,8 @@
  */
 import { GRANTED_UNIT_MS } from '../held-time.ts';
 import { RowIndex } from './row-index.ts';
-import { NOT_PLAIN_FLAGS, RowFlag } from './row-kinds.ts';
+import { NOT_PLAIN_FLAGS, RowFlag, RowKind } from './row-kinds.ts';
+import type { SessionDeadline, SessionDeadlines } from '../session-state/session-deadlines.ts';
 
 /** Indexes of fields relative to the row, in the arena's view of each field's width. */
 export const RowField = {
@@ -65,6 +67,8 @@ export const RowBits = {
 const { PROMISED, FREE, HASH, TTL, ARMINGS, METADATA, LENGTHS, MORE, GRANTED } = RowField;
 const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
 const { KEY_LENGTH_MASK, OWNER_SHIFT } = RowBits;
+const { kind: KIND } = RowFlag;
+const { stub: STUB } = RowKind;
 
 /**
  * The fields of the head by name, for code that has the row's position but no Slot. It is a base class of
@@ -77,6 +81,8 @@ export abstract class RowHeads extends RowIndex {
   abstract view: DataView;
   abstract u32: Uint32Array;
   abstract f64: Float64Array;
+  /** Those of the worker that serves the arena's slots. */
+  deadlines: SessionDeadlines | undefined = undefined;
 
   fencingToken(at: number): number {
     return this.f64[at];
@@ -86,11 +92,27 @@ export abstract class RowHeads extends RowIndex {
   }
   /** The row's own time, even if it is bound to a stub. */
   promisedUntil(at: number): number {
-    return this.f64[at + PROMISED];
+    const own = this.f64[at + PROMISED];
+    const deadline = this.deadlineOf(at);
+    return deadline === undefined ? own : Math.max(own, deadline.promisedUntil);
   }
   /** The row's own time, even if it is bound to a stub. */
   freeAt(at: number): number {
-    return this.f64[at + FREE];
+    const own = this.f64[at + FREE];
+    const deadline = this.deadlineOf(at);
+    return deadline === undefined ? own : Math.max(own, deadline.freeAt);
+  }
+  /** The deadline that a session's stub is linked to. It extends both times of the stub. */
+  deadlineOf(at: number): SessionDeadline | undefined {
+    if (((this.u32[2 * at + MORE] >>> 16) & KIND) !== STUB) return undefined;
+    const id = this.u32[2 * at + METADATA];
+    return id === 0 ? undefined : this.deadlines!.byId.get(id);
+  }
+  setDeadline(at: number, id: number): void {
+    this.u32[2 * at + METADATA] = id;
+  }
+  setPromisedUntil(at: number, promisedUntil: number): void {
+    this.f64[at + PROMISED] = promisedUntil;
   }
   setFreeAt(at: number, freeAt: number): void {
     this.f64[at + FREE] = freeAt;

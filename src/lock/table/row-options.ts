@@ -18,8 +18,15 @@ const BATCH = 4;
 const LIMIT = 8;
 /** A row ends after the last word that it needs, here or later. */
 const LOCK_DELAY = 12;
-/** The words of the lists in stubs.ts. Only stubs have COUNT. PREVIOUS and NEXT are offsets in the links. */
-export const ListWord = { COUNT: STUB, SESSION_LINKS: 16, BATCH_LINKS: 24, PREVIOUS: 0, NEXT: 4 } as const;
+/** The words of the lists in stubs.ts. Only stubs have COUNT and SLOT. PREVIOUS and NEXT are offsets in the links. */
+export const ListWord = {
+  COUNT: STUB,
+  SLOT: BATCH,
+  SESSION_LINKS: 16,
+  BATCH_LINKS: 24,
+  PREVIOUS: 0,
+  NEXT: 4,
+} as const;
 const LINKS_BYTES = 8;
 const PADDING_BYTES_MAX = 3;
 const MAY_HAVE_WORDS = RowFlag.kind | BOUND | PENDING | HAS_LIMIT | HAS_LOCK_DELAY;

@@ -202,6 +202,7 @@ export function unarmAll(arena: Arena, table: number): void {
     f64[row - base + PROMISED] = 0;
     f64[row - base + FREE] = Infinity;
     u32[2 * (row - base) + ARMINGS] = 0;
+    if ((arena.flags(row - base) & RowFlag.kind) === RowKind.stub) arena.setDeadline(row - base, 0);
   }
 }
 

@@ -11,8 +11,9 @@ import type { Arena } from './arena.ts';
 import { RowFlag, RowKind } from './row-kinds.ts';
 import { ListWord, wordsAt } from './row-options.ts';
 import { findRow } from './rows.ts';
+import type { SessionDeadline } from '../session-state/session-deadlines.ts';
 
-const { COUNT, SESSION_LINKS, BATCH_LINKS, PREVIOUS, NEXT } = ListWord;
+const { COUNT, SLOT, SESSION_LINKS, BATCH_LINKS, PREVIOUS, NEXT } = ListWord;
 
 /** The stub with this key, 0 = none. */
 export function findStub(
@@ -49,6 +50,33 @@ export function unbindRow(arena: Arena, stub: number, row: number): void {
   addToCount(arena, stub, -1);
 }
 
+/** From now on the stub in slot number `slot` lasts at least until the deadline of its session. */
+export function linkStub(arena: Arena, stub: number, slot: number, deadline: SessionDeadline): void {
+  if (arena.deadlineOf(stub - arena.base) === deadline) return;
+  arena.setDeadline(stub - arena.base, deadline.id);
+  arena.view.setInt32(wordsOf(arena, stub) + SLOT, slot, true);
+  deadline.locks += boundCount(arena, stub);
+}
+
+/** The stub keeps the times that it has now. Unless its slot is leaving, it needs a timer. */
+export function unlinkStub(arena: Arena, stub: number): void {
+  const at = stub - arena.base;
+  const deadline = arena.deadlineOf(at);
+  if (deadline === undefined) return;
+  arena.setPromisedUntil(at, arena.promisedUntil(at));
+  arena.setFreeAt(at, arena.freeAt(at));
+  arena.setDeadline(at, 0);
+  deadline.locks -= boundCount(arena, stub);
+}
+
+/** Lets the worker report to a later keep-alive that claims have expired with this stub. */
+export function recordLoss(arena: Arena, stub: number, now: number): void {
+  const at = stub - arena.base;
+  if ((arena.flags(at) & RowFlag.kind) !== RowKind.stub) return;
+  const [keyLength, principalLength] = [arena.keyLength(at), arena.principalLength(at)];
+  arena.deadlines?.recordLoss({ view: arena.view, at: arena.keyAt(at), keyLength, principalLength }, now);
+}
+
 /** The number of claims and waiters that are bound to the stub. */
 export function boundCount(arena: Arena, stub: number): number {
   return wordOf(arena, stub, COUNT);
@@ -83,8 +111,13 @@ function link(arena: Arena, links: number, previous: number, next: number): void
 }
 
 function addToCount(arena: Arena, stub: number, by: number): void {
-  const at = wordsOf(arena, stub) + COUNT;
-  arena.view.setInt32(at, arena.view.getInt32(at, true) + by, true);
+  const words = wordsOf(arena, stub);
+  const count = arena.view.getInt32(words + COUNT, true) + by;
+  arena.view.setInt32(words + COUNT, count, true);
+  const deadline = arena.deadlineOf(stub - arena.base);
+  if (deadline === undefined) return;
+  deadline.locks += by;
+  if (count === 0) deadline.emptied.add(arena.view.getInt32(words + SLOT, true));
 }
 
 function wordOf(arena: Arena, row: number, word: number): number {

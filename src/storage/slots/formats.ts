@@ -37,6 +37,8 @@ export interface Formats {
    * the slots of each shard over all workers.
    */
   readonly placement?: number;
+  /** Wide sessions. If missing or 0, the process renews them slot by slot, and notices only losses in active slots. */
+  readonly sessions?: number;
 }
 
 /** The formats that this version reads. */
@@ -51,6 +53,7 @@ export const READABLE_FORMATS: Required<Formats> = {
   claims: 2,
   groups: 1,
   placement: 1,
+  sessions: 1,
 };
 
 /** The formats that a gateway of version 0.5.0 reads. Its record doesn't list them. */
@@ -83,7 +86,7 @@ const DEFAULT_FORMATS: Formats = {
 
 /** Returns the newest formats that this version and the processes of all `living` terms can read. */
 export function writableFormats(living: Iterable<{ readonly formats?: Formats }>): Required<Formats> {
-  let { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups, placement } =
+  let { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups, placement, sessions } =
     READABLE_FORMATS;
   for (const { formats = DEFAULT_FORMATS } of living) {
     journal = Math.min(journal, formats.journal);
@@ -96,6 +99,7 @@ export function writableFormats(living: Iterable<{ readonly formats?: Formats }>
     claims = Math.min(claims, formats.claims ?? 1);
     groups = Math.min(groups, formats.groups ?? 0);
     placement = Math.min(placement, formats.placement ?? 0);
+    sessions = Math.min(sessions, formats.sessions ?? 0);
   }
-  return { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups, placement };
+  return { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups, placement, sessions };
 }

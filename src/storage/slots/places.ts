@@ -58,7 +58,12 @@ export class Places {
 
   /** Whether the number is in use. */
   has(slot: number): boolean {
-    return slot % LIMITS.slots < (this.all[placeOf(slot)]?.slots ?? 0);
+    return slot % LIMITS.slots < this.slotsAround(slot);
+  }
+
+  /** The number of slots in the place of this slot; 0 if this process doesn't know that place. */
+  slotsAround(slot: number): number {
+    return this.all[placeOf(slot)]?.slots ?? 0;
   }
 
   /** Returns the slot of the name in bytes[at, end). `hash` is the result of `slotHash` for that name. */

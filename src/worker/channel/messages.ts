@@ -164,6 +164,8 @@ export interface TermInfo extends Omit<ProcessIdentity, 'id' | 'isGateway'> {
   readonly acceptsAddresses?: boolean;
   /** The newest format of claims that the process reads, if this version has a newer one. */
   readonly claimFormat?: number;
+  /** Set if its process treats every session as narrow. */
+  readonly lacksWideSessions?: boolean;
 }
 
 /** All living terms of a shard, sent whenever they change. Only worker 0 of a process sends it. */

@@ -77,6 +77,10 @@ export class Delivery {
       this.counters.sawTtl(ttlMs);
       if (claims?.hasNumber(row, fencingToken)) this.startTtl(claims.arena, row, ttlMs, times);
     }
+    for (const deadline of round.renewedDeadlines) {
+      this.counters.sawTtl(deadline.ttlMs);
+      this.slots.sessions.arm(deadline, times.sentAt, times.returnedAt);
+    }
     const { words, count } = round;
     const { hasFrozenSlots } = this.slots;
     for (let i = 0, prefetched = 0; i < count; i++) {

@@ -12,6 +12,7 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
 import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import { writeResponse } from '../../protocol/binary/response.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { type BatchBytes, sizeAt, slotAt } from '../channel/op-record.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
@@ -28,8 +29,9 @@ import type { StateAdmission } from './responses/state-admission.ts';
 import { decide, isShed, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
-import { Round } from './responses/round.ts';
+import { ResponseFlag, Round } from './responses/round.ts';
 import type { RoundTrips } from './round-trips.ts';
+import type { WideSessions } from './slots/wide-sessions.ts';
 import type { UndecidedOps } from './undecided-ops.ts';
 
 interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living'> {
@@ -42,6 +44,7 @@ interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living'> {
 interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
   readonly quotas: Quotas | undefined;
   readonly cacheConnection: number;
+  readonly slots: { readonly sessions: WideSessions };
   readonly bounced: BouncedOps;
   readonly largeStates: StateAdmission;
   readonly delivery: Pick<Delivery, 'reject'>;
@@ -180,6 +183,7 @@ export class OpIntake {
       op.flags &= ~OpFlag.cached;
     }
     if (op.lockDelayMs > 0) this.host.ttls.sawLockDelay();
+    if (op.kind >= Kind.sessionActivate && this.decideWide(op, now)) return;
     // If this process stalled for longer than the timeout, the client may have given up and would never
     // learn that it holds the lock.
     const isTooLate = op.kind === Kind.acquire && now - op.receivedAt > this.host.requestTimeoutMs;
@@ -198,6 +202,28 @@ export class OpIntake {
       reject(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
     else if (decide(owned.slot, op, now, this.attached.notifications)) this.roundTrips.slotChanged(owned);
     this.largeReads.record(op, round.responses.length - start);
+  }
+
+  /** Returns true if the op was one on all stubs of a wide session. */
+  private decideWide(op: Op, now: number): boolean {
+    const { shard, attached, roundTrips } = this;
+    // An older process can only notice lost locks in slots that are active.
+    if (op.kind === Kind.sessionActivate && writableFormats(shard.living.values()).sessions > 0)
+      op.flags |= OpFlag.wide;
+    if (op.kind !== Kind.stubRenew && op.kind !== Kind.stubEnd) return false;
+    if ((op.flags & OpFlag.wide) === 0) {
+      this.host.slots.sessions.close(op, shard.index);
+      return false;
+    }
+    const deciding = {
+      index: shard.index,
+      observer: attached.notifications,
+      slotChanged: roundTrips.slotChanged,
+    };
+    const response = this.host.slots.sessions.decide(op, deciding, now);
+    const { round } = attached.notifications;
+    round.add(op, 0, ResponseFlag.hasEffect, writeResponse(round.responses, response));
+    return true;
   }
 
   private keepWaiting(op: Op, now: number): void {

@@ -133,7 +133,12 @@ export class CoordinatorProcess {
       slots: {
         slotOfKey: (bytes, keyAt, keyLength) => gate.slotOfKey(bytes, keyAt, keyLength),
         submitAt: (op, slot) => gate.submit(op, slot, this),
-        map: { at: (slot) => ({ id: `t${slot % 3}` }) },
+        placeAround: () => ({ first: 0, last: gate.slots - 1 }),
+        map: {
+          at: (slot) => ({ id: `t${slot % 3}` }),
+          slotsWithOwnerOf: () => gate.allSlots,
+          allKnowWideSessions: () => !gate.hasOlderProcess,
+        },
       },
     });
     const { calls, known } = this;

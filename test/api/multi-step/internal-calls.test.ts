@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { RetryOn, InternalCalls, type Reply } from '../../../src/api/multi-step/internal-calls.ts';
 import { Connections } from '../../../src/api/connections.ts';
+import { OwnerMap } from '../../../src/cluster/routing/owner-map.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
@@ -46,7 +47,8 @@ beforeEach(() => {
         sent.push({ connection, id, slot, at: clock.now(), key });
         if (rejectWith !== undefined) connections.reject(connection, id, rejectWith);
       },
-      map: { at: () => undefined },
+      placeAround: () => ({ first: 0, last: 7 }),
+      map: new OwnerMap(8, [], ''),
     },
   });
 });

@@ -108,8 +108,9 @@ describe('a session', () => {
     expect(again.results).toMatchObject([{ status: 200 }]);
   });
 
-  test('many slots are renewed with a bounded number of ops under way', async () => {
+  test('beside an older version, many slots are renewed with a bounded number of ops under way', async () => {
     await begin(LIMITS.slots);
+    gate.hasOlderProcess = true;
     await open();
     const tokens = Array.from({ length: 20_000 }, (_, i) => a.acquire(`lock-${i}`, freshToken(), S));
     await clock.run(200);

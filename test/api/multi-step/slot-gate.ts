@@ -3,12 +3,13 @@
  * slot reach the worker in order, each after a delay, unless `fate` says otherwise.
  */
 import { boundRowsOf } from '../../../src/lock/transitions.ts';
-import { SessionSlot } from '../../../src/lock/outcome.ts';
+import { SessionSlot } from '../../../src/lock/session-state/session-slots.ts';
 import type { Slot } from '../../../src/lock/slot.ts';
 import { latin1 } from '../../../src/lock/latin1.ts';
 import { RowKind } from '../../../src/lock/table/row-kinds.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { Op } from '../../../src/platform/op.ts';
+import { SlotSet } from '../../../src/platform/slot-set.ts';
 import { RESPONSE_ID_AT, ResponseBytes } from '../../../src/protocol/binary/response.ts';
 import type { WorkerMessage } from '../../../src/worker/channel/messages.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
@@ -48,13 +49,18 @@ export class SlotGate {
   fate: (op: Op) => Fate = () => ({ delayMs: 1 });
   /** Lets a test look at the slots before and after an op is decided. */
   around: (op: Op, decide: () => void) => void = (_, decide) => decide();
+  /** Lets a test change a response on its way. */
+  rewrite: (kind: number, response: Uint8Array) => void = () => {};
   /** By slot: its ops wait until this time. */
   readonly downUntil: Float64Array;
   /** By kind: the number of submitted ops that were executed. */
   readonly done = new Uint32Array(32);
   underWayMax = 0;
   requestTimeoutMs = 2_000;
-  private readonly slots: number;
+  /** What the processes know of the cluster. */
+  hasOlderProcess = false;
+  readonly slots: number;
+  readonly allSlots = new SlotSet();
   private readonly turn: Float64Array;
   /** By the id that the worker sees, because the ids of different processes collide. */
   private readonly awaited = new Map<number, (response: Uint8Array) => void>();
@@ -65,6 +71,7 @@ export class SlotGate {
   constructor(clock: SteppedClock, slots = SLOTS) {
     this.clock = clock;
     this.slots = slots;
+    for (let slot = 0; slot < slots; slot++) this.allSlots.add(slot);
     this.turn = new Float64Array(slots);
     this.downUntil = new Float64Array(slots);
   }
@@ -154,6 +161,7 @@ export class SlotGate {
     if (duplicateMs !== undefined) this.clock.after(duplicateMs, () => this.execute(op));
     this.execute(op, (response) => {
       if (loseResponse === 'silent') return;
+      this.rewrite(op.kind, response);
       if (loseResponse === 'unknown')
         return void this.clock.after(0, () => listener.reject(connection, id, 'outcome_unknown'));
       this.clock.after(delayMs / 2, () => {

@@ -6,7 +6,7 @@ import {
   type EffectWriter,
   readEffects,
 } from '../../../src/lock/journal/effects.ts';
-import { SessionSlot } from '../../../src/lock/outcome.ts';
+import { SessionSlot } from '../../../src/lock/session-state/session-slots.ts';
 import { type EndReason, RowKind, type WithdrawReason } from '../../../src/lock/table/row-kinds.ts';
 import { Slot } from '../../../src/lock/slot.ts';
 import { addRow, openStub } from '../../../src/lock/transitions.ts';

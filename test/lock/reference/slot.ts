@@ -285,7 +285,12 @@ export class ReferenceSlot {
   closeStub(stub: Stub): number {
     this.counter++;
     let ended = 0;
-    for (const { name, lock, member } of this.membersOf(stub)) {
+    const members = [...this.membersOf(stub)];
+    if (stub.of === 'stub' && stub.times.freeAt <= this.now && members.length === 0) {
+      this.drop(stub);
+      return 0;
+    }
+    for (const { name, lock, member } of members) {
       if (lock.waiters.includes(member)) {
         this.leave(lock, member, 'session_ended');
       } else {

@@ -67,11 +67,14 @@ export function load(cluster: Cluster, random: Random, profile: Profile, history
     read(client, kind.cool === 0 ? HOT : NAMES, READ_EVERY_MS);
     clients.push(client);
   }
-  const sessions = profile.sessions ?? random.fork('sessions').pick(SESSIONS);
+  const areWide = cluster.has('wideSessions');
+  const sessions = profile.sessions ?? (areWide ? 2 : random.fork('sessions').pick(SESSIONS));
+  // A home that has lost data can't know what a late keep-alive should renew.
+  const pauses = areWide && profile.faults.restore === undefined && profile.faults.lose === undefined;
   for (let i = 0; i < sessions; i++) {
     const client = join(`s${i}`);
     client.paceMs = Math.min(200, kind.writeEveryMs);
-    for (let j = 0; j < 2; j++) new SessionActor(client, OF_SESSIONS, waits);
+    for (let j = 0; j < 2; j++) new SessionActor(client, OF_SESSIONS, waits, pauses);
     clients.push(client);
   }
   if (crowded > 0) {

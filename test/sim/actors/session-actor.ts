@@ -6,7 +6,8 @@
  *                └─► ended by the client, expired, or reported as ended ─► opening
  *
  * The client relies on a lock of a session until the last deadline from a response:
- * the response to its acquire, or to a keep-alive that was sent after that response.
+ * the response to its acquire, or to any keep-alive. A client that pauses beyond its
+ * deadline relies on all its locks again if its next keep-alive succeeds.
  */
 import type { Client } from './client.ts';
 import { type Claim, PLAIN, type Target } from '../checks/history.ts';
@@ -27,6 +28,8 @@ export class SessionActor {
   private readonly client: Client;
   private readonly names: readonly string[];
   private readonly waits: number;
+  private readonly pauses: boolean;
+  private isPaused = false;
   private session = '';
   private ttlMs = 0;
   /** Until when the session itself is promised, on the client's clock. */
@@ -34,10 +37,11 @@ export class SessionActor {
   private held = new Map<string, Held>();
 
   /** @param waits the share of claims that wait */
-  constructor(client: Client, names: readonly string[], waits: number) {
+  constructor(client: Client, names: readonly string[], waits: number, pauses = false) {
     this.client = client;
     this.names = names;
     this.waits = waits;
+    this.pauses = pauses;
     this.idle();
   }
 
@@ -56,6 +60,7 @@ export class SessionActor {
     this.session = this.client.newToken();
     this.ttlMs = random.pick(TTLS_MS);
     this.held = new Map();
+    this.isPaused = false;
     const session = this.session;
     this.client.sendSessionOp('open', session, this.ttlMs, (reply, sentLocal) => {
       if (reply === undefined || reply.status >= 300) return this.idle();
@@ -79,9 +84,28 @@ export class SessionActor {
       if (this.client.stopped || what < 0.04) return this.end();
       // The client abandons its session and lets it expire.
       if (what < 0.06) return this.lapse();
+      if (what > 0.93 && this.mayPause) return this.pause(session);
       if (what < 0.25) this.release();
       else if (this.held.size < LOCKS_MAX) this.acquire(session);
       this.live(session);
+    });
+  }
+
+  private get mayPause(): boolean {
+    return this.pauses && [...this.held.values()].every(({ deadline }) => deadline > -Infinity);
+  }
+
+  private pause(session: string): void {
+    const { client } = this;
+    this.isPaused = true;
+    const pauseMs = this.deadline - client.clock.now() + this.ttlMs * client.random.between(-0.1, 0.3);
+    client.after(Math.max(0, pauseMs), () => {
+      if (this.session !== session) return;
+      if (client.stopped) return this.lapse();
+      this.renew(session, () => {
+        this.isPaused = false;
+        this.live(session);
+      });
     });
   }
 
@@ -96,6 +120,7 @@ export class SessionActor {
     claim.ownedUntilAtLeast = now;
     const held: Held = { claim, deadline: -Infinity };
     this.held.set(name, held);
+    const sessionDeadline = this.deadline;
     this.client.ask({ op: 'acquire', name, claim, target }, (reply, record, sentLocal) => {
       const isOurs = this.held.get(name) === held;
       if (reply?.code === 'session_ended' && this.session === session) return this.lapse();
@@ -106,6 +131,7 @@ export class SessionActor {
         return;
       }
       if (record.copies === 0) claim.fencingToken ||= reply.fencingToken;
+      held.deadline = sessionDeadline;
       this.promise(held, sentLocal, reply);
     });
   }
@@ -126,17 +152,22 @@ export class SessionActor {
   private keepAlive(session: string): void {
     const { random } = this.client;
     this.client.after(this.ttlMs * random.between(0.1, 0.6), () => {
-      if (!this.is(session)) return;
-      const promised = [...this.held.values()].filter(({ deadline }) => deadline > -Infinity);
-      this.client.sendSessionOp('keepalive', session, 0, (reply, sentLocal) => {
-        if (this.session !== session) return;
-        if (reply?.status === 410) return this.lapse();
-        if (reply?.status === 200) {
-          this.deadline = Math.max(this.deadline, sentLocal + reply.waitedMs + reply.expiresInMs);
-          for (const held of promised) this.promise(held, sentLocal, reply);
-        }
-      });
+      if (this.isPaused ? this.session !== session : !this.is(session)) return;
+      if (!this.isPaused) this.renew(session);
       this.keepAlive(session);
+    });
+  }
+
+  private renew(session: string, then?: () => void): void {
+    const promised = [...this.held.values()].filter(({ deadline }) => deadline > -Infinity);
+    this.client.sendSessionOp('keepalive', session, 0, (reply, sentLocal) => {
+      if (this.session !== session) return;
+      if (reply?.status === 410) return this.lapse();
+      if (reply?.status === 200) {
+        this.deadline = Math.max(this.deadline, sentLocal + reply.waitedMs + reply.expiresInMs);
+        for (const held of promised) this.promise(held, sentLocal, reply);
+      }
+      then?.();
     });
   }
 

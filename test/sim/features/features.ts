@@ -17,6 +17,8 @@ const CHANCES = {
   audit: 0.4,
   /** Each process lists the shards in its own order. */
   shardOrder: 0.5,
+  /** Sessions become wide with their first or second slot, and their clients sometimes pause for about a TTL. */
+  wideSessions: 0.5,
   /** An operator removes shards, and adds them again or gives their names to new stores. */
   shardChanges: 0.3,
   /** Successors keep copies of the slots, and are sometimes short of memory for them. */

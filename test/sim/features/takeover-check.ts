@@ -154,7 +154,8 @@ function rowFieldsOf(slot: Slot, row: number): Record<string, unknown> {
     delay: numbers([lock?.delay ?? 0]),
     heldPermits: lock?.heldPermits,
     bound: (kind === RowKind.stub || kind === RowKind.batch) && numbers(boundRowsOf(slot, row)),
-    sessionSlots: kind === RowKind.session && [...slot.extras.sessionSlots.get(row)!],
+    sessionSlots:
+      kind === RowKind.session && [...slot.extras.sessionSlots.get(row)!].sort(([a], [b]) => a - b),
   };
 }
 

@@ -57,8 +57,8 @@ export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'the fast path exceeds the locks of a session',
     file: 'src/worker/ops/fast-path/record-rows.ts',
-    find: ' || boundCount(arena, stub) >= LIMITS.sessionLocksMax',
-    replace: '',
+    find: 'boundCount(arena, stub) >= LIMITS.sessionLocksMax',
+    replace: 'false',
     tests,
   },
   {

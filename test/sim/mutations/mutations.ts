@@ -16,6 +16,7 @@ import { PIPELINE_MUTATIONS } from './pipeline.ts';
 import { REPORT_MUTATIONS } from './reports.ts';
 import { RESTORE_MUTATIONS } from './restores.ts';
 import { SENT_ONCE_MUTATIONS } from './sent-once.ts';
+import { SESSION_MUTATIONS } from './sessions/wide.ts';
 import { STANDBY_MUTATIONS } from './standby.ts';
 import { VIEW_MUTATIONS } from './view.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
@@ -440,6 +441,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   ...FAST_PATH_MUTATIONS,
   ...WAIT_MUTATIONS,
+  ...SESSION_MUTATIONS,
   ...PIPELINE_MUTATIONS,
   ...MOVE_MUTATIONS,
   ...EVICTION_MUTATIONS,

@@ -13,6 +13,7 @@ describe('what may be written', () => {
     claims: READABLE_FORMATS.claims + 1,
     groups: READABLE_FORMATS.groups + 1,
     placement: READABLE_FORMATS.placement + 1,
+    sessions: READABLE_FORMATS.sessions + 1,
   };
 
   it('is what this version reads, if no other term lives or all read newer formats', () => {
@@ -42,6 +43,7 @@ describe('what may be written', () => {
       claims: 1,
       groups: 0,
       placement: 0,
+      sessions: 0,
     });
   });
 

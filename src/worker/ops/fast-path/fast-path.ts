@@ -10,7 +10,7 @@
  *   verify     not current                  current or not
  *
  * A simple claim is the only row of its lock, in any mode, and has no atomic batch, Idempotency-Key or
- * second permit. It may be bound to a session that already has a stub in the slot, and is then not renewed.
+ * second permit. It may be bound to a session that has a stub in the slot or may create one, and is then not renewed.
  * Every other case is declined before anything has changed, and the general path
  * (worker/ops/responses/decide.ts, lock/machine.ts) decides it. So no rule exists only here:
  * test/worker/ops/fast-path.test.ts checks that both paths produce the same bytes.
@@ -24,6 +24,7 @@ import {
   writeTrailRecord,
 } from '../../../lock/journal/plain-effects.ts';
 import { TrailKind } from '../../../lock/journal/trail.ts';
+import { createLinkedStub } from '../../../lock/session-binding.ts';
 import { sizeBytesBound } from '../../../lock/slot.ts';
 import type { Arena } from '../../../lock/table/arena.ts';
 import { RowFlag, RowKind } from '../../../lock/table/row-kinds.ts';
@@ -59,8 +60,10 @@ import {
   hasToken,
   insertClaim,
   isHolder,
+  NO_STUB,
   selectCaller,
   sessionLengthOf,
+  stubSourceOf,
   textBytesOf,
   usableStub,
 } from './record-rows.ts';
@@ -225,7 +228,7 @@ export class FastPath {
     if (sizeBytes >= LIMITS.slotBytesMax || arena.isOutOfSpace) return this.decline(Reason.low_space);
     const hasOptional = (view.getUint8(record + KIND) & HAS_MORE) !== 0;
     const hasSession = hasOptional && sessionLengthOf(view, record) !== 0;
-    const stub = hasSession ? usableStub(view, record, arena, table, now) : 0;
+    const stub = hasSession ? this.stubFor(record, slot, arena, table) : 0;
     if (hasSession && stub === 0) return this.decline(Reason.session);
     const granted = insertClaim(view, record, arena, table, stub);
     if (hasSession) arena.setGrantedAt(granted, now);
@@ -239,6 +242,19 @@ export class FastPath {
     if (weight !== 0) this.notifications.activity.countGrants(this.opAt(record), weight);
     this.respondWithClaim(record, 201, arena, granted, hasSession ? stub - arena.base : granted);
     return true;
+  }
+
+  /** The stub of the op's session. A wide session's is created if necessary. 0: the op must be declined. */
+  private stubFor(record: number, number: number, arena: Arena, table: number): number {
+    const { view, now } = this;
+    const found = usableStub(view, record, arena, table, now);
+    if (found !== NO_STUB) return found;
+    const { slot } = this.served.owned[number]!;
+    const source = stubSourceOf(view, record);
+    const deadline = arena.deadlines?.find(slot.shard, source);
+    if (!deadline?.isOpen(slot, now) || arena.ended!.has(table, 0, source.view, 0, source.keyLength, now))
+      return 0;
+    return createLinkedStub(slot, source, this.nextNumber(number), deadline, this.round.effects);
   }
 
   private acquireHeld(record: number, slot: number, arena: Arena, at: number): boolean {

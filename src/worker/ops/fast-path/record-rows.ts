@@ -3,7 +3,8 @@
  * and `at` is the row's position in `arena`. The op is not part of an atomic batch.
  */
 import type { Arena } from '../../../lock/table/arena.ts';
-import { beginStubKey, STUB_KEY_BYTES_MAX } from '../../../lock/keys.ts';
+import { beginStubKey } from '../../../lock/keys.ts';
+import { StubSource } from '../../../lock/session-binding.ts';
 import { MODE_UNIT, RowFlag } from '../../../lock/table/row-kinds.ts';
 import { extraBytesOf, optionFlagsOf, setOptions, setStubs } from '../../../lock/table/row-options.ts';
 import { addMetadata, initRow, setLengths } from '../../../lock/table/rows.ts';
@@ -21,21 +22,35 @@ const { HASH, TTL, KEY_LENGTH, OWNER_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, PRIN
 const { MODE, LIMIT, LOCK_DELAY } = OptionField;
 const SESSION_LENGTH = OPTIONS_BYTES_MAX + ContextField.SESSION_LENGTH;
 
-const stubKey = new DataView(new ArrayBuffer(STUB_KEY_BYTES_MAX));
+const stubSource = new StubSource();
+const stubKey = stubSource.view;
+
+/** See `usableStub`. */
+export const NO_STUB = -1;
 
 /** True if the lock is held, and the op has the claim's token and principal. */
 export function isHolder(view: DataView, record: number, arena: Arena, at: number): boolean {
   return at !== 0 && hasToken(view, record, arena, at) && isOwnRow(view, record, arena, at);
 }
 
-/** The stub of the op's session, if a new claim of the op can be bound to it at `now`. Otherwise 0. */
+/** The stub of the op's session, if a new claim of the op can be bound to it at `now`. NO_STUB if there is none, otherwise 0. */
 export function usableStub(view: DataView, record: number, arena: Arena, table: number, now: number): number {
   const idAt = beginStubKey(view, record + KEY, view.getUint16(record + KEY_LENGTH, true), STUB_KEY, stubKey);
   const keyLength = copyWords(view, sessionAt(view, record), sessionLengthOf(view, record), stubKey, idAt);
   const stub = findStub(arena, table, stubKey, 0, keyLength);
-  if (stub === 0 || boundCount(arena, stub) >= LIMITS.sessionLocksMax) return 0;
+  stubSource.keyLength = keyLength;
+  if (stub === 0) return NO_STUB;
+  if (boundCount(arena, stub) >= LIMITS.sessionLocksMax) return 0;
   const at = stub - arena.base;
   return arena.freeAt(at) > now && isOwnRow(view, record, arena, at) ? stub : 0;
+}
+
+/** The key and principal of the stub that `usableStub` has just searched for. */
+export function stubSourceOf(view: DataView, record: number): StubSource {
+  stubSource.principalAt = stubSource.keyLength;
+  stubSource.principalLength = view.getUint8(record + PRINCIPAL_LENGTH);
+  copyWords(view, principalAt(view, record), stubSource.principalLength, stubKey, stubSource.principalAt);
+  return stubSource;
 }
 
 export function sessionLengthOf(view: DataView, record: number): number {

@@ -21,7 +21,7 @@ import {
   writeResponse,
 } from '../../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../../protocol/bytes.ts';
-import { addSessionSlot } from '../../../protocol/binary/session-slots.ts';
+import { addSessionSlot, describeWideSlots } from '../../../protocol/binary/session-slots.ts';
 import type { Activity } from '../activity/activity.ts';
 import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
 import type { NotificationWriter } from './notification-writer.ts';
@@ -164,7 +164,7 @@ function describe(slot: Slot, op: Op, notifications: NotificationWriter): number
 function describeSession(slot: Slot, op: Op): number {
   if (op.kind === Kind.sessionEnd || op.kind === Kind.sessionActivate || op.kind === Kind.confirm)
     return ResponseFlag.hasEffect | describeSlots();
-  const isRead = op.kind === Kind.sessionGet;
+  const isRead = op.kind === Kind.sessionGet || (op.kind === Kind.sessionRenew && !outcome.armable);
   let flags = describeClaim(response, slot, outcome.row, 0);
   // A session has no fencing token: its row's number is only internal.
   response.fencingToken = 0;
@@ -187,7 +187,7 @@ function describeSession(slot: Slot, op: Op): number {
     response.queueLength = boundCount(slot.arena, outcome.row);
     response.retryAfterMs = 0;
   }
-  if (op.kind === Kind.sessionJoin) {
+  if (op.kind === Kind.sessionJoin && outcome.sessionSlots === undefined) {
     detail.reset();
     detail.ensure(1);
     detail.bytes[0] = outcome.slotState;
@@ -199,9 +199,12 @@ function describeSession(slot: Slot, op: Op): number {
 
 /** Adds the slots of a session, if the outcome has them. */
 function describeSlots(): number {
-  if (outcome.sessionSlots === undefined) return 0;
+  const { sessionSlots, wideAgeMs } = outcome;
+  if (sessionSlots === undefined) return 0;
   detail.reset();
-  for (const [slot, state] of outcome.sessionSlots) addSessionSlot(detail, slot, state);
+  const isWide = wideAgeMs >= 0;
+  if (isWide) describeWideSlots(response, detail, sessionSlots.manyPending!, wideAgeMs);
+  for (const [slot, state] of isWide ? sessionSlots.few : sessionSlots) addSessionSlot(detail, slot, state);
   attachDetail();
   return 0;
 }

@@ -10,6 +10,7 @@
 import { LIMITS } from '../../../platform/limits.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../../lock/journal/effects.ts';
 import type { TrailWriter } from '../../../lock/journal/trail-writer.ts';
+import type { SessionDeadline } from '../../../lock/session-state/session-deadlines.ts';
 import type { Kind, Op } from '../../../platform/op.ts';
 import { ResponseBytes } from '../../../protocol/binary/response.ts';
 import { widen } from '../../../protocol/bytes.ts';
@@ -110,6 +111,7 @@ export class Round {
   /** More times to fill in, of locks with several holders. */
   readonly holderTimes: HolderTime[] = [];
   readonly ttlStarts: TtlStart[] = [];
+  readonly renewedDeadlines: SessionDeadline[] = [];
   private entryBytesMax: number;
 
   /** @param trail also receives the effects; undefined: there is no audit trail */
@@ -204,6 +206,7 @@ export class Round {
   reset(): void {
     this.holderTimes.length = 0;
     this.ttlStarts.length = 0;
+    this.renewedDeadlines.length = 0;
     this.effects.reset();
     this.responses.reset();
     this.count = 0;

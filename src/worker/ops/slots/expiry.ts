@@ -12,6 +12,9 @@ export interface RowExpirer {
 /** Entries of the timing wheel to process before yielding to requests. */
 const EXPIRY_BUDGET = 1_024;
 
+/** The table of the wheel whose entries are the deadlines of wide sessions. Arenas are numbered from 1. */
+const DEADLINES = 0;
+
 interface ArenaSlots {
   readonly arena: Arena;
   /** By the index of the slot's table in the arena. */
@@ -19,6 +22,8 @@ interface ArenaSlots {
 }
 
 export class Expiry {
+  /** Called when a timer of `scheduleDeadline` fires. */
+  onDeadline: (id: number, now: number) => void = () => {};
   private readonly wheel: TimingWheel;
   private readonly onScheduled: () => void;
   /** The served slots of each arena, by the arena's number in the timing wheel. */
@@ -58,6 +63,11 @@ export class Expiry {
     this.wheel.schedule(arena.wheelTable, row, freeAt);
   }
 
+  scheduleDeadline(id: number, at: number): void {
+    this.onScheduled();
+    this.wheel.schedule(DEADLINES, id, at);
+  }
+
   nextAt(): number {
     return this.wheel.nextAt();
   }
@@ -70,6 +80,7 @@ export class Expiry {
 
   /** The wheel may have old entries for a block of memory: only the one for its `timerAt` counts. */
   private timerFired(table: number, row: number, now: number): void {
+    if (table === DEADLINES) return this.onDeadline(row, now);
     const arenaSlots = this.slotsByArena.get(table);
     const at = arenaSlots?.arena.timerAt(row);
     if (arenaSlots === undefined || at === undefined || !(at > 0 && at <= now)) return;

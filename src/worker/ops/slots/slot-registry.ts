@@ -12,20 +12,24 @@ import type { Expiry, RowExpirer } from './expiry.ts';
 import { NOT_SERVED, ServedSlots } from './served-slots.ts';
 import { TtlRestarts } from './ttl-restarts.ts';
 import { UsageCounter } from './usage-counter.ts';
+import { WideSessions } from './wide-sessions.ts';
 
 export interface RegisteredShard
   extends RowExpirer, ShardWith<'store' | 'index' | 'currentTerm' | 'ownedSlots' | 'loseTerm'> {
   isArriving(slot: number): boolean;
 }
 
-type Host = WorkerWith<'slots' | 'clock' | 'counters' | 'emit'>;
+type Host = WorkerWith<'slots' | 'clock' | 'counters' | 'emit' | 'requestTimeoutMs'>;
 
 export class SlotRegistry {
   readonly served: ServedSlots;
   readonly restarts: TtlRestarts;
+  readonly sessions: WideSessions;
   readonly usage = new UsageCounter();
   /** Number of the last announcement to the front. */
   announcements = 0;
+  /** When a slot last arrived (monotonic ms). */
+  servedAt = 0;
   private readonly dependencies: Host;
   private readonly shards: readonly RegisteredShard[];
   private readonly expiry: Expiry;
@@ -42,6 +46,7 @@ export class SlotRegistry {
     this.expiry = expiry;
     this.served = new ServedSlots(dependencies.slots);
     this.restarts = new TtlRestarts(expiry, dependencies.counters);
+    this.sessions = new WideSessions(this, expiry, dependencies.requestTimeoutMs);
   }
 
   /** True while a slot that was given away still has responses in flight. Only `slotOf` finds such a slot. */
@@ -78,11 +83,13 @@ export class SlotRegistry {
       if (before !== NOT_SERVED && before !== shard.index) this.shards[before].loseTerm();
     }
     const now = this.dependencies.clock.now();
+    this.servedAt = now;
     const announcement = ++this.announcements;
     for (const owned of ownedSlots) {
       const { slot } = owned;
       this.served.add(owned, shard.index, announcement);
       slot.servedFrom = slot.counter;
+      slot.arena.deadlines = this.sessions.deadlines;
       this.expiry.add(owned, shard);
       this.restarts.add(slot, now);
     }
@@ -106,7 +113,10 @@ export class SlotRegistry {
   /** These slots accept no more ops, but responses about them may still be in flight. */
   freeze(index: number, ownedSlots: readonly OwnedSlot[]): void {
     const shard = this.shards[index];
-    for (const owned of ownedSlots) this.frozen.set(owned.slot.number, { owned, shard });
+    for (const owned of ownedSlots) {
+      this.frozen.set(owned.slot.number, { owned, shard });
+      this.sessions.slotLeaves(owned.slot);
+    }
     this.announceLoss(shard, shard.currentTerm!.id, ownedSlots);
   }
 
@@ -118,6 +128,7 @@ export class SlotRegistry {
 
   dropTerm(shard: RegisteredShard, term: string): void {
     for (const [slot, { shard: of }] of this.frozen) if (of === shard) this.frozen.delete(slot);
+    this.sessions.termEnded(shard.index);
     this.announceLoss(shard, term, [...shard.ownedSlots.values()]);
   }
 

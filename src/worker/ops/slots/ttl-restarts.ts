@@ -31,6 +31,7 @@ export class TtlRestarts {
   private readonly counters: WorkerCounters;
   /** The slots that the sweep has not reached, by number. */
   private readonly pending = new Map<number, Restart>();
+  private mayHaveOldTimes = false;
 
   constructor(expiry: Expiry, counters: WorkerCounters) {
     this.expiry = expiry;
@@ -45,7 +46,8 @@ export class TtlRestarts {
     if (slot.count === 0) return slot.dropOldTimes();
     const restart = { slot, servedAt };
     this.pending.set(slot.number, restart);
-    if (!slot.hasOldTimes) this.begin(restart);
+    if (slot.hasOldTimes) this.mayHaveOldTimes = true;
+    else this.begin(restart);
   }
 
   /** Sessions, stubs and contended locks are armed before any op, because ops on other keys depend on them. */
@@ -73,6 +75,13 @@ export class TtlRestarts {
       const row = restart.slot.find(bytes, at + KEY, keyLength, view.getInt32(at + HASH, true));
       if (row !== 0 && isLeftOver(restart.slot, row)) this.arm(restart, [row]);
     }
+  }
+
+  /** For an op that may see the stubs of any slot. */
+  dropOldTimes(): void {
+    if (!this.mayHaveOldTimes) return;
+    this.mayHaveOldTimes = false;
+    for (const one of this.pending.values()) if (one.slot.hasOldTimes) this.begin(one);
   }
 
   /** Completes slots until it has visited this many rows. */

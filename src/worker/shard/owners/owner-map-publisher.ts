@@ -28,11 +28,12 @@ export class OwnerMapPublisher {
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
       const { process, address, tls, version, commit, region, failureTimeoutMs, lane, state } = record;
-      const { moves, forwards, claims } = writableFormats([record]);
+      const { moves, forwards, claims, sessions } = writableFormats([record]);
       const knows = {
         supportsMoves: moves > 0,
         acceptsAddresses: forwards > 0,
         ...(claims < READABLE_FORMATS.claims && { claimFormat: claims }),
+        ...(sessions === 0 && { lacksWideSessions: true }),
       };
       const own = {
         ...(tls && { tls }),

@@ -1,0 +1,135 @@
+/**
+ * The deadlines of wide sessions in one worker: one for each session and shard. A stub that is linked to a
+ * deadline lasts until the later of that deadline and its own, so renewing the deadline renews all its stubs.
+ * Nothing here is stored. worker/ops/slots/wide-sessions.ts creates, renews and removes the deadlines.
+ */
+import { equalWords, viewOf } from '../../platform/byte-ranges.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { tableHash } from '../../platform/tables/table-hash.ts';
+
+/** A stub's key, directly followed by its principal, in view[at, +keyLength + principalLength). */
+export interface StubName {
+  readonly view: DataView;
+  readonly at: number;
+  readonly keyLength: number;
+  readonly principalLength: number;
+}
+
+/** Ids are positive 32-bit integers, because a stub's row stores one. */
+const ID_MAX = 2 ** 30;
+/** About 6 MiB. The oldest loss is forgotten first. */
+const LOSSES_MAX = 65_536;
+
+export class SessionDeadline implements StubName {
+  readonly id: number;
+  readonly shard: number;
+  readonly view: DataView;
+  readonly at = 0;
+  readonly keyLength: number;
+  readonly principalLength: number;
+  ttlMs = 0;
+  /** As in a row (rows.ts): monotonic ms, and the number of renewals that are not committed yet. */
+  promisedUntil = 0;
+  freeAt = Infinity;
+  armings = 0;
+  hasTimer = false;
+  /** The claims and waiters that are bound to the linked stubs. */
+  locks = 0;
+  /** The slots in which a linked stub has become empty since the last renewal. */
+  readonly emptied = new Set<number>();
+  /** All stubs are linked in the slots that the worker had announced up to this number. */
+  linkedUpTo = 0;
+  /** The first slot of the place in which any acquire may create a stub; -1 = none. */
+  openFrom = -1;
+  /** The next deadline with the same hash. */
+  next: SessionDeadline | undefined = undefined;
+
+  constructor(id: number, shard: number, { view, at, keyLength, principalLength }: StubName) {
+    const from = view.byteOffset + at;
+    this.id = id;
+    this.shard = shard;
+    this.view = viewOf(new Uint8Array(view.buffer, from, keyLength + principalLength).slice());
+    this.keyLength = keyLength;
+    this.principalLength = principalLength;
+  }
+
+  /**
+   * Whether an acquire may create a stub in this slot without asking the session's home. If the slot has arrived
+   * since the last renewal, a later keep-alive may have promised more than this deadline, through another term.
+   */
+  isOpen(slot: { readonly number: number; readonly announcement: number }, now: number): boolean {
+    const isRenewed = slot.announcement <= this.linkedUpTo && this.promisedUntil > now;
+    return isRenewed && slot.number - (slot.number % LIMITS.slots) === this.openFrom;
+  }
+}
+
+export class SessionDeadlines {
+  readonly byId = new Map<number, SessionDeadline>();
+  private readonly byHash = new Map<number, SessionDeadline>();
+  /** By session: when it last lost claims in this worker, or was ended (monotonic ms). Oldest first. */
+  private readonly losses = new Map<string, number>();
+  private lastId = 0;
+
+  find(shard: number, name: StubName): SessionDeadline | undefined {
+    const length = name.keyLength + name.principalLength;
+    for (let one = this.byHash.get(hashOf(name)); one !== undefined; one = one.next) {
+      if (one.shard !== shard || one.keyLength !== name.keyLength) continue;
+      if (one.principalLength === name.principalLength && equalWords(one.view, 0, name.view, name.at, length))
+        return one;
+    }
+    return undefined;
+  }
+
+  add(shard: number, name: StubName): SessionDeadline {
+    do this.lastId = (this.lastId % ID_MAX) + 1;
+    while (this.byId.has(this.lastId));
+    const deadline = new SessionDeadline(this.lastId, shard, name);
+    deadline.next = this.byHash.get(hashOf(name));
+    this.byHash.set(hashOf(name), deadline);
+    this.byId.set(deadline.id, deadline);
+    return deadline;
+  }
+
+  remove(deadline: SessionDeadline): void {
+    const hash = hashOf(deadline);
+    this.byId.delete(deadline.id);
+    let before = this.byHash.get(hash)!;
+    if (before !== deadline) {
+      while (before.next !== deadline) before = before.next!;
+      before.next = deadline.next;
+    } else if (deadline.next === undefined) this.byHash.delete(hash);
+    else this.byHash.set(hash, deadline.next);
+  }
+
+  recordLoss(name: StubName, now: number): void {
+    const text = textOf(name);
+    if (!this.losses.has(text) && this.losses.size >= LOSSES_MAX) this.forgetOlderLosses();
+    this.losses.set(text, now);
+  }
+
+  /** An earlier loss was one of an earlier session with the same id, and is forgotten. */
+  hasLossSince(name: StubName, since: number): boolean {
+    const text = textOf(name);
+    if ((this.losses.get(text) ?? -Infinity) > since) return true;
+    this.losses.delete(text);
+    return false;
+  }
+
+  /** Many at once, because finding the first key of a Map gets slower with each deletion. */
+  private forgetOlderLosses(): void {
+    for (const text of this.losses.keys()) {
+      if (this.losses.size <= (3 / 4) * LOSSES_MAX) return;
+      this.losses.delete(text);
+    }
+  }
+}
+
+/** A small integer, which a Map compares fastest. */
+function hashOf({ view, at, keyLength }: StubName): number {
+  return tableHash(view, at, keyLength) >> 2;
+}
+
+function textOf({ view, at, keyLength, principalLength }: StubName): string {
+  const bytes = Buffer.from(view.buffer, view.byteOffset + at, keyLength + principalLength);
+  return `${keyLength} ${bytes.toString('latin1')}`;
+}

@@ -1,0 +1,93 @@
+/** Ops on all stubs that a session has in a term, while slots change their owners. */
+import { expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { SlotSet } from '../../../src/platform/slot-set.ts';
+import { alone, claim, entries } from '../attached-clients-rig.ts';
+import { REQUEST_TIMEOUT_MS, type RigWorker, SOON_MS, WorkerRig } from '../rig.ts';
+import type { WorkerOp } from '../words.ts';
+
+const ID = 'uuid:session';
+const TTL_MS = 5_000;
+const UNKNOWN_AGE_MS = 0xffff_ffff;
+
+function bound(slot: number): WorkerOp {
+  return claim(`t${slot}`, { slot, name: `lock ${slot}`, session: ID, ttlMs: 0 });
+}
+
+function stubOp(kind: WorkerOp['kind'], worker: RigWorker, more: Partial<WorkerOp> = {}): WorkerOp {
+  return { kind, slot: [...worker.served][0], name: '', session: ID, ttlMs: TTL_MS, ...more };
+}
+
+/** Returns the slots that the renewal has covered. */
+async function renew(worker: RigWorker, ageMs = UNKNOWN_AGE_MS): Promise<number[] | 'lost'> {
+  const op = stubOp('stubRenew', worker, { flags: ['wide', 'opensPlace'], fencingToken: ageMs });
+  const bytes = Buffer.from((await worker.ask(op)).detail, 'latin1');
+  return bytes[0] === 1 ? 'lost' : [...new SlotSet(bytes.subarray(1))];
+}
+
+async function isHeld(worker: RigWorker, slot: number): Promise<boolean> {
+  return (await worker.ask({ kind: 'get', slot, name: `lock ${slot}` })).places.length > 0;
+}
+
+it('covers exactly the slots of its term, and renews their locks without a commit', async () => {
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const [a] = workers;
+  const slots = [...a.served].sort((x, y) => x - y);
+  expect(await renew(a)).toEqual(slots);
+  for (const slot of slots) expect(await a.ask(bound(slot))).toMatchObject({ status: 201, ttlMs: TTL_MS });
+  await rig.run(1_000);
+  const before = entries(rig);
+  for (let i = 0; i < 3; i++) {
+    await renew(a);
+    await rig.run(TTL_MS - 1_500);
+  }
+  for (const slot of slots) expect(await isHeld(a, slot)).toBe(true);
+  expect(entries(rig)).toBe(before);
+  rig.checkRun();
+});
+
+it('remembers that locks have expired, but not for a later session with the same id', async () => {
+  const { rig, a } = await alone();
+  await renew(a);
+  await a.ask(bound(3));
+  await rig.run(TTL_MS + 4 * REQUEST_TIMEOUT_MS);
+  expect(await renew(a)).toBe('lost');
+  expect(await renew(a, 100)).not.toBe('lost');
+  expect(await renew(a)).not.toBe('lost');
+  rig.checkRun();
+});
+
+it("reports locks that have expired under the slot's previous owner", async () => {
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const [a, b] = workers;
+  const [slot] = a.served;
+  await renew(a);
+  await a.ask(bound(slot));
+  await rig.run(TTL_MS + 500);
+  a.killWithLease();
+  expect(await rig.until(() => b.served.has(slot), LIMITS.termPollMs + SOON_MS)).toBe(true);
+  expect(await renew(b)).toBe('lost');
+  rig.checkRun();
+});
+
+it('creates no stub on its own in a slot that has arrived since its last renewal', async () => {
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const [a, b] = workers;
+  const [slot] = a.served;
+  await renew(b);
+  a.killWithLease();
+  expect(await rig.until(() => b.served.has(slot), LIMITS.termPollMs + SOON_MS)).toBe(true);
+  expect(await b.ask(bound(slot))).toMatchObject({ code: 'session_ended' });
+  await renew(b);
+  expect(await b.ask(bound(slot))).toMatchObject({ status: 201 });
+  rig.checkRun();
+});
+
+it("creates no stub on its own after an older version's keep-alive, or for another principal", async () => {
+  const { rig, a } = await alone();
+  await renew(a);
+  expect(await a.ask({ ...bound(3), principal: 'stranger' })).toMatchObject({ code: 'session_ended' });
+  await a.ask(stubOp('stubRenew', a));
+  expect(await a.ask(bound(3))).toMatchObject({ code: 'session_ended' });
+  rig.checkRun();
+});
