@@ -26,6 +26,9 @@ export interface Pace {
 /** The drivers are stopped long before this. */
 const DRIVER_SECONDS = 3_600;
 
+/** The steps of requests on sessions. Their number differs between versions. */
+const INNER_OPS = /"(stub\.\w+|session\.(join|activate))"/;
+
 interface Side {
   readonly system: RunningSystem;
   readonly application: SmallApplication | undefined;
@@ -109,7 +112,9 @@ async function measure(system: RunningSystem, { afterWarmup }: Row, seconds: num
 async function completedOps({ targets }: RunningSystem): Promise<number> {
   const texts = await Promise.all(targets.map((target) => target.get('/metrics')));
   const series = texts.flatMap((text) => [...valuesOf(text, 'holdfast_ops_total')]);
-  return sum(series.map(([labels, count]) => (labels.includes('code="ok"') ? count : 0)));
+  return sum(
+    series.map(([labels, count]) => (labels.includes('code="ok"') && !INNER_OPS.test(labels) ? count : 0)),
+  );
 }
 
 async function observe(

@@ -66,6 +66,12 @@ export const ROWS: Readonly<Record<string, Row>> = {
     rate: 2_000,
     figures: [CPU, COMPLETED],
   },
+  sessions: {
+    about: 'sessions of 500 locks, which are kept alive and ended',
+    load: { workload: 'large-sessions' },
+    rate: 4_000,
+    figures: [noisy(CPU), noisy(COMPLETED), P95],
+  },
   'slow-shard': {
     about: "a moderate load, while etcd's responses begin to take 100 ms",
     setup: { distanceMs: 1 },

@@ -18,10 +18,13 @@ import { applyWeights } from '../../system/shards.ts';
 import { pidsOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import { underLoad } from './failover.ts';
 import { fillOwners } from './fill-owners.ts';
+import { KeptSessions } from './kept-sessions.ts';
 
 export interface EventOptions {
   readonly events: readonly EventName[];
   readonly locks: number;
+  /** 0: the locks are plain. */
+  readonly sessions: number;
   readonly shards: number;
   readonly processes: number;
   readonly rate: number;
@@ -59,6 +62,12 @@ const EVENTS = {
     await victim.start();
     return { stopMs };
   },
+  async rolling({ owners }) {
+    for (const owner of owners) {
+      await owner.stop();
+      await owner.start();
+    }
+  },
   'etcd-pause': (system) => freeze(pidsOf(system, 'etcd')),
   async 'etcd-quorum'({ cluster }) {
     const majorities = cluster.shards.flatMap(({ members }) => members.slice(1));
@@ -83,8 +92,8 @@ const EVENTS = {
 type EventName = keyof typeof EVENTS;
 export const EVENT_NAMES = Object.keys(EVENTS) as EventName[];
 
-/** These need shards of three members, or relays before them, which would change the figures of the others. */
-const NOT_IN_ALL: ReadonlySet<EventName> = new Set(['etcd-quorum', 'etcd-cut']);
+/** These need shards of three members, or relays before them, which would change the figures of the others, or take long. */
+const NOT_IN_ALL: ReadonlySet<EventName> = new Set(['etcd-quorum', 'etcd-cut', 'rolling']);
 
 async function freeze(pids: readonly number[]): Promise<void> {
   for (const pid of pids) process.kill(pid, 'SIGSTOP');
@@ -106,7 +115,10 @@ export async function measureEvents(options: EventOptions, parent: Cluster): Pro
   const { cluster, owners, targets, apiKey } = system;
   const startedAt = performance.now();
   const wsUrls = targets.map(({ wsUrl }) => wsUrl);
-  await fillOwners(wsUrls, await Owners.read(cluster.endpoints), options.locks);
+  const kept =
+    options.sessions > 0 ? cluster.stopLater(await KeptSessions.open(wsUrls, options.sessions)) : undefined;
+  const sessionOf = kept && ((lock: number) => kept.idOf(lock, options.locks));
+  await fillOwners(wsUrls, await Owners.read(cluster.endpoints), options.locks, { sessionOf });
   const filledMs = (await settled(system, options.locks)) - startedAt;
   const memory = owners.map(({ server }) => mebibytes(residentBytes(server.pid))).join(' + ');
   console.log(`${options.locks} locks held after ${filledMs.toFixed(0)} ms, in ${memory}`);
@@ -124,7 +136,9 @@ export async function measureEvents(options: EventOptions, parent: Cluster): Pro
       const figures = await application.take();
       const stop = own ? `; the stop took ${own.stopMs} ms` : '';
       console.log(`${event}: ${applicationText(figures)}; settled after ${settledMs} ms${stop}`);
-      return { event, ...figures, settledMs, ...own };
+      const sessions = kept?.take();
+      if (sessions) console.log(`${event}: ${sessions.lostSessions} sessions lost so far`);
+      return { event, ...figures, ...sessions, settledMs, ...own };
     };
     const load = { rate: options.rate, seconds: LOAD_BEFORE_SECONDS };
     try {

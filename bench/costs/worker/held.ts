@@ -17,8 +17,9 @@ import { programOption, versionOf } from '../../runner/versions.ts';
 import { scrapeSum } from '../../system/scrape.ts';
 import { etcdBytesOf, memoryOf, type RunningSystem, startSystem } from '../../system/system.ts';
 import { EVENT_NAMES, type EventOptions, measureEvents, parseEvents } from '../cluster/held-events.ts';
+import { measureSessions, type SessionOptions } from '../cluster/held-sessions.ts';
 
-interface Options extends EventOptions {
+interface Options extends EventOptions, SessionOptions {
   readonly readSeconds: number;
   readonly loadSeconds: number;
   readonly restart: boolean;
@@ -110,6 +111,10 @@ const command = scenarioCommand('held')
   .option('--read-seconds <s>', 'reads of them before the kill', number, 3)
   .option('--load-seconds <s>', 'then the load of the profile steady, on other locks', number, 0)
   .option('--no-restart', 'skip the second kill')
+  .option('--sessions <n>', 'hold the locks in sessions of 30 s, and keep those alive', number, 0)
+  .option('--empty', 'with --sessions: release each lock at once', false)
+  .option('--no-plain', 'with --sessions: skip the run with plain locks')
+  .option('--no-expiry', 'with --sessions: let none of them expire')
   .option('--events <event,…>', `measure a cluster during all, or ${EVENT_NAMES.join(', ')}`, parseEvents, [])
   .option('--processes <n>', 'with --events: owners', number, 3)
   .option('--rate <ops/s>', 'with --events: load from 5 s before each event until 6 s into it', number, 0)
@@ -117,5 +122,5 @@ const command = scenarioCommand('held')
   .parse();
 const options = command.opts<Options>();
 const { program } = await versionOf(options.program);
-const measure = options.events.length > 0 ? measureEvents : run;
+const measure = options.events.length > 0 ? measureEvents : options.sessions > 0 ? measureSessions : run;
 await runScenario(command, (cluster) => measure({ ...options, program }, cluster));
