@@ -729,8 +729,6 @@ export const LIMITS = {
   balanceTolerance: 0.15,
   /** It goes on until the difference is down to this fraction, so that noise doesn't start it again. */
   balanceGoal: 0.1,
-  /** The largest fraction of its connections that a process asks to move in one interval. */
-  balanceShareMax: 0.15,
   /** The longest pause between tries to move a connection to processes that no client seems to reach. */
   balancePauseMsMax: 60_000,
   /** A stopping process sends this many WebSocket clients away in each step, or more if time would run out. */
