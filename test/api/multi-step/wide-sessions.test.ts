@@ -132,6 +132,16 @@ it('asks again for the slots that a response has not covered', async () => {
   expect(sent).toEqual([Kind.sessionRenew, Kind.stubRenew, Kind.stubRenew, Kind.sessionRenew]);
 });
 
+it('ends when a term reports lost locks', async () => {
+  await holdAll(40);
+  // The flag precedes the 64 bytes with the slots.
+  gate.rewrite = (kind, response) => {
+    if (kind === Kind.stubRenew) response[response.length - 65] = 1;
+  };
+  expect(await ask(Kind.sessionRenew)).toMatchObject({ code: 'session_ended' });
+  expect(gate.sessions).toEqual([]);
+});
+
 it('stays narrow beside an older version, and is widened by the first keep-alive afterwards', async () => {
   gate.hasOlderProcess = true;
   await holdAll(40);

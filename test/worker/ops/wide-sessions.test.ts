@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { SlotSet } from '../../../src/platform/slot-set.ts';
 import { alone, claim, entries } from '../attached-clients-rig.ts';
-import { REQUEST_TIMEOUT_MS, type RigWorker, SOON_MS, WorkerRig } from '../rig.ts';
+import { allSlots, REQUEST_TIMEOUT_MS, type RigWorker, setLimits, SOON_MS, WorkerRig } from '../rig.ts';
 import type { WorkerOp } from '../words.ts';
 
 const ID = 'uuid:session';
@@ -89,5 +89,22 @@ it("creates no stub on its own after an older version's keep-alive, or for anoth
   expect(await a.ask({ ...bound(3), principal: 'stranger' })).toMatchObject({ code: 'session_ended' });
   await a.ask(stubOp('stubRenew', a));
   expect(await a.ask(bound(3))).toMatchObject({ code: 'session_ended' });
+  rig.checkRun();
+});
+
+it('renews the locks in slots that it has kept through the end of its term', async () => {
+  setLimits({ ttlRestartRowsMax: 1 });
+  const { rig, a } = await alone();
+  await renew(a);
+  for (const slot of allSlots()) await a.ask(bound(slot));
+  const { term } = a;
+  a.endLeases();
+  const isBack = (): boolean => a.term !== term && a.term !== '' && a.announcements.at(-1)?.term === a.term;
+  expect(await rig.until(isBack, 20_000)).toBe(true);
+  for (let i = 0; i < 3; i++) {
+    await renew(a);
+    await rig.run(TTL_MS - 1_500);
+  }
+  for (const slot of allSlots()) expect(await isHeld(a, slot)).toBe(true);
   rig.checkRun();
 });

@@ -21,9 +21,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
     find: '    return (this.byShard[shard] = { announcement, numbers: [...set], set });',
     replace:
       '    return (this.byShard[shard] = { announcement, numbers: [...set], set: new SlotSet(new Uint8Array(64).fill(255)) });',
-    profile: 'waits',
-    seeds: 10,
-    ...WIDE,
+    tests: WORKER_TESTS,
   },
   {
     name: 'a renewal does not search the slots that have arrived',
@@ -47,10 +45,8 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
     name: "a new stub is not linked to its session's deadline",
     file: 'src/lock/session-binding.ts',
     find: 'if (deadline !== undefined) linkStub(',
-    replace: 'if (deadline !== undefined && !hasOwnTtl) linkStub(',
-    profile: 'waits',
-    seeds: 30,
-    ...WIDE,
+    replace: 'if (deadline !== undefined && ttlMs < 0) linkStub(',
+    tests: UNIT_TESTS,
   },
   {
     name: 'stubs get no timers when their deadline passes',
@@ -66,9 +62,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
     file: WORKER,
     find: '    this.registry.restarts.dropOldTimes();',
     replace: '',
-    profile: 'outages',
-    seeds: 30,
-    ...WIDE,
+    tests: WORKER_TESTS,
   },
   {
     name: 'a renewal removes a stub that has locks again',
@@ -84,9 +78,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
     file: COVER,
     find: 'results.isLost = true;',
     replace: 'slots.subtract(group!);',
-    profile: 'waits',
-    seeds: 30,
-    ...WIDE,
+    tests: UNIT_TESTS,
   },
   {
     name: 'a wide session is extended although its stubs were not',
@@ -121,9 +113,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/session-state/session-deadlines.ts',
     find: 'slot.announcement <= this.linkedUpTo && ',
     replace: '',
-    profile: 'homes',
-    seeds: 40,
-    ...WIDE,
+    tests: WORKER_TESTS,
   },
   {
     name: "a term stays open after an older version's keep-alive",
