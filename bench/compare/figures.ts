@@ -24,8 +24,11 @@ export interface Figure extends Criteria {
 export const CPU: Figure = {
   title: 'CPU time per op, µs',
   field: 'cpuUsPerOp',
-  ...{ better: 'lower', tolerance: 1.03, resolution: 1.1, floor: 0.01 },
+  ...{ better: 'lower', tolerance: 1.03, resolution: 1.1, floor: 0.01, noise: 0.035 },
 };
+
+/** With few ops per message, the cost of an op depends more on how the scheduler groups them. */
+export const UNBATCHED_CPU: Figure = { ...CPU, noise: 0.06 };
 
 export const COMPLETED: Figure = {
   title: 'completed ops/s',
@@ -52,5 +55,5 @@ export const APPLICATION_LOST: Figure = {
 
 /** For saturated servers, which compete for the cores, so that one's gain is the other's loss. */
 export function noisy(figure: Figure): Figure {
-  return { ...figure, tolerance: 1.1, resolution: 1.4 };
+  return { ...figure, tolerance: 1.1, resolution: 1.4, noise: 0.12 };
 }

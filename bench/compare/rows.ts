@@ -11,6 +11,7 @@ import {
   P50,
   P95,
   REJECTED,
+  UNBATCHED_CPU,
 } from './figures.ts';
 
 export interface Row {
@@ -58,13 +59,13 @@ export const ROWS: Readonly<Record<string, Row>> = {
     about: 'frames of one op, on 500 sockets',
     load: { workload: 'acquire-release', opsPerFrame: 1, sockets: 500, names: 10_000 },
     rate: 5_000,
-    figures: [CPU, COMPLETED],
+    figures: [UNBATCHED_CPU, COMPLETED],
   },
   http: {
     about: 'one request per op',
     load: { workload: 'acquire-release', protocol: 'http', names: 4_096 },
     rate: 2_000,
-    figures: [CPU, COMPLETED],
+    figures: [UNBATCHED_CPU, COMPLETED],
   },
   sessions: {
     about: 'sessions of 500 locks, which are kept alive and ended',

@@ -13,6 +13,8 @@ export interface Criteria {
   readonly tolerance: number;
   /** Without a clear difference, runs are added until the interval rules out a loss of this factor. */
   readonly resolution: number;
+  /** The least standard deviation to assume for one run's ratio, because a few runs can agree by chance. */
+  readonly noise?: number;
   /** Smaller values count as this one. It gives a ratio to figures that can be 0. */
   readonly floor: number;
 }
@@ -37,10 +39,10 @@ export const RUNS_MIN = 3;
 const STUDENT_T = [4.3, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26, 2.23, 2.2, 2.18, 2.16, 2.14, 2.13];
 
 export function judge(runs: readonly Pair<number>[], criteria: Criteria): Judgement {
-  const { better, tolerance, resolution, floor } = criteria;
+  const { better, tolerance, resolution, floor, noise = 0 } = criteria;
   const logs = runs.map(([ours, theirs]) => Math.log(Math.max(ours, floor) / Math.max(theirs, floor)));
   const mean = sum(logs) / logs.length;
-  const margin = marginOf(logs, mean);
+  const margin = marginOf(logs, mean, noise);
   const [ratio, low, high] = [mean, mean - margin, mean + margin].map(Math.exp);
   const [leastLoss, mostLoss] = better === 'lower' ? [low, high] : [1 / high, 1 / low];
   if (leastLoss > tolerance) return { ratio, low, high, verdict: 'slower', isSettled: true };
@@ -48,9 +50,12 @@ export function judge(runs: readonly Pair<number>[], criteria: Criteria): Judgem
   return { ratio, low, high, verdict: 'no clear difference', isSettled: mostLoss < resolution };
 }
 
-function marginOf(values: readonly number[], mean: number): number {
+function marginOf(values: readonly number[], mean: number, noise: number): number {
   const count = values.length;
   if (count < RUNS_MIN) return Infinity;
   const variance = sum(values.map((value) => (value - mean) ** 2)) / (count - 1);
-  return STUDENT_T[Math.min(count - RUNS_MIN, STUDENT_T.length - 1)] * Math.sqrt(variance / count);
+  return (
+    STUDENT_T[Math.min(count - RUNS_MIN, STUDENT_T.length - 1)] *
+    Math.sqrt(Math.max(variance, noise ** 2) / count)
+  );
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { COMPLETED, CPU, type Observation, P95, REJECTED } from '../../../bench/compare/figures.ts';
+import { ROWS } from '../../../bench/compare/rows.ts';
 import { isSlower, nextToRun, type Series } from '../../../bench/compare/schedule.ts';
 import { judge, type Pair } from '../../../bench/compare/verdict.ts';
 import { Random } from '../../sim/world/random.ts';
@@ -19,11 +20,19 @@ describe('a figure', () => {
     [CPU, [0.79, 0.8, 0.81], 'faster', true],
     [COMPLETED, [1.19, 1.2, 1.21], 'faster', true],
     [COMPLETED, [0.79, 0.8, 0.81], 'slower', true],
-    [CPU, [1.02, 1.02, 1.02], 'no clear difference', true],
+    [CPU, [1.02, 1.02, 1.02, 1.02], 'no clear difference', true],
     [CPU, [0.9, 1.2, 1.5], 'no clear difference', false],
     [CPU, [2, 2], 'no clear difference', false],
   ])('gets its verdict in case %#', (figure, ratios, verdict, isSettled) => {
     expect(judge(pairs(...ratios), figure)).toMatchObject({ verdict, isSettled });
+  });
+
+  test('is not slower because three runs of one version happen to agree', () => {
+    const figure = ROWS['http'].figures[0];
+    expect(judge(pairs(1.09, 1.126, 1.15), figure)).toMatchObject({
+      verdict: 'no clear difference',
+      isSettled: false,
+    });
   });
 
   test('may be 0', () => {
