@@ -133,7 +133,7 @@ export class ClientsEngine {
     this.firstFree = 0;
     await this.clock.run(startAt, {
       hasFree: () => this.firstFree < this.free.length,
-      open: () => this.open,
+      busy: () => this.clients.length - (this.free.length - this.firstFree),
       arrive: (dueAt) => this.arrive(dueAt),
       turn: (now) => this.turn(now),
     });

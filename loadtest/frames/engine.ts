@@ -372,7 +372,7 @@ export class FramesEngine {
     this.nextPart = this.mix.next();
     await this.clock.run(startAt, {
       hasFree: () => this.idle[this.nextPart].size > 0,
-      open: () => this.open,
+      busy: () => this.idle.reduce((busy, idle) => busy - idle.size, this.blocks),
       arrive: (dueAt) => {
         this.recorder.offered(dueAt, this.ops);
         const block = this.idle[this.nextPart].shift();

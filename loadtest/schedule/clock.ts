@@ -2,7 +2,7 @@
  * Generates arrivals in an open model: on schedule, regardless of the server's responses. An arrival that
  * finds no free client waits for one, and its latency counts from the time at which it was due.
  *
- * With `inFlight`, it is a closed loop instead: each turn starts as many arrivals as there have been responses.
+ * With `inFlight`, it is a closed loop instead: each turn starts as many cycles as have ended.
  */
 import type { Recorder } from '../results/recorder.ts';
 import { Arrivals, type Stretch } from './rate.ts';
@@ -11,8 +11,8 @@ import { opsOfArrival, type LoadSettings } from '../settings.ts';
 export interface ClockHandlers {
   /** Whether a client is free for the next arrival. */
   hasFree(): boolean;
-  /** The number of ops that wait for a response. */
-  open(): number;
+  /** The number of arrivals whose cycle has not ended. */
+  busy(): number;
   arrive(dueAt: number): void;
   /** Called about once per millisecond, after the arrivals, to send other due ops and flush. */
   turn(now: number): void;
@@ -83,8 +83,8 @@ export class Clock {
   }
 
   private refill(inFlight: number, now: number, handlers: ClockHandlers): void {
-    for (let room = inFlight - handlers.open(); room > 0 && handlers.hasFree(); room -= this.opsAtOnce)
-      handlers.arrive(now);
+    const room = Math.ceil(inFlight / this.opsAtOnce) - handlers.busy();
+    for (let i = 0; i < room && handlers.hasFree(); i++) handlers.arrive(now);
   }
 
   /** Counts the arrivals that never found a free client as unsent. */
