@@ -2,6 +2,7 @@
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
+  BENCH_LAYERS,
   ENTRIES,
   FOLDER_FILES_MAX,
   FORBIDDEN_FOLDERS,
@@ -125,11 +126,25 @@ function upwardInWorker(sources: readonly Source[]): string[] {
     );
 }
 
-/** Returns a cycle among the files and subfolders of the worker's layers. */
-function cycleInWorker(sources: readonly Source[]): string[] | undefined {
-  const entryOf = (path: string): string => path.split('/').slice(0, 4).join('/');
+/** Returns the files of bench/ that have no layer, and the imports that don't point to a lower one. */
+function upwardInBench(sources: readonly Source[]): string[] {
+  const isInside = (path: string): boolean => path.startsWith('bench/');
+  const entryOf = (path: string): string => path.split('/')[1];
+  const depthOf = (path: string): number => BENCH_LAYERS.findIndex((layer) => layer.includes(entryOf(path)));
+  return sources
+    .filter(({ path }) => isInside(path))
+    .flatMap(({ path, imports }) => {
+      if (depthOf(path) < 0) return [`${path} has no layer`];
+      const others = imports.filter((to) => isInside(to) && entryOf(to) !== entryOf(path));
+      return others.filter((to) => depthOf(to) <= depthOf(path)).map((to) => `${path} → ${to}`);
+    });
+}
+
+/** Returns a cycle among the files and subfolders of the layers in `folder`. */
+function cycleInLayers(folder: string, sources: readonly Source[]): string[] | undefined {
+  const entryOf = (path: string): string => path.split('/', folder.split('/').length + 2).join('/');
   const entries = new Map<string, { imports: string[] }>();
-  for (const { path, imports } of sources.filter((one) => one.path.startsWith('src/worker/'))) {
+  for (const { path, imports } of sources.filter((one) => one.path.startsWith(`${folder}/`))) {
     const from = entryOf(path);
     const others = imports.map(entryOf).filter((to) => to !== from);
     entries.set(from, { imports: [...(entries.get(from)?.imports ?? []), ...others] });
@@ -218,7 +233,12 @@ describe('the tree', () => {
 
   it('keeps the layers of the worker in order', () => {
     expect(upwardInWorker(OURS)).toEqual([]);
-    expect(cycleInWorker(OURS)).toBeUndefined();
+    expect(cycleInLayers('src/worker', OURS)).toBeUndefined();
+  });
+
+  it('keeps the layers of the benchmarks in order', () => {
+    expect(upwardInBench(PROGRAMS)).toEqual([]);
+    expect(cycleInLayers('bench', PROGRAMS)).toBeUndefined();
   });
 
   it('lets benchmarks import the load driver, and never the reverse', () => {
@@ -319,7 +339,11 @@ describe('its rules can fail', () => {
       source('src/worker/ops/b/y.ts', "import '../a/y.ts'; import type { C } from '../../ownership/c.ts';"),
     ];
     expect(upwardInWorker(sources)).toEqual(['src/worker/ops/b/y.ts → src/worker/ownership/c.ts']);
-    expect(cycleInWorker(sources)).toEqual(['src/worker/ops/a', 'src/worker/ops/b', 'src/worker/ops/a']);
+    expect(cycleInLayers('src/worker', sources)).toEqual([
+      'src/worker/ops/a',
+      'src/worker/ops/b',
+      'src/worker/ops/a',
+    ]);
   });
 
   it('cycles', () => {
@@ -370,6 +394,26 @@ describe('its rules can fail', () => {
       source('bench/b.ts', "import { a } from '../loadtest/a.ts'; import { d } from '../test/lock/d.ts';"),
     ];
     expect(wrongProgramImports(wrong)).toEqual(['loadtest/a.ts → bench/b.ts', 'bench/b.ts → test/lock/d.ts']);
+  });
+
+  it('layers of the benchmarks', () => {
+    const wrong = [
+      source('bench/system/a.ts', "import '../load/b.ts'; import '../report/c.ts'; import './d.ts';"),
+      source('bench/slo/e.ts', "import '../costs/f.ts';"),
+      source('bench/g.ts', ''),
+      source('bench/costs/api/h.ts', "import '../cache/i.ts';"),
+      source('bench/costs/cache/j.ts', "import '../api/k.ts';"),
+    ];
+    expect(upwardInBench(wrong)).toEqual([
+      'bench/system/a.ts → bench/load/b.ts',
+      'bench/slo/e.ts → bench/costs/f.ts',
+      'bench/g.ts has no layer',
+    ]);
+    expect(cycleInLayers('bench', wrong)).toEqual([
+      'bench/costs/api',
+      'bench/costs/cache',
+      'bench/costs/api',
+    ]);
   });
 
   it('dead programs; a program that another one starts counts as used', () => {

@@ -156,6 +156,20 @@ export const PROGRAMS_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = 
   bench: ['loadtest', 'test/servers', 'test/chaos', 'test/network', 'test/sim', 'test/patience.ts'],
 };
 
+/**
+ * The entries of bench/, from the top. Each may import only lower layers, so the four questions in the third
+ * don't import each other.
+ */
+export const BENCH_LAYERS: readonly (readonly string[])[] = [
+  ['run.ts'],
+  ['figures'],
+  ['slo', 'compare', 'alternatives', 'costs'],
+  ['load'],
+  ['system'],
+  ['runner'],
+  ['report'],
+];
+
 /** The Node modules that pure code may import. Their functions have no side effects. */
 export const PURE_MODULES: readonly string[] = ['node:buffer', 'node:zlib'];
 
