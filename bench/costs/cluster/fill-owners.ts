@@ -99,6 +99,8 @@ function frameOf(
   for (const lock of locks) {
     op.id = lock + 1;
     bytes.write(nameOf(lock), 'latin1');
+    // Ended tokens are remembered by the hash of the name, which some of the names share.
+    bytes.writeUInt32LE(lock, NAME_BYTES);
     if (sessionOf) bytes.set(sessionOf(lock), op.sessionAt);
     writeRequest(frame, op);
   }
