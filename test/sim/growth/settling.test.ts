@@ -7,6 +7,7 @@ import type { Cluster } from '../cluster.ts';
 import { beginCluster, runFor, SETTLE_MS, writersOf } from './calm-cluster.ts';
 
 const SLOTS = 256;
+const ABSENCE_MS = 2_500;
 
 async function settled(owners: number, shards: number): Promise<Cluster> {
   const cluster = await beginCluster({ owners, workers: 1, shards, slots: SLOTS });
@@ -46,7 +47,11 @@ it('moves only the slots of a restarted process, and returns them', async () => 
   expect(before.map(({ machine }) => machine)).toEqual([0, 1, 2]);
   for (const { machine, slots } of before) {
     const since = cluster.scheduler.now;
-    cluster.stop(machine, () => cluster.scheduler.after(1_500, 'restart', () => cluster.start(machine)));
+    // A stop may wait 1.5 s for its peers, and the process must be back before the others rebalance.
+    const restartInMs = () => Math.max(0, since + ABSENCE_MS - cluster.scheduler.now);
+    cluster.stop(machine, () =>
+      cluster.scheduler.after(restartInMs(), 'restart', () => cluster.start(machine)),
+    );
     await runFor(cluster, 2 * SETTLE_MS);
     expect(handedOverSince(cluster, since)).toEqual(slots);
     expect(writersOf(cluster)).toEqual(before);
