@@ -130,6 +130,8 @@ export const LIMITS = {
   turnOpsMax: 4_096,
   /** A shard or link that has not responded for this long is down, and its ops no longer count as a backlog. */
   outageAfterMs: 1_000,
+  /** Open ops of a process, from which on frames wait while no destination works. */
+  stalledOpsMax: 2_048,
   /** Forwards that may be on their way to a nearby owner: from all senders together, and at least from each. */
   unreadForwardsMax: 2_048,
   unreadForwardsMin: 32,
@@ -143,8 +145,8 @@ export const LIMITS = {
   /** While shedding, frames wait this long. Shedding ends when nothing was shed for `shedCalmMs`. */
   shedAgeMs: 100,
   shedCalmMs: 300,
-  /** Upkeep passes its own socket's frames after this time. One sweep searches at most this many requests for it. */
-  upkeepWaitMs: 500,
+  /** A renewal passes its own socket's frames after this time. One sweep searches at most this many requests. */
+  renewalWaitMs: 500,
   searchedOpsMax: 8_192,
   /** Ops of light callers that are admitted without room, between two sweeps. */
   lightOpsMax: 512,
@@ -320,8 +322,8 @@ export const LIMITS = {
   inheritedBytesPerMs: 4 * KiB,
   /** Rows whose TTLs a worker restarts at a time after a takeover, which takes about 1 ms. */
   ttlRestartRowsMax: 4_096,
-  /** Rows that are counted for the quotas as soon as their slots come or go, which takes up to 40 ms. */
-  usageRowsAtOnceMax: 131_072,
+  /** Rows that are counted for the quotas as soon as their slots come or go, which takes up to 10 ms. */
+  usageRowsAtOnceMax: 32_768,
   /** Further rows are counted in steps. They match those of the TTLs, which bring the rows into the CPU's cache. */
   usageStepRows: 4_096,
   /** The share of a worker's time for bulk work (worker/shard/background-budget.ts). */

@@ -68,6 +68,11 @@ export function isUpkeep(kind: number): boolean {
   return kind <= KIND_MAX && (UPKEEP_KINDS & (1 << kind)) !== 0;
 }
 
+/** Whether a lock or session is lost if an op of this kind is late. */
+export function isRenewal(kind: number): boolean {
+  return kind === Kind.renew || kind === Kind.sessionRenew || kind === Kind.stubRenew;
+}
+
 /** A bound on open or waiting ops is twice as high for upkeep, so that new work can't crowd it out. */
 export function boundFor(kind: number, bound: number): number {
   return isUpkeep(kind) ? 2 * bound : bound;

@@ -1,5 +1,5 @@
 /** Takes a WebSocket frame apart into its requests, and builds frames from them. It is not for the hot path. */
-import { Op, PING, SESSION_KEY } from '../platform/op.ts';
+import { isRenewal, Op, PING, SESSION_KEY } from '../platform/op.ts';
 import { parseRequest } from './binary/request.ts';
 import { ANONYMOUS } from './caller.ts';
 import { type Fields, SOCKET_OPS } from './json/fields.ts';
@@ -13,8 +13,9 @@ export interface RequestBytes {
 }
 
 export interface FrameFormat {
-  /** A quick test without parsing. */
+  /** Quick tests without parsing. */
   mayHavePing(frame: Uint8Array): boolean;
+  mayHaveRenewal(frame: Uint8Array): boolean;
   /** Returns nothing for a malformed frame. */
   split(frame: Uint8Array): RequestBytes[];
   join(requests: readonly RequestBytes[]): Uint8Array;
@@ -24,13 +25,18 @@ const op = new Op();
 const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
   Buffer.from(buffer, byteOffset, length);
 
+const isPing = (kind: number): boolean => kind === PING;
+
+function hasKind(frame: Uint8Array, matches: (kind: number) => boolean): boolean {
+  for (let at = 0; at < frame.length; at += frame[at] | (frame[at + 1] << 8))
+    if (matches(frame[at + 2])) return true;
+  return false;
+}
+
 /** For frames that `countRequests` has accepted. */
 export const BINARY_FRAMES: FrameFormat = {
-  mayHavePing(frame) {
-    for (let at = 0; at < frame.length; at += frame[at] | (frame[at + 1] << 8))
-      if (frame[at + 2] === PING) return true;
-    return false;
-  },
+  mayHavePing: (frame) => hasKind(frame, isPing),
+  mayHaveRenewal: (frame) => hasKind(frame, isRenewal),
   split(frame) {
     // Parsing changes the bytes.
     const copy = Buffer.from(frame);
@@ -54,9 +60,13 @@ export const BINARY_FRAMES: FrameFormat = {
 
 const [QUOTE, BACKSLASH, COMMA, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"\\,[]{}');
 const PING_TEXT = Buffer.from('"ping"');
+const RENEWAL_TEXTS = [...SOCKET_OPS].flatMap(([name, kind]) =>
+  isRenewal(kind) ? Buffer.from(`"${name}"`) : [],
+);
 
 export const JSON_FRAMES: FrameFormat = {
   mayHavePing: (frame) => bufferOf(frame).includes(PING_TEXT),
+  mayHaveRenewal: (frame) => RENEWAL_TEXTS.some((text) => bufferOf(frame).includes(text)),
   split(frame) {
     let value: unknown;
     try {

@@ -46,3 +46,13 @@ test('a binary frame is split without being changed', () => {
   expect(BINARY_FRAMES.join(requests)).toEqual(before);
   expect([frame, frame.subarray(0, -8)].map((one) => BINARY_FRAMES.mayHavePing(one))).toEqual([true, false]);
 });
+
+test('a frame is searched for renewals only if it may have one', () => {
+  const binary = [Kind.renew, Kind.sessionRenew, Kind.release].map((kind) =>
+    BINARY_FRAMES.mayHaveRenewal(frameOf({ name: 'a' }, { kind, name: 'a', token: TOKEN })),
+  );
+  const json = ['renew', 'session.keepalive', 'release'].map((op) =>
+    JSON_FRAMES.mayHaveRenewal(Buffer.from(JSON.stringify([{ op: 'get' }, { op }]))),
+  );
+  expect([binary, json]).toEqual(Array(2).fill([true, true, false]));
+});

@@ -73,8 +73,8 @@ export class Flow {
   first: Waiting | undefined = undefined;
   last: Waiting | undefined = undefined;
   isInLine = false;
-  /** Executes old upkeep ahead of the rest. Returns how many requests it has searched, about `opsMax` at most. */
-  advanceUpkeep: ((receivedBefore: number, opsMax: number) => number) | undefined = undefined;
+  /** Executes old renewals ahead of the rest. Returns how many requests it has searched, about `opsMax` at most. */
+  advanceRenewals: ((receivedBefore: number, opsMax: number) => number) | undefined = undefined;
   private readonly own = new Demand();
   private readonly group: Demand | undefined;
 

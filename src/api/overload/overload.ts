@@ -57,7 +57,6 @@ export class Overload {
   private heaviest = 0;
   private heaviestBefore = 0;
   private shedAt = -Infinity;
-  private outageAt = -Infinity;
   private sweptAt = Infinity;
   private isPolling = false;
   private readonly endTurn = (): void => {
@@ -135,20 +134,20 @@ export class Overload {
   /** Called at least ten times per second. */
   sweep(now: number): void {
     const { backlogs, requestTimeoutMs } = this.settings;
-    const { isOutage } = backlogs;
-    if (isOutage) this.outageAt = now;
+    backlogs.sweep(now);
+    const isOutage = backlogs.outageAt === now;
     this.sweptAt = now;
     this.lightOps = 0;
     [this.heaviestBefore, this.heaviest] = [this.heaviest, 0];
     this.isShedding = !isOutage && now - this.shedAt < LIMITS.shedCalmMs;
-    const patience = now - this.outageAt < 2 * requestTimeoutMs ? OUTAGE_PATIENCE : PATIENCE;
+    const patience = now - backlogs.outageAt < 2 * requestTimeoutMs ? OUTAGE_PATIENCE : PATIENCE;
     const oldest = now - Math.min(patience * requestTimeoutMs, this.isShedding ? LIMITS.shedAgeMs : Infinity);
-    // The search for upkeep parses frames, so it gets only the time that serving has left over.
+    // The search for renewals parses frames, so it gets only the time that serving has left over.
     let budget = LIMITS.searchedOpsMax - 2 * this.sweepOps;
     this.sweepOps = 0;
     for (const flow of this.waiting.all()) {
       this.expire(flow, oldest, isOutage);
-      budget -= flow.advanceUpkeep?.(now - LIMITS.upkeepWaitMs, budget) ?? 0;
+      budget -= flow.advanceRenewals?.(now - LIMITS.renewalWaitMs, budget) ?? 0;
     }
     this.report.sweep(now);
   }

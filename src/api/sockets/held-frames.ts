@@ -3,10 +3,9 @@
  * leave a frame early:
  *
  * - Pings, at once. They concern no lock, and a client that gets no response leaves.
- * - Renewals and releases that have waited for long in a slow queue, unless an earlier request names
- *   the same lock or session.
+ * - Renewals that have waited for long in a slow queue, unless an earlier request names the same lock or session.
  */
-import { isUpkeep, PING } from '../../platform/op.ts';
+import { isRenewal, PING } from '../../platform/op.ts';
 import type { FrameFormat, RequestBytes } from '../../protocol/frame-format.ts';
 import type { Flow, Verdict, Waiting } from '../overload/flows.ts';
 import type { Overload } from '../overload/overload.ts';
@@ -57,7 +56,7 @@ class HeldFrame implements Waiting {
   readonly receivedAt: number;
   /** Empty if all requests have left early. */
   bytes: Uint8Array;
-  /** What its requests name. Undefined until it has been searched for upkeep. */
+  /** What its requests name. Undefined until it has been searched for renewals. */
   keys: string[] | undefined = undefined;
   private readonly chunk: Chunk;
   private readonly owner: HeldFrames;
@@ -88,13 +87,15 @@ export class HeldFrames {
   /** The last frame that has been searched, and for each key the last such frame that names it. */
   private searched: HeldFrame | undefined;
   private readonly lastByKey = new Map<string, HeldFrame>();
+  /** Where the search ends: the last frame that may have a renewal, unless it has been searched. */
+  private lastToSearch: HeldFrame | undefined;
 
   constructor(overload: Overload, flow: Flow, format: FrameFormat, take: Take) {
     this.overload = overload;
     this.flow = flow;
     this.format = format;
     this.take = take;
-    flow.advanceUpkeep = (receivedBefore, opsMax) => this.advanceUpkeep(receivedBefore, opsMax);
+    flow.advanceRenewals = (receivedBefore, opsMax) => this.advanceRenewals(receivedBefore, opsMax);
   }
 
   get isEmpty(): boolean {
@@ -115,6 +116,7 @@ export class HeldFrames {
     if (verdict !== undefined) return verdict;
     const held = new HeldFrame(this, frame, count, now);
     this.overload.hold(this.flow, held);
+    if (this.format.mayHaveRenewal(frame)) this.lastToSearch = held;
     if (this.format.mayHavePing(frame)) this.advance(held, ({ kind }) => kind === PING);
     return undefined;
   }
@@ -131,14 +133,16 @@ export class HeldFrames {
 
   leave(frame: HeldFrame, verdict: Verdict): void {
     if (this.searched === frame) this.searched = undefined;
+    if (this.lastToSearch === frame) this.lastToSearch = undefined;
     for (const key of frame.keys ?? []) if (this.lastByKey.get(key) === frame) this.lastByKey.delete(key);
     if (frame.bytes.length > 0) this.take(frame.bytes, frame.receivedAt, verdict);
   }
 
-  private advanceUpkeep(receivedBefore: number, opsMax: number): number {
+  private advanceRenewals(receivedBefore: number, opsMax: number): number {
     let ops = 0;
     let frame = this.searched === undefined ? (this.flow.first as HeldFrame | undefined) : this.searched.next;
-    for (; frame !== undefined && frame.receivedAt < receivedBefore && ops < opsMax; frame = frame.next) {
+    for (; frame !== undefined && this.lastToSearch !== undefined; frame = frame.next) {
+      if (frame.receivedAt >= receivedBefore || ops >= opsMax) break;
       ops += frame.count;
       this.search(frame);
     }
@@ -148,8 +152,9 @@ export class HeldFrames {
   private search(frame: HeldFrame): void {
     const keys: string[] = (frame.keys = []);
     this.searched = frame;
+    if (this.lastToSearch === frame) this.lastToSearch = undefined;
     this.advance(frame, ({ kind, key }) => {
-      if (isUpkeep(kind) && key !== '' && !this.lastByKey.has(key)) return true;
+      if (isRenewal(kind) && key !== '' && !this.lastByKey.has(key)) return true;
       this.lastByKey.set(key, frame);
       keys.push(key);
       return false;

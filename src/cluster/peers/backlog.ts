@@ -3,6 +3,7 @@
  * sender's admission holds its own callers back accordingly (api/overload/). The link itself delays nothing.
  */
 import { LIMITS } from '../../platform/limits.ts';
+import { WorkState } from '../../platform/work-state.ts';
 
 export interface BacklogReport {
   /** Forwards that the owner has read from this socket, modulo 2^32. */
@@ -11,14 +12,14 @@ export interface BacklogReport {
   readonly senders: number;
   /** The backlog of the fullest worker as a multiple of its bound, rounded down: 0, 1, or 2 for more. */
   readonly fill: number;
-  /** Whether none of its workers can decide ops. */
-  readonly isStalled: boolean;
+  /** The `WorkState` of its workers. */
+  readonly state: number;
 }
 
 /** The owner's side of a `BacklogReport`. */
 export interface OwnBacklog {
   readonly ownFill: number;
-  readonly isStalled: boolean;
+  readonly ownState: number;
 }
 
 /** The window covers a round trip of this length. */
@@ -38,14 +39,13 @@ export class BacklogReporter {
     read: number,
     open: number,
     senders: number,
-    { ownFill, isStalled }: OwnBacklog,
+    { ownFill, ownState: state }: OwnBacklog,
   ): BacklogReport | undefined {
     const { last } = this;
     const fill = Math.min(2, Math.floor(ownFill));
-    const isSame =
-      last?.fill === fill && last.isStalled === isStalled && (fill === 0 || last.senders === senders);
+    const isSame = last?.fill === fill && last.state === state && (fill === 0 || last.senders === senders);
     if (isSame && Math.min(open, (read - last.read) >>> 0) < windowOf(last.senders) / 4) return undefined;
-    return (this.last = { read: read >>> 0, senders, fill, isStalled });
+    return (this.last = { read: read >>> 0, senders, fill, state });
   }
 }
 
@@ -65,13 +65,13 @@ export class LinkBacklog {
     this.forwards = forwards;
   }
 
-  get isStalled(): boolean {
-    return this.isSilent || this.report?.isStalled === true;
+  get state(): number {
+    return this.isSilent ? WorkState.down : (this.report?.state ?? WorkState.working);
   }
 
   /** 1 means full. A link with less than its share of the owner's backlog is not held back by the other links. */
   get fill(): number {
-    if (this.isStalled) return 0;
+    if (this.state === WorkState.down) return 0;
     const { report, forwards } = this;
     const open = forwards.count - forwards.attachedCount;
     const underWay = Math.max(0, this.distanceMs - NEARBY_MS) * LIMITS.forwardsPerMs;

@@ -16,7 +16,7 @@
  *       code not_owner: the only section is `detail`, the whole forward
  *       id 2^32 - 1:    the response to a ping; page := now:f64, on the owner's clock
  *       id 2^32 - 2:    the owner's report; page := json
- *       id 2^32 - 3:    the owner's backlog (backlog.ts); page := read:u32 senders:u16 fill:u8 isStalled:u8
+ *       id 2^32 - 3:    the owner's backlog (backlog.ts); page := read:u32 senders:u16 fill:u8 state:u8
  *
  * - `waitedMs`: the time from the receipt of the request to `sentAt`, rounded down.
  * - `sentAt`: a lower bound, on the owner's clock, for when the first forward was added to the frame.
@@ -340,11 +340,11 @@ export function readReport({ bytes, view }: ByteSource, at: number, end: number)
   return readSizedReport(bytes, view, at + RESPONSE_HEAD_BYTES, end);
 }
 
-export function writeBacklog(out: GrowingBytes, { read, senders, fill, isStalled }: BacklogReport): void {
+export function writeBacklog(out: GrowingBytes, { read, senders, fill, state }: BacklogReport): void {
   pong.view.setUint32(0, read, true);
   pong.view.setUint16(4, senders, true);
   pong.view.setUint8(6, fill);
-  pong.view.setUint8(7, Number(isStalled));
+  pong.view.setUint8(7, state);
   writePage(out, BACKLOG, pong.bytes, BACKLOG_BYTES);
 }
 
@@ -356,7 +356,7 @@ export function readBacklog({ view }: ByteSource, at: number, end: number): Back
     read: view.getUint32(from, true),
     senders: Math.max(1, view.getUint16(from + 4, true)),
     fill: view.getUint8(from + 6),
-    isStalled: view.getUint8(from + 7) !== 0,
+    state: view.getUint8(from + 7),
   };
 }
 

@@ -8,7 +8,7 @@
  */
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { boundFor, Op, Kind } from '../../platform/op.ts';
+import { boundFor, isRenewal, Op } from '../../platform/op.ts';
 
 const FIRST_BYTES = 1_024;
 /** Bytes of all records in one UnroutedOps. */
@@ -17,7 +17,6 @@ const BYTES_MAX = 64 * 1024 * 1024;
 /** Gets an op that is valid only during the call. */
 type Give = (op: Op) => void;
 
-const RENEWALS: readonly number[] = [Kind.renew, Kind.sessionRenew, Kind.stubRenew];
 const always = (): boolean => true;
 const ignore = (): void => {};
 
@@ -224,7 +223,7 @@ export class UnroutedOps {
       this.queues.set(op.slot, queue);
       this.onSlotsChanged();
     }
-    if (!queue.hasRenewal && RENEWALS.includes(op.kind)) {
+    if (!queue.hasRenewal && isRenewal(op.kind)) {
       queue.hasRenewal = true;
       this.onSlotsChanged();
     }

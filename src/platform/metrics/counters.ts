@@ -77,7 +77,7 @@ const MOVE_AT = MEMORY_READS_AT + 1;
 const LOOP_DELAY_AT = MOVE_AT + DURATION_SIZE;
 const DECIDED_AT = LOOP_DELAY_AT + DURATION_SIZE;
 const TAKEN_AT = DECIDED_AT + 1;
-const IS_WORKING_AT = DECIDED_AT + 2;
+const WORK_STATE_AT = DECIDED_AT + 2;
 const LONGEST_TTL_AT = DECIDED_AT + 3;
 const GENERAL_PATH_AT = LONGEST_TTL_AT + 1;
 const TASK_NAMES_AT = GENERAL_PATH_AT + Math.max(...Object.values(Reason)) + 1;
@@ -179,12 +179,12 @@ export class WorkerCounters {
    *
    * @param decided the ops that have left the worker's queues
    * @param setAside the ops that wait for a shard that is down
-   * @param isWorking whether the worker has slots on a shard that is not down
+   * @param state a `WorkState`
    */
-  setProgress(decided: number, setAside: number, isWorking: boolean): void {
+  setProgress(decided: number, setAside: number, state: number): void {
     this.cells[DECIDED_AT] = decided;
     this.cells[TAKEN_AT] = decided + setAside;
-    this.cells[IS_WORKING_AT] = isWorking ? 1 : 0;
+    this.cells[WORK_STATE_AT] = state;
   }
 
   /** Records that a commit to `shard` took `ms` and made `ops` ops durable. */
@@ -278,8 +278,8 @@ export class WorkerCounters {
     return this.cells[TAKEN_AT];
   }
 
-  get isWorking(): boolean {
-    return this.cells[IS_WORKING_AT] === 1;
+  get state(): number {
+    return this.cells[WORK_STATE_AT];
   }
 
   get longestTtlMs(): number {

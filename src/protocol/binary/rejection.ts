@@ -7,6 +7,8 @@ import type { GrowingBytes } from '../bytes.ts';
 const response = new OpResponse();
 const encoder = new TextEncoder();
 const NO_BYTES = new Uint8Array(0);
+/** The last detail. Thousands of requests in a row can be rejected for one reason. */
+let encoded = { detail: '', bytes: NO_BYTES };
 
 /**
  * Appends a response with the error `code`.
@@ -40,7 +42,8 @@ export function writeRejection(
   }
   if (detail !== '') {
     response.sections |= Section.detail;
-    response.detailBytes = encoder.encode(detail);
+    if (detail !== encoded.detail) encoded = { detail, bytes: encoder.encode(detail) };
+    response.detailBytes = encoded.bytes;
     response.detailAt = 0;
     response.detailLength = response.detailBytes.length;
   }

@@ -21,8 +21,8 @@ export interface ShardFollower {
 export interface WorkerProgress {
   /** The ops that it has decided, returned, or set aside for a shard that is down. */
   readonly taken: number;
-  /** Whether it has slots on a shard that is not down. */
-  readonly isWorking: boolean;
+  /** The best `WorkState` of the shards in which it has slots. */
+  readonly state: number;
 }
 
 /** The workers of a process that owns slots. A gateway has none. */

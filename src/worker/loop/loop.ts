@@ -8,6 +8,7 @@
  */
 import { type Clock, sleep, type Timer } from '../../platform/clock.ts';
 import type { Quota } from '../../platform/config/access/allowances.ts';
+import { WorkState } from '../../platform/work-state.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { TimerDelays } from '../../platform/metrics/event-loop.ts';
@@ -135,13 +136,14 @@ export class WorkerLoop {
     const now = this.clock.now();
     let waiting = 0;
     let setAside = 0;
-    let isWorking = false;
+    let best: number = WorkState.down;
     for (const { intake, roundTrips, ownedSlots } of this.shards) {
       waiting += intake.waiting;
-      if (roundTrips.isDown(now)) setAside += intake.waiting;
-      else isWorking ||= ownedSlots.size > 0;
+      const state = roundTrips.workState(now);
+      if (state === WorkState.down) setAside += intake.waiting;
+      else if (ownedSlots.size > 0) best = Math.max(best, state);
     }
-    this.host.counters.setProgress(this.received - waiting, setAside, isWorking);
+    this.host.counters.setProgress(this.received - waiting, setAside, best);
   }
 
   /**

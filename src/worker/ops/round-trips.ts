@@ -17,6 +17,7 @@ import type { TrailWriter } from '../../lock/journal/trail-writer.ts';
 import { type DecidedEntry, copyDecided } from '../../lock/journal/undo.ts';
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS, type TimeLimits } from '../../platform/limits.ts';
+import { WorkState } from '../../platform/work-state.ts';
 import { trailKey } from '../../storage/slots/records.ts';
 import { type Change, CommitTooLarge, type ShardError } from '../../storage/store.ts';
 import type { BackgroundBudget } from '../shard/background-budget.ts';
@@ -237,9 +238,10 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     return oldest === undefined ? 0 : now - oldest.sentAt;
   }
 
-  /** Whether the shard has not responded for as long as an outage. */
-  isDown(now: number): boolean {
-    return Math.max(this.inFlightMs(now), this.inDoubtMs(now)) >= LIMITS.outageAfterMs;
+  workState(now: number): number {
+    const silentMs = Math.max(this.inFlightMs(now), this.inDoubtMs(now));
+    if (silentMs >= LIMITS.outageAfterMs) return WorkState.down;
+    return silentMs >= this.stallMs ? WorkState.stalled : WorkState.working;
   }
 
   /** True when no round trip is running and no response waits for one. */

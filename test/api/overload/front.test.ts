@@ -47,7 +47,7 @@ const SOCKETS: Record<string, (rig: Rig) => Promise<Socket>> = {
 
 /** Starts a process that holds the locks `a` and `b`, and whose worker then has a full backlog. */
 async function busyRig(limits: Partial<Limits> = {}): Promise<Rig> {
-  setLimits({ backlogOpsMax: 1, lightOpsMax: 0, upkeepWaitMs: 600_000, shedCalmMs: 600_000, ...limits });
+  setLimits({ backlogOpsMax: 1, lightOpsMax: 0, renewalWaitMs: 600_000, shedCalmMs: 600_000, ...limits });
   const rig = await startRig({ requestTimeoutMs: 600_000 });
   onTestFinished(() => rig.stop());
   for (const name of ['a', 'b'])
@@ -78,8 +78,8 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     expect(queued(rig)).toBe(0);
   });
 
-  test('old upkeep passes the waiting requests, except those for its own lock', async () => {
-    const rig = await busyRig({ upkeepWaitMs: 0 });
+  test('an old renewal passes the waiting requests, except those for its own lock', async () => {
+    const rig = await busyRig({ renewalWaitMs: 0 });
     const socket = await SOCKETS[protocol](rig);
     const order: number[] = [];
     rig.worker.onOp = ({ kind }) => order.push(kind);

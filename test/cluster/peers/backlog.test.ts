@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
+import { WorkState } from '../../../src/platform/work-state.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { makeOp, Pair } from './rig.ts';
 
@@ -9,7 +10,7 @@ const STEP_MS = 2 * LIMITS.peerPingMs;
 
 function start({ reports }: { reports: boolean }) {
   const pair = Pair.up();
-  const backlog = { ownFill: 0, isStalled: false };
+  const backlog = { ownFill: 0, ownState: WorkState.working as number };
   const checked: number[] = [];
   const overload = { admitsForward: (_op: unknown, _link: unknown, open: number) => checked.push(open) > 0 };
   Object.assign(pair.owner.context, { overload }, reports && { backlog });
@@ -30,20 +31,23 @@ test('forwards fill a link until the owner has read them, and then only if its w
   backlog.ownFill = 1.5;
   pair.pass(STEP_MS);
   expect(link.fill).toBe(1);
-  backlog.isStalled = true;
+  backlog.ownState = WorkState.stalled;
   pair.pass(STEP_MS);
-  expect([link.fill, link.isStalled]).toEqual([0, true]);
+  expect([link.fill, link.state]).toEqual([1, WorkState.stalled]);
+  backlog.ownState = WorkState.down;
+  pair.pass(STEP_MS);
+  expect([link.fill, link.state]).toEqual([0, WorkState.down]);
 });
 
-test('a link that is down is stalled, and starts anew', () => {
+test('a link that breaks is down, and starts anew', () => {
   const { pair, forward, link } = start({ reports: true });
   forward(100);
   pair.pass(STEP_MS);
   pair.cable.cut('connection reset');
   pair.pass(1);
-  expect(link.isStalled).toBe(true);
+  expect(link.state).toBe(WorkState.down);
   pair.pass(1_000);
-  expect([link.isStalled, link.sent, link.report?.read]).toEqual([false, 0, 0]);
+  expect([link.state, link.sent, link.report?.read]).toEqual([WorkState.working, 0, 0]);
 });
 
 test('an owner without reports gets a fixed window', () => {

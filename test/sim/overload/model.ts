@@ -11,6 +11,7 @@ import { NOBODY } from '../../../src/cluster/routing/local-ownership.ts';
 import { SlotLocator } from '../../../src/cluster/routing/slot-locator.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
+import { WorkState } from '../../../src/platform/work-state.ts';
 import type { TermInfo } from '../../../src/worker/channel/messages.ts';
 
 const SWEEP_MS = 100;
@@ -80,7 +81,7 @@ class Worker {
   /** No commit returns before this time. */
   pausedUntil = 0;
   taken = 0;
-  isWorking = true;
+  state: number = WorkState.working;
   readonly added = [0];
   private readonly model: Model;
   private readonly undecided: Ops[] = [];
@@ -117,8 +118,10 @@ class Worker {
     }
     if (this.commit === undefined && this.open.length > 0)
       [this.commit, this.open] = [{ ops: this.open, sentAt: now, dueAt: now + this.latencyMs }, []];
-    this.isWorking = inFlightMs < LIMITS.outageAfterMs;
-    this.taken = this.isWorking ? this.decided : this.added[0];
+    const isDown = inFlightMs >= LIMITS.outageAfterMs;
+    if (isDown) this.state = WorkState.down;
+    else this.state = inFlightMs < LIMITS.stallMs ? WorkState.working : WorkState.stalled;
+    this.taken = isDown ? this.added[0] : this.decided;
   }
 }
 
@@ -134,9 +137,9 @@ export class Process {
   /** Slows its main thread down. */
   costFactor = 1;
   senders = 1;
+  readonly connections = { open: 0 };
   private readonly model: Model;
   private readonly id: number;
-  private readonly connections = { open: 0 };
   private readonly links = new Map<number, Link>();
   private readonly linkBacklogs = new Map<string, LinkBacklog>();
   /** What the sockets have delivered, and what the current turn of the event loop has yet to do. */
@@ -156,6 +159,7 @@ export class Process {
       routing: {
         map: { remote: (slot) => ({ process: String(slot) }) as TermInfo },
         workerOf: (slot) => (slot === id ? 0 : NOBODY),
+        lacksOwner: () => false,
       },
       connections: this.connections,
     });

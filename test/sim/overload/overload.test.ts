@@ -193,6 +193,33 @@ describe('an outage', () => {
     },
   );
 
+  it('of all owners leaves few ops open, also while only some of them are back', () => {
+    const model = new Model(CAPACITY, CAPACITY, CAPACITY);
+    const load = model.call(30);
+    const { connections } = model.owners[0];
+    model.run(1_000);
+    for (const [i, { worker }] of model.owners.entries()) worker.pausedUntil = model.now + 3_000 + 1_000 * i;
+    model.run(2_900);
+    // What was sent until the owners reported their stall.
+    expect(connections.open).toBeLessThan(load.perMs * (LIMITS.stallMs + 20));
+    model.run(2_000);
+    expect(connections.open).toBeLessThan(load.perMs * LIMITS.stallMs);
+    model.run(3_000);
+    expect([load.rejected, model.owners[0].gate.state.queued]).toEqual([0, 0]);
+  });
+
+  it('of all owners, of which one never returns, delays the requests for the others for a few seconds', () => {
+    const model = new Model(CAPACITY, CAPACITY);
+    const healthy = model.call(10, { owner: 0 });
+    model.call(10, { owner: 1 });
+    model.owners[0].worker.pausedUntil = 2_000;
+    model.owners[1].worker.pausedUntil = Infinity;
+    model.run(6_000);
+    expect(healthy.rejected).toBe(0);
+    model.run(1_000);
+    expectUndisturbed(healthy, 5);
+  });
+
   it('of one owner delays the requests for another only briefly', () => {
     const model = new Model(CAPACITY, CAPACITY);
     const healthy = model.call(30, { owner: 0 });
