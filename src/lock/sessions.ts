@@ -16,7 +16,7 @@ import { closeWithClaims } from './endings.ts';
 import { heldSince } from './held-time.ts';
 import { renewRow } from './claim-ops.ts';
 import { hasLostPrincipal } from './journal/session-labels.ts';
-import { SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
+import { JOINED_BYTES_MAX } from './journal/effects.ts';
 import type { Outcome } from './outcome.ts';
 import { SessionSlot } from './session-state/session-slots.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
@@ -79,16 +79,17 @@ function wideAgeMs({ slot, now }: Decision, row: number): number {
 function widen(decision: Decision, row: number, last: number): void {
   const { slot, effects } = decision;
   const slots = slot.extras.sessionSlots.get(row)!;
-  const makePending = (of: number): void => {
-    if (effects.bytesLeft() < 2 * SHORT_EFFECT_BYTES_MAX) return;
-    decision.nextNumber();
-    effects.joined(slot, row, of, SessionSlot.pending);
-    slots.set(of, SessionSlot.pending);
-  };
-  slots.wasWidened = true;
+  const wanted: number[] = [];
   for (let of = last - (last % LIMITS.slots); of <= last; of++)
-    if (slots.get(of) === undefined) makePending(of);
-  for (const [of, state] of slots.few) if (state === SessionSlot.active) makePending(of);
+    if (slots.get(of) === undefined) wanted.push(of);
+  for (const [of, state] of slots.few) if (state === SessionSlot.active) wanted.push(of);
+  slots.wasWidened = true;
+  // Most effects are far shorter than their bound.
+  while (wanted.length > 0 && effects.bytesLeft() >= 2 * JOINED_BYTES_MAX) {
+    const fitting = wanted.splice(0, Math.floor(effects.bytesLeft() / JOINED_BYTES_MAX) - 1);
+    effects.joinedPending(slot, row, fitting);
+    for (const of of fitting) slots.set(of, SessionSlot.pending);
+  }
 }
 
 function openSession(decision: Decision, found: number, op: Op, out: Outcome): void {

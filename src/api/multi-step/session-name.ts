@@ -5,17 +5,20 @@
  *   home key := [namespace 00] SESSION_KEY id
  *   stub key := [namespace 00] STUB_KEY id
  */
-import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
+import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Op, SESSION_KEY, STUB_KEY } from '../../platform/op.ts';
+import { tableHash } from '../../platform/tables/table-hash.ts';
 
 /** text := idLength:u8 key principal */
 const KEY_AT = 1;
-/** The text of the name that was used last. Consecutive ops usually belong to one session. */
+/** The text of the name that was created or filled last. */
 const scratch = Buffer.alloc(
   KEY_AT + LIMITS.namespaceBytesMax + 2 + LIMITS.tokenBytesMax + LIMITS.principalBytesMax,
 );
 const scratchView = viewOf(scratch);
+/** Recent names by the hash of their id. Creating one costs as much as the rest of an acquire in the front. */
+const recent = new Array<SessionName | undefined>(4_096).fill(undefined);
 
 /** An op that a name has filled is valid until any name is used again. */
 export class SessionName {
@@ -34,20 +37,14 @@ export class SessionName {
     this.principalAt = copyWords(view, idAt, idLength, scratchView, markAt + 1);
     const end = copyWords(view, op.principalAt, op.principalLength, scratchView, this.principalAt);
     this.text = scratch.toString('latin1', 0, end);
+    SessionName.loaded = this;
   }
 
   /** The session's id is op.bytes[idAt, +idLength). Runs for every acquire in a session. */
   private static of(op: Op, idAt: number, idLength: number): SessionName {
-    const { loaded } = SessionName;
-    const view = viewOf(op.bytes);
-    const isLoaded =
-      loaded?.namespaceLength === op.namespaceLength &&
-      scratch[0] === idLength &&
-      loaded.text.length === loaded.principalAt + op.principalLength &&
-      equalWords(view, idAt, scratchView, loaded.principalAt - idLength, idLength) &&
-      equalWords(view, op.keyAt, scratchView, KEY_AT, op.namespaceLength) &&
-      equalWords(view, op.principalAt, scratchView, loaded.principalAt, op.principalLength);
-    return isLoaded ? loaded : (SessionName.loaded = new SessionName(op, idAt, idLength));
+    const cell = tableHash(viewOf(op.bytes), idAt, idLength) & (recent.length - 1);
+    const name = recent[cell];
+    return name?.isOf(op, idAt, idLength) ? name : (recent[cell] = new SessionName(op, idAt, idLength));
   }
 
   /** The session of an op whose key is a session key. */
@@ -75,6 +72,22 @@ export class SessionName {
     this.fill(op, kind, receivedAt, STUB_KEY);
   }
 
+  private isOf(
+    { bytes, keyAt, namespaceLength, principalAt, principalLength }: Op,
+    idAt: number,
+    idLength: number,
+  ): boolean {
+    const { text } = this;
+    return (
+      this.namespaceLength === namespaceLength &&
+      text.charCodeAt(0) === idLength &&
+      text.length === this.principalAt + principalLength &&
+      contains(text, this.principalAt - idLength, bytes, idAt, idLength) &&
+      contains(text, KEY_AT, bytes, keyAt, namespaceLength) &&
+      contains(text, this.principalAt, bytes, principalAt, principalLength)
+    );
+  }
+
   private fill(op: Op, kind: number, receivedAt: number, mark: number): void {
     const { text, namespaceLength, principalAt } = this;
     if (SessionName.loaded !== this) scratch.write(text, 'latin1');
@@ -88,6 +101,11 @@ export class SessionName {
     op.principalAt = principalAt;
     op.principalLength = text.length - principalAt;
   }
+}
+
+function contains(text: string, textAt: number, bytes: Uint8Array, at: number, length: number): boolean {
+  for (let i = 0; i < length; i++) if (text.charCodeAt(textAt + i) !== bytes[at + i]) return false;
+  return true;
 }
 
 export function principalOf({ bytes, principalAt, principalLength }: Op): Uint8Array {

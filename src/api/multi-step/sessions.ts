@@ -114,6 +114,7 @@ export class Sessions implements SessionCoordinator {
 }
 
 const response = new OpResponse();
+const out = new ResponseBytes(new ArrayBuffer(256));
 
 interface SlotList {
   readonly slots: SlotSet;
@@ -123,7 +124,7 @@ interface SlotList {
 /** All slots in a successful response of the home. */
 function listOf(response: OpResponse): SlotList {
   const wide = readWideSlots(response);
-  const slots = wide?.pending ?? new SlotSet();
+  const slots = wide?.pending.copy() ?? new SlotSet();
   for (const { slot } of readSessionSlots(response)) slots.add(slot);
   return { slots, isWide: wide !== undefined };
 }
@@ -138,7 +139,6 @@ class SessionRequest implements OpenRequest {
   /** The session's id if the binary parser generated it, since the client learns it from the response. */
   private readonly madeId: Uint8Array | undefined;
   private responder: Responder | undefined;
-  private readonly out = new ResponseBytes(new ArrayBuffer(256));
 
   constructor(settings: SessionAcquireSettings, request: Op, responder: Responder) {
     this.settings = settings;
@@ -181,7 +181,7 @@ class SessionRequest implements OpenRequest {
       // The promised time may have passed shortly before the session ends.
       response.expiresInMs = Math.max(0, Math.floor(until - now));
       this.write(response);
-      this.takeResponder()?.final(this.out, 0, this.out.length);
+      this.takeResponder()?.final(out, 0, out.length);
     });
   }
 
@@ -292,7 +292,7 @@ class SessionRequest implements OpenRequest {
   }
 
   private respond(result: OpResponse, until: number): void {
-    const { out, receivedAt } = this;
+    const { receivedAt } = this;
     this.write(result);
     if (!writeTimes(out, 0, until, receivedAt, this.calls.clock.now())) return this.fault('outcome_unknown');
     this.takeResponder()?.final(out, 0, out.length);
@@ -307,24 +307,24 @@ class SessionRequest implements OpenRequest {
       result.tokenAt = 0;
       result.tokenLength = this.madeId.length;
     }
-    this.out.reset();
-    writeResponse(this.out, result);
+    out.reset();
+    writeResponse(out, result);
   }
 
   private respondEnded(): void {
     response.status = 204;
     response.code = 0;
     response.sections = 0;
-    this.out.reset();
-    writeResponse(this.out, response);
-    this.takeResponder()?.final(this.out, 0, this.out.length);
+    out.reset();
+    writeResponse(out, response);
+    this.takeResponder()?.final(out, 0, out.length);
   }
 
   /**
    * Responds with shard_unavailable, together with the time for which the session is still certain to last.
    */
   private unavailable(until: number, ttlMs: number): void {
-    const { out, receivedAt } = this;
+    const { receivedAt } = this;
     const now = this.calls.clock.now();
     const { status, wire } = CODES.shard_unavailable;
     response.status = status;
@@ -342,9 +342,9 @@ class SessionRequest implements OpenRequest {
   }
 
   private fault(code: ErrorCode): void {
-    this.out.reset();
-    writeRejection(this.out, 0, code, code === 'outcome_unknown' ? this.madeId : undefined);
-    this.takeResponder()?.final(this.out, 0, this.out.length);
+    out.reset();
+    writeRejection(out, 0, code, code === 'outcome_unknown' ? this.madeId : undefined);
+    this.takeResponder()?.final(out, 0, out.length);
   }
 
   private takeResponder(): Responder | undefined {

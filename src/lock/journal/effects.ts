@@ -24,7 +24,7 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
-import { ByteReader, ByteWriter, JournalError } from './codec.ts';
+import { ByteReader, ByteWriter, JournalError, putVarint } from './codec.ts';
 import type { SessionSlot } from '../session-state/session-slots.ts';
 import {
   CLAIM_BYTES_MAX,
@@ -80,6 +80,7 @@ const EFFECT_ONE_MAX = HEAD_BYTES_MAX + CLAIM_BYTES_MAX;
 
 /** The maximum size of the effect for a waiter that is granted or leaves, or for a claim that expires. */
 export const SHORT_EFFECT_BYTES_MAX = HEAD_BYTES_MAX + 4 + 8;
+export const JOINED_BYTES_MAX = SHORT_EFFECT_BYTES_MAX + 3;
 
 /** The most bytes that one op appends itself: the stub of a session, the stub of a batch, and a claim. */
 export const OWN_BYTES_MAX = EFFECT_ONE_MAX + 2 * (HEAD_BYTES_MAX + STUB_BYTES_MAX);
@@ -256,6 +257,25 @@ export class EffectWriter extends ByteWriter {
     this.trail?.none(slot);
     this.meant(EffectKind.joined | (state === 0 ? 0 : JOINED_ACTIVE), slot, row, 3);
     this.varint(of);
+  }
+
+  /** Like `joined` with the state `pending` for each of `slots`, but several times faster. Advances the slot's counter. */
+  joinedPending(slot: Slot, row: number, slots: readonly number[]): void {
+    if (this.bytesLeft() < slots.length * JOINED_BYTES_MAX)
+      throw new RangeError('the entry has no space for an effect');
+    const { view, trail } = this;
+    const [hash, session] = [slot.claims.hash(row), slot.claims.fencingToken(row)];
+    let { at } = this;
+    for (const of of slots) {
+      const number = ++slot.counter;
+      trail?.none(slot);
+      view.setUint8(at, EffectKind.joined);
+      at = putVarint(view, putVarint(view, at + 1, slot.number), number);
+      view.setInt32(at, hash, true);
+      at = putVarint(view, putVarint(view, at + 4, number - session), of);
+    }
+    this.at = at;
+    this.count += slots.length;
   }
 
   private meant(head: number, slot: Slot, row: number, more = 0): void {

@@ -23,7 +23,20 @@ export function findStub(
   keyAt: number,
   keyLength: number,
 ): number {
-  return findRow(arena, arena.stubRegionOf(table), hashOf(view, keyAt, keyLength), view, keyAt, keyLength);
+  return findRow(
+    arena,
+    arena.stubRegionOf(table),
+    hashOfStubKey(view, keyAt, keyLength),
+    view,
+    keyAt,
+    keyLength,
+  );
+}
+
+/** A stub's search value is the `tableHash` of its id, so that a prefetch doesn't have to build the key. */
+export function hashOfStubKey(view: DataView, keyAt: number, keyLength: number): number {
+  const before = prefixLength(view, keyAt, keyLength) + 1;
+  return tableHash(view, keyAt + before, keyLength - before);
 }
 
 /** Makes a new stub findable, and gives it an empty list. May replace the views of the arena. */
@@ -129,11 +142,5 @@ function wordsOf(arena: Arena, row: number): number {
 }
 
 function hashOfStub(arena: Arena, stub: number): number {
-  return hashOf(arena.view, arena.keyAt(stub - arena.base), arena.keyLength(stub - arena.base));
-}
-
-/** A stub's search value is the `tableHash` of its id, so that a prefetch doesn't have to build the key. */
-function hashOf(view: DataView, keyAt: number, keyLength: number): number {
-  const before = prefixLength(view, keyAt, keyLength) + 1;
-  return tableHash(view, keyAt + before, keyLength - before);
+  return hashOfStubKey(arena.view, arena.keyAt(stub - arena.base), arena.keyLength(stub - arena.base));
 }

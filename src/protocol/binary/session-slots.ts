@@ -11,7 +11,7 @@
  */
 import { SlotSet } from '../../platform/slot-set.ts';
 import { type OpResponse, Section } from './response.ts';
-import { copyOf, GrowingBytes, ProtocolError } from '../bytes.ts';
+import { GrowingBytes, ProtocolError } from '../bytes.ts';
 
 /** An active slot must have a stub of the session. A pending one may have one. */
 export const SlotState = { pending: 0, active: 1 } as const;
@@ -22,6 +22,7 @@ export interface SessionSlot {
 }
 
 export interface WideSlots {
+  /** Shared with other sessions, so it must not be changed. */
   readonly pending: SlotSet;
   /** An upper bound. */
   readonly ageMs: number;
@@ -37,6 +38,8 @@ export interface Coverage {
 const SLOT_BYTES = 3;
 const AGE_MS_MAX = 0xffff_ffff;
 const coverage = new GrowingBytes();
+/** Most wide sessions list the same slots, and each copy would be memory outside the heap. */
+let lastPending = new SlotSet();
 
 /** Appends one slot to `out`, which becomes the detail of the response. */
 export function addSessionSlot(out: GrowingBytes, slot: number, state: number): void {
@@ -78,7 +81,9 @@ export function readSessionSlots(response: OpResponse): SessionSlot[] {
 export function readWideSlots(response: OpResponse): WideSlots | undefined {
   const { sections, detailBytes, detailAt, queueLength, retryAfterMs } = response;
   if ((sections & Section.queue) === 0) return undefined;
-  return { pending: new SlotSet(copyOf(detailBytes, detailAt, detailAt + queueLength)), ageMs: retryAfterMs };
+  const bits = detailBytes.subarray(detailAt, detailAt + queueLength);
+  if (Buffer.compare(bits, lastPending.bytes) !== 0) lastPending = new SlotSet(new Uint8Array(bits));
+  return { pending: lastPending, ageMs: retryAfterMs };
 }
 
 /** Makes `response` the one of a term. It is valid until the next call. */

@@ -55,6 +55,8 @@ interface Target {
 }
 
 const op = new Op();
+/** Empty between uses. */
+const ungrouped = new SlotSet();
 
 export function cover(settings: CoverSettings): void {
   new Cover(settings).step();
@@ -93,7 +95,7 @@ class Cover {
     const { calls, slots } = this.settings;
     const targets = this.singles;
     this.singles = [];
-    const ungrouped = slots.copy();
+    ungrouped.addAll(slots);
     for (const slot of ungrouped) {
       const group = calls.slots.map.slotsWithOwnerOf(slot);
       ungrouped.subtract(group);

@@ -15,14 +15,14 @@ const { hasTimes: HAS_TIMES } = ResponseFlag;
 /** More misses than a core can have in flight, and few enough lines to stay in its first-level cache. */
 const SEARCHES = 64;
 
-// An op searches for its lock, and in a session also for its stub.
-const slots = new Int32Array(SEARCHES + 1);
-const values = new Int32Array(SEARCHES + 1);
-const isStub = new Uint8Array(SEARCHES + 1);
+// An op searches for its lock, and in a session also for its stub and for the index cell of a new one.
+const slots = new Int32Array(SEARCHES + 2);
+const values = new Int32Array(SEARCHES + 2);
+const isStub = new Uint8Array(SEARCHES + 2);
 /** The result of each step, which the next one uses: a table, its home cell, and a row. */
-const found = new Int32Array(SEARCHES + 1);
+const found = new Int32Array(SEARCHES + 2);
 /** Unused loads would be optimized away. */
-const loaded = new Int32Array(SEARCHES + 1);
+const loaded = new Int32Array(SEARCHES + 2);
 
 /** Prefetches for the records from `from` on. Returns the offset of the first record that it left out. */
 export function prefetch(served: ServedSlots, { view, length }: BatchBytes, from: number): number {
@@ -34,7 +34,9 @@ export function prefetch(served: ServedSlots, { view, length }: BatchBytes, from
     setSearch(count++, slot, view.getInt32(at + HASH, true), 0);
     if ((view.getUint8(at + KIND) & RecordBits.HAS_MORE) === 0) continue;
     const idLength = sessionLengthOf(view, at);
-    if (idLength !== 0) setSearch(count++, slot, tableHash(view, sessionAt(view, at), idLength), 1);
+    if (idLength === 0) continue;
+    setSearch(count++, slot, tableHash(view, sessionAt(view, at), idLength), 1);
+    setSearch(count++, slot, served.counterOf(slot) + 1, 0);
   }
   loadCells(served, count);
   loadRows(served, count);

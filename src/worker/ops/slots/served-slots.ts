@@ -3,13 +3,19 @@
  * (lock/table/slot-summary.ts) are in one buffer, so the fast path and delivery get from
  * a slot number to a row without loading an object of that slot.
  */
+import type { StubName } from '../../../lock/session-state/session-deadlines.ts';
 import type { Arena } from '../../../lock/table/arena.ts';
+import { findRow } from '../../../lock/table/rows.ts';
 import { SummaryField } from '../../../lock/table/slot-summary.ts';
+import { hashOfStubKey } from '../../../lock/table/stubs.ts';
 import type { OwnedSlot } from '../../term/owned-slot.ts';
 
-const { TABLE, SHARD, ANNOUNCEMENT, SUMMARY_BYTES } = SummaryField;
+const { COUNTER, TABLE, SHARD, ANNOUNCEMENT, SUMMARY_BYTES } = SummaryField;
 
 export const NOT_SERVED = -1;
+
+/** The first index cell of each search of a group. */
+const cells = new Int32Array(64);
 
 export class ServedSlots {
   readonly summaries: DataView;
@@ -63,6 +69,37 @@ export class ServedSlots {
   prefetch(slot: number): number {
     const at = slot * SUMMARY_BYTES;
     return this.summaries.getInt32(at, true) ^ this.summaries.getInt32(at + ANNOUNCEMENT, true);
+  }
+
+  /** Selects the served slots that have this stub. Searches in groups, so that their cache misses overlap. */
+  withStub(slots: readonly number[], { view, at, keyLength }: StubName): number[] {
+    const { arenas } = this;
+    const hash = hashOfStubKey(view, at, keyLength);
+    const found: number[] = [];
+    for (let from = 0; from < slots.length; from += cells.length) {
+      const count = Math.min(cells.length, slots.length - from);
+      for (let i = 0; i < count; i++)
+        cells[i] = arenas[slots[from + i]]!.homeCellOf(this.stubRegionOf(slots[from + i]), hash);
+      for (let i = 0; i < count; i++) cells[i] = arenas[slots[from + i]]!.rowIn(cells[i]);
+      for (let i = 0; i < count; i++) {
+        const slot = slots[from + i];
+        if (
+          cells[i] !== 0 &&
+          findRow(arenas[slot]!, this.stubRegionOf(slot), hash, view, at, keyLength) !== 0
+        )
+          found.push(slot);
+      }
+    }
+    return found;
+  }
+
+  stubRegionOf(slot: number): number {
+    return this.arenas[slot]!.stubRegionOf(this.tableOf(slot));
+  }
+
+  /** The number of a served slot's last effect. */
+  counterOf(slot: number): number {
+    return this.summaries.getFloat64(slot * SUMMARY_BYTES + COUNTER, true);
   }
 
   /** The index of a served slot's table in its arena. */

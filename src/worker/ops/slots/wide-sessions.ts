@@ -161,16 +161,17 @@ export class WideSessions {
     if (deadline.linkedUpTo === announcement) return set;
     // The slots forget ended stubs after this time, and the worker has its own record of later losses.
     const mayHaveLosses = now - this.registry.servedAt <= 2 * this.requestTimeoutMs;
-    for (const number of numbers) {
-      if (served.shardSeenBy(number, deadline.linkedUpTo) !== NOT_SERVED) continue;
+    const { linkedUpTo, view, keyLength } = deadline;
+    const arrived =
+      linkedUpTo === 0
+        ? numbers
+        : numbers.filter((number) => served.shardSeenBy(number, linkedUpTo) === NOT_SERVED);
+    const hasEnded = (number: number): boolean =>
+      served.arenas[number]!.ended!.has(served.tableOf(number), 0, view, 0, keyLength, now);
+    if (mayHaveLosses && arrived.some(hasEnded)) return undefined;
+    for (const number of served.withStub(arrived, deadline)) {
       const arena = served.arenas[number]!;
-      if (
-        mayHaveLosses &&
-        arena.ended!.has(served.tableOf(number), 0, deadline.view, 0, deadline.keyLength, now)
-      )
-        return undefined;
       const stub = this.stubIn(number, deadline);
-      if (stub === 0) continue;
       const owned = served.owned[number]!;
       const { slot } = owned;
       if (!slot.hasPrincipal(stub, op.bytes, op.principalAt, op.principalLength)) continue;
@@ -214,10 +215,8 @@ export class WideSessions {
     // Otherwise a renewal that is still on its way would open the place again.
     this.deadlines.recordLoss(name, now);
     if (deadline !== undefined) deadline.openFrom = -1;
-    for (const number of numbers) {
-      if (this.stubIn(number, name) !== 0 && !this.applyTo(this.served.owned[number]!, op, shard, now))
-        return slotsBelow(numbers, number);
-    }
+    for (const number of this.served.withStub(numbers, name))
+      if (!this.applyTo(this.served.owned[number]!, op, shard, now)) return slotsBelow(numbers, number);
     if (deadline !== undefined) this.deadlines.remove(deadline);
     return set;
   }
@@ -251,7 +250,7 @@ export class WideSessions {
   }
 
   private lapse(deadline: SessionDeadline): void {
-    for (const number of this.slotsOf(deadline.shard).numbers) {
+    for (const number of this.served.withStub(this.slotsOf(deadline.shard).numbers, deadline)) {
       const stub = this.linkedStubIn(number, deadline);
       if (stub === 0) continue;
       const arena = this.served.arenas[number]!;
