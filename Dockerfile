@@ -29,7 +29,7 @@ COPY --from=build /holdfast/deploy/container /holdfast/deploy/container
 COPY --from=build /holdfast/node_modules /holdfast/node_modules
 COPY --from=build /holdfast/dist /holdfast/dist
 # Fail the build if uWebSockets.js does not load. Holdfast would otherwise fall back to the slower front end.
-RUN node -e "require('/holdfast/dist/api/server/load-uws.js').loadUws()"
+RUN node -e "require('/holdfast/dist/api/transports/listeners/load-uws.js').loadUws()"
 RUN ln -s /holdfast/dist/cli/main.js /usr/local/bin/holdfast
 # The only folder that Holdfast writes to. Everything else can be read-only.
 RUN install -d -o 10001 -g 10001 -m 700 /data

@@ -50,7 +50,7 @@ const HEAVY = [
   'test/{api/waits/waits-truth,api/multi-step/coordinators.property,audit/publisher}.test.ts',
   'test/{cluster/membership/membership,lock/table/arena,lock/reference/invariants}.test.ts',
   'test/lock/{machine-bench,journal/{undo,trail,durable},table/ended-tokens}.test.ts',
-  'test/{api/sockets/request-table,audit/trimmer,cli/capacity/bill,storage/embedded/crash}.test.ts',
+  'test/{api/transports/sockets/request-table,audit/trimmer,cli/capacity/bill,storage/embedded/crash}.test.ts',
   'test/worker/{maintenance/shard-ttls,ops/fast-path,ownership/handover/{leaving,move-races}}.test.ts',
 ];
 /** They spend long waiting for commands, servers and timeouts. CI runs them beside the tests on etcd. */
@@ -96,6 +96,8 @@ function group(name: string, test: TestProjectInlineConfiguration['test']): Test
       name,
       testTimeout: limitMs,
       hookTimeout: limitMs,
+      // One process transforms the modules for all workers, which wait for it. Later runs and stages reuse its work.
+      experimental: { fsModuleCache: true },
       sequence: { groupOrder: FIRST.includes(name) ? 0 : 1 },
       ...test,
       setupFiles: ['test/seed-properties.ts', test?.setupFiles ?? []].flat(),

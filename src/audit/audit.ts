@@ -11,6 +11,11 @@ import type { RejectionCode } from './kafka/rejections.ts';
 import type { StageName, StageUpdate } from './stage.ts';
 import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
 
+/** A reader that is this far behind warns. At 600,000 ops/s, an etcd of 8 GiB keeps about 75 s. */
+const TRAIL_LAG_WARN_MS = 15_000;
+/** History requests that may wait for the audit thread. */
+const AUDIT_QUERIES_MAX = 1_000;
+
 export type AuditLogger = (
   level: 'info' | 'warn' | 'error',
   message: string,
@@ -82,7 +87,7 @@ export class AuditThread implements AuditTrail, AuditQueries {
   ask(query: Query): Promise<Found> {
     return new Promise((resolve, reject) => {
       if (this.worker === undefined) throw new AuditUnavailable('the audit thread is restarting');
-      if (this.pending.size >= LIMITS.auditQueriesMax)
+      if (this.pending.size >= AUDIT_QUERIES_MAX)
         throw new AuditUnavailable('too many queries are waiting for the audit log');
       const late = `the audit log did not catch up with the shards within ${this.queryMs} ms`;
       // A query that timed out stays in `pending`. The thread is still working on it, so it counts towards
@@ -181,7 +186,7 @@ export class AuditThread implements AuditTrail, AuditQueries {
     for (const { stage, lagMs } of this.stages()) {
       const state = this.states.get(stage as StageName)!;
       // The lower threshold for recovery keeps a lag near the limit from filling the log.
-      const isBehind = (lagMs ?? 0) > LIMITS.trailLagWarnMs / (state.isBehind ? 2 : 1);
+      const isBehind = (lagMs ?? 0) > TRAIL_LAG_WARN_MS / (state.isBehind ? 2 : 1);
       if (isBehind === state.isBehind || this.stopping) continue;
       state.isBehind = isBehind;
       const fields = { to: stage, lagMs };

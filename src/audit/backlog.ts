@@ -12,6 +12,9 @@ import { hasPublishers } from '../storage/trail/publishers.ts';
 import { deleteReader, KAFKA_READER, passedIn, readHistory, readReaders } from '../storage/trail/readers.ts';
 import { Outbox } from './outbox.ts';
 
+/** A backlog at its limit is measured in this many parts, and dropped one part at a time. */
+const TRAIL_MARKS_MAX = 1_024;
+
 /** Just below half of the quota, at which a shard starts to reject acquires. */
 const TIGHT_SHARE = 0.45;
 
@@ -160,7 +163,7 @@ export class Backlog {
       for (const { modRevision: revision, value } of await scout.next()) {
         const bytes = value.length + LIMITS.keyOverheadBytes;
         const last = this.parts.at(-1);
-        if (last === undefined || last.bytes >= bytesMax / LIMITS.trailMarksMax)
+        if (last === undefined || last.bytes >= bytesMax / TRAIL_MARKS_MAX)
           this.parts.push({ revision, bytes });
         else Object.assign(last, { revision, bytes: last.bytes + bytes });
       }

@@ -1,5 +1,5 @@
 /**
- * All limits of the service. Each has its unit at the end of its name and its reason in the comment. A
+ * The limits that users, several files or the tests depend on. Each has its unit at the end of its name and its reason in the comment. A
  * request that exceeds a limit is rejected before any work is done for it. config/limit-relations.ts checks what
  * they assume about each other.
  */
@@ -63,13 +63,6 @@ export const LIMITS = {
   /** Largest configurable rate limit and quota, far above what a process can serve. */
   requestsPerSecondMax: 10_000_000,
   quotaMax: 100_000_000,
-  /** Rate limit buckets, one per principal and per unauthenticated address: about 100 B each. */
-  bucketsMax: 65_536,
-  /** Verified access tokens in the cache, about 1 KiB each, and verifications in progress. */
-  accessTokensMax: 16_384,
-  accessTokenChecksMax: 1_024,
-  /** Total size of the request bodies that are buffered while their access tokens are verified. */
-  earlyBodiesBytesMax: 32 * MiB,
   /** How often the public keys of an issuer are read again, and how long that may take. */
   issuerKeysEveryMs: 600_000,
   issuerKeysTimeoutMs: 5_000,
@@ -123,7 +116,7 @@ export const LIMITS = {
   requestTimeoutMsMin: 100,
   requestTimeoutMsMax: 60_000,
 
-  // ---- overload (api/overload/)
+  // ---- overload (api/admission/overload/)
   /** Undecided ops of one worker, from which on frames wait. About 10 ms of its work. */
   backlogOpsMax: 8_192,
   /** Ops that the main thread admits in one event-loop turn: about 3 ms. */
@@ -152,22 +145,14 @@ export const LIMITS = {
   lightOpsMax: 512,
   /** Callers with fewer requests per second are light. As much of any caller's usual rate is never held against it. */
   lightCallerRate: 256,
-  /** The time over which a caller's usual rate is averaged. */
-  usualRateMs: 3_000,
   /** Principals, addresses and HTTP connections whose demand is remembered. */
   flowsMax: 20_000,
-  /** How often the callers that are shed are logged, how many, and for how long the console shows them. */
-  shedLoggedMs: 5_000,
-  shedCallersShown: 5,
-  shedShownMs: 300_000,
   /** Principals with their own series of `holdfast_shed_total`. */
   shedPrincipalsMax: 100,
 
   // ---- front
   /** WebSockets per process. Each costs a file descriptor and buffers. */
   socketsMax: 20_000,
-  /** Frames and requests after which batched work stops waiting for the end of the turn: about 5 ms. */
-  turnMessagesMax: 512,
   /** Open requests per socket: one second's worth at 131,072 ops/s. */
   socketRequestsMax: 131_072,
   /** Open requests per process, about 300 B each or 150 MB in all. More are rejected with `overloaded`. */
@@ -180,10 +165,6 @@ export const LIMITS = {
   waiterPingMs: 1_500,
   /** Its waits are passed over after this much silence, until the client responds. */
   waiterSilenceMs: 5_000,
-  /** After a grant, the limit is at most this share of the claim's TTL. The rest is for telling the owner. */
-  waiterSilenceTtlShare: 0.7,
-  /** The most silence that one sweep counts, because a stall of this process says nothing about a client. */
-  waiterSilenceStepMsMax: 200,
   /** How long `node:http` waits for the next request, or for its headers. uWebSockets.js has the same limit built in. */
   httpIdleMsMax: 10_000,
   /** How long `node:http` waits for a whole request, so that a trickling body can't hold a connection. */
@@ -200,11 +181,6 @@ export const LIMITS = {
    */
   resumeMs: 20,
   resumeMsMax: 500,
-  /**
-   * Bound of the delay between attempts to release an orphaned claim, which no client knows about. When the
-   * delay reaches it, the claim is left to expire.
-   */
-  orphanRetryMsMax: 16_000,
   /**
    * Concurrent calls for one request that spans many slots. The keep-alive of a large session needs thousands
    * of calls.
@@ -229,8 +205,6 @@ export const LIMITS = {
    * an op waits two or three such turns. Shorter turns make rounds smaller and lower the throughput.
    */
   workerTurnMs: 10,
-  /** How long V8 optimizes eagerly after a start. By then the process has received its slots and its load. */
-  warmUpMs: 30_000,
   /**
    * Shared-memory mailboxes of `batchSealBytes`, per worker and direction. If none is free, the batch is
    * cloned, which is slower.
@@ -291,8 +265,6 @@ export const LIMITS = {
   listRowsMax: 50_000,
   /** The first step of a listing queries this many terms. Each step may render about this many pages. */
   listTermsMin: 4,
-  /** After this many steps, a listing returns a shorter page. Each step takes a round trip to the shards. */
-  listStepsMax: 16,
   /** Bytes of one page of a listing. Beyond this the page ends early, with a cursor. */
   listPageBytesMax: 1 * MiB,
   /**
@@ -314,8 +286,6 @@ export const LIMITS = {
    * ms.
    */
   takeoverStepBytes: 2 * MiB,
-  /** Slots that a check or a repair has in memory at a time. Each such group reads the journals once. */
-  slotsLoadedAtOnceMax: 1_024,
   /** Time after the last step of a takeover until its slots get new checkpoints. Waiting requests go first. */
   takeoverQuietMs: 1_000,
   /** The pace of those checkpoints. After an outage all workers write them, which must not make etcd slow. */
@@ -340,8 +310,6 @@ export const LIMITS = {
   standbyStepBytes: 64 * KiB,
   /** Entries in a standby's first page of a journal: what a busy owner commits between two reads. */
   standbyPageEntries: 256,
-  /** A standby that lags more than this is not shown as current. */
-  standbyLagMsMax: 2_000,
   /** No further copy is loaded once the process uses this part of its memory limit. */
   standbyLoadMemoryShare: 0.6,
   /** At this part all copies are dropped. The rest is for what the process allocates until the next check. */
@@ -350,8 +318,6 @@ export const LIMITS = {
   standbyRestMs: 60_000,
   /** Pause in loading after a term has ended, until its requests have been served. */
   standbyQuietMs: 2_000,
-  /** How often a standby warns that it lacks memory. */
-  standbyWarnMs: 3_600_000,
   /** A slot with fewer rows saves nothing for undoing its effects, because loading it again is cheap. */
   undoRowsMin: 16,
   /** Bounds the old rows of a round. A row is about eight times as large as the effect that ends it. */
@@ -362,15 +328,11 @@ export const LIMITS = {
   reclaimMs: 1_500,
   /** Checkpoints of this size are worth loading in the background, and after a start or outage by all workers. */
   largeLoadBytesMin: 4 * MiB,
-  /** For how long after its start or an outage a successor shares such a load. */
-  sharedLoadMs: 10_000,
   /** A starting worker waits 1 ms for other processes for this many bytes, which is a fraction of their load time. */
   startWaitBytesPerMs: 100 * KiB,
   startWaitMsMax: 2_000,
   /** Slots are loaded in groups with checkpoints of about this size, so a request waits for little besides its own. */
   takeoverGroupBytes: 128 * KiB,
-  /** The process's memory is measured at most this often. A worker loads about 20 MB in this time. */
-  memoryCheckMs: 50,
   /** A waiter loses its queue position if its client has not reattached this long after a takeover. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */
@@ -415,11 +377,6 @@ export const LIMITS = {
   checkpointShareBytes: 64 * KiB,
   /** Size of the audit records that a commit carries in addition to its journal entry. */
   trailEntryBytesMax: 512 * KiB,
-  /**
-   * Uncommitted audit entries (8 MiB) at which ops start to queue. Only the end of a huge session or batch
-   * produces this many.
-   */
-  trailEntriesMax: 16,
   /** Size of one slot's state, which a takeover has to load. */
   slotBytesMax: 64 * MiB,
   /**
@@ -442,8 +399,6 @@ export const LIMITS = {
   termPollMs: 200,
   /** The poll interval while a process is alone on a shard, or has no slots there. */
   termPollAloneMs: 1_000,
-  /** The oldest processes of a shard poll often even without slots. One machine's failure leaves two. */
-  shardWitnesses: 3,
   /** If more term keys have changed since the last read, all are read in pages. */
   changedTermsMax: 500,
   /** A worker reads a shard itself if the first worker is silent for this long: well before a lease ends. */
@@ -468,8 +423,6 @@ export const LIMITS = {
   openingReadMs: 3_200,
   /** How often a process that uses an etcd member in another region retries the members in its own region. */
   nearCheckMs: 5_000,
-  /** How often one worker checks which region a shard's leader is in. A check costs one call per member. */
-  leaderCheckMs: 5_000,
   /** How often a shard's position is recorded in the other shards. It costs one small write to each. */
   positionEveryMs: 1_000,
   /**
@@ -494,27 +447,15 @@ export const LIMITS = {
   memberLateMs: 150,
   /** The same for the first response on a new connection, with its TLS handshake. */
   memberConnectLateMs: 450,
-  /** Probes per comparison of members. With 30 % of the packets lost, one is nearly always late. */
-  memberProbes: 10,
-  /** The longest pause between such comparisons while calls stay late. */
-  memberCheckMsMax: 4_000,
   /** Evidence for moving etcd's leader must hold in each of these windows, so that one pause moves nothing. */
   leaderProbeWindows: 3,
   leaderProbeWindowMs: 500,
-  /** The pause between probes in a window. It is short, so that no stall of a member falls between two. */
-  leaderProbePauseMs: 20,
-  /** How often a process may move etcd's leader, so that a wrong diagnosis costs little. */
-  leaderMoveEveryMs: 60_000,
-  /** etcd abandons a transfer of leadership after one election timeout, but keeps the caller waiting. */
-  leaderTransferMs: 1_000,
   /**
    * Interval between pings on a silent connection to etcd, which allows one per 5 s by default. After
    * `too_many_pings` it doubles, until it exceeds the 5 minutes that other gRPC servers demand.
    */
   etcdPingMsMin: 5_500,
   etcdPingMsMax: 600_000,
-  /** How long a stopping process waits for an unresponsive shard. An etcd election takes up to 2 s. */
-  stopSilenceMs: 3_000,
   /** etcd takes 0.1 s to check a password, or seconds with a high --bcrypt-cost, and does so for every thread that starts. */
   loginTimeoutMs: 20_000,
   /** Comparisons, and operations, per transaction: etcd's default limit. */
@@ -530,16 +471,9 @@ export const LIMITS = {
    */
   compactEveryMs: 1_500,
   /**
-   * Compact once the database has grown by this factor. At this setting etcd reads three bytes per byte
-   * written.
-   */
-  compactAtGrowth: 1.5,
-  /**
    * Compact after this time even without growth, because deletions add history but don't grow the database.
    */
   compactAfterMsMax: 30_000,
-  /** How long to wait for a compaction to finish: enough for a million keys. */
-  compactionMsMax: 60_000,
   /**
    * If Holdfast is not allowed to compact, it warns once the history is older than this. etcd's own
    * compaction may run only every five minutes.
@@ -561,8 +495,6 @@ export const LIMITS = {
   /** A worker's counters have a fixed size, with space for this many background tasks and their names. */
   tasksMax: 32,
   taskNamesBytesMax: 1_024,
-  /** Addresses used per etcd host name: enough for seven members with both IPv4 and IPv6. */
-  addressesPerNameMax: 16,
   /**
    * The embedded store stops writing below this much free disk space, which fits a few of the largest
    * commits.
@@ -584,24 +516,14 @@ export const LIMITS = {
   /** The audit log flushes its buffered events at this age or size. A query flushes them immediately. */
   auditGroupMs: 4_000,
   auditGroupBytes: 32 * MiB,
-  /** From this many events per auditGroupMs (5,000 per second), the audit log is compressed for speed. */
-  auditBusyEvents: 20_000,
   /** Size of an event's JSON. A record has at most about 2 KiB of strings, and escaping makes a byte six. */
   auditEventBytesMax: 16 * KiB,
-  /** Addresses, principals and session hashes that the audit thread keeps decoded, of each kind. */
-  auditDecodedMax: 8_192,
-  /** A backlog at its limit is measured in this many parts, and dropped one part at a time. */
-  trailMarksMax: 1_024,
   /** Keys per page when looking for a position in a term's entries. One transaction deletes at most a page. */
   trailPageKeys: 500,
   /** How often a process trims a shard's trail while its own readers make no progress. */
   trailTrimMs: 2_000,
   /** Readers that keep up pass an entry within this time. Only an older backlog is read to measure its size. */
   trailMeasureAfterMs: 15_000,
-  /** A reader that is this far behind warns. At 600,000 ops/s, an etcd of 8 GiB keeps about 75 s. */
-  trailLagWarnMs: 15_000,
-  /** How long `shards apply` waits for Kafka to receive the events of a shard that it removes. */
-  trailPublishedWaitMs: 10_000,
   /** Entries are no longer kept for a reader that has not recorded its position for this long. */
   trailReaderMs: 24 * 3_600_000,
   /**
@@ -636,27 +558,17 @@ export const LIMITS = {
   publisherHeadsPerTxn: 64,
   /** Processes that share the publishing of one shard. Each of them reads all of its entries. */
   publishersMax: 4,
-  /** Reports of one shard's publishers that are read. Further ones are seen once dead ones have been deleted. */
-  publisherReportsMax: 1_000,
-  /** A process checks one shard without slots of its own in this time, on average, for a missing publisher. */
-  publisherWatchMs: 500,
   /**
    * A publisher loses its work after it has failed for this long while another process could deliver. After an
    * outage of Kafka, every process retries sooner than that.
    */
   publisherFailingMs: 10_000,
-  /** A moved slot waits this long for the publisher of its last shard, before that shard's entries are searched. */
-  predecessorWaitMs: 3_000,
   /** Pause between collections of all shards' published heads, about 200 KB per place. Trimming waits for them. */
   summaryMs: 3_000,
   /** Published entries are deleted anyway once they have waited this long for the summary. */
   summaryStallMs: 30_000,
   /** How often a process that sends no events checks that it can reach Kafka. */
   kafkaProbeMs: 2_000,
-  /** A process whose last send has failed gets no share for this long. */
-  kafkaDistrustMs: 60_000,
-  /** The longest throttle time of a broker that is obeyed. */
-  kafkaThrottleMsMax: 60_000,
   /** Interval between signatures of the heads of all audit chains. */
   headsSignMs: 60_000,
   /** Time that a sink has to store the events before a signed head. */
@@ -666,20 +578,11 @@ export const LIMITS = {
   /** Timeout of one request to Kafka, and of a whole send including its retries. */
   kafkaTimeoutMs: 5_000,
   kafkaSendMs: 15_000,
-  /** A consumer that has neither joined its group nor fetched for this long is replaced. Empty fetches take 5 s. */
-  kafkaStallMs: 30_000,
-  /** How often a sink checks its topics for added partitions. */
-  kafkaTopicCheckMs: 3_000,
   /**
    * Events per insert of `holdfast audit sink`, about 4 MB. As many again may be buffered for the next
    * insert.
    */
   sinkEventsMax: 10_000,
-  /**
-   * Kafka reassigns the partitions of a sink that has been silent for this long. Brokers allow no shorter
-   * timeout by default.
-   */
-  sinkSessionMs: 6_000,
   /** First and longest delay before a sink retries a failed call to PostgreSQL, Kafka or S3. */
   sinkRetryMsMin: 200,
   sinkRetryMsMax: 2_000,
@@ -689,34 +592,11 @@ export const LIMITS = {
    */
   sinkProgressMs: 2_000,
   sinkProgressSlackMs: 10_000,
-  /** How long a stopping sink waits for work in progress. */
-  sinkStopMs: 8_000,
-  /** Without a connect timeout, an unreachable server would block a sink silently. */
-  postgresConnectMs: 10_000,
   /** Timeout of a sink's transactions, and of a transaction that counts a whole day's events. */
   postgresTransactionMs: 30_000,
   postgresWholeDayMs: 3_600_000,
-  /** How often a sink creates the tables for upcoming days and archives old days. */
-  archiveEveryMs: 60_000,
   /** How long PostgreSQL keeps events, including restored ones. */
   archiveDays: 7,
-  /** How long dropping a day waits for readers. Inserts and queries wait behind it. */
-  dropDayLockMs: 500,
-  /** Delay before the next attempt to archive a day that a reader or another sink is busy with. */
-  archiveRetryMs: 5_000,
-  /** One sink archives at a time; another takes over when it has not renewed its lease for this long. */
-  archiveLeaseMs: 15_000,
-  /** Uncompressed size of one part of an archived day. A part is built in memory. */
-  archivePartCharacters: 64 * MiB,
-  /** Timeouts for connecting to S3, and for a whole request, which may upload a part. */
-  s3ConnectMs: 5_000,
-  s3RequestMs: 60_000,
-  /** Days for which tables are created in advance. */
-  daysAhead: 2,
-  /** The audit log is not written while its disk has less free space than this. */
-  auditFreeBytesMin: 256 * KiB,
-  /** History requests that may wait for the audit thread. */
-  auditQueriesMax: 1_000,
   /** How long a stopping process waits for its audit thread. */
   auditStopMs: 4_000,
   /** Delay before a crashed audit thread is restarted. */
@@ -727,12 +607,6 @@ export const LIMITS = {
   balanceIntervalMs: 3_000,
   /** How long a process's report of its load counts. One report may be missed. */
   loadReportMs: 7_500,
-  /** A process gives up connections if another one's load is lower by more than this fraction. */
-  balanceTolerance: 0.15,
-  /** It goes on until the difference is down to this fraction, so that noise doesn't start it again. */
-  balanceGoal: 0.1,
-  /** The longest pause between tries to move a connection to processes that no client seems to reach. */
-  balancePauseMsMax: 60_000,
   /** A stopping process sends this many WebSocket clients away in each step, or more if time would run out. */
   dismissedPerStep: 25,
   dismissStepMs: 200,
@@ -752,11 +626,6 @@ export const LIMITS = {
    * alone polls only once per second.
    */
   peersLeaveMs: 1_500,
-  /**
-   * Concurrent transactions, each claiming up to 63 slots, on a multi-region shard. If all were sent at once,
-   * some would time out.
-   */
-  farClaimsAtOnce: 3,
   /** Slots are rebalanced only after the set of live terms has been stable for this long. */
   rebalanceDelayMs: 3_000,
   /** Slots return to their home region after the terms there have been stable for this long. */
@@ -777,8 +646,6 @@ export const LIMITS = {
   pacedHandoverSlots: 16,
   /** The duration of a paced rebalance. With its delay, it fits into `minReadySeconds` of the manifests. */
   pacedRebalanceMs: 6_000,
-  /** The duration of a paced stop, unless half of the request timeout is shorter. */
-  pacedStopMsMax: 3_000,
   /** Slots that a worker freezes at once to move them to another shard. Each pauses for one commit. */
   movesAtOnceMax: 8,
   /** Their total size, unless one slot is larger: what the new shard takes in one commit. */
@@ -793,20 +660,11 @@ export const LIMITS = {
   /** Default and maximum rate at which the whole cluster moves slots between shards. */
   movesPerSecondDefault: 200,
   movesPerSecondMax: 10_000,
-  /** How long slot load is measured before weights are proposed. */
-  loadMeasuredMs: 5_000,
-  /** How long an admin command waits for the workers to report what their slots hold. */
-  surveyMs: 2_000,
   /**
    * How long an admin command waits for the workers to give up a lost shard. A call to that shard may have to
    * time out first.
    */
   givenUpMs: 10_000,
-  /**
-   * How long an admin command waits for the location of every slot to be known. After a start, slots get
-   * owners within 6 s.
-   */
-  homesKnownMs: 8_000,
   /** The largest cluster that `holdfast capacity` plans. Nothing enforces these: each process has a link to every owner. */
   ownersMax: 128,
   gatewaysMax: 512,
@@ -816,10 +674,6 @@ export const LIMITS = {
   gatewayListMs: 500,
   /** How long a gateway may know less about the slots than the owners do. After an outage, it needs up to two polls. */
   staleViewMs: 5_000,
-  /** How often a worker with slots to move checks that all gateways reach their new shard. */
-  gatewayCheckMs: 500,
-  /** A gateway's call to an owner. It fits a query with all prefixes of a key, and the 16-bit size of a forward. */
-  relayedCallBytesMax: 60 * KiB,
   /** A page of audit events that an owner returns to a gateway. Responses to ops wait behind it on the link. */
   relayedPageBytesMax: 2 * MiB,
   /** Forwarded requests in flight to one peer. */
@@ -848,8 +702,6 @@ export const LIMITS = {
   silentGraceMs: 400,
   /** How long an attempt at eviction may take. A lease ends sooner, even across an election of etcd. */
   evictionMsMax: 8_000,
-  /** How long the record of an eviction is kept for the evicted process to read. */
-  evictionRecordMs: 60_000,
   /** A process that is evicted again within this time gets no slots during a probation. */
   evictionMemoryMs: 120_000,
   /** The first probation, which doubles with each further eviction, and the longest. */
@@ -861,20 +713,13 @@ export const LIMITS = {
   notOwnerRetryMsMax: 500,
   /** A silent peer that still has terms after this long is running, because a lease would have ended. */
   isolatedAfterMs: 6_000,
-  /** How often health is sampled (cluster/membership/), and how long a stall of the main thread excuses delays. */
+  /** How often health is sampled (cluster/membership/). */
   healthSampleMs: 100,
-  lagMemoryMs: 5_000,
-  /** A ping is overdue when it takes this much longer than the fastest one. TCP resends a packet after 200 ms. */
-  peerLateMs: 150,
   /** How often a gateway pings an owner to which it forwards nothing. Well below `peerSilenceMs`. */
   gatewayPingMs: 1_000,
-  /** How long health reports list a process whose terms have ended, for peers that don't know that yet. */
-  absentReportMs: 8_000,
   /** How many processes probe a shard with which another one has trouble, and how often. */
   shardProbers: 3,
   shardProbeMs: 150,
-  /** How long a process that has yielded must be healthy. It doubles with each relapse, up to `probationMsMax`. */
-  recoveryMsMin: 2_500,
   /** How long a starting process waits for other processes to claim their slots: a lease, and a little more. */
   awaitOwnersMs: 6_000,
   /** A slot that has had no owner for this long is reported: a failover takes about a second once the lease has ended. */
@@ -914,42 +759,24 @@ export const LIMITS = {
   /** A call to Redis that takes longer counts as failed. Pauses of a busy machine are shorter. */
   cacheCallMsMax: 100,
   /**
-   * Interval between writes to Redis. A call costs far more than an extra name in it, and wakes two
-   * processes.
-   */
-  cacheWriteMs: 20,
-  /**
    * How long a reading of Redis's clock is extrapolated locally. A reading costs as much as an entry, and the
    * clocks drift by less than 1 ms in this time.
    */
   cacheClockMs: 200,
   /** How often a failed Redis is probed. */
   cacheProbeMs: 250,
-  /** Calls in flight per Redis. Beyond this, cached reads go to the owners. */
-  cacheCallsMax: 64,
-  /** Names per call. Redis serves no other client during a call, which takes about 0.2 ms. */
-  cacheCallNamesMax: 256,
   /** Larger lock states are not cached. */
   cacheStateBytesMax: 16 * KiB,
-  /**
-   * Names for which a worker pushes every change to the cache. Entries for other names are replaced only when
-   * they get too old.
-   */
-  cachedNamesMax: 65_536,
 
   /** How often processes exchange quota usage, and the maximum number of entries in one exchange (100 KiB). */
   usageEveryMs: 500,
   usageEntriesMax: 2_000,
-  /** The shortest time between two broadcasts of a worker's usage in its process: about one idle tick. */
-  usageBroadcastMs: 150,
   /** The shards of each place that carry the exchange, so that one may fail. */
   usageShards: 2,
   /** With more usage records, processes read their sum instead, which is up to one interval older. */
   usageRecordsMax: 8,
   /** A sum that has not been rewritten for three intervals is outdated. */
   usageSumAgeMsMax: 1_500,
-  /** A process remembers this many of its usage records, to find the one that a current sum includes. */
-  usageWritesKept: 8,
 
   // ---- the log
   /**
@@ -978,20 +805,10 @@ export const LIMITS = {
   topNamesMax: 1_024,
   /** Events that a worker counts per tick before it switches to sampling. Each takes about 0.1 µs. */
   topCountedPerTick: 256,
-  /** Claims that a worker scans for one query for the longest-held locks. */
-  topClaimsMax: 50_000,
-  /** Prefixes for which a worker caches the longest-held locks: about 100 KiB each. */
-  topPrefixesMax: 16,
   /** Holders listed per lock, oldest first. */
   topHoldersMax: 10,
   /** How long to wait for the responses of all workers and processes. */
   topWaitMs: 1_000,
-  /**
-   * Maximum age, number and size of the responses that are shared between console viewers: at most 32 MiB.
-   */
-  sharedResponseMs: 30_000,
-  sharedResponsesMax: 64,
-  sharedResponseCharactersMax: 256 * KiB,
 
   // ---- activity history
   /** Interval between samples of the activity counters, and how long all samples are kept. */
@@ -1004,8 +821,6 @@ export const LIMITS = {
   activityDepartedMax: 32,
 
   // ---- traces
-  /** Spans of requests in progress, such as long waits. Further requests are not traced. */
-  spansOpenMax: 16_384,
   /** Ended spans that wait for export, a few MiB. Further requests are not traced. */
   spansQueuedMax: 2_048,
   /**
@@ -1016,36 +831,24 @@ export const LIMITS = {
   /** Log lines wait in memory for a slow reader up to this size. Further lines are dropped. */
   logBacklogBytesMax: 1 * MiB,
   logRetryMs: 50,
-  /** How long an exiting process waits for the reader of its log. */
-  logExitMs: 1_000,
-  /** How long a stopping process waits for the collector. */
-  spansCloseMs: 1_000,
 
   // ---- secrets
-  /** How often their files are checked. A change is loaded once it has lasted this long, so that a writer can finish. */
-  secretPollMs: 1_000,
 
   // ---- holdfast doctor, backups and defragmentation
   /** Time limit of one check. Longer than a login to etcd may take. */
   doctorCheckMs: 30_000,
   /** Time limit of one request of a check, and of a quick call to etcd's administrative API. */
   adminCallMs: 10_000,
-  /** Time limit for copying or defragmenting one etcd member: enough for 8 GiB on a slow disk. */
-  maintenanceMs: 1_800_000,
   /** How long a defragmented member may take to catch up with its cluster. */
   memberCatchUpMs: 60_000,
   /** How often a process with embedded shards looks for backup requests. */
   backupPollMs: 250,
   /** How long a backup and the serving process wait for a sign of life from each other. */
   backupSilenceMs: 15_000,
-  /** A backup tries this many connections even with one endpoint, which may be a load balancer. */
-  snapshotAttemptsMin: 3,
   /** How long a restore waits for the leases in a snapshot to expire. An election extends them. */
   restoredLeasesMs: 15_000,
   /** The highest floor of fencing tokens after a restore: the year 2223 in µs, which leaves 10^15 below 2^53. */
   tokenFloorMax: 8e15,
-  /** Workers disturb a recovery by finishing old moves into the shard, but each move is finished only once. */
-  recoveryAttempts: 4,
 
   // ---- settings files
   /** People write these files by hand, so a larger one is a mistake. */

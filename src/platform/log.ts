@@ -13,6 +13,9 @@ import type { LogLevel } from './config/log-level.ts';
 import { ecsOptions } from './ecs.ts';
 import { LIMITS } from './limits.ts';
 
+/** How long an exiting process waits for the reader of its log. */
+const LOG_EXIT_MS = 1_000;
+
 /** The logger of the main thread. A part that needs only some levels names them: `Log<'warn'>`. */
 export type Log<Level extends LogLevel = LogLevel> = Readonly<
   Record<Level, (fields: Readonly<Record<string, unknown>>, message: string) => void>
@@ -78,7 +81,7 @@ function outputTo(number: 1 | 2): LogOutput {
   outputs.set(number, output);
   process.on('exit', () => {
     const pause = new Int32Array(new SharedArrayBuffer(4));
-    for (let ms = 0; ms < LIMITS.logExitMs && !output.flush(); ms += LIMITS.logRetryMs)
+    for (let ms = 0; ms < LOG_EXIT_MS && !output.flush(); ms += LIMITS.logRetryMs)
       Atomics.wait(pause, 0, 0, LIMITS.logRetryMs);
   });
   return output;

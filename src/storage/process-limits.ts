@@ -5,7 +5,7 @@
 import { statSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import { memoryBytesMax, systemFile, tasksMax } from '../platform/cgroups.ts';
+import { memoryBytesMax, systemFile, tasksMax } from '../platform/resources/cgroups.ts';
 import type { Settings } from '../platform/config/settings.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { UnsupportedSystem } from '../platform/errors.ts';

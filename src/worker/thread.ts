@@ -8,7 +8,7 @@ import { systemClock } from '../platform/clock.ts';
 import type { PlaceSettings } from '../platform/config/places.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { WorkerCounters } from '../platform/metrics/counters.ts';
-import { SystemMemory } from '../platform/process-memory.ts';
+import { SystemMemory } from '../platform/resources/process-memory.ts';
 import { PortKeeper } from '../storage/keeper/keeper.ts';
 import { openStore } from '../storage/open.ts';
 import { PositionFiles } from '../storage/position-files.ts';

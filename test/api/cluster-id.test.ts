@@ -1,6 +1,6 @@
 /** A process tells clients which cluster it belongs to, and rejects requests that expect another one. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { Authenticator } from '../../src/api/auth/auth.ts';
+import { Authenticator } from '../../src/api/identity/auth.ts';
 import { PING } from '../../src/platform/op.ts';
 import { call, expectProblem, fresh } from './rig/calls.ts';
 import { CLUSTER_ID, type Rig, startRig } from './rig/rig.ts';

@@ -1,8 +1,8 @@
 /** An exception in a handler ends its own request and nothing else. Vitest fails the run if one escapes. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Authenticator } from '../../src/api/auth/auth.ts';
-import type { Connection } from '../../src/api/connections.ts';
-import type { ShardOperations } from '../../src/api/http/handlers/shards.ts';
+import { Authenticator } from '../../src/api/identity/auth.ts';
+import type { Connection } from '../../src/api/connections/connections.ts';
+import type { ShardOperations } from '../../src/api/transports/http/handlers/shards.ts';
 import { ResponseBytes } from '../../src/protocol/binary/response.ts';
 import { call, expectProblem, fresh } from './rig/calls.ts';
 import { type Rig, startRig } from './rig/rig.ts';

@@ -6,7 +6,7 @@
  */
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { Authenticator } from '../../src/api/auth/auth.ts';
+import { Authenticator } from '../../src/api/identity/auth.ts';
 import { checkKeysFile, makeKey } from '../../src/platform/config/access/keys.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind, Op } from '../../src/platform/op.ts';

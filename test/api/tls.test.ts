@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { type Certificate, readCertificate } from '../../src/platform/config/certificate.ts';
-import type { Listener } from '../../src/api/server/listener.ts';
+import type { Listener } from '../../src/api/transports/listeners/listener.ts';
 import { newListener } from './rig/listener.ts';
 import { type Rig, startRig } from './rig/rig.ts';
 

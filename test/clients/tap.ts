@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
-import { moveEvent } from '../../src/api/balance/move-event.ts';
+import { moveEvent } from '../../src/api/transports/sockets/move-event.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 
 export interface TappedRequest {

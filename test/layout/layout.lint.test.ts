@@ -8,13 +8,13 @@ import {
   FORBIDDEN_FOLDERS,
   FORBIDDEN_TEXT,
   FUNCTION_LINES_MAX,
+  INNER_LAYERS,
   LAYERS,
   MAY_IMPORT,
   PROGRAM_COMMAND,
   PROGRAMS_MAY_IMPORT,
   PUBLIC_ENTRIES,
   PURE_MODULES,
-  WORKER_LAYERS,
 } from './rules.ts';
 import { filesOf, parseSource, textOf, type Source } from './tree.ts';
 
@@ -113,10 +113,10 @@ function findCycle(sources: ReadonlyMap<string, Pick<Source, 'imports'>>): strin
   return undefined;
 }
 
-/** Returns the imports within src/worker that point to a higher layer, or come from a part that has no layer. */
-function upwardInWorker(sources: readonly Source[]): string[] {
-  const isInside = (path: string): boolean => path.startsWith('src/worker/');
-  const depthOf = (path: string): number => WORKER_LAYERS.indexOf(basename(path.split('/')[2], '.ts'));
+/** Returns the imports within a part of src/ that point to a higher layer, or come from an entry that has no layer. */
+function upwardIn(part: string, sources: readonly Source[]): string[] {
+  const isInside = (path: string): boolean => path.startsWith(`src/${part}/`);
+  const depthOf = (path: string): number => INNER_LAYERS[part].indexOf(basename(path.split('/')[2], '.ts'));
   return sources
     .filter(({ path }) => isInside(path))
     .flatMap(({ path, imports }) =>
@@ -140,14 +140,17 @@ function upwardInBench(sources: readonly Source[]): string[] {
     });
 }
 
-/** Returns a cycle among the files and subfolders of the layers in `folder`. */
-function cycleInLayers(folder: string, sources: readonly Source[]): string[] | undefined {
-  const entryOf = (path: string): string => path.split('/', folder.split('/').length + 2).join('/');
+/** Returns a cycle among the files and subfolders of any one folder. */
+function cycleInFolder(sources: readonly Source[]): string[] | undefined {
   const entries = new Map<string, { imports: string[] }>();
-  for (const { path, imports } of sources.filter((one) => one.path.startsWith(`${folder}/`))) {
-    const from = entryOf(path);
-    const others = imports.map(entryOf).filter((to) => to !== from);
-    entries.set(from, { imports: [...(entries.get(from)?.imports ?? []), ...others] });
+  for (const { path, imports } of sources) {
+    for (const imported of imports) {
+      const [from, to] = [path.split('/'), imported.split('/')];
+      const depth = 1 + from.findIndex((name, i) => name !== to[i]);
+      const entry = from.slice(0, depth).join('/');
+      if (!entries.has(entry)) entries.set(entry, { imports: [] });
+      entries.get(entry)!.imports.push(to.slice(0, depth).join('/'));
+    }
   }
   return findCycle(entries);
 }
@@ -231,14 +234,17 @@ describe('the tree', () => {
     expect(wrongImports(OURS)).toEqual([]);
   });
 
-  it('keeps the layers of the worker in order', () => {
-    expect(upwardInWorker(OURS)).toEqual([]);
-    expect(cycleInLayers('src/worker', OURS)).toBeUndefined();
+  it.each(Object.keys(INNER_LAYERS))('keeps the layers of %s in order', (part) => {
+    expect(upwardIn(part, OURS)).toEqual([]);
+  });
+
+  it('has no cycle between the entries of any folder', () => {
+    expect(cycleInFolder(OURS)).toBeUndefined();
+    expect(cycleInFolder(PROGRAMS.filter(({ path }) => path.startsWith('bench/')))).toBeUndefined();
   });
 
   it('keeps the layers of the benchmarks in order', () => {
     expect(upwardInBench(PROGRAMS)).toEqual([]);
-    expect(cycleInLayers('bench', PROGRAMS)).toBeUndefined();
   });
 
   it('lets benchmarks import the load driver, and never the reverse', () => {
@@ -319,9 +325,9 @@ describe('its rules can fail', () => {
     ['src/worker/loop.ts', "import type { Front } from '../api/front.ts';", 1],
     ['src/worker/loop.ts', "import { openStore } from '../storage/open.ts';", 1],
     ['src/worker/thread.ts', "import { openStore } from '../storage/open.ts';", 0],
-    ['src/api/front.ts', "export { WorkerLoop } from '../worker/loop.ts';", 1],
-    ['src/api/front.ts', "import { Op } from '../platform/op.ts'; import { x } from './x.ts';", 0],
-    ['src/api/front.ts', "const loop = await import('../worker/loop.ts');", 1],
+    ['src/api/a.ts', "export { WorkerLoop } from '../worker/loop.ts';", 1],
+    ['src/api/a.ts', "import { Op } from '../platform/op.ts'; import { x } from './x.ts';", 0],
+    ['src/api/a.ts', "const loop = await import('../worker/loop.ts');", 1],
     ['src/platform/op.ts', "import { LIMITS } from './limits.ts';", 1],
     ['src/unlisted/file.ts', "import { LIMITS } from '../platform/limits.ts';", 1],
   ])('direction: %s %s', (path, text, wrong) => {
@@ -338,12 +344,8 @@ describe('its rules can fail', () => {
       source('src/worker/ops/a/x.ts', "import type { B } from '../b/x.ts'; import '../../term/term.ts';"),
       source('src/worker/ops/b/y.ts', "import '../a/y.ts'; import type { C } from '../../ownership/c.ts';"),
     ];
-    expect(upwardInWorker(sources)).toEqual(['src/worker/ops/b/y.ts → src/worker/ownership/c.ts']);
-    expect(cycleInLayers('src/worker', sources)).toEqual([
-      'src/worker/ops/a',
-      'src/worker/ops/b',
-      'src/worker/ops/a',
-    ]);
+    expect(upwardIn('worker', sources)).toEqual(['src/worker/ops/b/y.ts → src/worker/ownership/c.ts']);
+    expect(cycleInFolder(sources)).toEqual(['src/worker/ops/a', 'src/worker/ops/b', 'src/worker/ops/a']);
   });
 
   it('cycles', () => {
@@ -409,11 +411,7 @@ describe('its rules can fail', () => {
       'bench/slo/e.ts → bench/costs/f.ts',
       'bench/g.ts has no layer',
     ]);
-    expect(cycleInLayers('bench', wrong)).toEqual([
-      'bench/costs/api',
-      'bench/costs/cache',
-      'bench/costs/api',
-    ]);
+    expect(cycleInFolder(wrong)).toEqual(['bench/costs/api', 'bench/costs/cache', 'bench/costs/api']);
   });
 
   it('dead programs; a program that another one starts counts as used', () => {

@@ -16,17 +16,23 @@ export const LAYERS: readonly string[] = [
   'client',
 ];
 
-/** The parts of src/worker, in the same sense. No cycle may connect the files and folders within one either. */
-export const WORKER_LAYERS: readonly string[] = [
-  'thread',
-  'loop',
-  'maintenance',
-  'ownership',
-  'ops',
-  'term',
-  'shard',
-  'channel',
-];
+/** The entries of these parts, in the same sense. */
+export const INNER_LAYERS: Readonly<Record<string, readonly string[]>> = {
+  // `balance`, `relay`, `cache` and `health` stand beside the way of a request.
+  api: [
+    'wiring',
+    'balance',
+    'relay',
+    'cache',
+    'transports',
+    'health',
+    'multi-step',
+    'admission',
+    'identity',
+    'connections',
+  ],
+  worker: ['thread', 'loop', 'maintenance', 'ownership', 'ops', 'term', 'shard', 'channel'],
+};
 
 /** These modules do no I/O and read no clock, so pure code may import them. */
 const PURE_PLATFORM = [
@@ -78,16 +84,15 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 
   'cluster/routing': ['platform', 'storage/outage', 'storage/slots', 'worker/channel'],
   // A pure state machine, which knows links only by their states.
-  'cluster/membership': ['cluster/peers/handshake', 'cluster/peers/peers', 'platform'],
-  'cluster/peers': [
-    'cluster/membership/report',
-    'cluster/routing/forwarding/forwarder',
+  'cluster/membership': [
+    'cluster/peers/handshake',
+    'cluster/peers/health-report',
+    'cluster/peers/peers',
     'platform',
-    'protocol',
-    'worker/channel',
   ],
+  'cluster/peers': ['cluster/routing/forwarding/forwarder', 'platform', 'protocol', 'worker/channel'],
   // Follows the shards with the code that a worker uses for those of other regions.
-  'cluster/gateway': ['cluster/admin/shard-list', 'platform', 'storage', 'worker/channel', 'worker/shard'],
+  'cluster/gateway': ['platform', 'storage', 'worker/channel', 'worker/shard'],
   'cluster/admin': [
     'cluster',
     'lock/journal',
@@ -130,6 +135,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'cli/flag-values',
     'client',
     'platform/config/error',
+    'platform/deadline',
     'platform/duration',
   ],
   'cli/client/seen-plans': ['cli/client', 'platform/limits'],

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../src/platform/clock.ts';
-import { SystemMemory } from '../../src/platform/process-memory.ts';
+import { SystemMemory } from '../../src/platform/resources/process-memory.ts';
 import { until } from '../patience.ts';
 
 const BYTES = 128 * 2 ** 20;

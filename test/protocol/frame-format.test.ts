@@ -54,5 +54,6 @@ test('a frame is searched for renewals only if it may have one', () => {
   const json = ['renew', 'session.keepalive', 'release'].map((op) =>
     JSON_FRAMES.mayHaveRenewal(Buffer.from(JSON.stringify([{ op: 'get' }, { op }]))),
   );
-  expect([binary, json]).toEqual(Array(2).fill([true, true, false]));
+  expect(binary).toEqual([true, true, false]);
+  expect(json).toEqual(binary);
 });

@@ -2,7 +2,7 @@
  * A whole cluster in one thread: model stores, machines that run processes, and the
  * network between processes and clients.
  */
-import type { FrontCoreSettings } from '../../src/api/front-core.ts';
+import type { FrontCoreSettings } from '../../src/api/wiring/front-core.ts';
 import type { ChainIdentity } from '../../src/audit/chain.ts';
 import type { Quota } from '../../src/platform/config/access/allowances.ts';
 import type { PlaceSettings } from '../../src/platform/config/places.ts';

@@ -2,9 +2,9 @@
  * The front of a simulated process: the production core, with checks on what passes through it. The model
  * network replaces the sockets.
  */
-import { FrontCore, type FrontCoreSettings, WEDGED_MS } from '../../src/api/front-core.ts';
+import { FrontCore, type FrontCoreSettings, WEDGED_MS } from '../../src/api/wiring/front-core.ts';
 import { Outages } from '../../src/cluster/routing/outages.ts';
-import { PeerSocket } from '../../src/api/sockets/peer-socket.ts';
+import { PeerSocket } from '../../src/api/transports/sockets/peer-socket.ts';
 import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import type { Log } from '../../src/platform/log.ts';
 import { LIMITS } from '../../src/platform/limits.ts';

@@ -3,7 +3,7 @@
  * a lease keeper and perhaps an audit thread. It can start, drain, be killed, or be paused
  * and resumed, as a whole or one thread at a time.
  */
-import type { FrontCoreSettings } from '../../src/api/front-core.ts';
+import type { FrontCoreSettings } from '../../src/api/wiring/front-core.ts';
 import { ShardList } from '../../src/cluster/admin/shard-list.ts';
 import { Gateway } from '../../src/cluster/gateway/gateway.ts';
 import { Buffers } from '../../src/worker/channel/buffers.ts';
@@ -13,7 +13,7 @@ import type { PlaceSettings } from '../../src/platform/config/places.ts';
 import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EvictionCause, WorkerCounters } from '../../src/platform/metrics/counters.ts';
-import type { ProcessMemory } from '../../src/platform/process-memory.ts';
+import type { ProcessMemory } from '../../src/platform/resources/process-memory.ts';
 import type { LeaseKeeper } from '../../src/storage/store.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';

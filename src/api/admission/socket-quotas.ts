@@ -4,7 +4,7 @@
  */
 import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { SocketCounts } from '../../worker/channel/messages.ts';
-import type { Identity } from '../auth/identity.ts';
+import type { Identity } from '../identity/identity.ts';
 
 const SCOPES = ['principals', 'namespaces'] as const;
 /** The quota that applies to every principal or namespace without its own. */

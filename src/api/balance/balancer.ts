@@ -5,10 +5,20 @@
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { LIMITS } from '../../platform/limits.ts';
-import type { FrontCore } from '../front-core.ts';
-import { callOwner } from '../relay/owner-call.ts';
+import { type CallingFront, callOwner } from '../relay/owner-call.ts';
 import { LoadExchange, type LoadReport } from './load-exchange.ts';
 import { movesBelow, Pace, REQUESTS, SOCKETS } from './pace.ts';
+import type { Log } from '../../platform/log.ts';
+import type { ProcessIdentity } from '../../worker/channel/messages.ts';
+import type { ClusterView } from '../health/cluster.ts';
+
+interface BalancedFront extends CallingFront {
+  readonly cluster: Pick<ClusterView, 'readiness'>;
+  readonly settings: CallingFront['settings'] & {
+    readonly identity: ProcessIdentity;
+    readonly log: Log<'info'>;
+  };
+}
 
 interface Sockets {
   readonly clients: number;
@@ -38,7 +48,7 @@ export class Balancer {
   /** Totals since the start, for the metrics. */
   readonly counts = { moveRequests: 0, httpCloses: 0, errors: 0 };
   readonly loads: LoadExchange;
-  private readonly core: FrontCore;
+  private readonly core: BalancedFront;
   private readonly isOn: boolean;
   private readonly socketPace = new Pace(SOCKETS);
   private readonly httpPace = new Pace(REQUESTS);
@@ -52,7 +62,7 @@ export class Balancer {
   private isFailing = false;
 
   /** @param isOn if false, the process only collects the reports of others */
-  constructor(core: FrontCore, isOn: boolean) {
+  constructor(core: BalancedFront, isOn: boolean) {
     this.core = core;
     this.isOn = isOn;
     this.loads = new LoadExchange(

@@ -13,6 +13,13 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 
+/** A process gives up connections if another one's load is lower by more than this fraction. */
+const BALANCE_TOLERANCE = 0.15;
+/** It goes on until the difference is down to this fraction, so that noise doesn't start it again. */
+const BALANCE_GOAL = 0.1;
+/** The longest pause between tries to move a connection to processes that no client seems to reach. */
+const BALANCE_PAUSE_MS_MAX = 60_000;
+
 /** Long enough for a lighter process to gain load, even behind a balancer that picks among many at random. */
 const ATTEMPT_MS = 150_000;
 /**
@@ -56,10 +63,9 @@ export class Pace {
     let tries = 0;
     for (const [id, load] of others) {
       const last = before.get(id);
-      const tolerance = last === undefined ? LIMITS.balanceTolerance : LIMITS.balanceGoal;
+      const tolerance = last === undefined ? BALANCE_TOLERANCE : BALANCE_GOAL;
       if (own - load <= Math.max(own * tolerance, this.kind.noiseOf(own))) continue;
-      const beginsAgain =
-        last === undefined || (isOver(last) && load > last.firstLoad * (1 + LIMITS.balanceGoal));
+      const beginsAgain = last === undefined || (isOver(last) && load > last.firstLoad * (1 + BALANCE_GOAL));
       const attempt = beginsAgain
         ? { intervals: 0, firstLoad: load }
         : { ...last, intervals: last.intervals + 1 };
@@ -73,7 +79,7 @@ export class Pace {
     // One uneven interval may be chance.
     if (attempt.intervals === 0) return 0;
     // A rare try finds a process that a balancer adds later.
-    if (isOver(attempt)) return LIMITS.balanceIntervalMs / LIMITS.balancePauseMsMax;
+    if (isOver(attempt)) return LIMITS.balanceIntervalMs / BALANCE_PAUSE_MS_MAX;
     // A process without load, such as an owner behind gateways, is probably out of reach, so it gets single tries.
     const most = Math.max(1, Math.min(load, own * this.kind.shareMax));
     return Math.min(RAMP ** (attempt.intervals - 1), most);
@@ -86,5 +92,5 @@ function isOver({ intervals }: Attempt): boolean {
 
 /** A WebSocket client moves only to a process with fewer sockets than this, so no move reverses the imbalance. */
 export function movesBelow(sockets: number): number {
-  return Math.floor(sockets * (1 - LIMITS.balanceGoal / 2));
+  return Math.floor(sockets * (1 - BALANCE_GOAL / 2));
 }

@@ -5,7 +5,7 @@ import { connectRedis } from './redis-link.ts';
 import { systemClock } from '../../platform/clock.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
-import type { Connections } from '../connections.ts';
+import type { Connections } from '../connections/connections.ts';
 import type { Op } from '../../platform/op.ts';
 import type { Log } from '../../platform/log.ts';
 import type { Deliver } from '../../cluster/peers/response-groups.ts';

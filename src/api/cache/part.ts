@@ -1,7 +1,7 @@
 /**
  * Reads and writes the entries on one server: all entries, or in a Redis cluster the entries of one tag. The
  * reads of one event-loop turn are combined into one call. Writes are sent at the end of their turn, but no
- * sooner than LIMITS.cacheWriteMs after the previous writes.
+ * sooner than CACHE_WRITE_MS after the previous writes.
  *
  *   down ──a probe succeeded──► up ──a call failed or took too long──► down
  *
@@ -13,6 +13,16 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Op } from '../../platform/op.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import type { RedisLink } from './redis-link.ts';
+
+/**
+ * Interval between writes to Redis. A call costs far more than an extra name in it, and wakes two
+ * processes.
+ */
+const CACHE_WRITE_MS = 20;
+/** Calls in flight per Redis. Beyond this, cached reads go to the owners. */
+const CACHE_CALLS_MAX = 64;
+/** Names per call. Redis serves no other client during a call, which takes about 0.2 ms. */
+const CACHE_CALL_NAMES_MAX = 256;
 
 export interface Reader {
   /**
@@ -86,11 +96,11 @@ export class Part {
 
   /** Reads the entry for `op`. Returns false if Redis is down or has too many calls in flight. */
   read(key: string, op: Op): boolean {
-    if (!this.isUp || this.calls >= LIMITS.cacheCallsMax) return false;
+    if (!this.isUp || this.calls >= CACHE_CALLS_MAX) return false;
     if (this.records.length + recordBytes(op) > RECORDS_BYTES) this.sendReads();
     writeRecord(this.records, op);
     this.readKeys.push(key);
-    if (this.readKeys.length >= LIMITS.cacheCallNamesMax) this.sendReads();
+    if (this.readKeys.length >= CACHE_CALL_NAMES_MAX) this.sendReads();
     else if (!this.areReadsDue) {
       this.areReadsDue = true;
       setImmediate(this.flushReads);
@@ -100,13 +110,13 @@ export class Part {
 
   /** Writes an entry, unless Redis is down or has too many calls in flight. */
   write(key: string, entry: Buffer): void {
-    if (!this.isUp || this.calls >= LIMITS.cacheCallsMax) return;
+    if (!this.isUp || this.calls >= CACHE_CALLS_MAX) return;
     this.writtenKeys.push(key);
     this.entries.push(entry);
-    if (this.writtenKeys.length >= LIMITS.cacheCallNamesMax) this.sendWrites();
+    if (this.writtenKeys.length >= CACHE_CALL_NAMES_MAX) this.sendWrites();
     else if (!this.areWritesDue) {
       this.areWritesDue = true;
-      const waitMs = this.writtenAt + LIMITS.cacheWriteMs - this.clock.now();
+      const waitMs = this.writtenAt + CACHE_WRITE_MS - this.clock.now();
       if (waitMs > 0) this.clock.after(waitMs, this.flushWrites);
       else setImmediate(this.flushWrites);
     }

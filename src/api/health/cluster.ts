@@ -10,7 +10,7 @@ import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
 import type { HealthMonitor } from './monitor.ts';
-import { readinessBody, startingDetail } from './starting.ts';
+import { readinessBody, startingDetail } from './readiness.ts';
 
 interface OwnerReport {
   readonly process: string | undefined;
@@ -103,7 +103,7 @@ export class ClusterView {
     const isLate =
       now - this.heardAt >= LIMITS.awaitOwnersMs + failureTimes(this.identity.failureTimeoutMs).extraMs;
     // The first attempt to connect shows whether the owners accept this process.
-    this.access.update(false);
+    this.access.update(false, 0);
     if (this.access.isConnecting && !isLate) return false;
     this.isStarted = isLate || states.some((state) => state !== 'up') || !this.routing.lacksOwner();
     return this.isStarted;

@@ -9,10 +9,19 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { Log } from '../../platform/log.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
 import type { ProcessIdentity, WorkerShardDelay, WorkerShardState } from '../../worker/channel/messages.ts';
-import { DRAINING, type Restriction } from '../admission/admission.ts';
-import type { InboundPeers } from '../sockets/peer-socket.ts';
+import { DRAINING, type Restriction } from '../admission/restrictions.ts';
 import { type Members, membersOf } from './members.ts';
 import type { SlotOwner } from '../../worker/channel/ports.ts';
+import type { Report } from '../../cluster/peers/health-report.ts';
+import type { StallDetector } from '../../platform/stall-detector.ts';
+
+/** The links that other processes have opened to this one. */
+interface InboundPeers {
+  heardSince(since: number): string[];
+  openSocketOf(
+    process: string,
+  ): { readonly lastHeardAt: number; readonly report: Report | undefined } | undefined;
+}
 
 export interface MonitorContext {
   readonly identity: ProcessIdentity;
@@ -23,6 +32,7 @@ export interface MonitorContext {
   readonly inbound: InboundPeers;
   readonly workers: Pick<SlotOwner, 'setReachable' | 'setSuspects' | 'setProbes'> | undefined;
   readonly clock: Clock;
+  readonly stalls: Pick<StallDetector, 'lagMs'>;
   readonly log: Log<'info' | 'warn' | 'error'>;
 }
 
@@ -90,8 +100,11 @@ export class HealthMonitor {
     this.delays.delete(shard);
   }
 
-  /** @param hasStarted whether the process has loaded the owners of the slots */
-  update(hasStarted: boolean): void {
+  /**
+   * @param hasStarted whether the process has loaded the owners of the slots
+   * @param ranMs for how long the process has run since the last update
+   */
+  update(hasStarted: boolean, ranMs: number): void {
     const { identity, routing, inbound, clock } = this.context;
     const now = clock.now();
     const { members } = this;
@@ -103,7 +116,18 @@ export class HealthMonitor {
       .heardSince(now - LIMITS.peerSilenceMs)
       .some((id) => !members.processes.has(id));
     const before = this.decision;
-    this.decision = this.membership.step({ now, self, hasStarted, peers, shards, view, hasGateways });
+    const { lagMs } = this.context.stalls;
+    this.decision = this.membership.step({
+      now,
+      ranMs,
+      lagMs,
+      self,
+      hasStarted,
+      peers,
+      shards,
+      view,
+      hasGateways,
+    });
 
     const owners = peers.filter(({ member }) => member.ownsSlots).map(({ link }) => link);
     const hasShard = members.usedShards.some(({ name }) => this.decision.report.shards.get(name) !== 'down');

@@ -6,7 +6,7 @@ import { Atomic } from './atomic.ts';
 import { InternalCalls } from './internal-calls.ts';
 import type { AtomicBatches, Coordinator, SessionCoordinator, Waits } from './coordination.ts';
 import { KnownSessions } from './known-sessions.ts';
-import { Orphans } from '../orphans.ts';
+import { Orphans } from './orphans.ts';
 import { Sessions } from './sessions.ts';
 import { WaitsAndWatches, type WaitsContext } from './waits-and-watches.ts';
 

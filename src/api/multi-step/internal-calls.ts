@@ -37,7 +37,7 @@ import { Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
 import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
-import type { Connection, Connections } from '../connections.ts';
+import type { Connection, Connections } from '../connections/connections.ts';
 import { FIRST_ATTEMPT_MIN } from './first-attempts.ts';
 import { KeptOps } from './kept-ops.ts';
 

@@ -41,13 +41,14 @@ import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/r
 import { copyBytes, copyOf } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
-import type { AdoptedAcquire, OpenRequest, Coordinator, Responder } from './coordination.ts';
+import type { AdoptedAcquire, Coordinator } from './coordination.ts';
 import { fanOut } from './fan-out.ts';
 import { KeptOps } from './kept-ops.ts';
 import type { KnownSessions } from './known-sessions.ts';
 import { promisedUntil, writeTimes } from './claim-times.ts';
 import { SessionName } from './session-name.ts';
 import type { SessionWidenings } from './keep-alives/session-widening.ts';
+import type { OpenRequest, Responder } from '../connections/open-request.ts';
 
 export interface SessionAcquireSettings {
   readonly calls: InternalCalls;

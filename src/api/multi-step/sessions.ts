@@ -32,13 +32,7 @@ import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
-import type {
-  AdoptedAcquire,
-  OpenRequest,
-  Coordinator,
-  Responder,
-  SessionCoordinator,
-} from './coordination.ts';
+import type { AdoptedAcquire, Coordinator, SessionCoordinator } from './coordination.ts';
 import { fanOut } from './fan-out.ts';
 import { KeepAliveBatches } from './keep-alives/keep-alive-batches.ts';
 import type { KnownSessions } from './known-sessions.ts';
@@ -48,6 +42,7 @@ import { cover, StubResults } from './keep-alives/session-cover.ts';
 import { SessionName } from './session-name.ts';
 import { SessionRenewal } from './keep-alives/session-renewal.ts';
 import { SessionWidenings } from './keep-alives/session-widening.ts';
+import type { OpenRequest, Responder } from '../connections/open-request.ts';
 
 export interface SessionsSettings {
   readonly calls: InternalCalls;

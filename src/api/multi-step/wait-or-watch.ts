@@ -5,8 +5,8 @@
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../../platform/op.ts';
-import type { OpenRequest, Responder } from './coordination.ts';
 import { KeptOps } from './kept-ops.ts';
+import type { OpenRequest, Responder } from '../connections/open-request.ts';
 
 /** Why a wait or watch must end early. */
 export type Ending = 'cancelled' | 'draining' | 'gone';

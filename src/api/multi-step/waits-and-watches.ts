@@ -22,7 +22,7 @@
  * times out. A draining process only detaches the waiters whose clients know their lock tokens, so that they
  * keep their positions.
  *
- * While a client is silent (api/sockets/silent-waiters.ts), its wait is not sent again, as it could be granted.
+ * While a client is silent (api/transports/sockets/silent-waiters.ts), its wait is not sent again, as it could be granted.
  * A cancellation with the flag `silent` marks the waiter instead. Without an open attempt nothing reports a
  * change of owner, so the mark is then repeated. A new attempt removes it.
  */
@@ -42,10 +42,11 @@ import {
   FINAL_STATUS_MIN,
 } from '../../protocol/binary/response.ts';
 import { RESPONSE_CODE_AT, isClaim, stateRevision } from '../../protocol/binary/response-peek.ts';
-import type { Connection, Connections } from '../connections.ts';
-import type { AdoptedAcquire, OpenRequest, Responder, Waits } from './coordination.ts';
+import type { Connection, Connections } from '../connections/connections.ts';
+import type { AdoptedAcquire, Waits } from './coordination.ts';
 import { FIRST_ATTEMPT_MIN, FirstAttempts } from './first-attempts.ts';
 import { type Ending, TEMPORARY, WaitOrWatch } from './wait-or-watch.ts';
+import type { OpenRequest, Responder } from '../connections/open-request.ts';
 
 export interface WaitsContext {
   readonly connections: Connections;

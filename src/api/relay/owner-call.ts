@@ -1,18 +1,28 @@
 /** Sends one call over the link to an owner (protocol/binary/relay.ts). */
 import { codeOfWire } from '../../platform/errors.ts';
-import { LIMITS } from '../../platform/limits.ts';
 import { readActivity } from '../../protocol/binary/activity.ts';
 import { relayedCall } from '../../protocol/binary/relay.ts';
 import { OpResponse, readResponse } from '../../protocol/binary/response.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
-import type { FrontCore } from '../front-core.ts';
+import type { Routing } from '../../cluster/routing/routing.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Connections } from '../connections/connections.ts';
+
+/** A gateway's call to an owner. It fits a query with all prefixes of a key, and the 16-bit size of a forward. */
+const RELAYED_CALL_BYTES_MAX = 60 * 1024;
+
+export interface CallingFront {
+  readonly connections: Connections;
+  readonly routing: Routing;
+  readonly settings: { readonly clock: Clock };
+}
 
 /**
  * Resolves with an empty result if the owner's version has no such calls. The link bounds the time.
  * @param errorOf builds the error with which a failed call is rejected
  */
 export function callOwner(
-  core: FrontCore,
+  core: CallingFront,
   owner: TermInfo,
   call: object,
   errorOf: (cause: string | undefined) => Error,
@@ -35,7 +45,7 @@ export function callOwner(
       flush: () => {},
       sweep: () => {},
     });
-    if (op.metadataLength > LIMITS.relayedCallBytesMax) return fail("the key's prefixes are too long");
+    if (op.metadataLength > RELAYED_CALL_BYTES_MAX) return fail("the key's prefixes are too long");
     const outcome = connections.full(0) ? 'full' : routing.forwardList(owner, op);
     if (outcome !== 'taken') fail(outcome === 'full' ? 'overloaded' : 'no link');
   });

@@ -22,6 +22,16 @@ import { errorsIn, explained } from '../kafka/errors.ts';
 import { supportFramedSnappy } from './framed-snappy.ts';
 import { type SinkRun, type SinkStage, untilDone } from './retries.ts';
 
+/** A consumer that has neither joined its group nor fetched for this long is replaced. Empty fetches take 5 s. */
+const KAFKA_STALL_MS = 30_000;
+/** How often a sink checks its topics for added partitions. */
+const KAFKA_TOPIC_CHECK_MS = 3_000;
+/**
+ * Kafka reassigns the partitions of a sink that has been silent for this long. Brokers allow no shorter
+ * timeout by default.
+ */
+const SINK_SESSION_MS = 6_000;
+
 export type MemberOptions = BaseOptions & GroupOptions & { readonly groupId: string };
 type Member<Value> = Consumer<string, Value, string, string>;
 
@@ -65,9 +75,9 @@ export async function readTopic<Value>(
       const consumer = reader.newConsumer({
         ...(await findBroker(kafka)),
         groupId: reader.group,
-        sessionTimeout: LIMITS.sinkSessionMs,
-        rebalanceTimeout: LIMITS.sinkSessionMs,
-        heartbeatInterval: LIMITS.sinkSessionMs / 3,
+        sessionTimeout: SINK_SESSION_MS,
+        rebalanceTimeout: SINK_SESSION_MS,
+        heartbeatInterval: SINK_SESSION_MS / 3,
         retries: 1,
       });
       consumer.on('client:metadata', (metadata) => rememberBrokers(kafka, metadata));
@@ -107,8 +117,8 @@ async function readAsMember<Value>(
       maxBytes: LIMITS.kafkaBatchBytes,
     }),
   ];
-  const late = `joining the consumer group ${reader.group} took more than ${LIMITS.kafkaStallMs} ms`;
-  const [layout, stream] = await withDeadline(LIMITS.kafkaStallMs, late, join, stop);
+  const late = `joining the consumer group ${reader.group} took more than ${KAFKA_STALL_MS} ms`;
+  const [layout, stream] = await withDeadline(KAFKA_STALL_MS, late, join, stop);
   const reading = { consumer, stream, onProgress };
   const timer = watch(reading, topic, layout);
   try {
@@ -135,15 +145,15 @@ function watch<Value>(
     const hasPartitions = consumer.assignments?.some(({ partitions }) => partitions.length > 0);
     // No fetch is due while messages wait for the reader.
     if (!hasPartitions || stream.isPaused() || stream.readableLength > 0) activeAt = performance.now();
-    if (performance.now() - activeAt > LIMITS.kafkaStallMs)
-      throw new Error(`nothing was fetched from ${topic} for ${LIMITS.kafkaStallMs} ms`);
+    if (performance.now() - activeAt > KAFKA_STALL_MS)
+      throw new Error(`nothing was fetched from ${topic} for ${KAFKA_STALL_MS} ms`);
     if ((await layoutOf(consumer, topic)) !== layout) throw new TopicChanged();
     // With nothing to read there is no progress that could show a recovery.
     const lags = (await consumer.getLag({ topics: [topic] })).get(topic) ?? [];
     const knowsOffsets = stream.offsetsCommitted.size > 0 || !hasPartitions;
     if (knowsOffsets && lags.every((lag) => lag <= 0n)) onProgress();
   };
-  return setInterval(() => void check().catch(fail), LIMITS.kafkaTopicCheckMs);
+  return setInterval(() => void check().catch(fail), KAFKA_TOPIC_CHECK_MS);
 }
 
 /** The result changes when partitions are added or the topic is re-created. */

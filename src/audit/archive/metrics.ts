@@ -1,7 +1,6 @@
 /** The metrics of `holdfast audit sink`, for Prometheus. Dashboards and alerts rely on the names. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { setTimeout as pause } from 'node:timers/promises';
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import type { HostAndPort } from '../../platform/config/urls/address.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -9,6 +8,7 @@ import { addSecretMetrics } from '../../platform/metrics/secrets.ts';
 import type { SecretWatcher } from '../../platform/secrets/watcher.ts';
 import type { Intake } from './intake.ts';
 import { SINK_STAGES, type SinkHealth } from './retries.ts';
+import { within } from '../../platform/deadline.ts';
 
 /**
  * Serves `GET /metrics`, `/healthz` and `/readyz` until it is closed.
@@ -124,6 +124,5 @@ function addHealth(registry: Registry, health: SinkHealth): void {
 /** Returns no values while Kafka doesn't respond, because a stale number would hide the outage. */
 async function lagOf(intake: Intake): Promise<ReadonlyMap<number, number>> {
   const unknown = new Map<number, number>();
-  const late = pause(LIMITS.kafkaTimeoutMs, unknown, { ref: false });
-  return Promise.race([intake.lag().catch(() => unknown), late]);
+  return within(LIMITS.kafkaTimeoutMs, intake.lag(), () => unknown).catch(() => unknown);
 }

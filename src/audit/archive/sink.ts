@@ -4,7 +4,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { HostAndPort } from '../../platform/config/urls/address.ts';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import type { S3Location } from '../../platform/config/urls/s3-url.ts';
-import { LIMITS } from '../../platform/limits.ts';
 import { extraAuthorities, kafkaSecrets, postgresSecrets } from '../../platform/secrets/outgoing.ts';
 import { SecretWatcher } from '../../platform/secrets/watcher.ts';
 import type { Report } from '../stage.ts';
@@ -15,8 +14,18 @@ import { Intake } from './intake.ts';
 import type { Objects } from './s3/objects.ts';
 import { OldDays } from './s3/old-days.ts';
 import { serveMetrics } from './metrics.ts';
-import { recordProgress } from './postgres/progress.ts';
+import { recordProgress } from './progress.ts';
 import { SinkHealth, type SinkRun, untilDone } from './retries.ts';
+import { within } from '../../platform/deadline.ts';
+
+/** How long a stopping sink waits for work in progress. */
+const SINK_STOP_MS = 8_000;
+/** How often a sink creates the tables for upcoming days and archives old days. */
+const ARCHIVE_EVERY_MS = 60_000;
+/** Delay before the next attempt to archive a day that a reader or another sink is busy with. */
+const ARCHIVE_RETRY_MS = 5_000;
+/** Days for which tables are created in advance. */
+const DAYS_AHEAD = 2;
 
 export interface SinkSettings {
   readonly kafka: KafkaSettings;
@@ -70,7 +79,7 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
     watcher.stop();
     metrics?.close();
     const closed = Promise.allSettled(parts).then(() => database.close());
-    await Promise.race([closed, pause(LIMITS.sinkStopMs, undefined, { ref: false })]);
+    await within(SINK_STOP_MS, closed);
     report('info', 'stopped', { events: intake.count });
   }
 }
@@ -78,9 +87,9 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
 /** @throws AbortError */
 async function createComingDays(database: Database, run: SinkRun): Promise<void> {
   for (;;) {
-    const ahead = Array.from({ length: LIMITS.daysAhead + 1 }, (_, i) => dayOf(Date.now() + i * DAY_MS));
+    const ahead = Array.from({ length: DAYS_AHEAD + 1 }, (_, i) => dayOf(Date.now() + i * DAY_MS));
     await untilDone('PostgreSQL', run, () => database.createDays(ahead));
-    await pause(LIMITS.archiveEveryMs, undefined, { signal: run.stop });
+    await pause(ARCHIVE_EVERY_MS, undefined, { signal: run.stop });
   }
 }
 
@@ -90,6 +99,6 @@ async function archiveOldDays(database: Database, objects: Objects | undefined, 
   await untilDone('PostgreSQL', run, () => database.prepare());
   for (;;) {
     const isDone = await untilDone('archiving old days', run, () => oldDays.archive());
-    await pause(isDone ? LIMITS.archiveEveryMs : LIMITS.archiveRetryMs, undefined, { signal: run.stop });
+    await pause(isDone ? ARCHIVE_EVERY_MS : ARCHIVE_RETRY_MS, undefined, { signal: run.stop });
   }
 }

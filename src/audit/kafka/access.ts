@@ -7,6 +7,9 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { Stage } from '../stage.ts';
 import { TopicUnavailable } from './event-batch.ts';
 
+/** A process whose last send has failed gets no share for this long. */
+const KAFKA_DISTRUST_MS = 60_000;
+
 export interface Prober {
   /** Resolves if the brokers that would receive events respond. Calls must not overlap. */
   probe(): Promise<void>;
@@ -31,7 +34,7 @@ export class KafkaAccess {
   /** A probe writes nothing, so it doesn't make up for a failed send. */
   get canDeliver(): boolean {
     const now = this.clock.now();
-    return now - this.reachedAt < 2 * LIMITS.kafkaProbeMs && now - this.failedAt > LIMITS.kafkaDistrustMs;
+    return now - this.reachedAt < 2 * LIMITS.kafkaProbeMs && now - this.failedAt > KAFKA_DISTRUST_MS;
   }
 
   /** Starts a probe in the background if one is due. */

@@ -20,6 +20,9 @@ import { encodeRecordBatch } from './record-batch.ts';
 import { HEADS_TOPIC } from '../signed-heads.ts';
 import type { Report } from '../stage.ts';
 
+/** The longest throttle time of a broker that is obeyed. */
+const KAFKA_THROTTLE_MS_MAX = 60_000;
+
 export { AUDIT_TOPIC };
 
 /** Sequence numbers have 31 bits and are not wrapped here, so a producer is replaced well before. */
@@ -118,11 +121,11 @@ export class KafkaProducer implements EventSender {
 
   private throttle(ms: number): void {
     const now = performance.now();
-    if (now - this.throttledUntil > LIMITS.kafkaThrottleMsMax)
+    if (now - this.throttledUntil > KAFKA_THROTTLE_MS_MAX)
       this.report?.('warn', 'Kafka throttles the audit trail: raise the quota of this client', {
         throttleMs: ms,
       });
-    this.throttledUntil = Math.max(this.throttledUntil, now + Math.min(ms, LIMITS.kafkaThrottleMsMax));
+    this.throttledUntil = Math.max(this.throttledUntil, now + Math.min(ms, KAFKA_THROTTLE_MS_MAX));
   }
 
   private async beginSession(): Promise<Session> {

@@ -18,7 +18,6 @@ import { join } from 'node:path';
 import { inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
-import { LIMITS } from '../../platform/limits.ts';
 import { checkDataFile } from '../../storage/embedded/data-file.ts';
 import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
@@ -30,6 +29,9 @@ import type { Head } from '../heads.ts';
 import { DICTIONARY } from './deflater.ts';
 import { type CompressedEvents, PendingEvents } from './pending-events.ts';
 import { type Found, matches, type Query } from '../query.ts';
+
+/** The audit log is not written while its disk has less free space than this. */
+const AUDIT_FREE_BYTES_MIN = 256 * 1024;
 
 /** Lock names, owners and addresses must not be readable by other users of the machine. */
 const PRIVATE = 0o700;
@@ -296,7 +298,7 @@ function otherCluster(folder: string): ConfigError {
 }
 
 function isFull(folder: string): boolean {
-  return (diskSpaceOf(folder)?.free ?? Infinity) < LIMITS.auditFreeBytesMin;
+  return (diskSpaceOf(folder)?.free ?? Infinity) < AUDIT_FREE_BYTES_MIN;
 }
 
 function openFolder(folder: string, readOnly: boolean): RootDatabase<Buffer, Buffer> {

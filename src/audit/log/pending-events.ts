@@ -11,6 +11,9 @@ import { Buckets } from './buckets.ts';
 import { Deflater, type Line } from './deflater.ts';
 import { ZlibLines } from './zlib-lines.ts';
 
+/** From this many events per auditGroupMs (5,000 per second), the audit log is compressed for speed. */
+const AUDIT_BUSY_EVENTS = 20_000;
+
 export interface CompressedEvents {
   /** Per slot: a line with the schema version and the preceding hash, then one line of members per event. */
   readonly slots: ReadonlyMap<number, Buffer>;
@@ -46,7 +49,7 @@ export class PendingEvents {
 
   /** Whether the group should be written before it is due. */
   get isFull(): boolean {
-    return this.bytes >= LIMITS.auditGroupBytes || (!this.isBusy && this.events >= LIMITS.auditBusyEvents);
+    return this.bytes >= LIMITS.auditGroupBytes || (!this.isBusy && this.events >= AUDIT_BUSY_EVENTS);
   }
 
   add(event: CurrentEvent): void {
@@ -67,7 +70,7 @@ export class PendingEvents {
     this.buckets?.flush();
     // A query can end a group early. One short quiet group is no reason to drop the buffers.
     const share = Math.min(1, Math.abs(now - this.takenAt) / LIMITS.auditGroupMs);
-    if (this.events >= share * LIMITS.auditBusyEvents) this.busyAt = now;
+    if (this.events >= share * AUDIT_BUSY_EVENTS) this.busyAt = now;
     if (now - this.busyAt > LIMITS.auditGroupMs) this.buckets = undefined;
     else this.buckets ??= new Buckets(this.addLine);
     this.takenAt = now;

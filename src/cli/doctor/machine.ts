@@ -1,7 +1,7 @@
 /** Checks what this machine or container gives to the server: front end, open files, CPU and memory. */
 import { availableParallelism, totalmem } from 'node:os';
-import { loadUwsBuild } from '../../api/server/load-uws.ts';
-import { cpuQuota } from '../../platform/cgroups.ts';
+import { loadUwsBuild } from '../../api/transports/listeners/load-uws.ts';
+import { cpuQuota } from '../../platform/resources/cgroups.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { UnsupportedSystem } from '../../platform/errors.ts';
 import { Check, type Finding } from '../../platform/finding.ts';

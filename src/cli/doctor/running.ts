@@ -5,7 +5,7 @@ import * as https from 'node:https';
 import { createServer } from 'node:net';
 import { json } from 'node:stream/consumers';
 import * as z from 'zod';
-import { listenError } from '../../api/server/listener.ts';
+import { listenError } from '../../api/transports/listeners/listener.ts';
 import { newProcessIdentity } from '../../cluster/peers/own-identity.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { Check, type Finding } from '../../platform/finding.ts';

@@ -21,9 +21,7 @@ export function openInNode(
   return new AddressRace(turn, (lookup) =>
     new WebSocket(url, protocols, { ...options, lookup }).on(
       'unexpected-response',
-      async (_request, response) => {
-        rejected(response.statusCode ?? 0, await textOf(response));
-      },
+      (_request, response) => void textOf(response).then((text) => rejected(response.statusCode ?? 0, text)),
     ),
   );
 }

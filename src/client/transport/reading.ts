@@ -27,7 +27,7 @@ export async function readJson<T>(
       const server = untried.shift();
       if (!server || signal.aborted) return;
       open.add(server);
-      timers.push(setTimeout(tryNext, Math.min(SILENCE_MS, timeoutMs / servers.length)));
+      timers.push(setTimeout(() => void tryNext(), Math.min(SILENCE_MS, timeoutMs / servers.length)));
       try {
         const { status, text, ...report } = await callHttp(server, path, { signal }, send);
         const error = report.cluster && mismatch?.(server.url, report);

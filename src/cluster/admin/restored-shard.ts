@@ -46,6 +46,9 @@ import { PackedWriter, ShardChanged } from './packed-writer.ts';
 import { locateSlots, type SlotLocation, locateLostSlots, locateRestoredSlots } from './slot-locations.ts';
 import { loadSlots } from '../../worker/ownership/takeover/stored-slots.ts';
 
+/** Workers disturb a recovery by finishing old moves into the shard, but each move is finished only once. */
+const RECOVERY_ATTEMPTS = 4;
+
 /** Each slot needs two reads in each shard. */
 const SLOTS_PER_READ = LIMITS.txnOpsMax / 2;
 
@@ -90,7 +93,7 @@ export async function acceptRestored(
       // An attempt deletes the checkpoints of the one before, so its own need other keys.
       return await acceptOnce(store, others, { ...options, id: `${options.id}${attempt}` }, halted, last);
     } catch (error) {
-      if (!(error instanceof ShardChanged) || attempt === LIMITS.recoveryAttempts) throw error;
+      if (!(error instanceof ShardChanged) || attempt === RECOVERY_ATTEMPTS) throw error;
       if ((await store.get(HALTED_KEY))?.modRevision !== halted.modRevision) throw error;
       options.warn?.(`${error.message}; starting again`);
     }

@@ -63,6 +63,16 @@ import {
 } from './shards-report.ts';
 import { whyPublishersNeed } from './unpublished-trail.ts';
 
+/** How long `shards apply` waits for Kafka to receive the events of a shard that it removes. */
+const TRAIL_PUBLISHED_WAIT_MS = 10_000;
+/** How long slot load is measured before weights are proposed. */
+const LOAD_MEASURED_MS = 5_000;
+/**
+ * How long an admin command waits for the location of every slot to be known. After a start, slots get
+ * owners within 6 s.
+ */
+const HOMES_KNOWN_MS = 8_000;
+
 /** The operator's request can't be carried out. */
 export class OperatorRejection extends Error {
   override readonly name = 'OperatorRejection';
@@ -209,7 +219,7 @@ export class ShardOperator {
     const { list, routing, clock } = this.dependencies;
     const loads = await this.withStores(list.current, async (stores) => {
       const before = await this.loadsOf(stores);
-      await sleep(clock, LIMITS.loadMeasuredMs);
+      await sleep(clock, LOAD_MEASURED_MS);
       const after = await this.loadsOf(stores);
       return Array.from({ length: routing.slots }, (_, slot) => {
         const now = after.get(slot)?.counter ?? 0;
@@ -430,7 +440,7 @@ export class ShardOperator {
     const { list, routing, clock } = this.dependencies;
     const kept = list.current.filter(({ name }) => shards.some((shard) => shard.name === name));
     const onlyAdds = kept.length === list.current.length && shards.length > kept.length;
-    const until = clock.now() + LIMITS.homesKnownMs;
+    const until = clock.now() + HOMES_KNOWN_MS;
     const homes = new Map<number, string | undefined>();
     for (;;) {
       for (const [slot, home] of homesOf(list, routing)) homes.set(slot, home ?? homes.get(slot));
@@ -490,7 +500,7 @@ export class ShardOperator {
   /** The last moves out of a shard stay pending for a moment after their slots have arrived. */
   private async checkUnneeded(removed: ShardStore, kept: readonly ShardStore[]): Promise<void> {
     const { clock } = this.dependencies;
-    const until = clock.now() + LIMITS.homesKnownMs;
+    const until = clock.now() + HOMES_KNOWN_MS;
     for (;;) {
       const slots = await slotsThatNeed(removed, kept);
       if (slots === 0) return;
@@ -503,7 +513,7 @@ export class ShardOperator {
   private async checkPublished(removed: ShardStore, all: readonly ShardStore[]): Promise<void> {
     const { clock, list } = this.dependencies;
     const others = all.filter((store) => store !== removed && list.names.includes(store.name));
-    const until = clock.now() + LIMITS.trailPublishedWaitMs;
+    const until = clock.now() + TRAIL_PUBLISHED_WAIT_MS;
     for (;;) {
       const why = await whyPublishersNeed(removed, others, clock.wallMs());
       if (why === undefined) return;

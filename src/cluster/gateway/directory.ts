@@ -1,5 +1,5 @@
 /** Lists the gateways for operators. It reads their records only on demand, so it costs nothing while idle. */
-import { type Clock, sleep } from '../../platform/clock.ts';
+import type { Clock } from '../../platform/clock.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { isSharedShard } from '../../storage/engines.ts';
@@ -12,7 +12,7 @@ import {
   type RunningProcess,
 } from '../../storage/slots/processes/running.ts';
 import type { ShardStore } from '../../storage/store.ts';
-import type { ShardList } from '../admin/shard-list.ts';
+import { within } from '../../platform/deadline.ts';
 
 export interface GatewayList {
   readonly gateways: readonly ProcessName[];
@@ -23,7 +23,11 @@ export interface GatewayList {
 /** The records of a shard, or why they could not be read. */
 type Outcome = readonly RunningProcess[] | string;
 
-type Shards = Pick<ShardList, 'current' | 'names'>;
+interface Shards {
+  readonly current: readonly ShardSettings[];
+  /** By number. */
+  readonly names: readonly string[];
+}
 
 export class GatewayDirectory {
   private readonly shards: Shards;
@@ -76,8 +80,8 @@ export class GatewayDirectory {
     const number = this.shards.names.indexOf(shard.name);
     if (!this.reads.has(number)) {
       const read = this.readStore(shard, number).finally(() => this.reads.delete(number));
-      const late = sleep(this.clock, LIMITS.gatewayListMs).then(() => `shard ${shard.name}: no response`);
-      this.reads.set(number, Promise.race([read, late]));
+      const late = (): string => `shard ${shard.name}: no response`;
+      this.reads.set(number, within(LIMITS.gatewayListMs, read, late, this.clock));
     }
     return this.reads.get(number)!;
   }

@@ -9,7 +9,7 @@ import { type FailureTimes, failureTimes, longestFailureTimes } from '../../plat
 import { LIMITS } from '../../platform/limits.ts';
 import type { Member } from './inputs.ts';
 import type { Peer } from './peer.ts';
-import { type Grade, isFailing, type Report, worse } from './report.ts';
+import { type Grade, isFailing, type Report, worse } from '../peers/health-report.ts';
 
 /** This process or a peer. */
 export interface Party {

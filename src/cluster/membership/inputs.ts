@@ -1,6 +1,6 @@
 /** What the state machine in membership.ts is told about the cluster. */
 import type { PeerContact } from '../peers/peers.ts';
-import type { Report } from './report.ts';
+import type { Report } from '../peers/health-report.ts';
 
 /** The name of a place; undefined in a cluster without places. */
 export type Place = string | undefined;
@@ -49,6 +49,9 @@ export interface ViewSample {
 
 export interface Sample {
   readonly now: number;
+  /** The time since the last sample without stalls of this process, and its longest recent stall. */
+  readonly ranMs: number;
+  readonly lagMs: number;
   readonly self: Member;
   /** Whether startup has ended. */
   readonly hasStarted: boolean;

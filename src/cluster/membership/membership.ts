@@ -12,9 +12,8 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { Evidence } from './evidence.ts';
 import type { Place, Sample } from './inputs.ts';
-import { StallMeter } from './meters.ts';
 import { type Identity, Peer } from './peer.ts';
-import { encodeReport, type Grade, HEALTHY, type Report } from './report.ts';
+import { encodeReport, type Grade, HEALTHY, type Report } from '../peers/health-report.ts';
 import {
   blameOf,
   failingLinks,
@@ -29,6 +28,9 @@ import {
 } from './rules.ts';
 import { ShardGrades } from './shard-grades.ts';
 import { Standing } from './standing.ts';
+
+/** How long health reports list a process whose terms have ended, for peers that don't know that yet. */
+const ABSENT_REPORT_MS = 8_000;
 
 export interface Decision {
   /** The places in which this process hands its slots over and takes none, each with the reason. */
@@ -57,7 +59,6 @@ export const ALL_WELL: Decision = {
 export class Membership {
   private readonly own: Identity;
   private readonly isGateway: boolean;
-  private readonly stalls = new StallMeter();
   private readonly shards: ShardGrades;
   /** By process id, oldest first. Includes the latest processes whose terms have ended. */
   private readonly peers = new Map<string, Peer>();
@@ -82,9 +83,9 @@ export class Membership {
     if (peer !== undefined) peer.hasAccused = true;
   }
 
-  /** Call this at least every LIMITS.healthSampleMs. A longer gap counts as a stall of this process. */
+  /** Call this at least every LIMITS.healthSampleMs. */
   step(sample: Sample): Decision {
-    const stepMs = this.stalls.sample(sample.now);
+    const stepMs = sample.ranMs;
     const peers = this.samplePeers(sample, stepMs);
     const report = this.updateReport(sample, peers, stepMs);
     // The term records show only later that this process has yielded.
@@ -103,9 +104,8 @@ export class Membership {
   }
 
   /** Returns the peers that have terms. */
-  private samplePeers({ peers: samples, now }: Sample, stepMs: number): Peer[] {
+  private samplePeers({ peers: samples, now, lagMs }: Sample, stepMs: number): Peer[] {
     const { peers } = this;
-    const { lagMs } = this.stalls;
     const present = samples.map((sample) => {
       const peer = peers.get(sample.member.id) ?? new Peer(this.own, sample);
       peers.set(sample.member.id, peer);
@@ -120,7 +120,7 @@ export class Membership {
   }
 
   private updateReport(
-    { now, shards, view, hasGateways }: Sample,
+    { now, lagMs, shards, view, hasGateways }: Sample,
     present: readonly Peer[],
     stepMs: number,
   ): Report {
@@ -128,12 +128,12 @@ export class Membership {
     for (const [id, { responses, sampledAt }] of this.peers) {
       // A peer that has not yet seen the end of a process's terms must not take this report as vouching for it.
       const grade = sampledAt === now ? responses.grade : 'late';
-      if (grade !== 'good' && now - sampledAt < LIMITS.absentReportMs) peers.set(id, grade);
+      if (grade !== 'good' && now - sampledAt < ABSENT_REPORT_MS) peers.set(id, grade);
     }
     const withoutGateways = present.filter(({ report }) => hasGateways && report?.hasGateways === false);
     const report: Report = {
       seq: this.report.seq,
-      lagMs: this.stalls.lagMs,
+      lagMs,
       peers,
       ...this.shards.sample(stepMs, shards),
       hasGateways,

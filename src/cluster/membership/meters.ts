@@ -1,6 +1,5 @@
 /** Turns samples, taken about ten times per second, into statements that a single sample can't flip. */
-import { LIMITS } from '../../platform/limits.ts';
-import type { Grade } from './report.ts';
+import type { Grade } from '../peers/health-report.ts';
 
 /** The score is time spent overdue. Its thresholds and its decay are multiples of the meter's timeout. */
 const DECAY = 3;
@@ -54,31 +53,6 @@ export class ResponseMeter {
   excuse(ms: number): void {
     this.overdueMs = Math.max(0, this.overdueMs - ms);
     this.score = Math.max(0, this.score - ms / this.timeoutMs);
-  }
-}
-
-/**
- * Measures the stalls of this process from the gaps between its samples. A stalled process receives nothing,
- * which says nothing about the others.
- */
-export class StallMeter {
-  private sampledAt: number | undefined;
-  private stalls: { readonly ms: number; readonly at: number }[] = [];
-
-  /** The longest recent stall. It is rounded, so that reports rarely change. */
-  get lagMs(): number {
-    return Math.max(0, ...this.stalls.map(({ ms }) => ms));
-  }
-
-  /** Returns for how long the process has run since the last sample. */
-  sample(now: number): number {
-    const { healthSampleMs, lagMemoryMs } = LIMITS;
-    const gapMs = now - (this.sampledAt ?? now);
-    const ms = healthSampleMs * (Math.round(gapMs / healthSampleMs) - 1);
-    this.sampledAt = now;
-    this.stalls = this.stalls.filter(({ at }) => now - at < lagMemoryMs);
-    if (ms > 0) this.stalls.push({ ms, at: now });
-    return Math.min(gapMs, 1.5 * healthSampleMs);
   }
 }
 

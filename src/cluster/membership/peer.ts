@@ -16,7 +16,10 @@ import { mismatchOf } from '../peers/handshake.ts';
 import type { PeerContact } from '../peers/peers.ts';
 import type { Member, PeerSample } from './inputs.ts';
 import { Debounce, ResponseMeter } from './meters.ts';
-import type { Report } from './report.ts';
+import type { Report } from '../peers/health-report.ts';
+
+/** A ping is overdue when it takes this much longer than the fastest one. TCP resends a packet after 200 ms. */
+const PEER_LATE_MS = 150;
 
 export type Identity = Pick<Member, 'address' | 'failureTimeoutMs'>;
 
@@ -74,7 +77,7 @@ export class Peer {
     this.link = link;
     this.sampledAt = now;
     for (const report of reports) this.reported(report);
-    const allowedMs = LIMITS.peerLateMs + lagMs + (this.lastReport?.lagMs ?? 0);
+    const allowedMs = PEER_LATE_MS + lagMs + (this.lastReport?.lagMs ?? 0);
     this.responses.sample(stepMs, now - link.pongDueAt > allowedMs, hasResponded);
     this.inboundSilentMs = hasCalled ? 0 : this.inboundSilentMs + stepMs;
     // A barred link can't carry any message, so its silence means nothing.

@@ -7,7 +7,7 @@ import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { type Evidence, failingShards, type Party } from './evidence.ts';
 import type { Place, ViewSample } from './inputs.ts';
 import type { Peer } from './peer.ts';
-import { type Grade, isFailing } from './report.ts';
+import { type Grade, isFailing } from '../peers/health-report.ts';
 
 /** A reason for this process to step back. */
 export interface Fault {

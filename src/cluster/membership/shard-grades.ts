@@ -3,7 +3,7 @@ import type { FailureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardSample } from './inputs.ts';
 import { ResponseMeter } from './meters.ts';
-import { type Grade, type Report, worse } from './report.ts';
+import { type Grade, type Report, worse } from '../peers/health-report.ts';
 
 interface ShardMeters {
   /** By worker, because each has its own connection, and finds a failed etcd member at its own time. */

@@ -13,6 +13,9 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Debounce } from './meters.ts';
 import type { Fault } from './rules.ts';
 
+/** How long a process that has yielded must be healthy. It doubles with each relapse, up to `probationMsMax`. */
+const RECOVERY_MS_MIN = 2_500;
+
 export class Standing {
   /** Undefined while serving. */
   fault: Fault | undefined;
@@ -29,7 +32,7 @@ export class Standing {
     const hasLasted = this.onset.sample(stepMs, afterMs);
     if (hasLasted && this.fault === undefined) {
       const lastMs = this.healthyMs < LIMITS.evictionMemoryMs ? this.recoveryMs : 0;
-      this.recoveryMs = nextBackoffMs(lastMs, LIMITS.probationMsMax, LIMITS.recoveryMsMin);
+      this.recoveryMs = nextBackoffMs(lastMs, LIMITS.probationMsMax, RECOVERY_MS_MIN);
     }
     if (hasLasted && (fault!.cutsOff || !this.fault?.cutsOff)) this.fault = fault;
     this.healthyMs = fault !== undefined && this.fault !== undefined ? 0 : this.healthyMs + stepMs;

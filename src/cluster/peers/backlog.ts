@@ -1,9 +1,9 @@
 /**
  * The flow control of a link. The owner reports how many forwards it has read and how full its workers are, and the
- * sender's admission holds its own callers back accordingly (api/overload/). The link itself delays nothing.
+ * sender's admission holds its own callers back accordingly (api/admission/overload/). The link itself delays nothing.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { WorkState } from '../../platform/work-state.ts';
+import { WorkState } from '../../worker/channel/work-state.ts';
 
 export interface BacklogReport {
   /** Forwards that the owner has read from this socket, modulo 2^32. */

@@ -4,7 +4,7 @@
  *
  *   to the owner                                                         little-endian
  *     frame   := seenRejections:u32 sentAt:f64 (report | follows | wanted? group*)    without groups it is a ping
- *     report  := ff:7 fe size:u32 json                 the sender's health (cluster/membership/report.ts)
+ *     report  := ff:7 fe size:u32 json                 the sender's health (cluster/peers/health-report.ts)
  *     follows := ff:7 fd 0:u32                         the sender obeys backlog reports
  *     wanted  := ff:8 size:u32 slot:u16*               the slots that the sender waits for, ascending
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
@@ -36,7 +36,7 @@ import { CODES } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
 import { OpResponse, RESPONSE_HEAD_BYTES, Section, writeResponse } from '../../protocol/binary/response.ts';
 import { type ByteSource, GrowingBytes } from '../../protocol/bytes.ts';
-import { decodeReport, encodeReport, type Report } from '../membership/report.ts';
+import { decodeReport, encodeReport, type Report } from './health-report.ts';
 import type { BacklogReport } from './backlog.ts';
 import { readForward, writeForward } from './forward.ts';
 

@@ -40,7 +40,7 @@ import {
   FINAL_STATUS_MIN,
 } from '../../protocol/binary/response.ts';
 import { RESPONSE_CODE_AT } from '../../protocol/binary/response-peek.ts';
-import type { Report } from '../membership/report.ts';
+import type { Report } from './health-report.ts';
 import { LinkBacklog } from './backlog.ts';
 import {
   BACKLOG,
@@ -157,7 +157,6 @@ export class PeerLink {
   private since = 0;
   private retryAt = -Infinity;
   private lastMessageAt = 0;
-  private sweptAt: number;
   private readonly endOfTurn = (): void => {
     this.deferred = false;
     this.flush();
@@ -172,12 +171,11 @@ export class PeerLink {
     this.pings = new Pings(settings.idlePingMs);
     this.giveUpAfterMs =
       settings.requestTimeoutMs + Math.min(LAST_RESPONSE_MS_MAX, settings.requestTimeoutMs / 2);
-    this.sweptAt = settings.clock.now();
     if (settings.identity.key === undefined && !isLoopbackAddress(address)) {
       this.state = 'barred';
       this.setDetail('without a cluster key this process connects only to loopback addresses');
     } else {
-      this.connect(this.sweptAt);
+      this.connect(settings.clock.now());
     }
   }
 
@@ -232,12 +230,9 @@ export class PeerLink {
     this.inFlight.limitAge(slots, this.settings.clock.now() + LAST_WAIT_RESPONSES_MS - this.giveUpAfterMs);
   }
 
-  /** Reconnects, sends pings and abandons overdue forwards. Called several times per second. */
-  sweep(now: number): void {
-    // While this process was paused it could not receive anything: that time doesn't count as silence.
-    const paused = now - this.sweptAt - LIMITS.peerPingMs;
-    if (paused > 0) this.lastMessageAt += paused;
-    this.sweptAt = now;
+  /** See `Peers.sweep`. */
+  sweep(now: number, stalledMs: number): void {
+    this.lastMessageAt += stalledMs;
     if (this.state === 'waiting' && now >= this.retryAt) this.connect(now);
     else if (this.state === 'up') this.sweepUp(now);
     else if (this.wire !== undefined && now - this.since > LIMITS.peerSilenceMs)

@@ -95,10 +95,14 @@ export class Peers implements Forwarder {
     for (const link of this.links.values()) link.setWantedSlots(slots);
   }
 
-  /** Reconnects, sends pings and abandons overdue forwards. Called several times per second. */
-  sweep(now: number): void {
-    for (const link of this.links.values()) link.sweep(now);
-    for (const link of this.retired) link.sweep(now);
+  /**
+   * Reconnects, sends pings and abandons overdue forwards. Called several times per second.
+   *
+   * @param stalledMs for how long this process has stalled since the last sweep, which is no peer's silence
+   */
+  sweep(now: number, stalledMs = 0): void {
+    for (const link of this.links.values()) link.sweep(now, stalledMs);
+    for (const link of this.retired) link.sweep(now, stalledMs);
     this.forgetClosed();
   }
 

@@ -335,12 +335,12 @@ export class Routing {
   }
 
   /** Rejects ops that have waited for the whole request timeout. Called a few times per second. */
-  sweep(now: number): void {
+  sweep(now: number, stalledMs = 0): void {
     for (const part of [this.clients, this.admission]) {
       const slots = part.expire(now - this.requestTimeoutMs, this.rejectTimedOut);
       for (const slot of slots) this.sendWaiting(slot);
     }
-    this.unowned.sweep(now);
+    this.unowned.sweep(now, stalledMs);
   }
 
   /** The slots that ops wait for, in ascending order. */

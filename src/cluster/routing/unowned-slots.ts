@@ -90,11 +90,11 @@ export class UnownedSlots {
   }
 
   /** Call a few times per second. */
-  sweep(now: number): void {
-    this.checkedAt ??= now;
-    if (now - this.checkedAt < LIMITS.unownedCheckMs) return;
-    // While this process was paused it could not learn of new owners, so that time doesn't count.
-    const passedMs = Math.min(now - this.checkedAt, 2 * LIMITS.unownedCheckMs);
+  sweep(now: number, stalledMs: number): void {
+    // While this process stalled it could not learn of new owners, so that time doesn't count.
+    this.checkedAt = (this.checkedAt ?? now - stalledMs) + stalledMs;
+    const passedMs = now - this.checkedAt;
+    if (passedMs < LIMITS.unownedCheckMs) return;
     this.checkedAt = now;
     const overdue: number[] = [];
     this.used = 0;

@@ -91,7 +91,7 @@ function SessionSearch() {
     );
   };
   return (
-    <form class="search" onSubmit={search}>
+    <form class="search" onSubmit={(event) => void search(event)}>
       <label class="grows">
         Look up a session by its id
         <input

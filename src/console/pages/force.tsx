@@ -36,7 +36,7 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
   };
   return (
     <dialog ref={dialog} aria-labelledby="force-title" onClose={() => onEnd('')}>
-      <form onSubmit={release}>
+      <form onSubmit={(event) => void release(event)}>
         <h2 id="force-title">
           Release <Name text={name} /> by force?
         </h2>

@@ -20,7 +20,7 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
   return (
     <main class="alone">
       <h1>Holdfast</h1>
-      <form onSubmit={signIn}>
+      <form onSubmit={(event) => void signIn(event)}>
         <label for="key">API key or access token</label>
         <input
           id="key"

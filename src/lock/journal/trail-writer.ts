@@ -22,6 +22,12 @@ import {
   TrailWhy,
 } from './trail.ts';
 
+/**
+ * Uncommitted audit entries (8 MiB) at which ops start to queue. Only the end of a huge session or batch
+ * produces this many.
+ */
+const TRAIL_ENTRIES_MAX = 16;
+
 const HEAD_BYTES = 13;
 const RECORD_BYTES_MAX =
   64 +
@@ -68,7 +74,7 @@ export class TrailWriter {
 
   /** False: no more ops may be decided until some entries have been sent. */
   get hasCapacity(): boolean {
-    return this.full.length < LIMITS.trailEntriesMax;
+    return this.full.length < TRAIL_ENTRIES_MAX;
   }
 
   /**

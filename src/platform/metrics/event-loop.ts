@@ -1,8 +1,8 @@
 /**
- * Measures this thread's event loop delay, which is how long new work waits for running work. prom-client
+ * Measures a worker's event loop delay, which is how long new work waits for running work. prom-client
  * measures only the main thread, and includes its own sampling interval.
  */
-import { WorkerCounters } from './counters.ts';
+import type { WorkerCounters } from './counters.ts';
 
 const EVERY_MS = 100;
 
@@ -23,18 +23,4 @@ export class TimerDelays {
     this.longestMs = 0;
     this.recordedAt = now;
   }
-}
-
-/** Samples the delay into `counters` with a timer of its own, and returns them. By default they have no shards. */
-export function measureEventLoop(
-  counters = new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(0)), []),
-): WorkerCounters {
-  let due = performance.now() + EVERY_MS;
-  const timer = setInterval(() => {
-    const now = performance.now();
-    counters.recordLoopDelay(Math.max(0, now - due));
-    due = now + EVERY_MS;
-  }, EVERY_MS);
-  timer.unref();
-  return counters;
 }

@@ -1,4 +1,4 @@
-/** The metrics of admission (api/overload/). */
+/** The metrics of admission (api/admission/overload/). */
 import { Counter, Gauge, type Registry } from 'prom-client';
 
 export interface ShedCaller {

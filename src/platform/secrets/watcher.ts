@@ -9,8 +9,10 @@
  */
 import { type Stats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { LIMITS } from '../limits.ts';
 import type { Log } from '../log.ts';
+
+/** How often their files are checked. A change is loaded once it has lasted this long, so that a writer can finish. */
+const SECRET_POLL_MS = 1_000;
 
 /** The expiry time of certificates in ms since the epoch, by the label that they get in metrics. */
 export type Expiries = Readonly<Record<string, number>>;
@@ -75,7 +77,7 @@ export class SecretWatcher {
   /** Resolves after the first poll. */
   async start(): Promise<void> {
     await this.poll();
-    if (!this.isStopped) setTimeout(() => void this.start(), LIMITS.secretPollMs).unref();
+    if (!this.isStopped) setTimeout(() => void this.start(), SECRET_POLL_MS).unref();
   }
 
   stop(): void {

@@ -32,6 +32,12 @@ import { collectorFiles, readClientTls } from '../secrets/outgoing.ts';
 import { checkClientTls } from '../secrets/validity.ts';
 import { readTraceparent, Span } from './span.ts';
 import type { Log } from '../log.ts';
+import { within } from '../deadline.ts';
+
+/** Spans of requests in progress, such as long waits. Further requests are not traced. */
+const SPANS_OPEN_MAX = 16_384;
+/** How long a stopping process waits for the collector. */
+const SPANS_CLOSE_MS = 1_000;
 
 function newExporter({ url, headers, timeoutMs }: TraceSettings): OTLPTraceExporter {
   return new OTLPTraceExporter({ url, headers, timeoutMillis: timeoutMs });
@@ -108,8 +114,7 @@ export class Traces {
     if (clientDecides ? !parent.isSampled : Math.random() >= ratio) return undefined;
     // Half of the capacity is reserved for requests that their clients are tracing.
     const share = clientDecides ? 1 : 0.5;
-    if (this.queued >= share * LIMITS.spansQueuedMax || this.open >= share * LIMITS.spansOpenMax)
-      return undefined;
+    if (this.queued >= share * LIMITS.spansQueuedMax || this.open >= share * SPANS_OPEN_MAX) return undefined;
     this.open++;
     const context =
       parent === undefined
@@ -129,12 +134,12 @@ export class Traces {
     return this.exporter;
   }
 
-  /** Exports the queued spans, but waits at most `spansCloseMs` for the collector. */
+  /** Exports the queued spans, but waits at most SPANS_CLOSE_MS for the collector. */
   async close(): Promise<void> {
     this.isClosed = true;
     // `export` has already logged any failure.
     const flushed = this.provider.shutdown().catch(() => undefined);
-    await Promise.race([flushed, sleep(this.clock, LIMITS.spansCloseMs)]);
+    await within(SPANS_CLOSE_MS, flushed, undefined, this.clock);
   }
 
   private readonly enqueue = (span: SdkSpan): void => {

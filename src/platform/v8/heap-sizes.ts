@@ -4,7 +4,7 @@
  */
 import { totalmem } from 'node:os';
 import { setFlagsFromString } from 'node:v8';
-import { memoryBytesMax } from '../cgroups.ts';
+import { memoryBytesMax } from '../resources/cgroups.ts';
 
 const FLAGS = {
   // V8 reads these two when it creates a heap, so they reach only the threads that start later.

@@ -4,7 +4,9 @@
  */
 import { setFlagsFromString } from 'node:v8';
 import type { Clock, Timer } from '../clock.ts';
-import { LIMITS } from '../limits.ts';
+
+/** How long V8 optimizes eagerly after a start. By then the process has received its slots and its load. */
+const WARM_UP_MS = 30_000;
 
 /** Bytes of bytecode that a function runs between two checks whether to optimize it. */
 const EAGER_BUDGET = 8_000;
@@ -18,7 +20,7 @@ let timer: Timer | undefined;
 export function beginWarmUp(clock: Clock): void {
   if (!HAS_BUDGET || timer !== undefined) return;
   setFlagsFromString(`--interrupt-budget=${EAGER_BUDGET}`);
-  timer = clock.after(LIMITS.warmUpMs, endWarmUp);
+  timer = clock.after(WARM_UP_MS, endWarmUp);
 }
 
 /** Also call this before a takeover, whose code runs too briefly to repay the compiler's CPU time. */

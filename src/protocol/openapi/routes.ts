@@ -1,8 +1,8 @@
 /**
- * Every HTTP route of the API, keyed by its operationId. Both the router (api/http/router.ts) and the
+ * Every HTTP route of the API, keyed by its operationId. Both the router (api/transports/http/router.ts) and the
  * OpenAPI document (document.ts) are built from this table.
  *
- * To add a route, declare it here and add its handler in api/http/http.ts. The type checker reports a
+ * To add a route, declare it here and add its handler in api/transports/http/http.ts. The type checker reports a
  * route that has no handler.
  */
 import type { ErrorCode } from '../../platform/errors.ts';

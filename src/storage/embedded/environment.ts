@@ -36,6 +36,7 @@ import { ShardError, type ShardOutcome } from '../store.ts';
 import { checkDataFile, dataFileOf } from './data-file.ts';
 import { DiskGuard } from './disk-guard.ts';
 import { lmdb } from './lmdb.ts';
+import { within } from '../../platform/deadline.ts';
 
 const REVISION_KEY = reserved('revision');
 const SHAPE_KEY = reserved('shape');
@@ -183,21 +184,11 @@ export class Environment {
 
   /** @param late returns the outcome to report if the write times out */
   private inTime<T>(written: Promise<T>, late: () => ShardOutcome): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
-        reject(new ShardError(late(), `the disk took more than ${LIMITS.commitTimeoutMs} ms`));
-      }, LIMITS.commitTimeoutMs);
-      written.then(
-        (result) => {
-          clearTimeout(timer);
-          resolve(result);
-        },
-        async (error: unknown) => {
-          const failure = await this.toShardError(error);
-          clearTimeout(timer);
-          reject(failure);
-        },
-      );
+    const explained = written.catch(async (error: unknown) => {
+      throw await this.toShardError(error);
+    });
+    return within(LIMITS.commitTimeoutMs, explained, () => {
+      throw new ShardError(late(), `the disk took more than ${LIMITS.commitTimeoutMs} ms`);
     });
   }
 

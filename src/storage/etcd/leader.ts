@@ -8,13 +8,13 @@ import type { AddressFailure, StoreLeader } from '../store.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
 import { addressesOf, decodeResponse, neverSent, noneReached } from './grpc/failure.ts';
-import type { Login } from './grpc/login.ts';
+import type { Login } from './channel/login.ts';
 import { decodeMember, encodeEmpty, grpcPieces, type Member } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
 import { encodeMoveLeader } from './grpc/rare-messages.ts';
 import { EtcdMember } from './member.ts';
-import { Session } from './session.ts';
-import { staysPrompt } from './slow-member.ts';
+import { Session } from './channel/session.ts';
+import { staysPrompt } from './channel/slow-member.ts';
 
 interface MemberAt extends Member {
   readonly address: Address;

@@ -4,7 +4,7 @@
  */
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { LeaseRenewer } from '../store.ts';
-import { Channel } from './grpc/channel.ts';
+import { Channel } from './channel/channel.ts';
 import { readAccess } from './grpc/credentials.ts';
 import { decodeKeepAlive, encodeKeepAlive } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';

@@ -13,14 +13,19 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { LeaderLinks } from '../store.ts';
-import type { Channel } from './grpc/channel.ts';
+import type { Channel } from './channel/channel.ts';
 import type { Access } from './grpc/credentials.ts';
 import { decodeResponse } from './grpc/failure.ts';
 import { encodeEmpty, grpcPieces } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
 import { decodeVoters, encodeMoveLeader } from './grpc/rare-messages.ts';
 import { EtcdMember } from './member.ts';
-import { CheckPace, isPrompt, staysPrompt } from './slow-member.ts';
+import { CheckPace, isPrompt, staysPrompt } from './channel/slow-member.ts';
+
+/** How often a process may move etcd's leader, so that a wrong diagnosis costs little. */
+const LEADER_MOVE_EVERY_MS = 60_000;
+/** etcd abandons a transfer of leadership after one election timeout, but keeps the caller waiting. */
+const LEADER_TRANSFER_MS = 1_000;
 
 export class LossyLeader implements LeaderLinks {
   private readonly access: Access;
@@ -35,9 +40,7 @@ export class LossyLeader implements LeaderLinks {
 
   get areSuspect(): boolean {
     const now = performance.now();
-    return (
-      now - this.channel.lateAt < LIMITS.commitTimeoutMs && now - this.movedAt > LIMITS.leaderMoveEveryMs
-    );
+    return now - this.channel.lateAt < LIMITS.commitTimeoutMs && now - this.movedAt > LEADER_MOVE_EVERY_MS;
   }
 
   async moveIfLossy(): Promise<boolean | 'skipped'> {
@@ -110,7 +113,7 @@ async function transfer(from: Contact, to: Contact): Promise<boolean> {
   const currentLeader = async (): Promise<bigint> => (await to.member.status()).leader;
   if (to.leader !== from.id || (await currentLeader()) !== from.id) return false;
   try {
-    await from.member.call(Method.moveLeader, grpcPieces(encodeMoveLeader(to.id)), LIMITS.leaderTransferMs);
+    await from.member.call(Method.moveLeader, grpcPieces(encodeMoveLeader(to.id)), LEADER_TRANSFER_MS);
   } catch (error) {
     // The response may be lost, or another process was first.
     if ((await currentLeader()) === from.id) throw error;

@@ -3,11 +3,11 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
 import { decodeResponse, neverSent } from './grpc/failure.ts';
-import { Login } from './grpc/login.ts';
+import { Login } from './channel/login.ts';
 import { decodeMember, decodeStatus, encodeEmpty, type Member } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
 import { encodeProbe } from './grpc/rare-messages.ts';
-import { Session } from './session.ts';
+import { Session } from './channel/session.ts';
 import type { AddressFailure, ShardStatus } from '../store.ts';
 
 export type MemberStatus = Member & ShardStatus;

@@ -6,7 +6,7 @@
  * linearizable read, and uses the revision of that read from then on.
  */
 import type { KeyValue, Page, RangeOptions, Reader } from '../store.ts';
-import type { Channel } from './grpc/channel.ts';
+import type { Channel } from './channel/channel.ts';
 import { EtcdError, GrpcStatus } from './grpc/failure.ts';
 import { decodePage } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';

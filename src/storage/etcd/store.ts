@@ -1,9 +1,8 @@
 /**
  * `ShardStore` over an etcd cluster (3.4 – 3.6). Calls share one connection
- * (storage/etcd/grpc/channel.ts), and each watch has its own.
+ * (storage/etcd/channel/channel.ts), and each watch has its own.
  */
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import { LIMITS } from '../../platform/limits.ts';
 import { CommitTooLarge, ShardError } from '../store.ts';
 import type {
   Commit,
@@ -19,7 +18,7 @@ import type {
   WatchEvent,
 } from '../store.ts';
 import { ETCD_ENGINE } from './engine.ts';
-import { Channel } from './grpc/channel.ts';
+import { Channel } from './channel/channel.ts';
 import { readAccess } from './grpc/credentials.ts';
 import type { Access } from './grpc/credentials.ts';
 import { EtcdError, isDenied, neverSent, decodeResponse } from './grpc/failure.ts';
@@ -50,6 +49,9 @@ import {
   encodeTxn,
 } from './grpc/rare-messages.ts';
 import { EtcdWatch } from './watch.ts';
+
+/** How long to wait for a compaction to finish: enough for a million keys. */
+const COMPACTION_MS_MAX = 60_000;
 
 /**
  * Opens the store, which connects on first use: if etcd is down, calls fail, not
@@ -254,7 +256,7 @@ export class EtcdStore implements ShardStore {
   compact(revision: number): Promise<void> {
     const pieces = grpcPieces(encodeCompaction(revision));
     const call = this.compactions.run('idempotent', this.access.limits.callTimeoutMs, ({ session, token }) =>
-      session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
+      session.call(Method.compact, token, pieces, COMPACTION_MS_MAX),
     );
     return unless('required revision has been compacted', call);
   }

@@ -6,7 +6,7 @@
  */
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
-import { GrpcMessages } from './grpc/grpc-messages.ts';
+import { GrpcMessages } from './http2/grpc-messages.ts';
 import { openFrameConnection } from './http2/connection.ts';
 import { grpcPieces } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';

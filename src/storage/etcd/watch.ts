@@ -15,7 +15,7 @@ import { nextBackoffMs } from '../../platform/backoff.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
 import { isStaleToken, neverSent } from './grpc/failure.ts';
-import type { Login } from './grpc/login.ts';
+import type { Login } from './channel/login.ts';
 import { encodeWatch, type WatchResponse } from './grpc/rare-messages.ts';
 import { WatchStream } from './watch-stream.ts';
 

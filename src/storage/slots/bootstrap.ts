@@ -33,6 +33,7 @@ import { slotsOf } from './places.ts';
 import { shardOf } from './rendezvous.ts';
 import { decodePlan, hasShard } from './shards-plan.ts';
 import { recordBootstrap } from './longest-ttl.ts';
+import { within } from '../../platform/deadline.ts';
 
 /**
  * In format 1, slots stay in their initial shard. In format 2, they may move to other shards. Versions
@@ -164,22 +165,15 @@ export async function readAll(
 const lateAt = new WeakMap<ShardStore, number>();
 
 /** Limits a read during startup. Rejects with a ShardError if the shard takes too long. */
-export async function respondsSoon<T>(store: ShardStore, read: Promise<T>): Promise<T> {
+export function respondsSoon<T>(store: ShardStore, read: Promise<T>): Promise<T> {
   const wasLate = performance.now() - (lateAt.get(store) ?? -Infinity) < 4 * LIMITS.openingReadMs;
   const mostMs = wasLate ? LIMITS.openingReadMs / 8 : LIMITS.openingReadMs;
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
-      if (!wasLate) lateAt.set(store, performance.now());
-      const message = `${store.name}: no response within ${mostMs} ms`;
-      reject(new ShardError('rejected', message, { reason: 'no_answer' }));
-    }, mostMs);
+  return within(mostMs, read, () => {
+    if (!wasLate) lateAt.set(store, performance.now());
+    throw new ShardError('rejected', `${store.name}: no response within ${mostMs} ms`, {
+      reason: 'no_answer',
+    });
   });
-  try {
-    return await Promise.race([read, late]);
-  } finally {
-    clearTimeout(timer);
-  }
 }
 
 /**

@@ -1,10 +1,12 @@
 /** Queries all workers of all processes for the load of their slots (queries.ts). */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
-import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../store.ts';
 import { queryTerms } from './queries.ts';
 import { SURVEY_KEY, SURVEYS_PREFIX } from './records.ts';
+
+/** How long an admin command waits for the workers to report what their slots hold. */
+const SURVEY_MS = 2_000;
 
 export interface SlotLoad {
   readonly slot: number;
@@ -39,12 +41,12 @@ function decodeLoads(value: Uint8Array): SlotLoad[] {
 }
 
 /**
- * Returns the load of the slots in this shard whose owners respond within LIMITS.surveyMs.
+ * Returns the load of the slots in this shard whose owners respond within SURVEY_MS.
  * @param id unique for each survey
  * @throws ShardError
  */
 export async function surveyLoads(store: ShardStore, clock: Clock, id: string): Promise<SlotLoad[]> {
   const query = { key: SURVEY_KEY, value: Buffer.from(id), responses: `${SURVEYS_PREFIX}${id}/` };
-  const { found } = await queryTerms(store, clock, query, LIMITS.surveyMs);
+  const { found } = await queryTerms(store, clock, query, SURVEY_MS);
   return found.flatMap(decodeLoads);
 }

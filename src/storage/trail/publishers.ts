@@ -1,8 +1,10 @@
 /** The records of the processes that publish one shard's audit trail (docs/internals/journal.md, "Publishers"). */
-import { LIMITS } from '../../platform/limits.ts';
 import { PUBLISHING_KEY } from '../slots/records.ts';
 import { type Change, type KeyValue, prefixEnd, type ShardStore } from '../store.ts';
 import type { Position } from './readers.ts';
+
+/** Reports of one shard's publishers that are read. Further ones are seen once dead ones have been deleted. */
+const PUBLISHER_REPORTS_MAX = 1_000;
 
 /** Sorts directly after PUBLISHING_KEY and before the heads, so that one read covers the record and all reports. */
 const REPORT_PREFIX = `${PUBLISHING_KEY}-active/`;
@@ -43,7 +45,7 @@ export interface Publishers {
 
 /** @throws ShardError */
 export async function readPublishers(store: ShardStore): Promise<Publishers> {
-  const limit = LIMITS.publisherReportsMax;
+  const limit = PUBLISHER_REPORTS_MAX;
   const reports = new Map<string, Stored<PublisherReport>>();
   let record: Publishers['record'];
   for (let from = PUBLISHING_KEY; ;) {

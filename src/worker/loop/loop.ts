@@ -8,7 +8,7 @@
  */
 import { type Clock, sleep, type Timer } from '../../platform/clock.ts';
 import type { Quota } from '../../platform/config/access/allowances.ts';
-import { WorkState } from '../../platform/work-state.ts';
+import { WorkState } from '../channel/work-state.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { TimerDelays } from '../../platform/metrics/event-loop.ts';

@@ -17,7 +17,7 @@
 import { TrailWriter } from '../../lock/journal/trail-writer.ts';
 import { Arenas } from '../../lock/table/arena.ts';
 import { sleep } from '../../platform/clock.ts';
-import { LIMITS, type TimeLimits, timeLimits } from '../../platform/limits.ts';
+import { type TimeLimits, timeLimits } from '../../platform/limits.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { type TermRecord, type TermState, PLAN_KEY } from '../../storage/slots/records.ts';
 import { decodePlan } from '../../storage/slots/shards-plan.ts';
@@ -56,6 +56,9 @@ import { ShardDelay } from '../term/shard-delay.ts';
 import type { Term } from '../term/term.ts';
 import { TermLoop } from './term-loop.ts';
 import type { WorkerHost } from './worker-host.ts';
+
+/** How long a stopping process waits for an unresponsive shard. An etcd election takes up to 2 s. */
+const STOP_SILENCE_MS = 3_000;
 
 const SETTLED_POLL_MS = 5;
 
@@ -427,7 +430,7 @@ export class ShardWorker {
 
   /** True if the shard has been unresponsive for so long that a stopping process no longer waits for it. */
   private get isSilent(): boolean {
-    return this.roundTrips.inDoubtMs(this.host.clock.now()) > LIMITS.stopSilenceMs;
+    return this.roundTrips.inDoubtMs(this.host.clock.now()) > STOP_SILENCE_MS;
   }
 
   /** Ends the term, so that another process can take over at once. */

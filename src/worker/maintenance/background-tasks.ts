@@ -13,6 +13,9 @@ import type { PlanRepair } from './plan-repair.ts';
 import type { ProcessUsage } from './process-usage.ts';
 import type { ShardTtls } from './shard-ttls.ts';
 
+/** How often one worker checks which region a shard's leader is in. A check costs one call per member. */
+const LEADER_CHECK_MS = 5_000;
+
 interface Shard extends ShardWith<
   'store' | 'index' | 'place' | 'regions' | 'report' | 'living' | 'currentTerm' | 'ownedSlots'
 > {
@@ -104,7 +107,7 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
       effect: 'the leader of etcd is not moved to the region of the slots',
       isActive: () => shard.regions.length > 1 && isOldest() && owners() !== undefined,
       onInactive: () => shard.report.leaderSeen(0, false),
-      isDue: (sinceMs) => sinceMs >= LIMITS.leaderCheckMs,
+      isDue: (sinceMs) => sinceMs >= LEADER_CHECK_MS,
       run: () => leader.check(owners()!),
     };
   },

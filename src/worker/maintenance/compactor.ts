@@ -16,6 +16,12 @@ import { ShardError, type ShardStatus, type ShardStore } from '../../storage/sto
 import { CLUSTER_KEY } from '../../storage/slots/records.ts';
 import { ErrorWithAdvice } from '../shard/task-health.ts';
 
+/**
+ * Compact once the database has grown by this factor. At this setting etcd reads three bytes per byte
+ * written.
+ */
+const COMPACT_AT_GROWTH = 1.5;
+
 /** A share of the quota, well below the half at which acquires are rejected. */
 const TIGHT_SHARE = 0.25;
 /** The first revision of every store. */
@@ -72,7 +78,7 @@ export class Compactor {
   private isWorthIt({ bytesInUse, quotaBytes, noSpace }: ShardStatus): boolean {
     // A quota that is not known is 0, so it counts as tight.
     const isTight = noSpace || bytesInUse >= TIGHT_SHARE * quotaBytes;
-    const hasGrown = bytesInUse >= LIMITS.compactAtGrowth * this.leastBytes;
+    const hasGrown = bytesInUse >= COMPACT_AT_GROWTH * this.leastBytes;
     return isTight || hasGrown || this.clock.now() - this.compactedAt >= LIMITS.compactAfterMsMax;
   }
 

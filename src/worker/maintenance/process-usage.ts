@@ -13,6 +13,9 @@ import { socketsElsewhere } from '../shard/usage/socket-exchange.ts';
 import { UsageExchange } from '../shard/usage/usage-exchange.ts';
 import type { ShardWith } from '../term/shard-with.ts';
 
+/** The shortest time between two broadcasts of a worker's usage in its process: about one idle tick. */
+const USAGE_BROADCAST_MS = 150;
+
 type Shard = ShardWith<'store' | 'place' | 'currentTerm' | 'living'>;
 
 interface UsageHost extends WorkerWith<'worker' | 'process' | 'clock' | 'emit' | 'broadcast'> {
@@ -39,7 +42,7 @@ export class ProcessUsage {
 
   tick(now: number): void {
     const { broadcast, worker } = this.host;
-    const isDue = now - this.checkedAt >= LIMITS.usageBroadcastMs;
+    const isDue = now - this.checkedAt >= USAGE_BROADCAST_MS;
     if (this.host.quotas === undefined || broadcast === undefined || !isDue) return;
     this.checkedAt = now;
     for (const [sibling, { at }] of this.siblings) {

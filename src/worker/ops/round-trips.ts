@@ -17,7 +17,7 @@ import type { TrailWriter } from '../../lock/journal/trail-writer.ts';
 import { type DecidedEntry, copyDecided } from '../../lock/journal/undo.ts';
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS, type TimeLimits } from '../../platform/limits.ts';
-import { WorkState } from '../../platform/work-state.ts';
+import { WorkState } from '../channel/work-state.ts';
 import { trailKey } from '../../storage/slots/records.ts';
 import { type Change, CommitTooLarge, type ShardError } from '../../storage/store.ts';
 import type { BackgroundBudget } from '../shard/background-budget.ts';

@@ -26,6 +26,12 @@ import { type Recovered, recoverInSteps } from './takeover/recovery.ts';
 import { describeDamaged, type OnDamaged } from './takeover/starting-points.ts';
 import { type Claim, type Claimant, claimSlots } from './takeover/takeover.ts';
 
+/**
+ * Concurrent transactions, each claiming up to 63 slots, on a multi-region shard. If all were sent at once,
+ * some would time out.
+ */
+const FAR_CLAIMS_AT_ONCE = 3;
+
 export interface ClaimingShard
   extends StandbyShard, ShardWith<'currentTerm' | 'nextSeq' | 'ownedSlots' | 'serve'> {
   readonly arenas: Arenas;
@@ -137,7 +143,7 @@ export class SlotClaimer {
       lastTerm: candidates(living, shard.regions).includes(term.id) ? copies.kept?.term : undefined,
       shares: (slot) => mayShare && !copies.standby?.hasCopy(slot),
       wanted: host.wanted,
-      claimsAtOnce: shard.regions.length > 1 ? LIMITS.farClaimsAtOnce : Infinity,
+      claimsAtOnce: shard.regions.length > 1 ? FAR_CLAIMS_AT_ONCE : Infinity,
       nextSeq: () => shard.nextSeq,
       isServing: (slot) => shard.ownedSlots.has(slot) || this.isLoading(term, slot),
       isHandingOver: (slot) => shard.handovers.isOpen(slot) || host.slots.keeps(slot),

@@ -14,6 +14,9 @@ import type { SlotView } from '../shard/view/slot-view.ts';
 import type { ShardWith } from '../term/shard-with.ts';
 import type { Handovers } from './handover/handovers.ts';
 
+/** The duration of a paced stop, unless half of the request timeout is shorter. */
+const PACED_STOP_MS_MAX = 3_000;
+
 interface Shard extends ShardWith<'store' | 'regions' | 'ownedSlots'> {
   readonly handovers: Handovers;
 }
@@ -54,7 +57,7 @@ export class SlotPlanner implements Placement {
    * @param stopMs the time limit for the handovers of a stopping process
    */
   constructor(shard: Shard, process: string, view: SlotView, stopMs: number) {
-    const leaving = Math.min(LIMITS.pacedStopMsMax, stopMs / 2);
+    const leaving = Math.min(PACED_STOP_MS_MAX, stopMs / 2);
     // Nobody can reach the slots of an isolated worker, so they go at once.
     this.paceMs = { serving: LIMITS.pacedRebalanceMs, leaving, isolated: 0 };
     this.shard = shard;

@@ -1,7 +1,7 @@
 /** What a worker is given by its thread, or by the simulation. */
 import type { Clock } from '../../platform/clock.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
-import type { ProcessMemory } from '../../platform/process-memory.ts';
+import type { ProcessMemory } from '../../platform/resources/process-memory.ts';
 import type { PlaceRegions } from '../../storage/slots/places.ts';
 import type { LeaseKeeper, ShardStore } from '../../storage/store.ts';
 import type { WorkerSettings, Emit } from '../channel/messages.ts';

@@ -3,14 +3,15 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
-import { MAYBE_STALE } from '../../../src/api/admission/admission.ts';
-import { Freshness, Stalls } from '../../../src/api/admission/stalls.ts';
+import { MAYBE_STALE } from '../../../src/api/admission/restrictions.ts';
+import { Freshness, StaleRequests } from '../../../src/api/admission/stale-requests.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { stall } from '../rig/turn-clock.ts';
 import { until } from '../../patience.ts';
+import { StallDetector } from '../../../src/platform/stall-detector.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 const LONG_MS = REQUEST_TIMEOUT_MS + 200;
@@ -105,8 +106,9 @@ describe('a socket after a stall', () => {
   const payload = (text: string): ArrayBuffer => new Uint8Array(Buffer.from(text)).buffer;
 
   test('may deliver stale requests until its client responds to the ping sent after the stall', () => {
-    const stalls = new Stalls(8_000);
-    stalls.recordTurn(0);
+    const detector = new StallDetector();
+    const stalls = new StaleRequests(detector, 8_000);
+    detector.tick(0);
     const freshness = new Freshness(stalls);
     expect(freshness.mayBeStale(LIMITS.peerSilenceMs)).toBe(false);
     expect(freshness.mayBeStale(3_000)).toBe(true);
@@ -123,11 +125,13 @@ describe('a socket after a stall', () => {
   });
 
   test('is trusted again after the request timeout if its client ignores pings', () => {
-    const stalls = new Stalls(4_000);
-    stalls.recordTurn(0);
+    const detector = new StallDetector();
+    const stalls = new StaleRequests(detector, 4_000);
+    detector.tick(0);
     const freshness = new Freshness(stalls);
     for (let now = 10_000; now <= 14_000; now += 100) {
       stalls.recordTurn(now);
+      detector.tick(now);
       expect(freshness.mayBeStale(now)).toBe(true);
     }
     expect(freshness.mayBeStale(14_001)).toBe(false);

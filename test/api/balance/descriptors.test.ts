@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { Balancer } from '../../../src/api/balance/balancer.ts';
-import type { FrontCore } from '../../../src/api/front-core.ts';
+import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 
 function withoutDescriptors(work: () => void): void {

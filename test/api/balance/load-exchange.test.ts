@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Balancer } from '../../../src/api/balance/balancer.ts';
 import { LoadExchange } from '../../../src/api/balance/load-exchange.ts';
-import type { FrontCore } from '../../../src/api/front-core.ts';
+import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { SlotOwnership } from '../../../src/cluster/routing/slot-ownership.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';

@@ -1,19 +1,15 @@
 /** Processes with coordinators in front of a worker, and requests to them. */
-import { Connections } from '../../../src/api/connections.ts';
+import { Connections } from '../../../src/api/connections/connections.ts';
 import { Atomic } from '../../../src/api/multi-step/atomic.ts';
 import { InternalCalls } from '../../../src/api/multi-step/internal-calls.ts';
-import type {
-  BatchResponder,
-  OpenRequest,
-  Coordinator,
-  Responder,
-} from '../../../src/api/multi-step/coordination.ts';
+import type { BatchResponder, Coordinator } from '../../../src/api/multi-step/coordination.ts';
 import { KnownSessions } from '../../../src/api/multi-step/known-sessions.ts';
 import { Sessions } from '../../../src/api/multi-step/sessions.ts';
 import { codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, Op, OpFlag, SESSION_KEY, STUB_KEY } from '../../../src/platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../src/protocol/binary/response.ts';
 import type { SlotGate } from './slot-gate.ts';
+import type { OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
 
 const SWEEP_EVERY_MS = 500;
 const WEDGED_MS = 1_000;

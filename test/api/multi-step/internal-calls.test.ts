@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { RetryOn, InternalCalls, type Reply } from '../../../src/api/multi-step/internal-calls.ts';
-import { Connections } from '../../../src/api/connections.ts';
+import { Connections } from '../../../src/api/connections/connections.ts';
 import { OwnerMap } from '../../../src/cluster/routing/owner-map.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';

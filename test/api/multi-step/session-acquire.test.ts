@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Responder } from '../../../src/api/multi-step/coordination.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { Section } from '../../../src/protocol/binary/response.ts';
 import { acquirePending, endHome, endStub, freshToken, homeKey, sessionOp } from './coordinator-rig.ts';
@@ -18,6 +17,7 @@ import {
   slotOf,
   TTL_MS,
 } from './session-rig.ts';
+import type { Responder } from '../../../src/api/connections/open-request.ts';
 
 beforeEach(() => begin());
 

@@ -2,7 +2,7 @@
  * The production worker behind a gate, which can delay, drop and duplicate a front's ops. The gate passes
  * no announcements on: a test decides what each front believes about the owners of slots (rig.ts).
  */
-import { WorkState } from '../../../src/platform/work-state.ts';
+import { WorkState } from '../../../src/worker/channel/work-state.ts';
 import type { Clock, Timer } from '../../../src/platform/clock.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';

@@ -1,7 +1,7 @@
 /** Listeners of the kind that this run tests. */
 import type { Certificate } from '../../../src/platform/config/certificate.ts';
-import { chooseListener } from '../../../src/api/server/choose-listener.ts';
-import type { Listener, RequestHandler } from '../../../src/api/server/listener.ts';
+import { chooseListener } from '../../../src/api/transports/listeners/choose-listener.ts';
+import type { Listener, RequestHandler } from '../../../src/api/transports/listeners/listener.ts';
 import { TEST_FRONT } from '../../servers/front.ts';
 
 export function newListener(

@@ -37,13 +37,27 @@ export interface ApiRequest extends Pick<
   readonly reason?: string;
 }
 
-/** Resolves with the final response. A socket has one request, and closes after the response. */
-export async function send(rig: Rig, protocol: Protocol, request: ApiRequest, key?: string): Promise<Fields> {
+/**
+ * Resolves with the final response. A socket has one request, and closes after the response.
+ *
+ * @param beforeSending is called after a socket's handshake
+ */
+export async function send(
+  rig: Rig,
+  protocol: Protocol,
+  request: ApiRequest,
+  key?: string,
+  beforeSending?: () => void,
+): Promise<Fields> {
   const headers: Record<string, string> = key === undefined ? {} : { authorization: `Bearer ${key}` };
-  if (protocol === 'http') return overHttp(rig, request, headers);
+  if (protocol === 'http') {
+    beforeSending?.();
+    return overHttp(rig, request, headers);
+  }
   const isJson = protocol === 'json';
   const client = await Client.open(rig.url, isJson ? 'holdfast.v1.json' : 'holdfast.v1.bin', headers);
   try {
+    beforeSending?.();
     client.ws.send(isJson ? JSON.stringify({ id: 1, ...request }) : encode(request));
     for (;;) {
       const frame = await client.frame();

@@ -1,7 +1,7 @@
 /** The waits of a socket whose client has stopped responding. */
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
-import { QueuedWaits, SilentWaiters } from '../../../src/api/sockets/silent-waiters.ts';
+import { QueuedWaits, SilentWaiters } from '../../../src/api/transports/sockets/silent-waiters.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { OpResponse, ResponseBytes, Section, writeResponse } from '../../../src/protocol/binary/response.ts';
 import { until } from '../../patience.ts';
@@ -10,6 +10,7 @@ import { call, TOKEN, withToken } from '../rig/calls.ts';
 import { start, stopProcesses } from '../rig/processes.ts';
 import type { Rig } from '../rig/rig.ts';
 import { binaryResponses, type Client, frameOf, jsonResponses, message, open } from '../rig/sockets.ts';
+import { StallDetector } from '../../../src/platform/stall-detector.ts';
 
 const IDS = [1, 2, 3];
 
@@ -82,16 +83,18 @@ test('a client that responds within a sweep is not passed over after any grants 
     const socket = new QueuedWaits(all, { ping: () => pings++ }, '');
     const waits = steps.map(() => ({ handle: { setSilent: () => expect.unreachable() } }));
     for (const wait of waits) socket.add(wait);
+    const stalls = new StallDetector();
     let now = 0;
     for (const [i, { stallMs, claimMs }] of steps.entries()) {
       const wasPinged = pings > 0;
       pings = 0;
       if (claimMs !== null) socket.decided(waits[i], grantOf(claimMs), 0);
-      all.sweep((now += stallMs));
+      stalls.tick((now += stallMs));
+      all.sweep(stalls.ranMs);
       if (wasPinged) socket.heard();
     }
     for (const wait of waits) socket.delete(wait);
-    all.sweep(now);
+    all.sweep(0);
     expect(all.sockets.size).toBe(0);
   });
   fc.assert(property);

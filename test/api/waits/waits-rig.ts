@@ -1,8 +1,7 @@
 /** Waits and watches over a routing that only records its ops, with a clock that the test moves. */
 import { Buffer } from 'node:buffer';
 import { CODES, type ErrorCode } from '../../../src/platform/errors.ts';
-import { Connections } from '../../../src/api/connections.ts';
-import type { OpenRequest, Responder } from '../../../src/api/multi-step/coordination.ts';
+import { Connections } from '../../../src/api/connections/connections.ts';
 import { WaitsAndWatches } from '../../../src/api/multi-step/waits-and-watches.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import {
@@ -14,9 +13,10 @@ import {
   writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 import { ModelClock } from '../../cluster/routing/model-clock.ts';
+import type { OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
 
 export const TIMEOUT_MS = 1_000;
-/** The margin that the front uses in its sweeps (src/api/front-core.ts). */
+/** The margin that the front uses in its sweeps (src/api/wiring/front-core.ts). */
 const WEDGED_MS = 1_000;
 
 /** Records the responses to a client, in order. */

@@ -6,7 +6,7 @@ import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { checkFileSystem } from '../../../src/cli/doctor/disk.ts';
 import { checkResources } from '../../../src/cli/doctor/machine.ts';
-import { cpuQuota } from '../../../src/platform/cgroups.ts';
+import { cpuQuota } from '../../../src/platform/resources/cgroups.ts';
 import { describeAddress } from '../../../src/cli/doctor/peers.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Check } from '../../../src/platform/finding.ts';

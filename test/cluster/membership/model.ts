@@ -8,10 +8,11 @@ import type {
   ViewSample,
 } from '../../../src/cluster/membership/inputs.ts';
 import { ALL_WELL, Membership } from '../../../src/cluster/membership/membership.ts';
-import type { Report } from '../../../src/cluster/membership/report.ts';
+import type { Report } from '../../../src/cluster/peers/health-report.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { resendDelayMs } from '../../sim/world/packet-loss.ts';
 import { Random } from '../../sim/world/random.ts';
+import { StallDetector } from '../../../src/platform/stall-detector.ts';
 
 const STEP_MS = LIMITS.healthSampleMs;
 /** How often the processes learn each other's term records. */
@@ -33,6 +34,7 @@ export class Process {
   readonly id: string;
   readonly traits: Traits;
   readonly machine: Membership;
+  readonly stalls = new StallDetector();
   readonly links = new Map<Process, Link>();
   decision = ALL_WELL;
   /** The record that the others see. */
@@ -159,8 +161,11 @@ export class Model {
       ({ traits, links }) =>
         traits.isGateway && now - (links.get(process)?.calledAt ?? -Infinity) <= LIMITS.peerSilenceMs,
     );
+    process.stalls.tick(now);
     const after = process.machine.step({
       now,
+      ranMs: process.stalls.ranMs,
+      lagMs: process.stalls.lagMs,
       self: process.member,
       hasStarted,
       peers,

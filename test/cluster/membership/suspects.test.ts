@@ -3,6 +3,7 @@ import type { Member } from '../../../src/cluster/membership/inputs.ts';
 import { Membership } from '../../../src/cluster/membership/membership.ts';
 import type { PeerContact } from '../../../src/cluster/peers/peers.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { StallDetector } from '../../../src/platform/stall-detector.ts';
 
 const SWEEP_MS = 100;
 const PEER: PeerContact = {
@@ -27,6 +28,7 @@ class Front {
   /** When the last frame arrived on the link that process `a` has opened. Undefined without that link. */
   inboundAt: number | undefined;
   private readonly membership: Membership;
+  private readonly stalls = new StallDetector();
 
   constructor(own = {}) {
     this.membership = new Membership({ address: 'own:1', ...own }, [undefined]);
@@ -41,8 +43,11 @@ class Front {
       inboundAt,
       reports: [],
     }));
+    this.stalls.tick(now);
     const sample = {
       now,
+      ranMs: this.stalls.ranMs,
+      lagMs: this.stalls.lagMs,
       self: member('own', 'own:1'),
       hasStarted: true,
       peers,

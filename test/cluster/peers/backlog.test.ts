@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
-import { WorkState } from '../../../src/platform/work-state.ts';
+import { WorkState } from '../../../src/worker/channel/work-state.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { makeOp, Pair } from './rig.ts';
 

@@ -259,7 +259,7 @@ describe('a link that breaks', () => {
     sender.forward(pair.op(1));
     sender.clock.time += TIMEOUT_MS + 600;
     owner.clock.time += TIMEOUT_MS + 600;
-    sender.peers.sweep(sender.clock.now());
+    sender.peers.sweep(sender.clock.now(), TIMEOUT_MS + 500);
     expect(sender.told).toMatchObject([{ id: 1, code: UNKNOWN }]);
     for (const message of pair.cable.there.splice(0)) message.arrive();
     pair.cable.cut('gone');
@@ -271,7 +271,7 @@ describe('a link that breaks', () => {
     pair.sender.forward(pair.op(1));
     pair.run();
     pair.sender.clock.time += 5_000;
-    pair.sender.peers.sweep(pair.sender.clock.now());
+    pair.sender.peers.sweep(pair.sender.clock.now(), 4_900);
     expect(pair.state).toBe('up');
   });
 });

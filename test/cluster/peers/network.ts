@@ -1,5 +1,9 @@
 /** A network in memory between links and peer sockets. Every message waits until the test delivers it. */
-import { type PeerContext, type PeerWriter, PeerSocket } from '../../../src/api/sockets/peer-socket.ts';
+import {
+  type PeerContext,
+  type PeerWriter,
+  PeerSocket,
+} from '../../../src/api/transports/sockets/peer-socket.ts';
 import type { OpenWire, Wire, WireEvents } from '../../../src/cluster/peers/wire.ts';
 
 /** The process that accepts links at an address. */

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
-import { PEER_FRAME_BYTES_MAX, type PeerSocket } from '../../../src/api/sockets/peer-socket.ts';
+import { PEER_FRAME_BYTES_MAX, type PeerSocket } from '../../../src/api/transports/sockets/peer-socket.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { FrameWriter } from '../../../src/cluster/peers/frame.ts';
 import { KEY, makeOp, Pair, type PairOptions, SILENCE_MS, TERM, TIMEOUT_MS } from './rig.ts';

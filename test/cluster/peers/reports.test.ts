@@ -1,7 +1,7 @@
 /** Health reports and pings on a link. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { HEALTHY, type Report } from '../../../src/cluster/membership/report.ts';
+import { HEALTHY, type Report } from '../../../src/cluster/peers/health-report.ts';
 import { FrameReader, reportFrame } from '../../../src/cluster/peers/frame.ts';
 import { Pings } from '../../../src/cluster/peers/pings.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';

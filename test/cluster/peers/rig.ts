@@ -3,7 +3,11 @@ import { Buffer } from 'node:buffer';
 import type { Clock, Timer } from '../../../src/platform/clock.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { InboundPeers, type PeerContext, type PeerSocket } from '../../../src/api/sockets/peer-socket.ts';
+import {
+  InboundPeers,
+  type PeerContext,
+  type PeerSocket,
+} from '../../../src/api/transports/sockets/peer-socket.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import {
   OpResponse,
@@ -12,7 +16,7 @@ import {
   Section,
   writeResponse,
 } from '../../../src/protocol/binary/response.ts';
-import type { Report } from '../../../src/cluster/membership/report.ts';
+import type { Report } from '../../../src/cluster/peers/health-report.ts';
 import type { PeerIdentity, RandomBytes } from '../../../src/cluster/peers/handshake.ts';
 import type { LinkSettings } from '../../../src/cluster/peers/link.ts';
 import { Peers } from '../../../src/cluster/peers/peers.ts';

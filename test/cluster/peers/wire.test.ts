@@ -2,9 +2,9 @@
 import { Buffer } from 'node:buffer';
 import { afterEach, expect, test } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
-import { PEER_FRAME_BYTES_MAX, PeerSocket } from '../../../src/api/sockets/peer-socket.ts';
-import { Backlog, SocketWriter } from '../../../src/api/sockets/socket-writer.ts';
-import type { SocketRoute } from '../../../src/api/server/listener.ts';
+import { PEER_FRAME_BYTES_MAX, PeerSocket } from '../../../src/api/transports/sockets/peer-socket.ts';
+import { Backlog, SocketWriter } from '../../../src/api/transports/sockets/socket-writer.ts';
+import type { SocketRoute } from '../../../src/api/transports/listeners/listener.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openWebSocket, PEER_PATH, type Wire } from '../../../src/cluster/peers/wire.ts';
 import { newListener } from '../../api/rig/listener.ts';

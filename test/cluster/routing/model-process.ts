@@ -5,7 +5,7 @@
  * The models do what routing relies on. A worker sends ops back by the value of
  * `seen`, and reports when it has sent back all of them (worker/loop/loop.ts). A link
  * keeps the order, and its receiving end rejects ops that would overtake a rejected
- * one (api/sockets/peer-socket.ts).
+ * one (api/transports/sockets/peer-socket.ts).
  */
 import { Collector, type WorkerGate } from '../../../src/worker/channel/pool/collector.ts';
 import type { Forwarder } from '../../../src/cluster/routing/forwarding/forwarder.ts';

@@ -11,6 +11,7 @@ import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
+import { StallDetector } from '../../../src/platform/stall-detector.ts';
 
 const NAMES = ['s0', 's1'];
 const OVERDUE_MS = LIMITS.unownedAfterMs + 2 * LIMITS.unownedCheckMs;
@@ -40,6 +41,7 @@ function start() {
     view.shardState(0, { kind: 'shard', shard, up: reason === '', reason, detail, endsAt });
   for (const name of NAMES) report(name);
   view.readiness();
+  const stalls = new StallDetector();
   const slotsIn = (shard: string) => Uint16Array.from([0, 1, 2, 3], (i) => 4 * NAMES.indexOf(shard) + i);
   return {
     log,
@@ -48,7 +50,10 @@ function start() {
     readiness: () => JSON.parse(view.readiness().body),
     problems: () => problemsOf(JSON.parse(view.report()), undefined).map(({ text }) => text),
     pass(ms: number, stepMs = 100): void {
-      for (const end = now + ms; now < end;) routing.sweep((now += stepMs));
+      for (const end = now + ms; now < end;) {
+        stalls.tick((now += stepMs));
+        routing.sweep(now, stalls.stalledMs);
+      }
     },
     /** The records of the shard's slots name a live term of `process`. */
     claim(shard: string, process: string): void {

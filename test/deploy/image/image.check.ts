@@ -14,7 +14,12 @@ const RUN = ['run', CHROOT, '--env=HOLDFAST_HOST=127.0.0.1'];
 const SUITES = {
   API: ['test/e2e/api.test.ts'],
   TLS: ['test/e2e/access/tls.test.ts', 'test/api/tls.test.ts'],
-  'bad-input': ['test/e2e/any-request', 'test/api/http/http', 'test/api/umlauts', 'test/api/sockets/'],
+  'bad-input': [
+    'test/e2e/any-request',
+    'test/api/transports/http/http',
+    'test/api/umlauts',
+    'test/api/transports/sockets/',
+  ],
 };
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;

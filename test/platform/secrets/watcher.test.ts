@@ -6,7 +6,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { ServerSecrets } from '../../../src/api/reload.ts';
+import { ServerSecrets } from '../../../src/api/wiring/reload.ts';
 import { Database } from '../../../src/audit/archive/postgres/database.ts';
 import { findBroker } from '../../../src/audit/kafka/connection.ts';
 import { tokenOf } from '../../../src/audit/kafka/token.ts';

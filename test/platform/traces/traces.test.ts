@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { readTraces } from '../../../src/platform/config/traces.ts';
-import { OpenSpans } from '../../../src/api/sockets/open-spans.ts';
+import { OpenSpans } from '../../../src/api/transports/sockets/open-spans.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { readTraceparent } from '../../../src/platform/traces/span.ts';
 import { Traces } from '../../../src/platform/traces/traces.ts';

@@ -4,11 +4,11 @@
  * arrives after the final response.
  */
 import type { ErrorCode } from '../../../src/platform/errors.ts';
-import type { Connection } from '../../../src/api/connections.ts';
-import type { OpenRequest, Coordinator, Responder } from '../../../src/api/multi-step/coordination.ts';
-import { Flow, type Verdict } from '../../../src/api/overload/flows.ts';
+import type { Connection } from '../../../src/api/connections/connections.ts';
+import type { Coordinator } from '../../../src/api/multi-step/coordination.ts';
+import { Flow, type Verdict } from '../../../src/api/admission/overload/flows.ts';
 import { coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
-import type { FrontCore } from '../../../src/api/front-core.ts';
+import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
 import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
@@ -23,6 +23,7 @@ import {
   tokenHex,
   wantsEvents,
 } from './request.ts';
+import type { OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
 
 /** What a connection needs from its front. */
 export interface ConnectionHost {

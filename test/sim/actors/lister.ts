@@ -1,7 +1,7 @@
 /** Lists all locks again and again, in small pages that it requests from random processes. */
-import type { Exchange } from '../../../src/api/http/exchange.ts';
-import { submitListing } from '../../../src/api/http/handlers/listing.ts';
-import type { HttpContext } from '../../../src/api/http/handlers/ops.ts';
+import type { Exchange } from '../../../src/api/transports/http/exchange.ts';
+import { submitListing } from '../../../src/api/transports/http/handlers/listing.ts';
+import type { HttpContext } from '../../../src/api/transports/http/handlers/ops.ts';
 import type { ListingRecord } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Client } from './client.ts';

@@ -2,7 +2,7 @@
  * Clients whose requests the model of linearizability does not cover. They share a few locks of their own.
  * Only their claims are in the history, so exclusion, promised times and the journals are still checked.
  */
-import type { BatchResponder, OpenRequest } from '../../../src/api/multi-step/coordination.ts';
+import type { BatchResponder } from '../../../src/api/multi-step/coordination.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { type Claim, PLAIN, SIDE_PREFIX } from '../checks/history.ts';
 import { checkQuotas } from './quota-probe.ts';
@@ -10,6 +10,7 @@ import type { Cluster } from '../cluster.ts';
 import type { SimProcess } from '../process.ts';
 import type { Client, Submission } from './client.ts';
 import { readReply, type Reply } from './request.ts';
+import type { OpenRequest } from '../../../src/api/connections/open-request.ts';
 
 const NAMES = Array.from({ length: 8 }, (_, i) => `${SIDE_PREFIX}${i}`);
 const TTL_MS = 2_000;

@@ -2,7 +2,7 @@
  * Who the clients are to the service, and what it calls their locks and sessions. Actors and checks use plain
  * names that are unique in a run; the service sees them with a namespace and a place.
  */
-import { Identity } from '../../../src/api/auth/identity.ts';
+import { Identity } from '../../../src/api/identity/identity.ts';
 import type { Op } from '../../../src/platform/op.ts';
 import { DEFAULT_NAMESPACE } from '../../../src/protocol/caller.ts';
 import { SIDE_PREFIX } from '../checks/history.ts';

@@ -3,7 +3,7 @@
  * codec. Only the tokens that the server generates are replaced, so that they come from the seed.
  */
 import { Buffer } from 'node:buffer';
-import type { Identity } from '../../../src/api/auth/identity.ts';
+import type { Identity } from '../../../src/api/identity/identity.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
 import { parseRequest } from '../../../src/protocol/binary/request.ts';
 import { writeRequest } from '../../../loadtest/frames/write-request.ts';

@@ -2,7 +2,7 @@
  * Starts clocks, counters and ids just below the values at which 32 bits overflow, so that a run crosses them.
  * Reaching them by counting would take months, so this sets private fields.
  */
-import type { FrontCore } from '../../../src/api/front-core.ts';
+import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { FIRST_ATTEMPT_MIN } from '../../../src/api/multi-step/first-attempts.ts';
 import type { WaitsAndWatches } from '../../../src/api/multi-step/waits-and-watches.ts';
 import { encodeEmptyCheckpoint } from '../../../src/lock/journal/checkpoint.ts';

@@ -85,7 +85,7 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a stalled process takes its own stall for the silence of others',
-    file: 'src/cluster/membership/meters.ts',
+    file: 'src/platform/stall-detector.ts',
     find: 'Math.min(gapMs, 1.5 * healthSampleMs)',
     replace: 'gapMs',
     tests: SUSPECTS_TESTS,
@@ -113,7 +113,7 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a process that is cut off keeps the waits that it cannot forward',
-    file: 'src/api/front-core.ts',
+    file: 'src/api/wiring/front-core.ts',
     find: 'if (isCutOff) this.routing.rejectUnreachable();',
     replace: '',
     tests: PARTIAL_TESTS,

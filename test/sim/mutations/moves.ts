@@ -148,7 +148,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'the terms of a removed shard stay living',
-    file: 'src/api/front-core.ts',
+    file: 'src/api/wiring/front-core.ts',
     find: "this.workerMessage(0, { kind: 'terms', shard, terms: [] });",
     replace: '',
     profile: 'shards',

@@ -360,14 +360,14 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a peer accepts newer ops of a slot after rejecting an older one',
-    file: 'src/api/sockets/peer-socket.ts',
+    file: 'src/api/transports/sockets/peer-socket.ts',
     find: 'return last !== undefined && ((last - seen) | 0) > 0;',
     replace: 'return last === undefined && seen < 0;',
     tests: 'test/cluster/peers/peer-socket.test.ts',
   },
   {
     name: 'a forward is accepted however old it is',
-    file: 'src/api/sockets/peer-socket.ts',
+    file: 'src/api/transports/sockets/peer-socket.ts',
     find: 'const isTooOld = ageMs > Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2);',
     replace: 'const isTooOld = false;',
     profile: 'peers',
@@ -375,7 +375,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'the time that a forward has waited is ignored',
-    file: 'src/api/sockets/peer-socket.ts',
+    file: 'src/api/transports/sockets/peer-socket.ts',
     find: 'op.receivedAt = now - waitedMs;',
     replace: 'op.receivedAt = now;',
     profile: 'kills',

@@ -3,15 +3,15 @@
  * because its work takes no time. Here a main thread pays for each frame, for each op that it sends, and for each
  * rejection; a worker decides a fixed number of ops per ms; and commits take as long as a test says.
  */
-import { Backlogs } from '../../../src/api/overload/backlogs.ts';
-import type { Flow, Verdict } from '../../../src/api/overload/flows.ts';
-import { Overload } from '../../../src/api/overload/overload.ts';
+import { Backlogs } from '../../../src/api/admission/overload/backlogs.ts';
+import type { Flow, Verdict } from '../../../src/api/admission/overload/flows.ts';
+import { Overload } from '../../../src/api/admission/overload/overload.ts';
 import { BacklogReporter, LinkBacklog } from '../../../src/cluster/peers/backlog.ts';
 import { NOBODY } from '../../../src/cluster/routing/local-ownership.ts';
 import { SlotLocator } from '../../../src/cluster/routing/slot-locator.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
-import { WorkState } from '../../../src/platform/work-state.ts';
+import { WorkState } from '../../../src/worker/channel/work-state.ts';
 import type { TermInfo } from '../../../src/worker/channel/messages.ts';
 
 const SWEEP_MS = 100;

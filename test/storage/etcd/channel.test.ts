@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { ShardSettings } from '../../../src/platform/config/shards.ts';
-import { Channel } from '../../../src/storage/etcd/grpc/channel.ts';
+import { Channel } from '../../../src/storage/etcd/channel/channel.ts';
 import { readAccess } from '../../../src/storage/etcd/grpc/credentials.ts';
 import { openFrameConnection } from '../../../src/storage/etcd/http2/connection.ts';
 import { openNodeHttp2 } from './http2/node-http2.ts';

@@ -1,7 +1,7 @@
 /** Compares the messages of rare calls with the codec of etcd3. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { GrpcMessages } from '../../../src/storage/etcd/grpc/grpc-messages.ts';
+import { GrpcMessages } from '../../../src/storage/etcd/http2/grpc-messages.ts';
 import { clusterOf, decodeMember, grpcPieces } from '../../../src/storage/etcd/grpc/messages.ts';
 import {
   decodeLeaseGrant,

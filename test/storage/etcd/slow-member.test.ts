@@ -2,7 +2,7 @@
 import { createServer } from 'node:http2';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
-import { fasterMember } from '../../../src/storage/etcd/slow-member.ts';
+import { fasterMember } from '../../../src/storage/etcd/channel/slow-member.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { until } from '../../patience.ts';
 import { setLimits } from '../../worker/rig.ts';

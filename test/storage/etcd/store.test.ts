@@ -1,7 +1,7 @@
 /** Tests the store with members that behave like other versions of etcd, or like proxies. */
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Channel } from '../../../src/storage/etcd/grpc/channel.ts';
+import { Channel } from '../../../src/storage/etcd/channel/channel.ts';
 import { readAccess } from '../../../src/storage/etcd/grpc/credentials.ts';
 import { encodeKeepAlive } from '../../../src/storage/etcd/grpc/messages.ts';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
-import { Connections } from '../../../src/api/connections.ts';
+import { Connections } from '../../../src/api/connections/connections.ts';
 import { reject } from '../../../src/worker/ops/responses/decide.ts';
 import { Round, TicketField } from '../../../src/worker/ops/responses/round.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';

@@ -3,14 +3,16 @@
  * lock for a session. It only saves work: two sinks that archive the same day lose nothing.
  */
 import { randomUUID } from 'node:crypto';
-import { LIMITS } from '../../../platform/limits.ts';
 import type { Database } from './database.ts';
 import { SCHEMA } from './schema.ts';
+
+/** One sink archives at a time; another takes over when it has not renewed its lease for this long. */
+const ARCHIVE_LEASE_MS = 15_000;
 
 const SINK = randomUUID();
 
 const ACQUIRE = `
-  INSERT INTO ${SCHEMA}.archiver VALUES (true, $1, now() + interval '${LIMITS.archiveLeaseMs} milliseconds')
+  INSERT INTO ${SCHEMA}.archiver VALUES (true, $1, now() + interval '${ARCHIVE_LEASE_MS} milliseconds')
   ON CONFLICT (id) DO UPDATE SET sink = excluded.sink, until = excluded.until
   WHERE archiver.sink = excluded.sink OR archiver.until < now()`;
 
@@ -23,7 +25,7 @@ export async function withArchiverLease<Result>(
     (await database.transaction((client) => client.query(sql, [SINK]))).rowCount === 1;
   if (!(await run(ACQUIRE))) return undefined;
   // `work` uses PostgreSQL too and reports its failures. A lease that is neither renewed nor released expires.
-  const timer = setInterval(() => void run(ACQUIRE).catch(() => false), LIMITS.archiveLeaseMs / 3);
+  const timer = setInterval(() => void run(ACQUIRE).catch(() => false), ARCHIVE_LEASE_MS / 3);
   try {
     return await work();
   } finally {

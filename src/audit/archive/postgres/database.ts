@@ -15,6 +15,9 @@ import { createDay } from './days.ts';
 import { type ArchivedEvent, COLUMNS, COPY, rowsOf } from './rows.ts';
 import { EVENTS, migrate, SCHEMA } from './schema.ts';
 
+/** Without a connect timeout, an unreachable server would block a sink silently. */
+const POSTGRES_CONNECT_MS = 10_000;
+
 /** Skips events that are already stored. Equal ids imply equal primary keys. */
 const INSERT_NEW = `INSERT INTO ${EVENTS} (${COLUMNS})
   SELECT one.time, split_part(id, '/', 1), slot, number, place, one.event, namespace, coalesce(lock, ''), principal, "by", text
@@ -86,7 +89,7 @@ export class Database {
     this.pool = new Pool({
       Client: clientFor(url),
       application_name: 'holdfast audit',
-      connectionTimeoutMillis: LIMITS.postgresConnectMs,
+      connectionTimeoutMillis: POSTGRES_CONNECT_MS,
       keepAlive: true,
       max: 4,
     });

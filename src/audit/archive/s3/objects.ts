@@ -18,6 +18,10 @@ import { withDeadline } from '../../../platform/deadline.ts';
 import type { Report } from '../../stage.ts';
 import { reasonOf } from '../retries.ts';
 
+/** Timeouts for connecting to S3, and for a whole request, which may upload a part. */
+const S3_CONNECT_MS = 5_000;
+const S3_REQUEST_MS = 60_000;
+
 /** The object is in Glacier and must be restored before it can be read. */
 export class InGlacier extends Error {}
 
@@ -53,7 +57,7 @@ export class Objects {
     // On Node 20 the SDK would print a notice about its own future versions, between the lines of a JSON log.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     this.client = new S3Client({
-      requestHandler: { connectionTimeout: LIMITS.s3ConnectMs },
+      requestHandler: { connectionTimeout: S3_CONNECT_MS },
       // S3-compatible servers have one region and no per-bucket DNS names.
       ...(endpoint !== undefined && {
         endpoint,
@@ -167,7 +171,7 @@ export class Objects {
     name: string,
     send: (options: { abortSignal: AbortSignal }) => Promise<Result>,
   ): Promise<Result> {
-    const { requestMs = LIMITS.s3RequestMs, stop } = this.options;
+    const { requestMs = S3_REQUEST_MS, stop } = this.options;
     try {
       const late = `timed out after ${requestMs} ms`;
       return await withDeadline(requestMs, late, (abortSignal) => send({ abortSignal }), stop);

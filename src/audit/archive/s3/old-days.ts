@@ -21,6 +21,11 @@ import type { Objects } from './objects.ts';
 import type { SinkRun } from '../retries.ts';
 import { EVENTS, SCHEMA } from '../postgres/schema.ts';
 
+/** How long dropping a day waits for readers. Inserts and queries wait behind it. */
+const DROP_DAY_LOCK_MS = 500;
+/** Uncompressed size of one part of an archived day. A part is built in memory. */
+const ARCHIVE_PART_CHARACTERS = 64 * 1024 * 1024;
+
 const compress = promisify(gzip);
 const PAGE = 5_000;
 const KEY = 'lock, slot, number, place, cluster, time';
@@ -129,7 +134,7 @@ async function oldTables(client: ClientBase): Promise<OldTable[]> {
 /** Inserts and queries queue behind this lock, so the wait for it is kept short. */
 async function lockEvents(client: ClientBase): Promise<void> {
   await client.query(
-    `SET LOCAL lock_timeout = ${LIMITS.dropDayLockMs}; LOCK TABLE ONLY ${EVENTS} IN ACCESS EXCLUSIVE MODE`,
+    `SET LOCAL lock_timeout = ${DROP_DAY_LOCK_MS}; LOCK TABLE ONLY ${EVENTS} IN ACCESS EXCLUSIVE MODE`,
   );
 }
 
@@ -184,7 +189,7 @@ async function exportTable(
   for await (const page of pagesOf(database, table)) {
     lines.push(...page);
     for (const event of page) characters += event.length;
-    if (characters >= LIMITS.archivePartCharacters) await endPart();
+    if (characters >= ARCHIVE_PART_CHARACTERS) await endPart();
   }
   await endPart();
   const events = parts.reduce((sum, part) => sum + part.events, 0);

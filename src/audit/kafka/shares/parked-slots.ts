@@ -6,9 +6,11 @@
  * The records of a parked slot are skipped, and stay in the shard.
  */
 import type { Clock } from '../../../platform/clock.ts';
-import { LIMITS } from '../../../platform/limits.ts';
 import type { Gap, SlotFilter } from '../../chain.ts';
 import type { LossProof, Predecessor, WaitingSlot } from './predecessors.ts';
+
+/** A moved slot waits this long for the publisher of its last shard, before that shard's entries are searched. */
+const PREDECESSOR_WAIT_MS = 3_000;
 
 export class ParkedSlots {
   private readonly clock: Clock;
@@ -33,7 +35,7 @@ export class ParkedSlots {
   }
 
   waiting(): WaitingSlot[] {
-    const overdueAt = this.clock.now() - LIMITS.predecessorWaitMs;
+    const overdueAt = this.clock.now() - PREDECESSOR_WAIT_MS;
     return Array.from(this.parked.values(), ({ slot, number, parkedAt }) => ({
       slot,
       number,

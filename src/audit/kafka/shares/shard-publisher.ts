@@ -28,6 +28,9 @@ import { Leader } from './leader.ts';
 import { Share, type ShareContext } from './share.ts';
 import { TrimPosition } from './trim-position.ts';
 
+/** A process checks one shard without slots of its own in this time, on average, for a missing publisher. */
+const PUBLISHER_WATCH_MS = 500;
+
 export interface ShardContext extends ShareContext {
   readonly process: string;
   readonly trimmer: Trimmer;
@@ -99,7 +102,7 @@ export class ShardPublisher {
     if (!this.isCandidate(view)) {
       await this.endShare();
       await this.withdraw(view);
-      this.watchAt = clock.now() + LIMITS.publisherWatchMs * this.context.stores().length;
+      this.watchAt = clock.now() + PUBLISHER_WATCH_MS * this.context.stores().length;
       return;
     }
     this.watchAt = -Infinity;

@@ -5,7 +5,7 @@
  * Older versions take the holder for a process that publishes alone, and stand by. While one of them holds the
  * record, this version stands by. Either version continues from the summary that the other has left.
  */
-import { type Clock, sleep } from '../../../platform/clock.ts';
+import type { Clock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { SUMMARY_HEADS_PREFIX, SUMMARY_KEY } from '../../../storage/slots/records.ts';
 import type { ShardStore } from '../../../storage/store.ts';
@@ -29,6 +29,7 @@ import { readHeads } from '../stored-heads.ts';
 import { Collector } from './collector.ts';
 import { findHome, firstByName, moveHome } from './home.ts';
 import { Signer } from './signer.ts';
+import { within } from '../../../platform/deadline.ts';
 
 interface SummarizerContext {
   readonly identity: ChainIdentity;
@@ -230,7 +231,7 @@ export class Summarizer {
     const last = { process: '', ...collector.bookmark };
     const written = isHolder ? await replaceStored(home, SUMMARY_KEY, record, last) : undefined;
     if (isHolder || hasChanged)
-      await Promise.race([this.signer.flush(home), sleep(clock, LIMITS.auditStopMs / 4)]);
+      await within(LIMITS.auditStopMs / 4, this.signer.flush(home), undefined, clock);
     return written?.value;
   }
 }

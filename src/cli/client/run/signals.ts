@@ -77,9 +77,9 @@ export class Signals {
   /** @param command its pid; undefined when it has ended */
   passTo(command: number | undefined): void {
     this.command = command;
-    process.off('SIGTSTP', this.suspend);
+    process.off('SIGTSTP', this.onSuspend);
     if (command === undefined) return;
-    process.on('SIGTSTP', this.suspend);
+    process.on('SIGTSTP', this.onSuspend);
     for (const signal of this.kept ?? []) sendSignal(command, signal);
     this.kept = undefined;
   }
@@ -132,7 +132,7 @@ export class Signals {
    * Handles Ctrl-Z. This process stops only after the command has, because until then the lock must be
    * renewed.
    */
-  private readonly suspend = async (): Promise<void> => {
+  private async suspend(): Promise<void> {
     const change = ++this.jobChanges;
     this.forward('SIGTSTP', await this.witness.hasReceived('SIGTSTP'));
     for (
@@ -142,12 +142,14 @@ export class Signals {
     ) {
       if (this.command === undefined || change !== this.jobChanges) return;
       if (findProcess(this.command)?.state !== 'stopped') continue;
-      process.off('SIGTSTP', this.suspend);
+      process.off('SIGTSTP', this.onSuspend);
       process.kill(process.pid, 'SIGTSTP');
-      process.on('SIGTSTP', this.suspend);
+      process.on('SIGTSTP', this.onSuspend);
       return;
     }
-  };
+  }
+
+  private readonly onSuspend = (): void => void this.suspend();
 
   private readonly continue = (): void => {
     this.jobChanges++;

@@ -8,9 +8,12 @@
 import dns from 'node:dns';
 import { isIP } from 'node:net';
 import type { Endpoint } from '../../../platform/config/urls/address.ts';
-import { LIMITS } from '../../../platform/limits.ts';
 import type { AddressFailure } from '../../store.ts';
 import { addressesOf, neverSent } from './failure.ts';
+import { within } from '../../../platform/deadline.ts';
+
+/** Addresses used per etcd host name: enough for seven members with both IPv4 and IPv6. */
+const ADDRESSES_PER_NAME_MAX = 16;
 
 /** One address of an endpoint. TLS and HTTP still use the host name. */
 export interface Address extends Endpoint {
@@ -42,17 +45,13 @@ export class Addresses {
   async of(endpoint: Endpoint, timeoutMs: number): Promise<readonly Address[]> {
     const { url, host } = endpoint;
     if (isIP(host) !== 0) return [{ ...endpoint, ip: host, label: url }];
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => reject(new Error(`no response from DNS for ${host}`)), timeoutMs);
-    });
     try {
-      await Promise.race([this.lookUp(endpoint), late]);
+      await within(timeoutMs, this.lookUp(endpoint), () => {
+        throw new Error(`no response from DNS for ${host}`);
+      });
     } catch (cause) {
       if (!this.known.has(url))
         throw neverSent((cause as Error).message, { address: url, reason: 'name_not_found', cause });
-    } finally {
-      clearTimeout(timer);
     }
     const ips = this.known.get(url)!;
     return ips.map((ip) => ({ ...endpoint, ip, label: ips.length > 1 ? `${url} (${ip})` : url }));
@@ -107,7 +106,7 @@ function lookUpAll(host: string): Promise<string[]> {
   return new Promise((resolve, reject) => {
     dns.lookup(host, { all: true, hints: dns.ADDRCONFIG }, (error, found) => {
       if (error) reject(error);
-      else resolve([...new Set(found.map(({ address }) => address))].slice(0, LIMITS.addressesPerNameMax));
+      else resolve([...new Set(found.map(({ address }) => address))].slice(0, ADDRESSES_PER_NAME_MAX));
     });
   });
 }

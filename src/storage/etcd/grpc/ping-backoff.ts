@@ -3,6 +3,7 @@
  * connection with `too_many_pings`, without naming its limit. Later connections then ping half as often.
  */
 import { LIMITS } from '../../../platform/limits.ts';
+import { nextBackoffMs } from '../../../platform/backoff.ts';
 
 export class PingBackoff {
   intervalMs: number = LIMITS.etcdPingMsMin;
@@ -14,7 +15,7 @@ export class PingBackoff {
   /** Returns true if a connection that was lost for `reason` had sent too many pings. */
   slowDownIfAsked(reason: string): boolean {
     if (!reason.includes('too_many_pings')) return false;
-    this.intervalMs = Math.min(LIMITS.etcdPingMsMax, 2 * this.intervalMs);
+    this.intervalMs = nextBackoffMs(this.intervalMs, LIMITS.etcdPingMsMax);
     return true;
   }
 }

@@ -16,6 +16,9 @@ import type { IAlarmMember, ICallable, IMember, ISnapshotResponse, IStatusRespon
 import { LIMITS } from '../../../platform/limits.ts';
 import type { EtcdMember } from '../member.ts';
 
+/** Time limit for copying or defragmenting one etcd member: enough for 8 GiB on a slow disk. */
+const MAINTENANCE_MS = 1_800_000;
+
 /** The methods of a generated gRPC client. Those that return a stream ignore the callback. */
 type Methods = Record<
   string,
@@ -77,20 +80,20 @@ export class EtcdAdmin implements ICallable<Host> {
   /** Resolves when this member has deleted the history, also if another call began the compaction. */
   async compact(revision: number): Promise<void> {
     try {
-      await new KVClient(this).compact({ revision, physical: true }, within(LIMITS.maintenanceMs));
+      await new KVClient(this).compact({ revision, physical: true }, within(MAINTENANCE_MS));
     } catch (error) {
       if (!(error as Error).message.includes('has been compacted')) throw error;
     }
   }
 
   async defragment(): Promise<void> {
-    await this.maintenance.defragment(within(LIMITS.maintenanceMs));
+    await this.maintenance.defragment(within(MAINTENANCE_MS));
   }
 
   /** Yields the member's database, followed by its SHA-256. */
   async *snapshot(): AsyncGenerator<Buffer> {
     const methods = this.host.getServiceClient('Maintenance') as unknown as Methods;
-    const stream = methods['snapshot']({}, await this.metadata(), within(LIMITS.maintenanceMs));
+    const stream = methods['snapshot']({}, await this.metadata(), within(MAINTENANCE_MS));
     const silent = (): void => void stream.destroy(new Error('the member has stopped sending its snapshot'));
     const timer = setTimeout(silent, LIMITS.memberCatchUpMs);
     try {

@@ -2,13 +2,15 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
-import { LIMITS } from '../../../platform/limits.ts';
 import { readAccess } from '../grpc/credentials.ts';
 import { causeOf } from '../../outage.ts';
 import type { AddressFailure } from '../../store.ts';
 import { EtcdAdmin, RootNeeded } from './admin.ts';
 import { type EtcdMember, membersOf } from '../member.ts';
 import { readSnapshot } from './snapshot-file.ts';
+
+/** A backup tries this many connections even with one endpoint, which may be a load balancer. */
+const SNAPSHOT_ATTEMPTS_MIN = 3;
 
 const CHECKSUM_BYTES = 32;
 
@@ -22,7 +24,7 @@ export async function saveSnapshot(
   const unresolved: AddressFailure[] = [];
   const members = await membersOf(readAccess(shard), unresolved);
   const causes = unresolved.map(({ address, detail }) => `${address}: ${detail}`);
-  const attempts = members.length === 0 ? 0 : Math.max(members.length, LIMITS.snapshotAttemptsMin);
+  const attempts = members.length === 0 ? 0 : Math.max(members.length, SNAPSHOT_ATTEMPTS_MIN);
   for (let attempt = 0; attempt < attempts; attempt++) {
     try {
       return await saveFrom(members[attempt % members.length], path, revision, warn);

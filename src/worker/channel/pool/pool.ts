@@ -23,6 +23,7 @@ import { Buffers } from '../buffers.ts';
 import { MainEnd } from '../channel.ts';
 import type { WorkerMessage, WorkerShards, WorkerStart, WorkerTask, SocketCounts } from '../messages.ts';
 import type { ShardFollower, SlotOwner, WorkerProgress } from '../ports.ts';
+import { within } from '../../../platform/deadline.ts';
 
 export interface PoolSettings {
   readonly workers: number;
@@ -186,12 +187,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
 
   /** Waits for the tasks, with a timeout for a worker that hangs: workers have their own timeouts. */
   private async withTimeout(tasks: readonly Promise<unknown>[]): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, this.taskTimeoutMs);
-    });
-    await Promise.race([Promise.allSettled(tasks), late]);
-    clearTimeout(timer);
+    await within(this.taskTimeoutMs, Promise.allSettled(tasks));
   }
 
   private sendToAll(task: WorkerTask): void {

@@ -2,7 +2,7 @@
  * Finds this worker's longest-held locks. No index is maintained for this: each query scans the
  * claims in memory.
  *
- * A query scans about LIMITS.topClaimsMax claims at most, and the next query with the same prefix
+ * A query scans about TOP_CLAIMS_MAX claims at most, and the next query with the same prefix
  * continues from there. Until the first pass is complete, the result covers only the claims
  * scanned so far.
  */
@@ -12,6 +12,11 @@ import { LIMITS } from '../../../platform/limits.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { heldSince } from '../../../lock/held-time.ts';
 import { RowKind } from '../../../lock/table/row-kinds.ts';
+
+/** Claims that a worker scans for one query for the longest-held locks. */
+const TOP_CLAIMS_MAX = 50_000;
+/** Prefixes for which a worker caches the longest-held locks: about 100 KiB each. */
+const TOP_PREFIXES_MAX = 16;
 
 export interface ScannedSlots {
   /** How many slots the cluster has. */
@@ -68,7 +73,7 @@ export class LongestHeld {
   *find(prefix: Uint8Array, { slots, armedSlot, clock }: ScannedSlots): Generator<void, HeldClaim[]> {
     const pass = this.passOf(Buffer.from(prefix).toString('latin1'));
     let scanned = 0;
-    for (let i = 0; i < slots && scanned < LIMITS.topClaimsMax; i++) {
+    for (let i = 0; i < slots && scanned < TOP_CLAIMS_MAX; i++) {
       const slot = armedSlot(pass.next);
       if (slot !== undefined) scanned += search(slot, prefix, pass.found, clock.now());
       if (++pass.next === slots) {
@@ -85,7 +90,7 @@ export class LongestHeld {
     const pass = this.passes.get(prefix) ?? { known: new Oldest(), found: new Oldest(), next: 0 };
     this.passes.delete(prefix);
     this.passes.set(prefix, pass);
-    if (this.passes.size > LIMITS.topPrefixesMax) {
+    if (this.passes.size > TOP_PREFIXES_MAX) {
       for (const oldest of this.passes.keys()) {
         this.passes.delete(oldest);
         break;

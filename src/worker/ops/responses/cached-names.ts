@@ -11,6 +11,12 @@ import type { Slot } from '../../../lock/slot.ts';
 import type { Op } from '../../../platform/op.ts';
 import type { Watches } from './watches.ts';
 
+/**
+ * Names for which a worker pushes every change to the cache. Entries for other names are replaced only when
+ * they get too old.
+ */
+const CACHED_NAMES_MAX = 65_536;
+
 export class CachedNames {
   private readonly watches: Watches;
   /** The cache's connection; 0: this process has none. */
@@ -27,7 +33,7 @@ export class CachedNames {
 
   /** The state that `op` reads is about to be written to the cache. */
   add(slot: Slot, op: Op): void {
-    if (this.connection === 0 || this.recent.size >= LIMITS.cachedNamesMax / 2) return;
+    if (this.connection === 0 || this.recent.size >= CACHED_NAMES_MAX / 2) return;
     const key = `${slot.number} ${op.hash}`;
     if (this.recent.has(key)) return;
     this.recent.set(key, this.watches.addCache(slot, op, this.connection));

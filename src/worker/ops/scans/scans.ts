@@ -6,7 +6,7 @@
  *      └── too many are queued, or it has waited for half its timeout ──► `overloaded`
  *
  * Each process that sends scans has a queue for each of the two kinds, and the queues take turns. The sender has
- * already put its callers in a fair order (api/overload/expensive-reads.ts).
+ * already put its callers in a fair order (api/admission/expensive-reads.ts).
  */
 import type { Clock, Timer } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';

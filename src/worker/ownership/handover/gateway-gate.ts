@@ -3,13 +3,15 @@
  * The gateways' records are read only while this worker has slots to move.
  */
 import type { Clock } from '../../../platform/clock.ts';
-import { LIMITS } from '../../../platform/limits.ts';
 import { readMembership } from '../../../storage/slots/membership.ts';
 import { gatewaysWithout } from '../../../storage/slots/processes/gateway-reach.ts';
 import { readGateways } from '../../../storage/slots/processes/running.ts';
 import type { ShardStore } from '../../../storage/store.ts';
 import { TaskHealth } from '../../shard/task-health.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
+
+/** How often a worker with slots to move checks that all gateways reach their new shard. */
+const GATEWAY_CHECK_MS = 500;
 
 interface Check {
   /** Infinity while the records are being read. */
@@ -53,12 +55,12 @@ export class GatewayGate {
     try {
       const isReached = await this.isReachedByAll(to);
       // The result outlasts the interval, so that moves continue during the next check.
-      check.openUntil = this.clock.now() + (isReached ? 2 * LIMITS.gatewayCheckMs : 0);
+      check.openUntil = this.clock.now() + (isReached ? 2 * GATEWAY_CHECK_MS : 0);
       this.health.succeeded();
     } catch (error) {
       this.health.failed(error);
     }
-    check.dueAt = this.clock.now() + LIMITS.gatewayCheckMs;
+    check.dueAt = this.clock.now() + GATEWAY_CHECK_MS;
   }
 
   private async isReachedByAll(to: ShardStore): Promise<boolean> {

@@ -24,6 +24,9 @@ import type { StoredSlot } from '../takeover/stored-slots.ts';
 import type { Claimed } from '../takeover/takeover.ts';
 import { TermCopy } from './term-copy.ts';
 
+/** A standby that lags more than this is not shown as current. */
+const STANDBY_LAG_MS_MAX = 2_000;
+
 export interface FollowerHost {
   /** This worker's latest term. */
   ownTerm(): string;
@@ -85,7 +88,7 @@ export class Follower {
   }
 
   get isCurrent(): boolean {
-    return this.copy.slots.size >= this.slotCount && this.lagMs <= LIMITS.standbyLagMsMax;
+    return this.copy.slots.size >= this.slotCount && this.lagMs <= STANDBY_LAG_MS_MAX;
   }
 
   get isFollowing(): boolean {

@@ -7,7 +7,7 @@
  * it reclaims its slots (kept-slots.ts).
  */
 import { LIMITS } from '../../../platform/limits.ts';
-import type { ProcessMemory } from '../../../platform/process-memory.ts';
+import type { ProcessMemory } from '../../../platform/resources/process-memory.ts';
 import { Successors, isSameWorker } from '../../../storage/slots/placement/successors.ts';
 import type { TermRecord } from '../../../storage/slots/records.ts';
 import { type Reader, ShardError } from '../../../storage/store.ts';
@@ -23,6 +23,9 @@ import { type Recovered, RecoveryError } from '../takeover/recovery.ts';
 import type { StoredSlot } from '../takeover/stored-slots.ts';
 import type { Claimed } from '../takeover/takeover.ts';
 import { Follower, followerHost } from './follower.ts';
+
+/** How often a standby warns that it lacks memory. */
+const STANDBY_WARN_MS = 3_600_000;
 
 export type StandbyShard = ShardWith<'store' | 'index' | 'regions' | 'report' | 'loseTerm'>;
 export type StandbyHost = WorkerWith<
@@ -269,7 +272,7 @@ export class Standby {
 
   private warnOfMemory(): void {
     const now = this.host.clock.now();
-    if (now - this.warnedAt < LIMITS.standbyWarnMs) return;
+    if (now - this.warnedAt < STANDBY_WARN_MS) return;
     this.warnedAt = now;
     this.shard.report.log('warn', SHORT_OF_MEMORY);
   }

@@ -9,6 +9,9 @@
 import type { Clock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 
+/** For how long after its start or an outage a successor shares such a load. */
+const SHARED_LOAD_MS = 10_000;
+
 export class Arrival {
   private readonly clock: Clock;
   /** The last refresh of the view. Undefined if the workers can have nothing in memory. */
@@ -44,7 +47,7 @@ export class Arrival {
   /** What a successor should do. @param loadBytes returns the size of the slots without a living owner or a copy */
   phase(loadBytes: () => number): 'wait' | 'share' | 'alone' {
     const sinceMs = this.clock.now() - this.last.at;
-    if (sinceMs >= LIMITS.sharedLoadMs) return 'alone';
+    if (sinceMs >= SHARED_LOAD_MS) return 'alone';
     // If this worker's lease has expired, so have those of healthy others.
     const hasLostTerm = this.last.term !== undefined && this.last.term !== this.seen?.term;
     if (hasLostTerm && sinceMs < LIMITS.reclaimMs) return 'wait';

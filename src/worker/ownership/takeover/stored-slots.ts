@@ -8,6 +8,9 @@ import { type Recovered, recoverInSteps } from './recovery.ts';
 import type { OnDamaged } from './starting-points.ts';
 import type { Claimed } from './takeover.ts';
 
+/** Slots that a check or a repair has in memory at a time. Each such group reads the journals once. */
+const SLOTS_LOADED_AT_ONCE_MAX = 1_024;
+
 export type StoredSlot = Pick<Claimed, 'slot' | 'record'>;
 
 /** @throws ShardError */
@@ -27,8 +30,8 @@ export async function* loadSlots(
   onDamaged: OnDamaged,
 ): AsyncGenerator<Recovered> {
   const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now(), onDamaged };
-  for (let at = 0; at < slots.length; at += LIMITS.slotsLoadedAtOnceMax) {
-    const some = slots.slice(at, at + LIMITS.slotsLoadedAtOnceMax);
+  for (let at = 0; at < slots.length; at += SLOTS_LOADED_AT_ONCE_MAX) {
+    const some = slots.slice(at, at + SLOTS_LOADED_AT_ONCE_MAX);
     const claimed = some.map(({ slot, record }) => ({ slot, record, direct: false }));
     const successor = { ...me, arenas: new Arenas() };
     // A repair rewrites the slots that it gets, so the reads for all of `some` come first.

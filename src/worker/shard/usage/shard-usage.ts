@@ -21,6 +21,9 @@ import {
   type UsageSum,
 } from './records.ts';
 
+/** A process remembers this many of its usage records, to find the one that a current sum includes. */
+const USAGE_WRITES_KEPT = 8;
+
 /** The usage of the other processes: either their records by key, or their sums by region. */
 export interface OthersUsage {
   readonly records?: ReadonlyMap<string, UsageRecord>;
@@ -60,7 +63,7 @@ export class ShardUsage {
     const put = this.put(this.key, { ...usage, at: this.clock.now(), region: this.region });
     const { revision } = await this.store.txn({ compares: [], changes: [put] });
     this.written = json;
-    this.writes = [...this.writes, { revision, usage }].slice(-LIMITS.usageWritesKept);
+    this.writes = [...this.writes, { revision, usage }].slice(-USAGE_WRITES_KEPT);
   }
 
   /** @throws ShardError */

@@ -3,6 +3,9 @@ import { LIMITS } from '../../../platform/limits.ts';
 import type { TermRecord } from '../../../storage/slots/records.ts';
 import type { ShardView } from './shard-view.ts';
 
+/** The oldest processes of a shard poll often even without slots. One machine's failure leaves two. */
+const SHARD_WITNESSES = 3;
+
 /** Oldest first. */
 export function termsByAge(living: ReadonlyMap<string, TermRecord>): [string, TermRecord][] {
   return [...living].sort(([a, x], [b, y]) => x.born - y.born || (a < b ? -1 : 1));
@@ -19,6 +22,6 @@ export function pollMsOf(view: ShardView, process: string, hasTrouble: boolean):
   const processes = [...new Set(termsByAge(living).map(([, term]) => term.process))];
   if (processes.every((one) => one === process)) return LIMITS.termPollAloneMs;
   const isOwner = [...view.owners].some((term) => living.get(term)?.process === process);
-  const isWitness = processes.indexOf(process) < LIMITS.shardWitnesses;
+  const isWitness = processes.indexOf(process) < SHARD_WITNESSES;
   return isOwner || isWitness || hasTrouble || view.awaitsClaims ? LIMITS.termPollMs : LIMITS.termPollAloneMs;
 }

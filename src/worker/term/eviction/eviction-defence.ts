@@ -11,6 +11,7 @@ import { LIMITS } from '../../../platform/limits.ts';
 import { decodeEvicted, evictedKey, votePrefix } from '../../../storage/slots/records.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { ShardWith } from '../shard-with.ts';
+import { nextBackoffMs } from '../../../platform/backoff.ts';
 
 type Shard = ShardWith<'report' | 'commitTermRecord'>;
 type Host = WorkerWith<'clock' | 'process' | 'worker' | 'emit'>;
@@ -49,7 +50,7 @@ export class EvictionDefence {
     if (terms.join() === this.evictedTerms) return;
     const now = this.host.clock.now();
     const isRepeated = now - this.evictedAt < LIMITS.evictionMemoryMs;
-    const nextMs = Math.min(LIMITS.probationMsMax, Math.max(LIMITS.probationMsMin, 2 * this.probationMs));
+    const nextMs = nextBackoffMs(this.probationMs, LIMITS.probationMsMax, LIMITS.probationMsMin);
     const probationMs = isRepeated ? nextMs : 0;
     this.evictedTerms = terms.join();
     this.evictedAt = now;

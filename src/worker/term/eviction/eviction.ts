@@ -39,6 +39,9 @@ import { readTerms } from '../../shard/view/term-changes.ts';
 import type { ShardWith } from '../shard-with.ts';
 import type { Term } from '../term.ts';
 
+/** How long the record of an eviction is kept for the evicted process to read. */
+const EVICTION_RECORD_MS = 60_000;
+
 type Shard = ShardWith<'store' | 'report' | 'currentTerm'>;
 type Host = WorkerWith<'clock' | 'process'>;
 
@@ -145,7 +148,7 @@ export class Eviction {
     const roundTripMs = Math.min(LIMITS.commitTimeoutMs, ...before.map((term) => term.roundTripMs ?? 0));
     const delayMs = Math.max(2 * voteMs, REBUTTAL_ROUND_TRIPS * roundTripMs);
     const grace = sleep(clock, this.mayRebut ? this.graceMs(isStopping, times) + delayMs : 0);
-    const recordMs = LIMITS.evictionRecordMs + VOTES_MAX * times.extraMs;
+    const recordMs = EVICTION_RECORD_MS + VOTES_MAX * times.extraMs;
     this.recordLease ??= await this.shard.store.grantLease(recordMs);
     await grace;
     for (; this.isOpen; await sleep(clock, POLL_MS)) {

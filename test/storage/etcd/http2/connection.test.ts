@@ -13,7 +13,7 @@ import { readAccess } from '../../../../src/storage/etcd/grpc/credentials.ts';
 import { EtcdError } from '../../../../src/storage/etcd/grpc/failure.ts';
 import { FrameConnection, openFrameConnection } from '../../../../src/storage/etcd/http2/connection.ts';
 import { openNodeHttp2 } from './node-http2.ts';
-import { Session } from '../../../../src/storage/etcd/session.ts';
+import { Session } from '../../../../src/storage/etcd/channel/session.ts';
 import type { OpenTransport } from '../../../../src/storage/etcd/grpc/transport.ts';
 import { ShardError } from '../../../../src/storage/store.ts';
 import { listen } from '../fake-member.ts';

@@ -1,0 +1,176 @@
+/**
+ * Admits the HTTP requests of one route whose work grows with the stored data, such as listings. A few run at once,
+ * which bounds what they can put ahead of other ops in this thread, on the links and in the workers.
+ *
+ *   waiting ──a permit is free, and no lighter caller waits──► running ──► responded
+ *      └── it has waited too long, or is the heaviest of too many ──► `overloaded`
+ *
+ * Callers are charged in time. A principal, or without keys an address, pays for the time that its requests run, so
+ * busy principals get equal shares. Among its requests, those go first whose connection and query have had the
+ * least time, including waits and rejections. That keeps an occasional request ahead of hundreds that poll. The
+ * query counts because not every listener can tell connections apart, and a caller may open one for each request.
+ */
+import { crc32 } from 'node:zlib';
+import type { Clock, Timer } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { type Count, FadingCounts } from '../../platform/tables/fading-counts.ts';
+import type { ShedReport } from './overload/shed-report.ts';
+import { groupKeyOf } from './overload/flows.ts';
+
+export interface ExpensiveReadsSettings {
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+  readonly shedReport: Pick<ShedReport, 'count'>;
+}
+
+/** An HTTP request (api/transports/http/exchange.ts). */
+export interface ExpensiveRead {
+  readonly identity: { readonly principal: string };
+  readonly remoteEnd: { readonly address: string; readonly port: number };
+  readonly path: string;
+  readonly query: string;
+  readonly waiting: boolean;
+  onOver: ((body: string | undefined) => void) | undefined;
+  guard(step: () => void): void;
+  fault(code: 'overloaded', detail: string): void;
+}
+
+/** The share of this thread's time for starting requests. Some do all their work then. */
+const SHARE = 1 / 4;
+/** How far that work may be ahead of its share, so that cheap requests need no timer. */
+const AHEAD_MS = 20;
+const QUERY_CHARACTERS_MAX = 256;
+const TOO_MANY = 'Too many requests like this one are waiting. Try again later, and less often.';
+
+interface Request {
+  readonly exchange: ExpensiveRead;
+  readonly run: () => void;
+  readonly arrivedAt: number;
+  startedAt?: number;
+  /** The keys under which it is charged, and what has been charged to them. */
+  readonly keys: readonly [group: string, connection: string, query: string];
+  readonly used: readonly Count[];
+}
+
+export class ExpensiveReads {
+  private readonly settings: ExpensiveReadsSettings;
+  private readonly waitMsMax: number;
+  private readonly usedMs = new FadingCounts();
+  /** Oldest first. */
+  private readonly waiting = new Set<Request>();
+  private running = 0;
+  /** When the work so far is within its share again (monotonic ms). */
+  private balancedAt = -Infinity;
+  private timer: Timer | undefined;
+
+  constructor(settings: ExpensiveReadsSettings) {
+    this.settings = settings;
+    this.waitMsMax = settings.requestTimeoutMs / 4;
+  }
+
+  /** Calls `run`, which must respond to the exchange, now or later. Or responds with `overloaded`. */
+  submit(exchange: ExpensiveRead, run: () => void): void {
+    // The client may have left while it waited for a shared response.
+    if (!exchange.waiting) return;
+    const now = this.settings.clock.now();
+    const { address, port } = exchange.remoteEnd;
+    const { principal } = exchange.identity;
+    const group = groupKeyOf({ principal, address });
+    const query = `${exchange.path}?${exchange.query}`.slice(0, QUERY_CHARACTERS_MAX);
+    const keys = [group, `${group} ${address} ${port}`, `${group} ${query}`] as const;
+    const used = keys.map((key) => this.usedMs.add(key, 0, now));
+    const request: Request = { exchange, run, arrivedAt: now, keys, used };
+    const { onOver } = exchange;
+    exchange.onOver = (body) => {
+      this.ended(request);
+      onOver?.(body);
+    };
+    if (this.waiting.size === 0 && this.mayStart(now)) return this.start(request);
+    this.waiting.add(request);
+    if (this.waiting.size > LIMITS.expensiveReadsWaitingMax)
+      this.shed(this.first((a, b) => compare(b, a) <= 0));
+    if (this.timer === undefined) this.schedule();
+  }
+
+  private mayStart(now: number): boolean {
+    return this.running < LIMITS.expensiveReadsRunningMax && now >= this.balancedAt - AHEAD_MS;
+  }
+
+  private start(request: Request): void {
+    const { clock } = this.settings;
+    const startedAt = (request.startedAt = clock.now());
+    this.waiting.delete(request);
+    this.running++;
+    request.exchange.guard(request.run);
+    // A pause of the process must not stop the route for long.
+    const restMs = Math.min((clock.now() - startedAt) / SHARE, this.waitMsMax / 4);
+    this.balancedAt = Math.max(this.balancedAt, startedAt) + restMs;
+  }
+
+  private shed({ exchange }: Request): void {
+    reportShed(this.settings, exchange);
+    exchange.fault('overloaded', TOO_MANY);
+  }
+
+  /** The request has got its response, or its client has left. */
+  private ended(request: Request): void {
+    const { arrivedAt, startedAt } = request;
+    const [group, ...own] = request.keys;
+    const now = this.settings.clock.now();
+    for (const key of own)
+      this.usedMs.add(key, startedAt === undefined ? this.waitMsMax : now - arrivedAt, now);
+    if (this.waiting.delete(request)) return;
+    this.usedMs.add(group, now - startedAt!, now);
+    this.running--;
+    this.schedule();
+  }
+
+  /** Sets the timer for the next start or timeout. */
+  private schedule(): void {
+    const { clock } = this.settings;
+    const [oldest] = this.waiting;
+    this.timer?.cancel();
+    this.timer = undefined;
+    if (oldest === undefined) return;
+    const startAt = this.running < LIMITS.expensiveReadsRunningMax ? this.balancedAt - AHEAD_MS : Infinity;
+    const at = Math.min(startAt, oldest.arrivedAt + this.waitMsMax);
+    this.timer = clock.after(Math.max(0, at - clock.now()), () => this.proceed());
+  }
+
+  private proceed(): void {
+    const { clock } = this.settings;
+    for (const request of this.waiting) {
+      if (clock.now() < request.arrivedAt + this.waitMsMax) break;
+      this.shed(request);
+    }
+    while (this.waiting.size > 0 && this.mayStart(clock.now()))
+      this.start(this.first((a, b) => compare(a, b) < 0));
+    this.schedule();
+  }
+
+  /** The waiting request that comes first in this order. At least one must be waiting. */
+  private first(isBefore: (later: Request, earlier: Request) => boolean): Request {
+    return [...this.waiting].reduce((found, request) => (isBefore(request, found) ? request : found));
+  }
+}
+
+/** The exchange must still be waiting for its response. */
+export function reportShed(
+  { shedReport }: ExpensiveReadsSettings,
+  { identity, remoteEnd }: ExpensiveRead,
+): void {
+  shedReport.count({ principal: identity.principal, address: remoteEnd.address, connection: 'http' });
+}
+
+/**
+ * The `origin` of the gets of this HTTP connection, by which workers tell callers apart
+ * (worker/ops/responses/state-admission.ts). The exchange must still be waiting for its response.
+ */
+export function originOf({ remoteEnd: { address, port } }: ExpensiveRead): number {
+  return crc32(`${address} ${port}`);
+}
+
+/** Negative if the caller of `a` is lighter. */
+function compare({ used: a }: Request, { used: b }: Request): number {
+  return a[0].value - b[0].value || a[1].value + a[2].value - (b[1].value + b[2].value);
+}

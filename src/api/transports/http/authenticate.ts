@@ -1,0 +1,62 @@
+/**
+ * Authenticates a request before any work is done for it.
+ *
+ *   ─► a known key or token ─► proceed
+ *   ├─► a new token ─ verified ─► proceed
+ *   └─► no valid credential ─► 401, or 429 if the address is over its rate limit
+ */
+import type { Clock } from '../../../platform/clock.ts';
+import { type Authenticator, UNAUTHENTICATED, UNCHECKED } from '../../identity/auth.ts';
+import { Identity } from '../../identity/identity.ts';
+import type { Exchange } from './exchange.ts';
+
+export interface AuthenticationContext {
+  readonly auth: Authenticator;
+  readonly clock: Clock;
+}
+
+/**
+ * Calls `go` once the caller is authenticated, or responds with an error.
+ *
+ * @param authorization the Authorization header, or '' if there is none
+ * @returns true if a token must be verified first, in which case `go` is called later
+ */
+export function authenticate(
+  context: AuthenticationContext,
+  exchange: Exchange,
+  authorization: string,
+  go: () => void,
+): boolean {
+  const { auth, clock } = context;
+  const identity = auth.authenticate(authorization);
+  if (identity instanceof Identity) {
+    exchange.identity = identity;
+    go();
+    return false;
+  }
+  // Verifying a token costs CPU time, so it is charged to the address's rate limit first, and refunded on
+  // success.
+  const bucket = auth.addressRates.of(exchange.remoteAddress);
+  if (bucket?.take(1, clock.now()) === 0) {
+    auth.rejections.count('rate');
+    exchange.rateLimited(bucket.waitMs);
+    return false;
+  }
+  if (identity === UNAUTHENTICATED) {
+    const unusable = auth.whyUnusable(authorization);
+    if (unusable === undefined) exchange.unauthenticated();
+    else exchange.rejectToken(unusable);
+    return false;
+  }
+  auth
+    .check(authorization)
+    .then((found) => {
+      if (!exchange.waiting) return;
+      if (!(found instanceof Identity)) return exchange.rejectToken(found);
+      bucket?.charge(-1);
+      exchange.identity = found;
+      go();
+    })
+    .catch((error: unknown) => exchange.crashed(error));
+  return identity === UNCHECKED;
+}

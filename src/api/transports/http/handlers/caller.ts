@@ -1,0 +1,37 @@
+/** `GET /v1/caller`: the caller's identity, rights and quotas. */
+import type { Quota } from '../../../../platform/config/access/allowances.ts';
+import type { KeyEntry } from '../../../../platform/config/access/keys.ts';
+import type { Authenticator } from '../../../identity/auth.ts';
+import type { Exchange } from '../exchange.ts';
+
+/** Returns the response body. Admins also see the keys within their own scope, without secrets. */
+export function reportCaller(auth: Authenticator, { identity }: Pick<Exchange, 'identity'>): string {
+  const { principal, namespace, prefixes, rights, credential, rate } = identity;
+  const keys = auth.keysOf(namespace)?.filter((key) => identity.covers(key.prefixes));
+  return JSON.stringify({
+    principal,
+    namespace,
+    prefixes: prefixes?.map(String),
+    rights,
+    ...(Number.isFinite(credential.expiresAt) && { expires: new Date(credential.expiresAt).toISOString() }),
+    ...rate.rate,
+    quotas: [
+      quotaOf(auth.quotas, 'principals', principal),
+      quotaOf(auth.quotas, 'namespaces', namespace),
+    ].filter((quota) => quota !== undefined),
+    needsKey: keys !== undefined,
+    ...(identity.can('audit') && keys !== undefined && { keys: keys.map(describeKey) }),
+  });
+}
+
+function quotaOf(quotas: readonly Quota[], scope: Quota['scope'], name: string): object | undefined {
+  const ofScope = quotas.filter((quota) => quota.scope === scope);
+  const found = ofScope.find((quota) => quota.name === name) ?? ofScope.find((quota) => quota.name === '*');
+  if (found === undefined) return undefined;
+  const { locks, waiters, sessions, sockets } = found;
+  return { of: scope === 'principals' ? 'principal' : 'namespace', locks, waiters, sessions, sockets };
+}
+
+function describeKey({ id, principal, prefixes, rights, created, expires }: KeyEntry): object {
+  return { id, principal, prefixes, rights, created, expires };
+}

@@ -1,0 +1,69 @@
+/**
+ * `GET /v1/top` and `GET /v1/top/history`: the busiest locks of the whole cluster. Every worker of every
+ * process is queried, and the counts for each lock are added up. Usually one worker has counts for a lock, or
+ * two if its slot has moved.
+ */
+import { LIMITS } from '../../../../platform/limits.ts';
+import { Op } from '../../../../platform/op.ts';
+import {
+  readTopResponse,
+  TOP_ORDERS,
+  type TopResponse,
+  type TopOrder,
+  type TopQuery,
+  writeTopQuery,
+} from '../../../../protocol/binary/top.ts';
+import { busiestOf, historyOf, STEP_MS } from './busiest.ts';
+import type { Exchange } from '../exchange.ts';
+import { ListScope } from './list-scope.ts';
+import { readPrefix } from './listing.ts';
+import type { HttpContext } from './ops.ts';
+import { readQuery } from '../request-target.ts';
+import { type Asked, workersOfOthers, Survey } from './survey.ts';
+
+export interface TopContext extends HttpContext {
+  readonly workers: number;
+  /** Id of this process. */
+  readonly process: string;
+}
+
+export function submitTop(context: TopContext, exchange: Exchange, isHistory: boolean): void {
+  const given = readQuery(exchange.query, ['by', 'limit', 'prefix'], exchange.problems);
+  const query = parseQuery(exchange, given, isHistory);
+  const prefix = readPrefix(exchange, given);
+  if (query === undefined || exchange.problems.length > 0) return exchange.malformed();
+  const scope = ListScope.of(exchange.identity, prefix);
+  if (scope === undefined) return exchange.forbidden(exchange.identity.rejectTo('read'));
+  const { workers, process, clock } = context;
+  const askedAt = clock.now();
+  const own = Array.from({ length: workers }, (_, worker): Asked => ({ process, term: undefined, worker }));
+  const survey = new Survey(context, exchange, {
+    asked: [...own, ...workersOfOthers(context, process)],
+    read: readTopResponse,
+    result: (found: readonly TopResponse[]) =>
+      isHistory
+        ? historyOf(query, scope, found, Math.floor(clock.wallMs() / STEP_MS))
+        : busiestOf(query, scope, found, clock.now() - askedAt),
+  });
+  const op = new Op();
+  // With several prefixes the filtering happens here, so the workers must return all their locks.
+  const limit = scope.isOnePrefix ? query.limit : LIMITS.topNamesMax;
+  writeTopQuery(op, scope.keyPrefix, { ...query, limit });
+  survey.ask(op);
+}
+
+function parseQuery(
+  exchange: Exchange,
+  given: ReadonlyMap<string, string>,
+  isHistory: boolean,
+): TopQuery | undefined {
+  const orders: readonly TopOrder[] = isHistory ? ['contention', 'rate'] : TOP_ORDERS;
+  const by = orders.find((order) => order === (given.get('by') ?? 'contention'));
+  if (by === undefined) exchange.problem('query/by', `must be ${orders.join(' or ')}`);
+  const limitDefault = isHistory ? LIMITS.topHistoryLimitDefault : LIMITS.topLimitDefault;
+  const limitText = given.get('limit') ?? String(limitDefault);
+  const limit = /^\d{1,3}$/.test(limitText) ? Number(limitText) : 0;
+  if (limit < 1 || limit > LIMITS.topLimitMax)
+    exchange.problem('query/limit', `must be an integer from 1 to ${LIMITS.topLimitMax}`);
+  return by && { by, isHistory, limit };
+}

@@ -1,0 +1,102 @@
+/**
+ * Loads uWebSockets.js. Its native part is built for certain versions of Node and of the
+ * C library. These builds are tried in order:
+ *
+ *   1. an official release that the user has installed, here or in a project above
+ *   2. the package uwebsockets-node20: for Node 20, with glibc 2.34 or newer on Linux
+ *   3. the package @uwsjs/core: for Node 22, 24 and 26, with glibc 2.38 or newer on Linux
+ */
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import type * as UwsModule from 'uWebSockets.js';
+import { UnsupportedSystem } from '../../../platform/errors.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+
+export type Uws = typeof UwsModule;
+
+export interface UwsBuild {
+  readonly uws: Uws;
+  /** The package that it came from, as `name@version`. */
+  readonly source: string;
+  readonly isOfficial: boolean;
+  /** Why installed builds with a higher priority did not load. */
+  readonly failures: readonly string[];
+}
+
+interface Candidate {
+  readonly name: string;
+  readonly version: string;
+  readonly entry: string;
+}
+
+const require = createRequire(import.meta.url);
+const { platform, arch, versions, version } = process;
+const OFFICIAL = 'uWebSockets.js';
+/** Version of Node 20's interface for native modules. */
+const NODE_20_MODULES = '115';
+const ADVICE =
+  'it needs Node 20 with glibc 2.34, or Node 22, 24 or 26 with glibc 2.38 (Debian 13, Ubuntu 24.04), ' +
+  'and an install with optional dependencies on that version of Node (npm ci)';
+
+/** @throws UnsupportedSystem when no build loads */
+export function loadUws(): Uws {
+  return loadUwsBuild().uws;
+}
+
+/** @throws UnsupportedSystem when no build loads */
+export function loadUwsBuild(): UwsBuild {
+  // Read by uWS when it is loaded. The build for Node 20 ignores it: there the limit is 4 KiB.
+  process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(LIMITS.headerBytesMax);
+  const failures: string[] = [];
+  for (const candidate of candidates()) {
+    const source = `${candidate.name}@${candidate.version}`;
+    try {
+      return {
+        uws: require(candidate.entry) as Uws,
+        source,
+        isOfficial: candidate.name === OFFICIAL,
+        failures,
+      };
+    } catch (error) {
+      // The packages put a paragraph of general advice before the cause.
+      const [cause] = (error as Error).message.split('\n\n').at(-1)!.split('\n');
+      failures.push(`${source}: ${cause}`);
+    }
+  }
+  const system = [platform, arch, ...(platform === 'linux' ? [cLibrary()] : [])].join(', ');
+  const causes = failures.join('; ') || 'no build is installed';
+  throw new UnsupportedSystem(
+    `${OFFICIAL} does not load on Node ${version} (${system}): ${causes}; ${ADVICE}`,
+  );
+}
+
+function candidates(): Candidate[] {
+  // A copy that is installed under the official name as an alias has its own name in its manifest.
+  const official = installed(OFFICIAL).filter(({ name }) => name === OFFICIAL);
+  if (versions.modules !== NODE_20_MODULES) return [...official, ...installed('@uwsjs/core').slice(0, 1)];
+  // Load the binary directly, because the package's entry point would fall back to a slow JavaScript version.
+  const binary = `binaries/uws_${platform}_${arch}_${NODE_20_MODULES}.node`;
+  return [...official, ...installed('uwebsockets-node20', binary).slice(0, 1)];
+}
+
+/** Returns the installations of a package, nearest first. `exports` hides their manifests from `require`. */
+function installed(folderName: string, file = ''): Candidate[] {
+  return (require.resolve.paths(folderName) ?? []).flatMap((modules) => {
+    const folder = join(modules, folderName);
+    try {
+      const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Omit<
+        Candidate,
+        'entry'
+      >;
+      return { name: manifest.name, version: manifest.version, entry: join(folder, file) };
+    } catch {
+      return [];
+    }
+  });
+}
+
+function cLibrary(): string {
+  const { header } = process.report.getReport() as unknown as { header: { glibcVersionRuntime?: string } };
+  return header.glibcVersionRuntime === undefined ? 'no glibc' : `glibc ${header.glibcVersionRuntime}`;
+}
