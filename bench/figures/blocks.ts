@@ -12,8 +12,8 @@ import { clients } from './clients.ts';
 import { headline } from './headline.ts';
 import { levels } from './levels.ts';
 import { curve, overload } from './overload.ts';
-import { type PartName, PARTS, readAuditResults, readResult, type Result } from './parts.ts';
-import { availability, failover, PAUSE_PARTS, regionLoss } from './pauses.ts';
+import { readAuditResults, readResult, type Result } from './parts.ts';
+import { availability, failover, regionLoss } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
 import { machineText, percent, source, table, times, withRange } from './text.ts';
 
@@ -25,14 +25,9 @@ export const PAGES = [
   'docs/operating/overload.md',
 ];
 
-function machine(): string[] {
-  const names = (Object.keys(PARTS) as PartName[]).filter((name) => !PAUSE_PARTS.includes(name));
-  return [machineText(names.map(readResult))];
-}
-
 function cases(): string[] {
   const [caller, queue, held] = [readResult('caller'), readResult('waiters'), readResult('held')];
-  const regions = readResult('regions');
+  const [regions, live] = [readResult('regions'), readResult('sessions')];
   const alone = caller.rows[0].median;
   const latency = ({ p50Ms, p95Ms }: Partial<Record<'p50Ms' | 'p95Ms', number>>): string =>
     `P50 / P95 ${times(p50Ms!, p95Ms!)} ms`;
@@ -45,6 +40,8 @@ function cases(): string[] {
       `- **${whole(held.held)} held locks**, which are not being renewed, use ${digits(held.bytes / 1e9)} GB, and ${digits(held.etcdBytes / 1e9)} GB in two etcd shards. ` +
         `Beside them, \`steady\` completes ${whole(held.achieved)} ops/s at ${latency(held)}. ` +
         `Loading all without a standby takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,
+      `- **${whole(live.locks)} locks in ${whole(live.sessions)} sessions** of 30 s, which are kept alive, use ${digits(live.bytes / 1e9)} GB and ${digits(live.cores)} cores. ` +
+        `Keep-alives take ${digits(live.keepAliveP95Ms)} ms at P95, and acquiring the locks took ${whole(live.seconds)} s. ${source(live)}`,
       `- **Three simulated regions**, with round trips of ${roundTrips} ms. ${source(regions)}`,
       ...regions.figures.map(({ what, value }) => `  - ${what}: ${whole(value)} ms`),
     ].join('\n'),
@@ -150,7 +147,7 @@ function bill(prices = readPrices(join(ROOT, 'deploy/prices.yaml'))): string[] {
 const BLOCKS: Readonly<Record<string, () => string[]>> = {
   ...{ cases, saturation, failover, availability, alternatives, audited, costs, bill, headline },
   clients,
-  levels: () => [...machine(), ...levels()],
+  levels,
   curve: () => curve(readResult('curve')),
   overload: () => overload(readResult('overload')),
   reads: () => reads(readResult('reads')),

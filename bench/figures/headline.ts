@@ -1,59 +1,68 @@
-/** The README's answers to an evaluator's questions. Every objective that was missed is named. */
-import { whole } from '../../loadtest/report/text.ts';
+/** The README's table of the objectives, each with its set-up and what was measured. */
+import { digits, whole } from '../../loadtest/report/text.ts';
 import { median } from '../report/statistics.ts';
-import { readResult } from './parts.ts';
+import { type PartName, readResult } from './parts.ts';
 import { type Pause, readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';
+import { earlierText, table, verdict } from './text.ts';
 
-const SUBJECTS: Readonly<Record<string, string>> = {
-  peak: 'the higher of these rates',
-  cluster: 'three processes on those two cores',
-  rollout: 'a rolling restart',
-};
+const PARTS: readonly PartName[] = ['gate', 'cluster', 'sessions', 'million', 'loaded', 'failover'];
 
 export function headline(): string[] {
-  return [speed(), ...missedLevels(), pauses()];
+  const { million, loaded, freeze } = readPauses();
+  const hosts = new Set(PARTS.map((part) => readResult(part).host));
+  const rows = [
+    level('steady', 'one process'),
+    level('production', 'with TLS, keys, quotas and the audit log'),
+    level('cluster', 'three processes'),
+    level('peak', 'one process'),
+    liveLocks(),
+    failover(million, '`kill -9` of one of three processes, a million locks'),
+    failover(loaded, '`kill -9` at 66,667 ops/s, six etcd members'),
+    failover(freeze, 'a frozen process'),
+  ];
+  return [
+    `The servers, etcd and the load shared ${[...hosts].join(' or ')}. Requests travel in batches, and rates count only completed operations.`,
+    table('objective | set-up | measured | verdict', rows),
+    lead(),
+  ];
 }
 
-function speed(): string {
-  const { rows, host } = readResult('gate');
-  const latency = (profile: string): string => {
-    const { rate, figures } = rows.find(({ name }) => name === profile)!;
-    return `${whole(rate)} operations per second with a median of ${roughly(figures!.p50Ms)} ms and a P95 of ${roughly(figures!.p95Ms)} ms`;
-  };
-  const rate = (key: string): number =>
-    readResult('alternatives').rows.find((row) => row.key === key)!.opsPerSecond;
-  const lead = (key: string): number => roughly(rate(key) / rate('etcd-lock'));
+function level(profile: string, setup: string): string[] {
+  const rows = [...readResult('gate').rows, ...readResult('cluster').rows];
+  const { rate, figures, checks, died } = rows.find(({ name }) => name === profile)!;
+  const bounds = checks
+    .filter(({ target }) => /^p\d/.test(target))
+    .map(({ target, bound }) => `${target.slice(0, 3).toUpperCase()} ≤ ${bound} ms`);
+  const { achieved, p50Ms, p95Ms } = figures!;
+  return [
+    [`${whole(rate)} ops/s`, ...bounds].join(', '),
+    setup,
+    `${whole(achieved)} ops/s, P50 ${digits(roughly(p50Ms))} ms, P95 ${digits(roughly(p95Ms))} ms`,
+    verdict(died === 0 && checks.every(({ met }) => met)),
+  ];
+}
+
+function liveLocks(): string[] {
+  const { locks, sessions, cores, bytes, lostSessions } = readResult('sessions');
+  return [
+    `${whole(locks)} live locks`,
+    `one process, ${whole(sessions)} sessions of 30 s`,
+    `${roughly(cores)} cores, ${roughly(bytes / 1e9)} GB, ${whole(lostSessions)} sessions lost`,
+    verdict(lostSessions === 0),
+  ];
+}
+
+function failover({ times, target }: Pause, setup: string): string[] {
+  const ms = median(times);
+  return [`failover within ${target / 1_000} s`, setup, `${roughly(ms / 1_000)} s`, verdict(ms <= target)];
+}
+
+function lead(result = readResult('alternatives')): string {
+  const rate = (key: string): number => result.rows.find((row) => row.key === key)!.opsPerSecond;
+  const times = (key: string): number => roughly(rate(key) / rate('etcd-lock'));
   return (
-    `**How fast is it?** A single caller gets a lock in ${roughly(readResult('caller').rows[0].median['p50Ms'])} ms, including the write to disk. ` +
-    `For many callers, whose requests travel in batches, one process serves ${latency('steady')}, or ${latency('peak')}. ` +
-    `At its limit it does ${lead('holdfast')} times the work of etcd's own locks, or ${lead('holdfast-http')} times over plain HTTP. ` +
-    `The server, one etcd member and the callers shared ${host}.`
-  );
-}
-
-function missedLevels(): string[] {
-  const rows = (['gate', 'cluster', 'quorum', 'stretch'] as const).flatMap((part) => readResult(part).rows);
-  const missed = rows
-    .filter(({ died, checks }) => died > 0 || checks.some(({ met }) => !met))
-    .map(({ name, members, figures }) => {
-      const subject = members > 1 ? `${members} etcd members` : (SUBJECTS[name] ?? `the profile \`${name}\``);
-      return figures
-        ? `${subject} (median ${roughly(figures.p50Ms)} ms, P95 ${roughly(figures.p95Ms)} ms)`
-        : subject;
-    });
-  const objectives = '[latency objectives](docs/reference/performance.md#service-levels)';
-  const list = new Intl.ListFormat('en').format(missed);
-  return missed.length === 0 ? [] : [`The ${objectives} are **missed** with ${list}.`];
-}
-
-function pauses(): string {
-  const { kill, freeze, loaded, million, tenMillion } = readPauses();
-  const seconds = ({ times, target }: Pause): string =>
-    `${roughly(median(times) / 1_000)} s${median(times) > target ? ` (objective of ${target / 1_000} s **missed**)` : ''}`;
-  return (
-    `**How long does a failover take?** When one of three processes crashes, its locks pause for ${seconds(million)} if a million are held, ` +
-    `and for ${seconds(tenMillion)} with ten million (which are not being renewed). With six etcd members sharing two cores, the pause is ${seconds(kill)} while idle, ` +
-    `and ${seconds(loaded)} under full load. A frozen process is replaced after ${seconds(freeze)}.`
+    `At its limit, Holdfast completes ${times('holdfast')} times as many operations as etcd's own locks, ` +
+    `or ${times('holdfast-http')} times over plain HTTP${earlierText(result)}.`
   );
 }

@@ -2,7 +2,7 @@
 import { digits, whole } from '../../loadtest/report/text.ts';
 import { targetName, targetText, valueText } from '../slo/words.ts';
 import { readResult, type Result } from './parts.ts';
-import { source, table, times, verdict } from './text.ts';
+import { machineText, source, table, times, verdict } from './text.ts';
 
 type Row = Result<'gate'>['rows'][number];
 
@@ -23,7 +23,7 @@ export function judged({ rate, checks, died }: Row): string[] {
 }
 
 export function levels(): string[] {
-  const parts = (['gate', 'cluster', 'quorum', 'stretch'] as const).map((name) => readResult(name));
+  const parts = (['gate', 'cluster', 'others', 'quorum', 'stretch'] as const).map((name) => readResult(name));
   const rows = parts.flatMap((part) => part.rows);
   const label = ({ name, members }: Row): string =>
     `\`${name}\`${members > 1 ? ` on ${members} members` : ''}`;
@@ -42,6 +42,6 @@ export function levels(): string[] {
       'profile | ops/s | P50 / P95 / P99 ms | cores | objective | verdict',
       rows.map((row) => cells(row)),
     ),
-    `${source(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,
+    `${machineText(parts)} ${source(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,
   ];
 }

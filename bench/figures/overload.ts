@@ -59,7 +59,7 @@ export function plot({ rows }: Result<'curve'>): string {
 export function curve(result: Result<'curve'>): string[] {
   return [
     '**What happens under too much load?** Holdfast [rejects the heaviest callers](docs/operating/overload.md) and serves the others first. ' +
-      `Here three processes get a rising load beside a small application, and share ${result.host} with both and with etcd. ${source(result)}`,
+      `Here three processes get a rising load beside a small application. ${source(result)}`,
     `![${TITLE}](${PLOT})`,
   ];
 }

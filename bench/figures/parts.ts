@@ -26,6 +26,7 @@ const ALTERNATIVES = 'holdfast,holdfast-1,holdfast-http,etcd-lock,redis-always,r
 export const PARTS = {
   gate: { args: 'slo --only steady,production,peak --warmup 8', keep: profiles },
   cluster: { args: 'slo --only cluster', keep: profiles },
+  others: { args: 'slo --only busy,mixed,cached-cluster --runs 1 --warmup 8', keep: profiles },
   quorum: {
     args: 'slo --only steady --members 3 --runs 1 --warmup 8',
     keep: (of: Outcome) => profiles(of, 3),
@@ -34,6 +35,7 @@ export const PARTS = {
   caller: { args: 'caller --runs 1 --seconds 10', keep: compared },
   waiters: { args: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4', keep: handOffs },
   held: { args: 'held --locks 10000000 --load-seconds 10 --no-restart', keep: heldLocks },
+  sessions: { args: 'held --sessions 10000 --locks 10000000 --no-plain --no-expiry', keep: liveLocks },
   regions: { args: 'regions --only latency', keep: distances },
   clients: { args: 'clients --runs 1 --seconds 10', keep: compared },
   'python-caller': { args: 'clients --only Python --callers 1 --seconds 10', keep: compared },
@@ -63,6 +65,8 @@ export type Context = {
   at: string;
   host: string;
   node: string;
+  /** Of Holdfast. */
+  version: string;
   steal?: number;
   runs: number;
 };
@@ -120,6 +124,18 @@ function heldLocks({ held, bytes, etcdBytes, allMs, load }: HeldLocks) {
   return { runs: 1, held, bytes, etcdBytes, allMs, ...load };
 }
 
+function liveLocks({
+  options: { locks, sessions },
+  filled: { seconds },
+  steady,
+}: {
+  options: Record<'locks' | 'sessions', number>;
+  filled: { seconds: number };
+  steady: Record<'cores' | 'idleCores' | 'bytes' | 'keepAliveP95Ms' | 'lostSessions', number>;
+}) {
+  return { runs: 1, locks, sessions, seconds, ...steady };
+}
+
 function distances({ runs, roundTrips, figures, failures }: Report) {
   if (failures.length > 0) throw new Error(failures.join('; '));
   return { runs, roundTrips, figures };
@@ -174,10 +190,11 @@ export async function store(
 ): Promise<void> {
   const { at, host = processors(), steal } = results;
   const node = await serverNodeVersion();
+  const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
   // Output paths belong to one machine.
   const command = `npm run bench -- ${args.join(' ')}`.replaceAll(/ --(json|out|from)[ =]\S+/g, '');
   const json = JSON.stringify(
-    { command, at, host, node, steal, ...PARTS[name].keep(results as never) },
+    { command, at, host, node, version, steal, ...PARTS[name].keep(results as never) },
     rounded,
   );
   writeFileSync(resultPath(name), `${json.replaceAll(/\{"(name|key|dimension)"/g, '\n$&')}\n`);

@@ -11,7 +11,7 @@ export interface Pause {
   readonly target: number;
 }
 
-export const PAUSE_PARTS: readonly PartName[] = ['failover', 'loaded', 'million', 'ten-million'];
+const PAUSE_PARTS: readonly PartName[] = ['failover', 'loaded', 'million', 'ten-million'];
 /** What 99.99 % leaves of 30 days. */
 const DOWNTIME_MS = 30 * 86_400_000 * 0.0001;
 

@@ -1,6 +1,6 @@
 /** The phrases and tables that the generated blocks share. */
 import { digits, markdownTable, whole } from '../../loadtest/report/text.ts';
-import type { Context } from './parts.ts';
+import { type Context, readResult } from './parts.ts';
 
 export const times = (...ms: number[]): string => ms.map(digits).join(' / ');
 export const percent = (share: number): string => `${whole(100 * share)} %`;
@@ -17,12 +17,18 @@ export function against(shown: string, ms: number, maxMs: number): string {
   return `${shown} ms; objective ${whole(maxMs)}, ${verdict(ms <= maxMs)}`;
 }
 
+/** Marks a result that is older than the service levels, because it has not been measured again with them. */
+export function earlierText({ version, host }: Context): string {
+  return version === readResult('gate').version ? '' : ` (version ${version}, on ${host})`;
+}
+
 /** The number of runs and the command of each result. */
 export function source(...results: Context[]): string {
   const commands = results.map(({ runs, command }, i) => {
     const count = runs === 1 ? 'One run: ' : `Median of ${runs}: `;
     const shown = i === 0 ? command : command.replace('npm run bench -- ', '');
-    return `${runs === results[i - 1]?.runs ? '' : count}\`${shown}\`${runs === results[i + 1]?.runs ? ',' : '.'}`;
+    const earlier = results[i].version === results[i + 1]?.version ? '' : earlierText(results[i]);
+    return `${runs === results[i - 1]?.runs ? '' : count}\`${shown}\`${earlier}${runs === results[i + 1]?.runs ? ',' : '.'}`;
   });
   return commands.join(' ');
 }

@@ -5,6 +5,7 @@ export const SCENARIOS = {
   stores: [new URL('../costs/stores.js', import.meta.url), 'etcd and local files against the ceiling'],
   slo: [new URL('../slo/main.js', import.meta.url), 'the service levels of loadtest/slo.yaml'],
   figures: [new URL('../figures/main.js', import.meta.url), 'the figures of the docs and the capacity model'],
+  screenshots: [new URL('../figures/screenshots.js', import.meta.url), "the docs' pictures of the console"],
   settings: [
     new URL('../costs/settings.js', import.meta.url),
     'audit trail, TLS, quorum, workers or gateways',
