@@ -135,7 +135,6 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'cli/flag-values',
     'client',
     'platform/config/error',
-    'platform/deadline',
     'platform/duration',
   ],
   'cli/client/seen-plans': ['cli/client', 'platform/limits'],

@@ -8,6 +8,7 @@
  * The command and its descendants are gone before the lock expires.
  */
 import { closeSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 import { type Holdfast, type Lock, LockLostError, UnavailableError } from '../../../client/index.ts';
 import { Command } from './command.ts';
 import type { Selection } from './descendants.ts';
@@ -19,7 +20,6 @@ import { findProcess } from './process-table.ts';
 import { defaultOwner, explained, modeOf, openClient, type ServiceFlags } from '../service.ts';
 import { Signals } from './signals.ts';
 import { printable, quoted, showDuration } from '../text.ts';
-import { within } from '../../../platform/deadline.ts';
 
 export interface RunFlags extends ServiceFlags {
   /** In milliseconds, like all durations in these flags. */
@@ -80,7 +80,7 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
       await notices.written;
       throw explained(error, flags.conflictExitCode);
     }
-    await within(RELEASE_MS, client.close({ graceMs: 0 }));
+    await Promise.race([client.close({ graceMs: 0 }), pause(RELEASE_MS)]);
     ending = await signals.withdrawal;
   }
   await signals.stop();
@@ -159,7 +159,7 @@ class Holding {
     const unkillable = survivors.length > 0 && `these processes could not be killed: ${survivors.join(' ')}`;
     if (isLost || ending === undefined) {
       this.say(`${this.loss()}; ${unkillable || `the command was ${ending ? 'ended' : 'not started'}`}`);
-      await within(RELEASE_AFTER_LOSS_MS, this.lock[Symbol.asyncDispose]());
+      await Promise.race([this.lock[Symbol.asyncDispose](), pause(RELEASE_AFTER_LOSS_MS)]);
       return { exitCode: lostExitCode };
     }
     if (unkillable) this.say(unkillable);
@@ -219,7 +219,7 @@ class Holding {
     const leftMs = this.lock.remainingMs();
     const waitMs = Math.min(RELEASE_MS, leftMs);
     try {
-      if (await within(waitMs, call(), () => true)) {
+      if (await Promise.race([call(), pause(waitMs, true)])) {
         this.say(
           `the lock could not be ${what} (no response): it expires in ${showDuration(leftMs - waitMs)}`,
         );
