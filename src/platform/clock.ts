@@ -38,3 +38,22 @@ export const systemClock: Clock = {
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));
 }
+
+/**
+ * Settles like `work`, or after `ms` with what `late` returns or throws. The work itself goes on, and no timer is
+ * left behind.
+ */
+export function within<Result, Late = undefined>(
+  ms: number,
+  work: Promise<Result>,
+  late?: () => Late | Promise<Late>,
+  clock: Clock = systemClock,
+): Promise<Result | Late> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(
+      ms,
+      () => void new Promise<Late>((settle) => settle(late?.() as Late)).then(resolve, reject),
+    );
+    void work.then(resolve, reject).finally(() => timer.cancel());
+  });
+}

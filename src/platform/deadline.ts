@@ -1,28 +1,8 @@
-/** Time limits for work that may never end. */
-import { type Clock, systemClock } from './clock.ts';
+/** A time limit for calls into libraries that may never return. */
 
 /**
- * Settles like `work`, or after `ms` with what `late` returns or throws. The work itself goes on, and no timer is
- * left behind.
- */
-export function within<Result, Late = undefined>(
-  ms: number,
-  work: Promise<Result>,
-  late?: () => Late | Promise<Late>,
-  clock: Clock = systemClock,
-): Promise<Result | Late> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.after(
-      ms,
-      () => void new Promise<Late>((settle) => settle(late?.() as Late)).then(resolve, reject),
-    );
-    void work.then(resolve, reject).finally(() => timer.cancel());
-  });
-}
-
-/**
- * For work that can be aborted. Rejects with `message` if `work` has not settled within `ms`, or with the reason of
- * `stop` if that is aborted. In both cases the signal passed to `work` is aborted.
+ * Rejects with `message` if `work` has not settled within `ms`, or with the reason of `stop` if that is
+ * aborted. In both cases the signal passed to `work` is aborted.
  */
 export async function withDeadline<Result>(
   ms: number,

@@ -8,7 +8,7 @@ import { addSecretMetrics } from '../../platform/metrics/secrets.ts';
 import type { SecretWatcher } from '../../platform/secrets/watcher.ts';
 import type { Intake } from './intake.ts';
 import { SINK_STAGES, type SinkHealth } from './retries.ts';
-import { within } from '../../platform/deadline.ts';
+import { within } from '../../platform/clock.ts';
 
 /**
  * Serves `GET /metrics`, `/healthz` and `/readyz` until it is closed.

@@ -16,7 +16,7 @@ import { OldDays } from './s3/old-days.ts';
 import { serveMetrics } from './metrics.ts';
 import { recordProgress } from './progress.ts';
 import { SinkHealth, type SinkRun, untilDone } from './retries.ts';
-import { within } from '../../platform/deadline.ts';
+import { within } from '../../platform/clock.ts';
 
 /** How long a stopping sink waits for work in progress. */
 const SINK_STOP_MS = 8_000;

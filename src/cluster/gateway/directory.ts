@@ -1,5 +1,5 @@
 /** Lists the gateways for operators. It reads their records only on demand, so it costs nothing while idle. */
-import type { Clock } from '../../platform/clock.ts';
+import { type Clock, within } from '../../platform/clock.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { isSharedShard } from '../../storage/engines.ts';
@@ -12,7 +12,6 @@ import {
   type RunningProcess,
 } from '../../storage/slots/processes/running.ts';
 import type { ShardStore } from '../../storage/store.ts';
-import { within } from '../../platform/deadline.ts';
 
 export interface GatewayList {
   readonly gateways: readonly ProcessName[];

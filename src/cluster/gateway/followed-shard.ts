@@ -1,5 +1,5 @@
 /** A gateway's work on one shard: it follows the slot owners, keeps its record, and may exchange socket counts. */
-import type { Clock, Timer } from '../../platform/clock.ts';
+import { type Clock, type Timer, within } from '../../platform/clock.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
@@ -14,7 +14,6 @@ import { OwnerMapPublisher } from '../../worker/shard/owners/owner-map-publisher
 import { ShardReport } from '../../worker/shard/shard-report.ts';
 import type { SocketExchange } from '../../worker/shard/usage/socket-exchange.ts';
 import { Registration, type Renewer } from './registration.ts';
-import { within } from '../../platform/deadline.ts';
 
 /** What a gateway is given by its process, or by the simulation. */
 export interface GatewayDependencies {

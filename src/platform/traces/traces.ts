@@ -25,14 +25,13 @@ import {
   type ReadableSpan,
   TracerProvider,
 } from '@opentelemetry/sdk-trace';
-import { type Clock, sleep } from '../clock.ts';
+import { type Clock, sleep, within } from '../clock.ts';
 import type { TraceSettings } from '../config/traces.ts';
 import { LIMITS } from '../limits.ts';
 import { collectorFiles, readClientTls } from '../secrets/outgoing.ts';
 import { checkClientTls } from '../secrets/validity.ts';
 import { readTraceparent, Span } from './span.ts';
 import type { Log } from '../log.ts';
-import { within } from '../deadline.ts';
 
 /** Spans of requests in progress, such as long waits. Further requests are not traced. */
 const SPANS_OPEN_MAX = 16_384;

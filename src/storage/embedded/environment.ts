@@ -36,7 +36,7 @@ import { ShardError, type ShardOutcome } from '../store.ts';
 import { checkDataFile, dataFileOf } from './data-file.ts';
 import { DiskGuard } from './disk-guard.ts';
 import { lmdb } from './lmdb.ts';
-import { within } from '../../platform/deadline.ts';
+import { within } from '../../platform/clock.ts';
 
 const REVISION_KEY = reserved('revision');
 const SHAPE_KEY = reserved('shape');

@@ -33,7 +33,7 @@ import { slotsOf } from './places.ts';
 import { shardOf } from './rendezvous.ts';
 import { decodePlan, hasShard } from './shards-plan.ts';
 import { recordBootstrap } from './longest-ttl.ts';
-import { within } from '../../platform/deadline.ts';
+import { within } from '../../platform/clock.ts';
 
 /**
  * In format 1, slots stay in their initial shard. In format 2, they may move to other shards. Versions

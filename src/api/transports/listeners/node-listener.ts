@@ -17,7 +17,7 @@ import {
 import { NodeRequest, NodeResponse, pathOf } from './node-http.ts';
 import { rejectUnparsed } from './node-parse-errors.ts';
 import { NodeSockets } from './node-sockets.ts';
-import { within } from '../../../platform/deadline.ts';
+import { within } from '../../../platform/clock.ts';
 
 type Routes = Map<string, NodeSockets<unknown>>;
 

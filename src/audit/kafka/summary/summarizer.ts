@@ -5,7 +5,7 @@
  * Older versions take the holder for a process that publishes alone, and stand by. While one of them holds the
  * record, this version stands by. Either version continues from the summary that the other has left.
  */
-import type { Clock } from '../../../platform/clock.ts';
+import { type Clock, within } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { SUMMARY_HEADS_PREFIX, SUMMARY_KEY } from '../../../storage/slots/records.ts';
 import type { ShardStore } from '../../../storage/store.ts';
@@ -29,7 +29,6 @@ import { readHeads } from '../stored-heads.ts';
 import { Collector } from './collector.ts';
 import { findHome, firstByName, moveHome } from './home.ts';
 import { Signer } from './signer.ts';
-import { within } from '../../../platform/deadline.ts';
 
 interface SummarizerContext {
   readonly identity: ChainIdentity;

@@ -45,7 +45,7 @@ import { encodeProbe } from '../grpc/rare-messages.ts';
 import { Session } from './session.ts';
 import { CheckPace, fasterMember } from './slow-member.ts';
 import type { OpenTransport } from '../grpc/transport.ts';
-import { within } from '../../../platform/deadline.ts';
+import { within } from '../../../platform/clock.ts';
 
 const BACKOFF_MS_MIN = 50;
 /** Kept short, because after an outage all calls to the cluster wait for this pause. */

@@ -8,7 +8,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { nextBackoffMs } from '../../../platform/backoff.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { Session } from './session.ts';
-import { within } from '../../../platform/deadline.ts';
+import { within } from '../../../platform/clock.ts';
 
 /** Probes per comparison of members. With 30 % of the packets lost, one is nearly always late. */
 const MEMBER_PROBES = 10;

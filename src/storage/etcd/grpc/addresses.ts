@@ -10,7 +10,7 @@ import { isIP } from 'node:net';
 import type { Endpoint } from '../../../platform/config/urls/address.ts';
 import type { AddressFailure } from '../../store.ts';
 import { addressesOf, neverSent } from './failure.ts';
-import { within } from '../../../platform/deadline.ts';
+import { within } from '../../../platform/clock.ts';
 
 /** Addresses used per etcd host name: enough for seven members with both IPv4 and IPv6. */
 const ADDRESSES_PER_NAME_MAX = 16;

@@ -23,7 +23,7 @@ import { Buffers } from '../buffers.ts';
 import { MainEnd } from '../channel.ts';
 import type { WorkerMessage, WorkerShards, WorkerStart, WorkerTask, SocketCounts } from '../messages.ts';
 import type { ShardFollower, SlotOwner, WorkerProgress } from '../ports.ts';
-import { within } from '../../../platform/deadline.ts';
+import { within } from '../../../platform/clock.ts';
 
 export interface PoolSettings {
   readonly workers: number;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { within } from '../../src/platform/deadline.ts';
+import { within } from '../../src/platform/clock.ts';
 import { FakeClock } from '../cluster/peers/rig.ts';
 
 const never = new Promise<never>(() => {});
