@@ -22,7 +22,7 @@ export function headline(): string[] {
     failover(freeze, 'a frozen process'),
   ];
   return [
-    `The servers, etcd and the load shared ${[...hosts].join(' or ')}. Requests travel in batches, and rates count only completed operations.`,
+    `The servers, etcd and the load shared ${[...hosts].join(' or ')}. Requests travel in batches, and rates count only the operations that were both due and completed within the measured time.`,
     table('objective | set-up | measured | verdict', rows),
     lead(),
   ];

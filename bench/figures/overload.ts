@@ -25,7 +25,10 @@ const FLOODS: Readonly<Record<string, string>> = {
 export function plot({ rows }: Result<'curve'>): string {
   const series = (name: string, metric: keyof FloodFigures): Series => ({
     name,
-    points: rows.map(({ median }) => [median.offered, median[metric]]),
+    points: rows
+      // A latency of 0 means that no op which was due in the measured time got a response.
+      .filter(({ median }) => !metric.endsWith('Ms') || median[metric] > 0)
+      .map(({ median }) => [median.offered, median[metric]]),
     dots: true,
   });
   const shared = {
@@ -58,7 +61,7 @@ export function plot({ rows }: Result<'curve'>): string {
 
 export function curve(result: Result<'curve'>): string[] {
   return [
-    '**What happens under too much load?** Holdfast [rejects the heaviest callers](docs/operating/overload.md) and serves the others first. ' +
+    '**What happens under too much load?** Holdfast [delays and then rejects the heaviest callers](docs/operating/overload.md) and serves the others first. ' +
       `Here three processes get a rising load beside a small application. ${source(result)}`,
     `![${TITLE}](${PLOT})`,
   ];

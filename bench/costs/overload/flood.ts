@@ -87,7 +87,7 @@ async function flood(
   return {
     capacity,
     offered,
-    completed: result.achieved,
+    completed: completedRate(result),
     rejected: (result.errors['overloaded'] ?? 0) / seconds,
     p50Ms: result.latency.p50Ms,
     p95Ms: result.latency.p95Ms,
@@ -118,4 +118,13 @@ async function drive(
   const run = { ...load, ...pace, ...names, through, workload: 'client-example', expectsErrors: true };
   const { result } = await applyLoad(system, run).finally(() => clearInterval(sampler));
   return { result, memory };
+}
+
+/**
+ * The successful responses per second in the measured time. `achieved` leaves out the ops that were due before it,
+ * which are most of them if the servers hold the flood back instead of rejecting it.
+ */
+function completedRate({ timeline, seconds }: LoadResult): number {
+  const measured = timeline.filter(({ atSeconds }) => atSeconds > 0 && atSeconds <= seconds);
+  return sum(measured.map(({ answered, rejected = 0 }) => answered - rejected)) / seconds;
 }
