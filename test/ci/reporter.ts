@@ -15,6 +15,8 @@ export interface Counts {
 export interface FileResult extends Counts {
   readonly path: string;
   readonly ms: number;
+  /** For each error: the test's name, the first line of the message, and the line of the file. */
+  readonly errors?: readonly string[];
 }
 
 interface Running {
@@ -77,7 +79,25 @@ export default class StageReporter implements Reporter {
       // A file that fails while it loads, or in a hook, has no failed test.
       failed: count('failed') || Number(hasFailed),
       skipped: count('skipped', 'pending'),
+      errors: errorsOf(module),
     };
     appendFileSync(process.env['HOLDFAST_TEST_REPORT']!, `${JSON.stringify(result)}\n`);
   }
+}
+
+function errorsOf(module: TestModule): string[] {
+  const sources = [
+    { name: '(file)', errors: module.errors() },
+    ...Array.from(module.children.allSuites(), (suite) => ({ name: suite.fullName, errors: suite.errors() })),
+    ...Array.from(module.children.allTests(), (test) => ({
+      name: test.fullName,
+      errors: test.result().errors,
+    })),
+  ];
+  return sources.flatMap(({ name, errors = [] }) =>
+    errors.map(({ message, stacks }) => {
+      const line = stacks?.find(({ file }) => file === module.moduleId)?.line;
+      return `${name}: ${message.split('\n')[0]}${line === undefined ? '' : ` (line ${line})`}`;
+    }),
+  );
 }

@@ -28,13 +28,16 @@ function totalsOf(outcome: Outcome): string | undefined {
     .at(-1);
 }
 
-test('tests are counted, and a file that does not load counts as one failure', async () => {
+test('tests are counted, a file that does not load counts as one failure, and errors are repeated', async () => {
   const outcome = await runFiles('mixed', {
     mixed: `test.each([1, 2, 3])('a', () => {}); test('b', ({ skip }) => skip()); test('c', () => expect(1).toBe(2));`,
     broken: `throw new Error('broken');`,
   });
   expect(outcome.failure).toBe('it ended with 1');
   expect(totalsOf(outcome)).toBe('3 passed, 2 failed, 1 skipped');
+  const summary = summaryOf([{ name: 'stage', ms: 0, ...outcome }]);
+  expect(summary).toContain('c: expected 1 to be 2 // Object.is equality (line 1)');
+  expect(summary).toContain('(file): broken');
 });
 
 test('an endless loop fails its file, and its process is ended', async () => {

@@ -1,5 +1,5 @@
 /** The text at the end of a run of CI. */
-import type { Counts } from './reporter.ts';
+import type { Counts, FileResult } from './reporter.ts';
 import type { Outcome } from './run-stage.ts';
 
 export interface StageResult extends Outcome {
@@ -8,6 +8,8 @@ export interface StageResult extends Outcome {
 }
 
 const SLOWEST_FILES = 10;
+/** The summary repeats the first errors of each file, because a log's reader may see only its end. */
+const ERRORS_PER_FILE = 3;
 
 /** The last line has the totals, which count only tests. */
 export function summaryOf(results: readonly StageResult[]): string {
@@ -24,10 +26,17 @@ export function summaryOf(results: readonly StageResult[]): string {
   const totalMs = results.reduce((sum, { ms }) => sum + ms, 0);
   return [
     ...section('slowest files', slowest.map(fileLine)),
-    ...section('failed files', failed.map(fileLine)),
+    ...section(
+      'failed files',
+      failed.flatMap((file) => [fileLine(file), ...errorLines(file)]),
+    ),
     ...section('stages', [...results.map(stageLine), timed(totalMs, 'total')]),
     totalsOf(files),
   ].join('\n');
+}
+
+function errorLines({ errors = [] }: FileResult): string[] {
+  return errors.slice(0, ERRORS_PER_FILE).map((error) => `${' '.repeat(12)}${error}`);
 }
 
 function totalsOf(files: readonly Counts[]): string {
