@@ -127,10 +127,13 @@ describe.skipIf(etcdMissing)('quotas', () => {
   });
 
   test('apply across processes, except for very recent grants elsewhere', async () => {
+    // The quota is filled while it is exact. The locks of a slot that moves count twice until the next report.
+    await end('q7');
+    const names = Array.from({ length: 5 }, (_, i) => `{a}${i}`);
+    for (const name of names) expect((await as('small').acquire(name, { ttlMs: 600_000 })).status).toBe(201);
     const second = await stage.join(options());
     const small = as('small', second);
     // Names with the same {tag} belong to one worker. With many tags, some belong to the other process.
-    for (let i = 0; i < 5; i++) expect((await small.acquire(`{a}${i}`, { ttlMs: 60_000 })).status).toBe(201);
     await until(async () => {
       for (let i = 0; i < 16; i++) {
         const { status, body } = await small.acquire(`{b${i}}`);
@@ -138,6 +141,10 @@ describe.skipIf(etcdMissing)('quotas', () => {
         expect(status).toBe(429);
       }
     }, POLLED);
+    // No count stays behind in either process.
+    await end(...names);
+    for (let i = 0; i < 5; i++)
+      await until(async () => expect((await small.acquire(`{b${i}}`)).status).toBe(201), POLLED);
     const sockets = [
       await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
       await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
