@@ -188,16 +188,19 @@ describe.each(OPERATIONS)('$route', (operation) => {
 
   const numRuns = operation.parameters.length <= 1 && body === undefined ? RUNS / 10 : RUNS;
 
+  const isAllowed = (call: Call): boolean =>
+    isAllowedByDocument(operation, call) && !breaksUnwrittenRule(operation, call);
+
   test('accepts what the document allows', async () => {
-    let allowed = 0;
-    const property = fc.asyncProperty(callsOf(operation, false), async (call) => {
+    const calls = callsOf(operation, false);
+    const property = fc.asyncProperty(calls, async (call) => {
       const reply = await expectDocumented(call);
-      if (!isAllowedByDocument(operation, call) || breaksUnwrittenRule(operation, call)) return;
-      allowed++;
-      expect(reply.status, reply.body.detail).not.toBe(400);
+      if (isAllowed(call)) expect(reply.status, reply.body.detail).not.toBe(400);
     });
-    await fc.assert(property, { seed: SEED, numRuns });
-    if (operation.path !== '/v1/ws') expect(allowed).toBeGreaterThan(0);
+    // Some routes allow so few of the random calls that a seed may draw none.
+    const sampling = { seed: SEED, numRuns: operation.path === '/v1/ws' ? 0 : Math.ceil(numRuns / 3) };
+    const examples = fc.sample(fc.tuple(calls.filter(isAllowed)), sampling);
+    await fc.assert(property, { seed: SEED, numRuns: numRuns + examples.length, examples });
   });
 
   test('responds to junk as the document says', async () => {
