@@ -86,7 +86,7 @@ it.each(Object.entries(SUITES))('passes the %s tests', async (_, files) => {
     container,
     ...'node node_modules/vitest/vitest.mjs run --configLoader=native --no-cache'.split(' '),
     // Its default place is in node_modules, which is read-only here.
-    '--experimental.fsModuleCachePath=/tmp/vitest-modules',
+    '--experimental.fsModuleCachePath=/data/vitest-modules',
     ...['unit', 'embedded', 'long'].map((group) => `--project=${group}`),
     ...files,
   );
