@@ -135,9 +135,12 @@ export const LIMITS = {
   /** The requests that may wait in a process: as many as in a worker, which is 4 s at 66,667 ops/s. */
   queuedOpsMax: 262_144,
   queuedBytesMax: 64 * MiB,
-  /** While shedding, frames wait this long. Shedding ends when nothing was shed for `shedCalmMs`. */
+  /** While shedding, this many requests may wait, for this long. It ends when nothing was shed for `shedCalmMs`. */
+  shedQueuedOpsMax: 16_384,
   shedAgeMs: 100,
   shedCalmMs: 300,
+  /** A queue that returns soon afterwards may stand for this long. That of a pause of the machine is gone sooner. */
+  shedAgainMs: 500,
   /** A renewal passes its own socket's frames after this time. One sweep searches at most this many requests. */
   renewalWaitMs: 500,
   searchedOpsMax: 8_192,

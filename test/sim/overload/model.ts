@@ -293,6 +293,8 @@ interface CallerOptions {
   readonly entry?: Process;
   /** By default, the ops of each frame are spread over all owners. */
   readonly owner?: number;
+  /** Further ops wait in the client. */
+  readonly openMax?: number;
 }
 
 export class Caller {
@@ -306,6 +308,9 @@ export class Caller {
   private readonly flow: Flow;
   private due: number;
   private sent = 0;
+  private open = 0;
+  /** When each frame that waits in the client was due, and its size. */
+  private readonly unsent: { dueAt: number; count: number }[] = [];
 
   constructor(model: Model, perMs: number, options: CallerOptions) {
     const { entry = model.owners[0], principal = '' } = options;
@@ -322,12 +327,20 @@ export class Caller {
     this.due += this.perMs;
     if (this.due >= 1) this.send(Math.floor(this.due));
     this.due %= 1;
+    this.sendDue();
   }
 
   send(ops: number): void {
-    const sentAt = this.model.now;
     for (let left = ops; left > 0; left -= FRAME_OPS_MAX)
-      this.entry.receive(() => this.read(Math.min(left, FRAME_OPS_MAX), sentAt));
+      this.unsent.push({ dueAt: this.model.now, count: Math.min(left, FRAME_OPS_MAX) });
+  }
+
+  private sendDue(): void {
+    while (this.unsent.length > 0 && this.open < (this.options.openMax ?? Infinity)) {
+      const { dueAt, count } = this.unsent.shift()!;
+      this.open += count;
+      this.entry.receive(() => this.read(count, dueAt));
+    }
   }
 
   private read(count: number, sentAt: number): void {
@@ -343,16 +356,17 @@ export class Caller {
     const { model, entry } = this;
     const { kind = Kind.acquire, owner } = this.options;
     const admitted = model.owners.map(() => 0);
+    const respond = (isServed: boolean, count: number): void => {
+      this.open -= count;
+      this[isServed ? 'completed' : 'rejected'] += count;
+      if (isServed) this.slowestMs = Math.max(this.slowestMs, model.now - sentAt);
+    };
     op.kind = kind;
     for (let i = 0; i < ops; i++) {
       op.slot = owner ?? this.sent++ % admitted.length;
       if (verdict === 'admit' || entry.gate.admits(op, this.flow, verdict)) admitted[op.slot]++;
-      else this.rejected++;
+      else respond(false, 1);
     }
-    const respond = (isServed: boolean, count: number): void => {
-      this[isServed ? 'completed' : 'rejected'] += count;
-      if (isServed) this.slowestMs = Math.max(this.slowestMs, model.now - sentAt);
-    };
     for (const [slot, count] of admitted.entries()) if (count > 0) entry.send(slot, { count, kind, respond });
   }
 }

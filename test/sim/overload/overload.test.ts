@@ -177,6 +177,52 @@ describe('under a flood', () => {
   });
 });
 
+describe('callers that limit their open requests', () => {
+  const openMax = 40_000;
+
+  it.each([1.05, 1.5, 4])('are shed at %s × the capacity, before their own backlog gets long', (factor) => {
+    const model = new Model(CAPACITY);
+    const [small, load] = [model.call(SMALL), model.call(factor * CAPACITY, { openMax })];
+    // At the lowest rate, the queue takes 5 s to get long.
+    model.run(5_000 + TIMEOUT_MS / 2);
+    model.run(3_000);
+    expectUndisturbed(small, 100);
+    expect(load.slowestMs).toBeLessThan(350);
+    expect(load.completed).toBeGreaterThan(0.95 * CAPACITY * 3_000);
+  });
+
+  it('are shed sooner if the overload returns', () => {
+    const model = new Model(CAPACITY);
+    const load = model.call(1.5 * CAPACITY, { openMax });
+    model.run(6_000);
+    load.perMs = CAPACITY / 2;
+    model.run(1_500);
+    expect(model.owners[0].gate.isShedding).toBe(false);
+    load.perMs = 1.5 * CAPACITY;
+    model.run(TIMEOUT_MS);
+    expect(load.slowestMs).toBeLessThan(2 * LIMITS.shedAgainMs);
+  });
+
+  it.each([
+    { why: 'few requests wait', capacity: 30, openMax: LIMITS.shedQueuedOpsMax },
+    { why: 'requests wait only briefly', capacity: 500, openMax },
+  ])('are not shed while $why', ({ capacity, openMax }) => {
+    const model = new Model(capacity);
+    const bulk = model.call(1.2 * capacity, { openMax });
+    model.run(TIMEOUT_MS);
+    expect(model.owners[0].gate.state.queued).toBeGreaterThan(0);
+    expect(bulk.rejected).toBe(0);
+  });
+
+  it('are not shed while they catch up after a pause of etcd', () => {
+    const model = new Model(CAPACITY);
+    const load = model.call(0.8 * CAPACITY, { openMax });
+    model.owners[0].worker.pausedUntil = 950;
+    model.run(TIMEOUT_MS);
+    expect([load.rejected, model.owners[0].gate.state.queued]).toEqual([0, 0]);
+  });
+});
+
 describe('an outage', () => {
   it.each([1, 3])(
     'of all %i owners leaves its backlog behind a small caller, and nothing is shed',

@@ -30,6 +30,8 @@ const RECOVERY_MS_MAX = 3_000;
 export class Backlogs {
   /** The last sweep at which all destinations were down. */
   outageAt = -Infinity;
+  /** At the last sweep, no destination was stalled or down. */
+  areAllWorking = false;
   private readonly sources: BacklogSources;
   private isRecovering = false;
 
@@ -50,15 +52,13 @@ export class Backlogs {
     return state;
   }
 
-  get isOutage(): boolean {
-    return this.states().every((state) => state === WorkState.down);
-  }
-
   sweep(now: number): void {
-    if (this.isOutage) this.outageAt = now;
+    const states = this.states();
+    if (states.every((state) => state === WorkState.down)) this.outageAt = now;
+    this.areAllWorking = states.every((state) => state === WorkState.working);
     this.isRecovering =
       now - this.outageAt < RECOVERY_MS_MAX &&
-      (this.states().includes(WorkState.down) || this.sources.routing.lacksOwner());
+      (states.includes(WorkState.down) || this.sources.routing.lacksOwner());
   }
 
   fillAt(slot: number): number {

@@ -4,11 +4,11 @@
  *   frame or batch ─► room? ─ yes ─► parsed and routed
  *                      │ no             ▲ lightest caller first
  *                      └─► waits whole ─┤
- *                                       ▼ after too long, or if too much waits
+ *                                       ▼ after too long, if too much waits, or if the queue stands
  *                           its new work is shed, and the process is *shedding*
  *
- * While it is shedding, frames wait only briefly, and ops for a full destination are rejected one by one, so that a
- * slow shard delays no other. Renewals and releases are never rejected here.
+ * While it is shedding, few frames wait and only briefly, and ops for a full destination are rejected one by one, so
+ * that a slow shard delays no other. Renewals and releases are never rejected here.
  */
 import type { Routing } from '../../../cluster/routing/routing.ts';
 import type { Clock } from '../../../platform/clock.ts';
@@ -19,6 +19,7 @@ import { isUpkeep, type Op } from '../../../platform/op.ts';
 import type { Backlogs } from './backlogs.ts';
 import { type Flow, type FlowName, Flows, isMuchLighter, type Verdict, type Waiting } from './flows.ts';
 import { ShedReport } from './shed-report.ts';
+import { StandingQueue } from './standing-queue.ts';
 import { WaitingFlows } from './waiting-flows.ts';
 
 export interface OverloadSettings {
@@ -35,8 +36,8 @@ export interface OverloadSettings {
 const POLL_MS = 2;
 /** A caller's turn. Its responses can then share a write. */
 const QUANTUM_OPS = 256;
-/** For one caller in one sweep. More rejections at once could overflow its socket's buffer. */
-const EXPIRED_OPS_MAX = 32_768;
+/** For one caller in one sweep. More rejections at once would stall the others, or overflow its socket's buffer. */
+const EXPIRED_OPS_MAX = 16_384;
 /** The share of the request timeout for which a frame may wait: usually, and soon after an outage. */
 const PATIENCE = 1 / 2;
 const OUTAGE_PATIENCE = 7 / 8;
@@ -48,6 +49,7 @@ export class Overload {
   isShedding = false;
   private readonly settings: OverloadSettings;
   private readonly waiting = new WaitingFlows();
+  private readonly standing = new StandingQueue();
   /** Ops admitted in this event-loop turn, and since the last sweep. */
   private turnOps = 0;
   private sweepOps = 0;
@@ -56,6 +58,8 @@ export class Overload {
   /** The highest rank that found no room, since the last sweep and in the interval before. */
   private heaviest = 0;
   private heaviestBefore = 0;
+  /** Ops that were added to a full queue in this turn. */
+  private excessOps = 0;
   private shedAt = -Infinity;
   private sweptAt = Infinity;
   private isPolling = false;
@@ -66,6 +70,14 @@ export class Overload {
   private readonly poll = (): void => {
     this.isPolling = false;
     this.drain();
+  };
+  /** Sheds only as much as has arrived. All of a long queue at once would stall the other callers. */
+  private readonly trim = (): void => {
+    const { waiting } = this;
+    const opsMax = Math.max(LIMITS.shedQueuedOpsMax, waiting.ops - this.excessOps);
+    this.excessOps = 0;
+    for (const flow of waiting.all().reverse())
+      while (flow.first !== undefined && (waiting.ops > opsMax || waiting.isOverfull)) this.shedFirst(flow);
   };
 
   constructor(settings: OverloadSettings) {
@@ -90,7 +102,10 @@ export class Overload {
     this.heaviest = Math.max(this.heaviest, flow.rank);
     waiting.add(flow, requests);
     this.pollLater();
-    if (waiting.isOverfull) this.defer(() => this.trim());
+    const isLong = this.isShedding && waiting.ops > LIMITS.shedQueuedOpsMax;
+    if (!isLong && !waiting.isOverfull) return;
+    if (this.excessOps === 0) this.defer(this.trim);
+    this.excessOps += requests.count;
   }
 
   /** Decides on a request that can't wait. Needed only while the process is shedding. */
@@ -139,9 +154,11 @@ export class Overload {
     this.sweptAt = now;
     this.lightOps = 0;
     [this.heaviestBefore, this.heaviest] = [this.heaviest, 0];
+    const patienceMs =
+      requestTimeoutMs * (now - backlogs.outageAt < 2 * requestTimeoutMs ? OUTAGE_PATIENCE : PATIENCE);
+    if (this.hasQueueStood(now, patienceMs)) this.shedAt = now;
     this.isShedding = !isOutage && now - this.shedAt < LIMITS.shedCalmMs;
-    const patience = now - backlogs.outageAt < 2 * requestTimeoutMs ? OUTAGE_PATIENCE : PATIENCE;
-    const oldest = now - Math.min(patience * requestTimeoutMs, this.isShedding ? LIMITS.shedAgeMs : Infinity);
+    const oldest = now - Math.min(patienceMs, this.isShedding ? LIMITS.shedAgeMs : Infinity);
     // The search for renewals parses frames, so it gets only the time that serving has left over.
     let budget = LIMITS.searchedOpsMax - 2 * this.sweepOps;
     this.sweepOps = 0;
@@ -150,6 +167,15 @@ export class Overload {
       budget -= flow.advanceRenewals?.(now - LIMITS.renewalWaitMs, budget) ?? 0;
     }
     this.report.sweep(now);
+  }
+
+  private hasQueueStood(now: number, patienceMs: number): boolean {
+    const { waiting, standing, settings } = this;
+    const limitMs = now - this.shedAt < patienceMs ? Math.min(patienceMs, LIMITS.shedAgainMs) : patienceMs;
+    const isLong = waiting.ops > LIMITS.shedQueuedOpsMax && waiting.hasOlder(now - LIMITS.shedAgeMs);
+    if (isLong && settings.backlogs.areAllWorking) return standing.hasStood(waiting.ops, now, limitMs);
+    standing.reset(now);
+    return false;
   }
 
   private count(flow: Flow, requests: number, now: number): void {
@@ -225,14 +251,8 @@ export class Overload {
     }
   }
 
-  private trim(): void {
-    if (!this.waiting.isOverfull) return;
-    for (const flow of this.waiting.all().reverse())
-      while (flow.first !== undefined && this.waiting.isOverfull) this.shedFirst(flow);
-  }
-
   private shedFirst(flow: Flow): void {
-    if (!this.settings.backlogs.isOutage) this.shedAt = this.settings.clock.now();
+    if (this.settings.backlogs.outageAt !== this.sweptAt) this.shedAt = this.settings.clock.now();
     this.serve(flow, 'shed');
   }
 

@@ -38,6 +38,10 @@ export class WaitingFlows {
     return flow.first === undefined && isMuchLighter(flow.rank, this.lineAt(0)!.rank);
   }
 
+  hasOlder(than: number): boolean {
+    return this.all().some(({ first }) => first !== undefined && first.receivedAt < than);
+  }
+
   /** Lightest first. */
   all(): Flow[] {
     return this.lineAt(0) === undefined ? [] : this.lines.flatMap(({ flows }) => flows);
