@@ -14,6 +14,7 @@ import { type HoldfastServer, pause } from '../../../test/servers/holdfast.ts';
 import { Owners } from '../../../test/servers/owners.ts';
 import type { ManagedProcess } from '../../../test/servers/processes.ts';
 import { applicationText, SmallApplication } from '../../load/small-application.ts';
+import type { ApplicationSettings } from '../../load/small-application-main.ts';
 import { applyWeights } from '../../system/shards.ts';
 import { pidsOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import { underLoad } from './failover.ts';
@@ -68,6 +69,17 @@ const EVENTS = {
       await owner.start();
     }
   },
+  /** Goes on when the restarted process has its share of the slots again, as the manual tells operators to. */
+  async 'rolling-wait'({ owners, targets }) {
+    for (const [i, owner] of owners.entries()) {
+      await owner.stop();
+      await owner.start();
+      await until(async () => {
+        const [owned] = await totalsOf([targets[i]], ['holdfast_slots_owned']);
+        if (!isShare(owned, targets.length)) throw new Error(`the restarted process owns ${owned} slots`);
+      }, SETTLE_POLL);
+    }
+  },
   'etcd-pause': (system) => freeze(pidsOf(system, 'etcd')),
   async 'etcd-quorum'({ cluster }) {
     const majorities = cluster.shards.flatMap(({ members }) => members.slice(1));
@@ -93,7 +105,11 @@ type EventName = keyof typeof EVENTS;
 export const EVENT_NAMES = Object.keys(EVENTS) as EventName[];
 
 /** These need shards of three members, or relays before them, which would change the figures of the others, or take long. */
-const NOT_IN_ALL: ReadonlySet<EventName> = new Set(['etcd-quorum', 'etcd-cut', 'rolling']);
+const NOT_IN_ALL: ReadonlySet<EventName> = new Set(['etcd-quorum', 'etcd-cut', 'rolling', 'rolling-wait']);
+
+function isShare(slots: number, processes: number): boolean {
+  return slots >= (0.8 * LIMITS.slots) / processes;
+}
 
 async function freeze(pids: readonly number[]): Promise<void> {
   for (const pid of pids) process.kill(pid, 'SIGSTOP');
@@ -122,8 +138,7 @@ export async function measureEvents(options: EventOptions, parent: Cluster): Pro
   const filledMs = (await settled(system, options.locks)) - startedAt;
   const memory = owners.map(({ server }) => mebibytes(residentBytes(server.pid))).join(' + ');
   console.log(`${options.locks} locks held after ${filledMs.toFixed(0)} ms, in ${memory}`);
-  // A client that knew only the restarted process would measure how long Node takes to start.
-  const urls = owners.slice(0, Math.max(1, owners.length - 1)).map(({ url }) => url);
+  const urls = applicationUrls(system, options.events);
   const application = cluster.stopLater(await SmallApplication.start({ urls, apiKey }));
   const rows: object[] = [];
   for (const event of options.events) {
@@ -161,6 +176,14 @@ async function start(
   return { ...system, owners: system.processes!.places, apiKey: system.targets[0].apiKey! };
 }
 
+/** A client that knew only a restarted process would measure how long that takes to stop and start. */
+function applicationUrls({ owners }: System, events: readonly EventName[]): ApplicationSettings['urls'] {
+  const all = owners.map(({ url }) => url);
+  if (events.some((event) => event.startsWith('rolling')))
+    return all.map((_, i) => [...all.slice(i), ...all.slice(0, i)]);
+  return all.slice(0, Math.max(1, all.length - 1));
+}
+
 /** Returns the time since which all locks are served, no slot moves, and every slot has a standby copy. */
 async function settled({ targets }: System, locks: number): Promise<number> {
   const metrics = ['slots_owned', 'standby_slots', 'standby_lag_seconds', 'held'].map((m) => `holdfast_${m}`);
@@ -168,7 +191,7 @@ async function settled({ targets }: System, locks: number): Promise<number> {
   await until(async () => {
     const each = await Promise.all(targets.map((target) => totalsOf([target], metrics)));
     const [slots, copies, lag, held] = metrics.map((_, i) => each.reduce((all, one) => all + one[i], 0));
-    const isShared = each.every(([owned]) => owned >= (0.8 * LIMITS.slots) / targets.length);
+    const isShared = each.every(([owned]) => isShare(owned, targets.length));
     const isCopied = targets.length === 1 || (copies === LIMITS.slots && lag < 1);
     const isWhole = slots === LIMITS.slots && held >= locks && isShared && isCopied;
     const state = isWhole ? each.map(([owned, copied]) => `${owned}/${copied}`).join() : '';
