@@ -135,7 +135,9 @@ export async function measureEvents(options: EventOptions, parent: Cluster): Pro
     options.sessions > 0 ? cluster.stopLater(await KeptSessions.open(wsUrls, options.sessions)) : undefined;
   const sessionOf = kept && ((lock: number) => kept.idOf(lock, options.locks));
   await fillOwners(wsUrls, await Owners.read(cluster.endpoints), options.locks, { sessionOf });
-  const filledMs = (await settled(system, options.locks)) - startedAt;
+  const locksLeft = (): number =>
+    options.locks - (kept ? kept.lostSessions * Math.ceil(options.locks / options.sessions) : 0);
+  const filledMs = (await settled(system, locksLeft)) - startedAt;
   const memory = owners.map(({ server }) => mebibytes(residentBytes(server.pid))).join(' + ');
   console.log(`${options.locks} locks held after ${filledMs.toFixed(0)} ms, in ${memory}`);
   const urls = applicationUrls(system, options.events);
@@ -147,7 +149,7 @@ export async function measureEvents(options: EventOptions, parent: Cluster): Pro
       await application.take();
       const from = performance.now();
       const own = await EVENTS[event](system);
-      const settledMs = Math.round((await settled(system, options.locks)) - from);
+      const settledMs = Math.round((await settled(system, locksLeft)) - from);
       const figures = await application.take();
       const stop = own ? `; the stop took ${own.stopMs} ms` : '';
       console.log(`${event}: ${applicationText(figures)}; settled after ${settledMs} ms${stop}`);
@@ -185,7 +187,7 @@ function applicationUrls({ owners }: System, events: readonly EventName[]): Appl
 }
 
 /** Returns the time since which all locks are served, no slot moves, and every slot has a standby copy. */
-async function settled({ targets }: System, locks: number): Promise<number> {
+async function settled({ targets }: System, locks: () => number): Promise<number> {
   const metrics = ['slots_owned', 'standby_slots', 'standby_lag_seconds', 'held'].map((m) => `holdfast_${m}`);
   const stable = { state: '', since: 0, polls: 0 };
   await until(async () => {
@@ -193,7 +195,7 @@ async function settled({ targets }: System, locks: number): Promise<number> {
     const [slots, copies, lag, held] = metrics.map((_, i) => each.reduce((all, one) => all + one[i], 0));
     const isShared = each.every(([owned]) => isShare(owned, targets.length));
     const isCopied = targets.length === 1 || (copies === LIMITS.slots && lag < 1);
-    const isWhole = slots === LIMITS.slots && held >= locks && isShared && isCopied;
+    const isWhole = slots === LIMITS.slots && held >= locks() && isShared && isCopied;
     const state = isWhole ? each.map(([owned, copied]) => `${owned}/${copied}`).join() : '';
     if (isWhole && state === stable.state) stable.polls++;
     else Object.assign(stable, { state, since: performance.now(), polls: 0 });

@@ -76,14 +76,19 @@ export class KeptSessions {
     for (const session of this.sessions.slice(0, count)) session.state = 'abandoned';
   }
 
-  /** The keep-alives since the last call, and the sessions that have ended or missed a deadline so far. */
-  take(): { keepAliveP95Ms: number; lostSessions: number } {
+  /** The sessions that have ended or missed a deadline so far. */
+  get lostSessions(): number {
     const now = performance.now();
-    const { latenciesMs } = this;
-    this.latenciesMs = [];
     const isLost = ({ state, promisedUntil }: Session): boolean =>
       state === 'lost' || (state === 'alive' && promisedUntil < now);
-    return { keepAliveP95Ms: quantile(latenciesMs, 0.95), lostSessions: this.sessions.filter(isLost).length };
+    return this.sessions.filter(isLost).length;
+  }
+
+  /** The keep-alives since the last call, and the lost sessions. */
+  take(): { keepAliveP95Ms: number; lostSessions: number } {
+    const { latenciesMs, lostSessions } = this;
+    this.latenciesMs = [];
+    return { keepAliveP95Ms: quantile(latenciesMs, 0.95), lostSessions };
   }
 
   async stop(): Promise<void> {
