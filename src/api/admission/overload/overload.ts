@@ -36,8 +36,8 @@ export interface OverloadSettings {
 const POLL_MS = 2;
 /** A caller's turn. Its responses can then share a write. */
 const QUANTUM_OPS = 256;
-/** For one caller in one sweep. More rejections at once would stall the others, or overflow its socket's buffer. */
-const EXPIRED_OPS_MAX = 16_384;
+/** In one sweep. A process that sheds takes only a turn's worth at a time, or light callers would wait for it. */
+const EXPIRED_OPS_MAX = 32_768;
 /** The share of the request timeout for which a frame may wait: usually, and soon after an outage. */
 const PATIENCE = 1 / 2;
 const OUTAGE_PATIENCE = 7 / 8;
@@ -58,8 +58,6 @@ export class Overload {
   /** The highest rank that found no room, since the last sweep and in the interval before. */
   private heaviest = 0;
   private heaviestBefore = 0;
-  /** Ops that were added to a full queue in this turn. */
-  private excessOps = 0;
   private shedAt = -Infinity;
   private sweptAt = Infinity;
   private isPolling = false;
@@ -70,14 +68,7 @@ export class Overload {
   private readonly poll = (): void => {
     this.isPolling = false;
     this.drain();
-  };
-  /** Sheds only as much as has arrived. All of a long queue at once would stall the other callers. */
-  private readonly trim = (): void => {
-    const { waiting } = this;
-    const opsMax = Math.max(LIMITS.shedQueuedOpsMax, waiting.ops - this.excessOps);
-    this.excessOps = 0;
-    for (const flow of waiting.all().reverse())
-      while (flow.first !== undefined && (waiting.ops > opsMax || waiting.isOverfull)) this.shedFirst(flow);
+    if (this.isShedding) this.trim(LIMITS.turnOpsMax);
   };
 
   constructor(settings: OverloadSettings) {
@@ -102,10 +93,7 @@ export class Overload {
     this.heaviest = Math.max(this.heaviest, flow.rank);
     waiting.add(flow, requests);
     this.pollLater();
-    const isLong = this.isShedding && waiting.ops > LIMITS.shedQueuedOpsMax;
-    if (!isLong && !waiting.isOverfull) return;
-    if (this.excessOps === 0) this.defer(this.trim);
-    this.excessOps += requests.count;
+    if (waiting.isOverfull) this.defer(() => this.trim(0));
   }
 
   /** Decides on a request that can't wait. Needed only while the process is shedding. */
@@ -162,10 +150,9 @@ export class Overload {
     // The search for renewals parses frames, so it gets only the time that serving has left over.
     let budget = LIMITS.searchedOpsMax - 2 * this.sweepOps;
     this.sweepOps = 0;
-    for (const flow of this.waiting.all()) {
-      this.expire(flow, oldest, isOutage);
+    this.expire(oldest, isOutage);
+    for (const flow of this.waiting.all())
       budget -= flow.advanceRenewals?.(now - LIMITS.renewalWaitMs, budget) ?? 0;
-    }
     this.report.sweep(now);
   }
 
@@ -239,16 +226,24 @@ export class Overload {
     this.isPolling = true;
   }
 
-  private expire(flow: Flow, receivedBefore: number, isOutage: boolean): void {
-    for (
-      let ops = 0;
-      flow.first !== undefined && flow.first.receivedAt < receivedBefore && ops < EXPIRED_OPS_MAX;
-    ) {
-      ops += flow.first.count;
-      // Only routing and the workers know which error an outage gives.
-      if (isOutage) this.serve(flow, 'admit');
-      else this.shedFirst(flow);
-    }
+  private expire(receivedBefore: number, isOutage: boolean): void {
+    const { waiting } = this;
+    const opsMin = waiting.ops - (this.isShedding ? LIMITS.turnOpsMax : EXPIRED_OPS_MAX);
+    for (const flow of waiting.all().reverse())
+      while (flow.first !== undefined && flow.first.receivedAt < receivedBefore && waiting.ops > opsMin) {
+        // Only routing and the workers know which error an outage gives.
+        if (isOutage) this.serve(flow, 'admit');
+        else this.shedFirst(flow);
+      }
+  }
+
+  /** Sheds the heaviest callers' requests while too many wait, and up to `furtherOps` more from a long queue. */
+  private trim(furtherOps: number): void {
+    const { waiting } = this;
+    const opsMax = Math.max(LIMITS.shedQueuedOpsMax, waiting.ops - furtherOps);
+    const isTooLong = (): boolean => waiting.ops > opsMax || waiting.isOverfull;
+    for (const flow of isTooLong() ? waiting.all().reverse() : [])
+      while (flow.first !== undefined && isTooLong()) this.shedFirst(flow);
   }
 
   private shedFirst(flow: Flow): void {
