@@ -1,6 +1,7 @@
 /** `npm run bench -- settings`: one load on different settings, each time on a new system, relative to the first. */
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { TestKafka } from '../../test/servers/kafka.ts';
+import { completedRate } from '../load/completed-rate.ts';
 import { holdfastCores, measureLoad } from '../load/load.ts';
 import { compareVersions, type Metrics } from '../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../runner/scenario.ts';
@@ -57,7 +58,7 @@ async function measure(parent: Cluster, mode: Mode, program: string): Promise<Me
   const cluster = await parent.startAnother('turn');
   const kafka = hasKafka && cluster.stopLater(await TestKafka.start());
   const system = await startSystem(cluster, { ...setup, processes: servers, shards, kafka, program });
-  const { figures } = await measureLoad(system, {
+  const { figures, result } = await measureLoad(system, {
     workload,
     rate,
     seconds,
@@ -71,7 +72,8 @@ async function measure(parent: Cluster, mode: Mode, program: string): Promise<Me
   await cluster.kill();
   const { achieved, p50Ms, p95Ms, p99Ms, commitsPerSecond, failed, cores } = figures;
   const used = { cores: holdfastCores(cores), etcdCores: cores.etcd, loadCores: cores.load };
-  return { achieved, p50Ms, p95Ms, p99Ms, ...used, commitsPerSecond, failed, catchUpSeconds };
+  const completed = completedRate(result);
+  return { achieved, completed, p50Ms, p95Ms, p99Ms, ...used, commitsPerSecond, failed, catchUpSeconds };
 }
 
 await runScenario(command, async (cluster) => ({

@@ -6,6 +6,7 @@ import { residentBytes } from '../../../loadtest/cpu.ts';
 import type { LoadResult } from '../../../loadtest/results/result.ts';
 import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
+import { completedRate } from '../../load/completed-rate.ts';
 import type { LoadRun } from '../../load/driver.ts';
 import { applyLoad } from '../../load/load.ts';
 import { SmallApplication } from '../../load/small-application.ts';
@@ -118,13 +119,4 @@ async function drive(
   const run = { ...load, ...pace, ...names, through, workload: 'client-example', expectsErrors: true };
   const { result } = await applyLoad(system, run).finally(() => clearInterval(sampler));
   return { result, memory };
-}
-
-/**
- * The successful responses per second in the measured time. `achieved` leaves out the ops that were due before it,
- * which are most of them if the servers hold the flood back instead of rejecting it.
- */
-function completedRate({ timeline, seconds }: LoadResult): number {
-  const measured = timeline.filter(({ atSeconds }) => atSeconds > 0 && atSeconds <= seconds);
-  return sum(measured.map(({ answered, rejected = 0 }) => answered - rejected)) / seconds;
 }
