@@ -51,8 +51,8 @@ function cases(): string[] {
 function saturation(result = readResult('saturation')): string[] {
   const [plain, secured] = result.rows.map((row) =>
     withRange(
-      row.median['achieved'],
-      row.runs.map((run) => run['achieved']),
+      row.median['completed'],
+      row.runs.map((run) => run['completed']),
     ),
   );
   return [
@@ -61,7 +61,7 @@ function saturation(result = readResult('saturation')): string[] {
 }
 
 function quorumSaturation(result: Result<'quorum-saturation'>): string[] {
-  const rate = whole(result.rows[0].median['achieved']);
+  const rate = whole(result.rows[0].median['completed']);
   return [
     `On three etcd members, which share its cores and disk, one process saturates at **${rate} ops/s**. ${source(result)}`,
   ];
@@ -96,7 +96,7 @@ function alternatives(result = readResult('alternatives')): string[] {
 }
 
 function audited(results = readAuditResults()): string[] {
-  const { logEventsPerSecond, auditRates: rates } = refit(readResult('model'), results);
+  const { logEventsPerSecond, auditRates: rates } = refit(readResult('model'), results, readResult('held'));
   const published = (owners: number): string => whole(roughly(publishedPerSecond(rates, owners, 1)));
   const [one, three] = results.publishers.rows.map(({ median: of }) => digits(of['cpuUsPerEvent']));
   const needs = (ops: number): string[] => {
@@ -119,7 +119,7 @@ function costs(model = readResult('model')): string[] {
   const {
     costs: { front, lanes: worker, other, etcd },
     ...fitted
-  } = refit(model, readAuditResults());
+  } = refit(model, readAuditResults(), readResult('held'));
   const errors = errorsOf(check(modelPoints(model.samples, model.cores)), 'unseen');
   return [
     table('CPU time of Holdfast and one etcd member | µs', [

@@ -13,7 +13,7 @@ export interface AuditResults {
   readonly sink: Result<'sink'>;
 }
 
-export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResults) {
+export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResults, held: Result<'held'>) {
   const sample = (series: keyof typeof MODEL_POINTS): Sample => {
     const found = samples.find(({ point }) => point.series === series);
     if (found === undefined) throw new Error(`the part model lacks the point "${series}"`);
@@ -35,8 +35,7 @@ export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResul
     return { front: us('front'), lanes: us('lanes'), other: us('other'), etcd: us('etcd') };
   };
   const [few, many] = [sample('100,000 held locks'), sample('1,000,000 held locks')];
-  const perLock = (of: 'holdfast' | 'etcd'): number =>
-    Math.max(0, many.memory[of] - few.memory[of]) / (many.point.held! - few.point.held!);
+  const perLock = (bytes: number, locks: number): number => Math.max(0, bytes) / (locks - few.point.held!);
   const auditCosts = extra(sample('audit log'));
   // Only a real server also reads the events from the shards.
   const logUs = Math.max(auditCosts.other, audit.trail.rows[0].median['cpuUsPerEvent']);
@@ -46,7 +45,9 @@ export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResul
     auditRates: auditRatesOf(audit),
     memory: {
       ...{ locks: few.point.held!, processBytes: few.memory.holdfast, etcdBytes: few.memory.etcd },
-      ...{ processBytesPerLock: perLock('holdfast'), etcdBytesPerLock: perLock('etcd') },
+      // A million locks are too few to stand out from the heaps.
+      processBytesPerLock: perLock(held.bytes - few.memory.holdfast, held.held),
+      etcdBytesPerLock: perLock(many.memory.etcd - few.memory.etcd, many.point.held!),
     },
   };
 }

@@ -13,7 +13,7 @@ import { predict, withExtraCosts } from '../../src/cli/capacity/model.ts';
 import { COSTS } from '../cli/capacity/known-costs.ts';
 import { latencies, newFound, newRun } from './slo/found.ts';
 
-const [model, trail] = [readResult('model'), readAuditResults()];
+const [model, trail, held] = [readResult('model'), readAuditResults(), readResult('held')];
 const unpadded = (text: string): string => text.replaceAll(/([ -])\1+/g, '$1');
 
 test.each(PAGES)('%s shows the stored results', (path) => {
@@ -28,7 +28,12 @@ test('the plot shows the stored result', () => {
 });
 
 test('holdfast capacity uses the fit of the stored results', () => {
-  expect(FITTED).toEqual(JSON.parse(JSON.stringify(refit(model, trail), rounded)));
+  expect(FITTED).toEqual(JSON.parse(JSON.stringify(refit(model, trail, held), rounded)));
+});
+
+test('the fitted memory explains that of ten million locks', () => {
+  const { locks, processBytes, processBytesPerLock } = FITTED.memory;
+  expect((processBytes + (held.held - locks) * processBytesPerLock) / held.bytes).toBeCloseTo(1, 1);
 });
 
 test('a refit recovers the costs of quotas, the audit trail and forwarding', () => {
@@ -42,7 +47,7 @@ test('a refit recovers the costs of quotas, the audit trail and forwarding', () 
     const sustained = { offered: load.rate, achieved: load.rate, failed: 0 };
     return { ...sample, ...predicted, ...sustained, cores: { ...cores, relay: 0 } };
   });
-  const found = refit({ ...model, samples }, trail);
+  const found = refit({ ...model, samples }, trail, held);
   expect(found.costs.front.forward).toBeCloseTo(COSTS.front.forward);
   for (const part of ['front', 'lanes', 'other', 'etcd'] as const) {
     expect(found.securedCosts[part]).toBeCloseTo(secured[part]);
@@ -55,7 +60,7 @@ test.each([
   ['audit log', 'lacks the point "audit log"'],
 ])('a refit without "%s" fails instead of assuming no cost', (series, message) => {
   const samples = model.samples.filter(({ point }) => !point.series.startsWith(series));
-  expect(() => refit({ ...model, samples }, trail)).toThrow(message);
+  expect(() => refit({ ...model, samples }, trail, held)).toThrow(message);
 });
 
 test.each([
