@@ -137,7 +137,7 @@ export async function measureEvents(options: EventOptions, parent: Cluster): Pro
   await fillOwners(wsUrls, await Owners.read(cluster.endpoints), options.locks, { sessionOf });
   const locksLeft = (): number =>
     options.locks - (kept ? kept.lostSessions * Math.ceil(options.locks / options.sessions) : 0);
-  const filledMs = (await settled(system, locksLeft)) - startedAt;
+  const filledMs = (await settled(system, () => options.locks)) - startedAt;
   const memory = owners.map(({ server }) => mebibytes(residentBytes(server.pid))).join(' + ');
   console.log(`${options.locks} locks held after ${filledMs.toFixed(0)} ms, in ${memory}`);
   const urls = applicationUrls(system, options.events);
