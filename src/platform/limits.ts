@@ -115,6 +115,12 @@ export const LIMITS = {
   requestTimeoutMsDefault: 8_000,
   requestTimeoutMsMin: 100,
   requestTimeoutMsMax: 60_000,
+  /** Default and range of the `stop-timeout` setting. The default carries overlapping stops with ten million locks. */
+  stopTimeoutMsDefault: 300_000,
+  stopTimeoutMsMin: 1_000,
+  stopTimeoutMsMax: 3_600_000,
+  /** How much longer than the stop timeout our supervisors wait, so that a stalled process can still exit. */
+  supervisorMarginMs: 10_000,
 
   // ---- overload (api/admission/overload/)
   /** Undecided ops of one worker, from which on frames wait. About 10 ms of its work. */
@@ -613,7 +619,7 @@ export const LIMITS = {
   /** A stopping process sends this many WebSocket clients away in each step, or more if time would run out. */
   dismissedPerStep: 25,
   dismissStepMs: 200,
-  /** Together with the other steps, this must fit into the 30 s that the files in deploy/ allow for stopping. */
+  /** The handover begins only afterwards, and some supervisors allow just 30 s for the whole stop. */
   dismissMsMax: 5_000,
   /** Then it closes the sockets of clients that can't move. This adds to the outage of those with no other server. */
   dismissClosingMsMax: 2_000,
