@@ -17,7 +17,16 @@ import { ROOT } from './holdfast.ts';
 import { serverRuntime } from './runtime.ts';
 
 /** The released commits, oldest first. */
-export const RELEASES = ['97bb1a7', '97d1ec6', 'b1265511', '71d64cba', 'd6d2a892', 'ab66955d', '46e1a7cf'];
+export const RELEASES = [
+  '97bb1a7',
+  '97d1ec6',
+  'b1265511',
+  '71d64cba',
+  'd6d2a892',
+  'ab66955d',
+  '46e1a7cf',
+  '80fe6630',
+];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
 /** The releases that tests run beside this version: all, or as `HOLDFAST_TEST_RELEASES` says. */
 export const RELEASES_TO_RUN = selectedReleases(process.env['HOLDFAST_TEST_RELEASES'] || 'all');

@@ -17,7 +17,15 @@ import { shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
 import { pause, startHoldfast, type HoldfastServer } from '../../../servers/holdfast.ts';
 import { holdfastOf, provideRelease, RELEASES } from '../../../servers/release.ts';
 import { HttpClient } from '../../http.ts';
-import { fillJournal, listed, writeFirst, writeLater, writeWeighted } from './locks.ts';
+import {
+  fillJournal,
+  listed,
+  WIDE_SESSIONS,
+  writeFirst,
+  writeLater,
+  writeWeighted,
+  writeWideSession,
+} from './locks.ts';
 
 /** The time that a process needs to write checkpoints of the slots that it took over. */
 const CHECKPOINTS_MS = 5_000;
@@ -34,6 +42,9 @@ export interface Place {
 /** The fixtures from this release on also have permits, a downgrade and group checkpoints. */
 export const hasGroupCheckpoints = (release: string): boolean =>
   RELEASES.indexOf(release) >= RELEASES.indexOf('71d64cba');
+
+export const hasWideSessions = (release: string): boolean =>
+  RELEASES.indexOf(release) >= RELEASES.indexOf('80fe6630');
 
 /** Whether the data began with a restore. backups.etcd.test.ts has restores of etcd. */
 export const hasTokenFloor = (release: string, { etcd }: Place): boolean =>
@@ -64,12 +75,14 @@ async function make(release: string, place: Place): Promise<unknown[]> {
   const first = await start();
   await writeFirst(new HttpClient(first.url));
   if (hasGroupCheckpoints(release)) await writeWeighted(new HttpClient(first.url));
+  if (hasWideSessions(release)) await writeWideSession(new HttpClient(first.url), WIDE_SESSIONS[0]);
   await first.kill();
   const second = await start();
   const http = new HttpClient(second.url);
   await pause(CHECKPOINTS_MS);
   await writeLater(http);
   if (hasGroupCheckpoints(release)) await fillJournal(http);
+  if (hasWideSessions(release)) await writeWideSession(http, WIDE_SESSIONS[1]);
   const locks = await listed(http);
   await second.kill();
   await (etcd === undefined ? saveFiles(release, folder) : saveKeys(release, etcd));

@@ -58,6 +58,26 @@ export async function writeWeighted(http: HttpClient): Promise<void> {
   await expectStatus(http.downgrade(name, token('downgraded')), 200);
 }
 
+/** One wide session is written before the last checkpoints, and one after them. */
+export const WIDE_SESSIONS = ['wide-session-in-a-checkpoint', 'wide-session-in-the-journal'];
+const locksOf = (sessionId: string): string[] => Array.from({ length: 40 }, (_, i) => `${sessionId}/${i}`);
+
+export async function writeWideSession(http: HttpClient, sessionId: string): Promise<void> {
+  await expectStatus(http.call('POST', '/v1/sessions', { body: { sessionId, ttlMs: DAY_MS } }), 201);
+  for (const name of locksOf(sessionId)) await expectStatus(http.acquire(name, { sessionId }), 201);
+}
+
+/** Checks that the session has all its locks, takes another, and releases them when it ends. */
+export async function expectWideSession(http: HttpClient, sessionId: string): Promise<void> {
+  const names = [`${sessionId}/new`, ...locksOf(sessionId)];
+  const held = () => Promise.all(names.map(async (name) => (await http.get(name)).body.held));
+  await expectStatus(http.acquire(names[0], { sessionId }), 201);
+  await expectStatus(http.call('PUT', `/v1/sessions/${sessionId}`), 200);
+  expect(await held()).toEqual(names.map(() => true));
+  await expectStatus(http.call('DELETE', `/v1/sessions/${sessionId}`), 204);
+  expect(await held()).toEqual(names.map(() => false));
+}
+
 /** Renews other locks until each shard has written every group checkpoint. A successor then starts from those. */
 export async function fillJournal(http: HttpClient): Promise<void> {
   const locks = Array.from({ length: 32 }, (_, i) => ({ name: `filler/${i}`, lockToken: token('filler') }));

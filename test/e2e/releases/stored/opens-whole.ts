@@ -7,8 +7,22 @@ import { GROUPS } from '../../../../src/lock/journal/group-checkpoint.ts';
 import { PROVISION_MS, shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
 import { spawnHoldfast, type HoldfastServer } from '../../../servers/holdfast.ts';
 import { HttpClient } from '../../http.ts';
-import { countGroupCheckpoints, hasGroupCheckpoints, hasTokenFloor, restore } from './fixture.ts';
-import { comeBack, expectClaims, expectGoesOn, expectQueue, listed } from './locks.ts';
+import {
+  countGroupCheckpoints,
+  hasGroupCheckpoints,
+  hasTokenFloor,
+  hasWideSessions,
+  restore,
+} from './fixture.ts';
+import {
+  comeBack,
+  expectClaims,
+  expectGoesOn,
+  expectQueue,
+  expectWideSession,
+  listed,
+  WIDE_SESSIONS,
+} from './locks.ts';
 import { useFolder } from '../../../folder.ts';
 
 /** @param startStore starts an etcd; if omitted, the shards are embedded */
@@ -52,6 +66,7 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
     await expectQueue(http, waiters);
     await expectClaims(http);
     await expectGoesOn(http);
+    if (hasWideSessions(release)) for (const id of WIDE_SESSIONS) await expectWideSession(http, id);
     expect(server.output).not.toMatch(/damaged/);
     // After a restore, the tokens of every slot start from the clock, also of a slot that had no lock.
     const { fencingToken } = (await http.acquire('never-used')).body;
