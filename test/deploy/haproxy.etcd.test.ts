@@ -1,4 +1,7 @@
 /** Which responses the supplied HAProxy configuration retries on another process. */
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { Haproxy } from '../../src/cli/dev/servers/haproxy.ts';
@@ -38,16 +41,37 @@ describe.skipIf(haproxyMissing)('HAProxy', () => {
     expect(await attemptsOf(haproxy.url)).toBe(await attemptsOf(rigs[0].url));
   });
 
+  test('retries a POST whose body arrives after its headers', async () => {
+    const holders = await holdEverywhere();
+    const body = '{"waitMs":200000}';
+    const headers = { 'content-type': 'application/json', 'content-length': body.length };
+    const post = request(`${haproxy.url}/v1/locks/job`, { method: 'POST', headers, agent: false });
+    const responded = once(post, 'response');
+    post.flushHeaders();
+    await sleep(200);
+    post.end(body);
+    await stopProcessOfWait(holders);
+    expect((await responded)[0].resume().statusCode).toBe(201);
+  });
+
   test('moves a wait to another process when its own begins to stop', async () => {
-    // The rigs share no locks, so each needs a holder.
-    const holders = await Promise.all(
-      rigs.map(({ url }) => new HttpClient(url).acquire('job', { ttlMs: 600_000 })),
-    );
+    const holders = await holdEverywhere();
     const wait = new HttpClient(haproxy.url).acquire('job', { waitMs: 200_000 });
+    await stopProcessOfWait(holders);
+    expect((await wait).status).toBe(201);
+  });
+
+  /** The rigs share no locks, so each needs a holder. Returns their tokens. */
+  async function holdEverywhere(): Promise<string[]> {
+    const holding = rigs.map(({ url }) => new HttpClient(url).acquire('job', { ttlMs: 600_000 }));
+    return (await Promise.all(holding)).map(({ body }) => body.lockToken);
+  }
+
+  /** Also frees the lock in the other process. */
+  async function stopProcessOfWait(holders: readonly string[]): Promise<void> {
     await until(() => rigs.some(({ worker }) => worker.waiters.length > 0));
     const other = rigs.findIndex(({ worker }) => worker.waiters.length === 0);
     rigs[1 - other].front.core.rejectClients();
-    await new HttpClient(rigs[other].url).release('job', holders[other].body.lockToken);
-    expect((await wait).status).toBe(201);
-  });
+    await new HttpClient(rigs[other].url).release('job', holders[other]);
+  }
 });
