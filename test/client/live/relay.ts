@@ -4,6 +4,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 export class Relay {
   private readonly server: Server;
   private readonly sockets = new Set<Socket>();
+  private prefix = '';
   /** Where new connections lead. */
   toPort: number;
   /** The delay of each chunk, in each direction. */
@@ -27,14 +28,16 @@ export class Relay {
     });
   }
 
-  static async start(toPort: number): Promise<Relay> {
+  /** `prefix` is the path under which a proxy at `toPort` serves Holdfast. */
+  static async start(toPort: number, prefix = ''): Promise<Relay> {
     const relay = new Relay(toPort);
+    relay.prefix = prefix;
     await new Promise<void>((resolve) => relay.server.listen(0, '127.0.0.1', resolve));
     return relay;
   }
 
   get url(): string {
-    return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}${this.prefix}`;
   }
 
   stop(): void {

@@ -21,6 +21,7 @@ import { provideTool, type ToolName } from './table.ts';
 export const ANNOUNCED = {
   ETCD: () => provideProgram('etcd'),
   HAPROXY: () => provideProgram('haproxy'),
+  NGINX: () => provideTool('nginx'),
   KAFKA_SERVER: () => installJavaInCi().then(() => provideProgram('kafka')),
   POSTGRES_SERVER: () => provideProgram('postgres'),
   REDIS_SERVER: () => provideProgram('redis'),
@@ -56,6 +57,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   // Without root, these tests are skipped.
   [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/conformance\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
+  [/nginx\.etcd|conformance\.clients/, ['NGINX']],
   [/python-hosts\.clients/, ['PYTHON_HOSTS']],
   [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],

@@ -137,6 +137,13 @@ const TOOLS = {
     probe: runs,
     sources: [installed('nft', '/usr/sbin/nft'), debian('nftables', 'usr/sbin/nft')],
   },
+  nginx: {
+    title: 'nginx',
+    variable: 'HOLDFAST_NGINX',
+    probe: printsVersion(/nginx\/([\d.]+)/, ['-v']),
+    minVersion: '1.20',
+    sources: [installed('nginx', '/usr/sbin/nginx'), debian('nginx', 'usr/sbin/nginx')],
+  },
   pgbouncer: {
     title: 'PgBouncer',
     probe: runs,

@@ -250,6 +250,7 @@ export class WebSockets {
       http.auth.rejections.count('origin');
       return exchange.fault('forbidden', UNKNOWN_ORIGIN);
     }
+    if (!exchange.isForThisCluster(request)) return;
     authenticate(http, exchange, authorization, () => {
       exchange.identity.rate.take(1, http.clock.now());
       if (exchange.query !== '') exchange.problem('query', 'this path has no query parameters');
