@@ -62,10 +62,20 @@ export function cover(settings: CoverSettings): void {
   new Cover(settings).step();
 }
 
+/**
+ * Slots leave a term in the order of their numbers. Ops for the first or last of them would follow it to its next
+ * owner, step after step, and reach the others only when the whole handover is over.
+ */
+function middleOf(left: SlotSet, group: SlotSet): number {
+  const slots = [...left].filter((slot) => group.has(slot));
+  return slots[slots.length >> 1];
+}
+
 class Cover {
   private readonly settings: CoverSettings;
   private readonly covered = new SlotSet();
   private singles: Target[] = [];
+  private isFirstStep = true;
 
   constructor(settings: CoverSettings) {
     this.settings = settings;
@@ -99,8 +109,9 @@ class Cover {
     for (const slot of ungrouped) {
       const group = calls.slots.map.slotsWithOwnerOf(slot);
       ungrouped.subtract(group);
-      targets.push({ slot, group });
+      targets.push({ slot: this.isFirstStep ? slot : middleOf(slots, group), group });
     }
+    this.isFirstStep = false;
     return targets;
   }
 
