@@ -4,7 +4,7 @@
  *
  * 1. End the claims that have expired.
  * 2. If the token is known, the request is a retry.
- * 3. Reject a token whose claim has ended, or whose release came first.
+ * 3. Reject a token whose claim has ended, or whose release came first, unless its caller is polling.
  * 4. Reject the op if the lock is in use with another mode or limit.
  * 5. Otherwise grant, queue or reject it.
  */
@@ -28,7 +28,25 @@ export function acquire(decision: Decision, found: number, op: Op, out: Outcome)
   const row = endExpired(decision, first, op);
   const known = findToken(slot, row, op.bytes, op.tokenAt, op.tokenLength);
   if (known !== 0) return retryAcquire(decision, known, op, out);
-  if (slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now)) return out.reject('not_held');
+  if (slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now))
+    return acquireEnded(decision, row, op, out);
+  acquireNew(decision, row, op, out);
+}
+
+/** Decides an acquire whose token has ended. See table/polled-tokens.ts. */
+function acquireEnded(decision: Decision, row: number, op: Op, out: Outcome): void {
+  const { slot, now } = decision;
+  const polled = slot.arena.polled!.find(slot, op, now);
+  if (polled === undefined) return out.reject('not_held');
+  // If the lock is busy, a polling caller expects to hear that, and nobody reads the response to a late copy.
+  const mayClaim = op.waitMs > 0 || isGrantable(slot, row, op);
+  if (!polled.accepts(op) && mayClaim) return out.reject('not_held');
+  acquireNew(decision, row, op, out);
+  if (out.code === 0) polled.claimed();
+}
+
+function acquireNew(decision: Decision, row: number, op: Op, out: Outcome): void {
+  const { slot } = decision;
   const contendedLock = slot.contendedLockOf(row);
   const isUsed = row !== 0 && (contendedLock?.isUsed ?? true);
   if (isUsed && !matchesMode(slot, contendedLock?.oldestRow() ?? row, op.mode, op.limit)) {

@@ -137,6 +137,7 @@ function recordToken(decision: Decision, op: Op): void {
   decision.nextNumber();
   effects.withdrawn(slot, row, WithdrawReason.released, false);
   withdraw(slot, row, true, now);
+  slot.arena.polled!.released(slot, op, now);
 }
 
 export function get(decision: Decision, found: number, op: Op, out: Outcome): void {

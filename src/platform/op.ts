@@ -202,6 +202,8 @@ export class Op {
   connection = 0;
   /** When the request was fully read, in monotonic ms. Must not be earlier, because TTLs count from here. */
   receivedAt = 0;
+  /** Upper bound on a forward's time between two processes, which `receivedAt` leaves out. Whole ms. */
+  transitMs = 0;
   slot = 0;
   /** Keyed hash of the whole key (namespace and name), 32 bits, unsigned. */
   hash = 0;
@@ -256,6 +258,11 @@ export class Op {
   addressBytes: Uint8Array = EMPTY;
   addressAt = 0;
   addressLength = 0;
+
+  /** No server had read the request before this time. */
+  get earliestReceivedAt(): number {
+    return this.receivedAt - this.transitMs;
+  }
 
   /** Whether this is a get that accepts a slightly stale response. */
   get isCachedRead(): boolean {
@@ -324,9 +331,10 @@ export class Op {
     this.metadataLength = 0;
   }
 
-  /** Resets the optional fields, the namespace length and the client's address. */
+  /** Resets the optional fields, the namespace length, the transit time and the client's address. */
   makePlain(): void {
     this.namespaceLength = 0;
+    this.transitMs = 0;
     this.clearOptions();
     this.origin = 0;
     this.attempt = 0;

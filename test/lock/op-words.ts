@@ -43,6 +43,7 @@ export interface OpWords {
   readonly address?: string;
   /** Default: the time when the op runs. */
   readonly receivedAt?: number;
+  readonly transitMs?: number;
 }
 
 /** Returns only few different values on purpose, so that names share hashes, as they may in production. */
@@ -129,5 +130,6 @@ function setNumbers(op: Op, words: OpWords): void {
   op.origin = words.origin ?? 0;
   op.setAddress(Buffer.from(words.address ?? '', 'hex'));
   op.receivedAt = words.receivedAt ?? 0;
+  op.transitMs = words.transitMs ?? 0;
   for (const flag of words.flags ?? []) op.flags |= OpFlag[flag];
 }

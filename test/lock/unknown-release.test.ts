@@ -33,8 +33,8 @@ test('each release starts the time again for which the token is rejected', () =>
   for (let i = 0; i < 2; i++) {
     rig.run(RELEASE);
     rig.now += ENDED_KEEP_MS - 1;
-    expect(rig.run(ACQUIRE).code).toBe('not_held');
   }
+  expect(rig.run(ACQUIRE).code).toBe('not_held');
   rig.now++;
   expect(rig.run(ACQUIRE).status).toBe(201);
 });
@@ -69,4 +69,66 @@ test('watchers, holders and the audit trail see no waiter', () => {
   readTrail(trail.take(0, rig.now)!, ({ kind }) => void kinds.push(kind));
   expect(kinds).toEqual([TrailKind.granted, TrailKind.none, TrailKind.none]);
   expect(rig.notifications).toEqual([]);
+});
+
+describe('a caller that polls with one token, and releases it after each try', () => {
+  /** Runs the ops 100 ms apart, and returns the result of the first. */
+  function inTurn(rig: SlotRig, ...ops: OpWords[]): string {
+    const [first] = ops.map((op) => {
+      rig.now += 100;
+      return rig.run(op);
+    });
+    return first.code || (first.queued ? 'queued' : 'granted');
+  }
+
+  /** The lock was busy for three tries, and is free now. */
+  function polled(cycle = [ACQUIRE, RELEASE]): SlotRig {
+    const rig = new SlotRig();
+    rig.run(OTHER);
+    for (let i = 0; i < 3; i++) expect(inTurn(rig, ...cycle)).toBe('lock_held');
+    rig.run({ ...OTHER, kind: 'release' });
+    return rig;
+  }
+
+  test.each<[string, OpWords[]]>([
+    ['a plain acquire', [ACQUIRE, RELEASE]],
+    ['two releases per try', [ACQUIRE, RELEASE, RELEASE]],
+    ['two acquires per try', [ACQUIRE, ACQUIRE, RELEASE]],
+    ['a session', [{ ...ACQUIRE, session: 's', ttlMs: 9_000, flags: ['newStub'] }, RELEASE]],
+    ['an atomic batch', [{ ...ACQUIRE, batch: 'uuid:b' }, RELEASE]],
+  ])('gets the free lock at once, with %s', (_, cycle) => {
+    expect(inTurn(polled(cycle), ...cycle)).toBe('granted');
+  });
+
+  test('is queued again after each wait that has ended', () => {
+    const rig = new SlotRig();
+    rig.run(OTHER);
+    const wait = { ...ACQUIRE, waitMs: 5_000, attempt: 1 };
+    const results = [1, 2, 3, 4].map(() => inTurn(rig, wait, { ...wait, kind: 'cancel' }, RELEASE));
+    expect(results).toEqual(['queued', 'not_held', 'queued', 'queued']);
+  });
+
+  test.each(['takeOver', 'handOver'] as const)('loses two tries to a %s', (change) => {
+    const rig = polled();
+    rig[change]();
+    expect([1, 2, 3].map(() => inTurn(rig, ACQUIRE, RELEASE))).toEqual(['not_held', 'not_held', 'granted']);
+  });
+
+  test.each<[string, OpWords[], Partial<OpWords>]>([
+    ['that its release has overtaken', [RELEASE], {}],
+    ['that was read before the last release', [], { receivedAt: 1_550 }],
+    ['that was between two servers at the last release', [], { transitMs: 150 }],
+    ['that a server has resent', [], { waitMs: 5_000, attempt: 1, flags: ['resumed'] }],
+    ['whose claim has ended', [ACQUIRE, RELEASE], {}],
+  ])('gets nothing from an acquire %s', (_, before, options) => {
+    const rig = polled();
+    for (const op of before) inTurn(rig, op);
+    expect(inTurn(rig, { ...ACQUIRE, ...options })).toBe('not_held');
+  });
+
+  test('is not confused with a client that gives up while copies of its acquire are in the network', () => {
+    const rig = new SlotRig();
+    inTurn(rig, OTHER, ACQUIRE, RELEASE, RELEASE, { ...OTHER, kind: 'release' });
+    expect([1, 2].map(() => inTurn(rig, ACQUIRE))).toEqual(['not_held', 'not_held']);
+  });
 });

@@ -15,6 +15,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
 import { Listeners } from './listeners.ts';
+import { PolledTokens } from './polled-tokens.ts';
 import { RowBits, RowField, RowHeads } from './row-layout.ts';
 
 const { TIMER, LENGTHS, CLASS, HEAD_BYTES } = RowField;
@@ -73,6 +74,8 @@ export class Arena extends RowHeads {
   wheelTable = 0;
   /** The ended tokens of all tables. The first slot of the arena creates it. */
   ended: EndedTokens | undefined = undefined;
+  /** Exceptions to `ended`, and created with it. */
+  polled: PolledTokens | undefined = undefined;
   private listenerTable: Listeners | undefined;
   /** Number of tables created in this arena. */
   private tables = 0;
@@ -103,6 +106,7 @@ export class Arena extends RowHeads {
 
   /** The ended tokens of all tables. Each is kept for `keepMs`. */
   endedTokens(keepMs: number): EndedTokens {
+    this.polled ??= new PolledTokens(keepMs);
     return (this.ended ??= new EndedTokens(keepMs, this.tablesMax));
   }
 

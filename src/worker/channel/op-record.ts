@@ -38,7 +38,8 @@ export const RecordField = {
   METADATA_LENGTH: 46, // u16
   TOKEN_LENGTH: 48, // u8
   PRINCIPAL_LENGTH: 49, // u8
-  KEY: 50,
+  TRANSIT: 50, // u16
+  KEY: 52,
 } as const;
 
 /** Bits of the kind byte. */
@@ -46,7 +47,8 @@ export const RecordBits = { HAS_MORE: 0x80, HAS_ADDRESS: 0x40, KIND_BITS: 0x3f }
 
 const { SIZE, KIND, FLAGS, ID, CONNECTION, HASH, RECEIVED_AT, FENCING_TOKEN, TTL, ORIGIN, SLOT } =
   RecordField;
-const { KEY_LENGTH, OWNER_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, PRINCIPAL_LENGTH, KEY } = RecordField;
+const { KEY_LENGTH, OWNER_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, PRINCIPAL_LENGTH, TRANSIT, KEY } =
+  RecordField;
 const { HAS_MORE, HAS_ADDRESS, KIND_BITS } = RecordBits;
 
 /** A batch that is being filled or read, as bytes and as a DataView. */
@@ -99,6 +101,7 @@ export function writeRecord(batch: BatchBytes, op: Op): void {
   view.setUint16(at + METADATA_LENGTH, op.metadataLength, true);
   view.setUint8(at + TOKEN_LENGTH, op.tokenLength);
   view.setUint8(at + PRINCIPAL_LENGTH, op.principalLength);
+  view.setUint16(at + TRANSIT, op.transitMs, true);
   view.setUint32(at + ORIGIN, op.origin, true);
   const source = viewOf(op.bytes);
   let to = at + KEY;
@@ -181,6 +184,7 @@ export function readRecord(batch: BatchBytes, at: number, op: Op): number {
   op.ownerAt = op.tokenAt + op.tokenLength;
   op.metadataAt = op.ownerAt + op.ownerLength;
   op.makePlain();
+  op.transitMs = view.getUint16(at + TRANSIT, true);
   op.origin = view.getUint32(at + ORIGIN, true);
   op.principalAt = op.metadataAt + op.metadataLength;
   op.principalLength = view.getUint8(at + PRINCIPAL_LENGTH);

@@ -283,3 +283,17 @@ describe('socket maintenance', () => {
     expect(pair.cable.closedWith?.code).toBe(1012);
   });
 });
+
+test('a forward that was held up on the link shows how early it may have been read', () => {
+  const pair = Pair.up();
+  const { sender, owner, cable } = pair;
+  const readAt = owner.clock.now() - 40.5;
+  cable.holdThere = true;
+  sender.forward(pair.op(1, { receivedAt: sender.clock.now() - 40.5 }));
+  pair.pass(200);
+  cable.holdThere = false;
+  pair.run();
+  const { earliestReceivedAt } = owner.taken[0].op;
+  expect(earliestReceivedAt).toBeLessThanOrEqual(readAt);
+  expect(earliestReceivedAt).toBeGreaterThan(readAt - 5);
+});

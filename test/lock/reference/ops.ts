@@ -2,7 +2,7 @@
  * The ops of the reference model. Each method has the documented rules of one op, in
  * the order in which they apply.
  */
-import { isOnStub, keyOf, type OpWords } from '../op-words.ts';
+import { hashOf, isOnStub, keyOf, type OpWords } from '../op-words.ts';
 import { limitOf, type Lock, mayHave, type Member, modeOf, newTimes, type Stub } from './rows.ts';
 import { isSame, ReferenceSlot } from './slot.ts';
 import type { OpResult } from '../slot-rig.ts';
@@ -59,7 +59,25 @@ export class Reference extends ReferenceSlot {
     const lock = this.settle(op.name);
     const known = lock.members.find((member) => member.token === op.token);
     if (known !== undefined) return this.repeat(op, lock, known, sessionKey);
-    if (this.remembers(op.name, op.token!)) return say(410, 'not_held');
+    if (!this.remembers(op.name, op.token!)) return this.acquireNew(op, lock);
+    const poll = this.pollOf(op);
+    if (poll === undefined || op.flags?.includes('keyed')) return say(410, 'not_held');
+    const isFresh = (op.receivedAt ?? this.now) > poll.releasedAt && !op.flags?.includes('resumed');
+    if (isFresh) poll.steps += 'A';
+    const isNewTry = isFresh && /(R+)[AC]+\1A+$/.test(poll.steps);
+    if (!isNewTry && (op.waitMs || mayHave(op, lock, lock.waiters))) return say(410, 'not_held');
+    const response = this.acquireNew(op, lock);
+    if (response.code === '') poll.steps += 'C';
+    return response;
+  }
+
+  private pollOf({ name, token }: OpWords): { steps: string; releasedAt: number } | undefined {
+    const poll = this.polls.get(`${hashOf(name)} ${token}`);
+    return poll !== undefined && this.now - poll.releasedAt < this.keepMs ? poll : undefined;
+  }
+
+  private acquireNew(op: OpWords, lock: Lock): OpResponse {
+    const [sessionKey, batchKey] = [stubKey(op, 'session'), stubKey(op, 'batch')];
     if (lock.rule !== undefined && !goTogether(lock.rule.op, op))
       return { ...say(409, 'mode_conflict'), ...this.tellLock(lock) };
     const principal = op.principal ?? '';
@@ -204,6 +222,8 @@ export class Reference extends ReferenceSlot {
     if (pending !== undefined) this.endHolder(lock, pending, 'released');
     if (!lock.members.some(({ token }) => token === op.token)) {
       this.counter += 2;
+      const steps = `${this.pollOf(op)?.steps ?? ''}R`;
+      this.polls.set(`${hashOf(op.name)} ${op.token}`, { steps, releasedAt: this.now });
       this.remember({ name: op.name, token: op.token!, op: { ...op, flags: [] } });
     }
     if (pending !== undefined) this.grantWaiting(op.name);

@@ -36,6 +36,8 @@ export class ReferenceSlot {
   /** Locks that may have become free for a waiter, in this order. */
   readonly free = new Set<string>();
   private readonly ended = new Map<string, number>();
+  /** By token: its releases that found no claim (R), its acquires (A) and its claims (C), since the first release. */
+  readonly polls = new Map<string, { steps: string; releasedAt: number }>();
   private latest = 0;
   private latestKeyed = 0;
   private open: Away[] = [];
@@ -357,6 +359,7 @@ export class ReferenceSlot {
 
   /** Removes what exists only in the owner's memory. Returns everything that has times. */
   private detachAll(): { times: Times; ttlMs: number }[] {
+    this.polls.clear();
     this.open = [];
     this.inFlight = undefined;
     const locks = [...this.locks.values()];

@@ -322,6 +322,8 @@ export class PeerSocket implements Connection {
     // fresh.
     const ageMs = now - reader.sentAt;
     const isTooOld = ageMs > Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2);
+    // One more, because `waitedMs` is rounded down.
+    const transitMs = isTooOld ? 0 : Math.max(0, Math.ceil(ageMs)) + 1;
     while (reader.next(op)) {
       if (isFull && (isFullForUpkeep || !isUpkeep(op.kind))) {
         this.reject(op.id, 'overloaded');
@@ -331,6 +333,7 @@ export class PeerSocket implements Connection {
       op.connection = number;
       op.flags |= OpFlag.forwarded;
       op.receivedAt = now - waitedMs;
+      op.transitMs = transitMs;
       const isFresh =
         !isTooOld && waitedMs + ageMs <= requestTimeoutMs && !this.wouldOvertake(op.slot, seenRejections);
       if (!isFresh) {
