@@ -44,8 +44,8 @@ export class Outcome {
   retryAfterMs = 0;
   /** sessionRenew, sessionGet, sessionEnd, widening: the session's slots. Valid until the next op. */
   sessionSlots: SessionSlots | undefined;
-  /** Ops with the flag `wide` on a wide session: its age in ms, Infinity if that is unknown. Otherwise -1. */
-  wideAgeMs = -1;
+  /** Ops with the flag `wide` on a wide session: the time since `SessionSlots.intactAt`. Otherwise -1. */
+  sinceIntactMs = -1;
   /** sessionJoin: the former state of the slot; `pending` also for a new one. */
   slotState: SessionSlot = SessionSlot.pending;
 
@@ -66,7 +66,7 @@ export class Outcome {
     this.limit = 0;
     this.retryAfterMs = 0;
     this.sessionSlots = undefined;
-    this.wideAgeMs = -1;
+    this.sinceIntactMs = -1;
     this.slotState = SessionSlot.pending;
   }
 

@@ -13,7 +13,6 @@
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
-import { heldSince } from './held-time.ts';
 import { renewRow } from './claim-ops.ts';
 import { hasLostPrincipal } from './journal/session-labels.ts';
 import { JOINED_BYTES_MAX } from './journal/effects.ts';
@@ -32,58 +31,43 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   if (row === 0 || !mayUse(decision, row, op)) return out.reject('session_ended');
   out.status = 200;
   out.setClaim(slot.claims, row);
+  const slots = slot.extras.sessionSlots.get(row)!;
+  slots.serve(slot.servedFrom);
   const knowsWide = (op.flags & OpFlag.wide) !== 0;
-  if (knowsWide && op.kind === Kind.sessionJoin) widen(decision, row, op.fencingToken);
-  if (knowsWide) out.wideAgeMs = wideAgeMs(decision, row);
-  const isWide = out.wideAgeMs >= 0;
-  switch (op.kind) {
-    case Kind.sessionRenew:
-      out.sessionSlots = slot.extras.sessionSlots.get(row);
-      // A wide session must not outlive its stubs, because it can't tell later that some are missing.
-      if (isWide && (op.flags & OpFlag.afterStubs) === 0) return;
-      slot.claims.disarm(row);
-      out.armable = true;
-      return;
-    case Kind.sessionGet:
-      out.sessionSlots = slot.extras.sessionSlots.get(row);
-      return;
-    case Kind.sessionEnd:
-      out.sessionSlots = slot.extras.sessionSlots.get(row);
-      closeWithClaims(decision, row, EndReason.released);
-      return;
-    case Kind.sessionJoin:
-      if (knowsWide) {
-        out.sessionSlots = slot.extras.sessionSlots.get(row);
-        return;
-      }
-      out.slotState = slot.extras.sessionSlots.get(row)!.get(op.fencingToken) ?? SessionSlot.pending;
-      return joinSlot(decision, row, op.fencingToken, SessionSlot.pending);
-    default:
-      return joinSlot(decision, row, op.fencingToken, isWide ? SessionSlot.pending : SessionSlot.active);
+  if (op.kind === Kind.sessionActivate) {
+    const state = knowsWide && slots.isWide ? SessionSlot.pending : SessionSlot.active;
+    return joinSlot(decision, row, op.fencingToken, state);
   }
-}
-
-/** See `Outcome.wideAgeMs`. The stored form of a wide session is just a long list of pending slots. */
-function wideAgeMs({ slot, now }: Decision, row: number): number {
-  const { pendingCount, wasWidened } = slot.extras.sessionSlots.get(row)!;
-  if (pendingCount <= LIMITS.narrowSessionSlotsMax) return -1;
-  if (slot.fencingToken(row) <= slot.servedFrom) return Infinity;
-  if (!wasWidened) return -1;
-  return slot.promisedUntil(row) === 0 ? 0 : heldSince(slot.grantedAt(row), now);
+  if (op.kind === Kind.sessionJoin && !knowsWide) {
+    out.slotState = slots.get(op.fencingToken) ?? SessionSlot.pending;
+    return joinSlot(decision, row, op.fencingToken, SessionSlot.pending);
+  }
+  if (op.kind === Kind.sessionJoin) widen(decision, row, op);
+  const isWide = knowsWide && slots.isWide;
+  out.sessionSlots = slots;
+  if (isWide) out.sinceIntactMs = Math.max(0, decision.now - slots.intactAt!);
+  if (op.kind === Kind.sessionEnd) closeWithClaims(decision, row, EndReason.released);
+  if (op.kind !== Kind.sessionRenew) return;
+  // A wide session must not outlive its stubs, because it can't tell later that some are missing.
+  if (isWide && (op.flags & OpFlag.afterStubs) === 0) return;
+  if (isWide) slots.intactAt = Math.max(slots.intactAt!, op.earliestReceivedAt);
+  slot.claims.disarm(row);
+  out.armable = true;
 }
 
 /**
- * Joins all slots of a place, of which `last` is the highest, and makes the session's active slots pending. The
+ * Joins all slots of a place, of which the op names the highest, and makes the session's active slots pending. The
  * sender has found their stubs. Stops when the entry is full; the response shows how far it got.
  */
-function widen(decision: Decision, row: number, last: number): void {
+function widen(decision: Decision, row: number, op: Op): void {
+  const last = op.fencingToken;
   const { slot, effects } = decision;
   const slots = slot.extras.sessionSlots.get(row)!;
   const wanted: number[] = [];
   for (let of = last - (last % LIMITS.slots); of <= last; of++)
     if (slots.get(of) === undefined) wanted.push(of);
   for (const [of, state] of slots.few) if (state === SessionSlot.active) wanted.push(of);
-  slots.wasWidened = true;
+  if (!slots.isWide) slots.intactAt = op.earliestReceivedAt;
   // Most effects are far shorter than their bound.
   while (wanted.length > 0 && effects.bytesLeft() >= 2 * JOINED_BYTES_MAX) {
     const fitting = wanted.splice(0, Math.floor(effects.bytesLeft() / JOINED_BYTES_MAX) - 1);

@@ -16,7 +16,7 @@ import { latin1 } from './latin1.ts';
 import type { SessionSlots } from './session-state/session-slots.ts';
 import { RowFlag } from './table/row-kinds.ts';
 import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
-import { findStub } from './table/stubs.ts';
+import { boundCount, findStub } from './table/stubs.ts';
 import type { Waiter } from './waiter.ts';
 import { unarmAll } from './table/rows.ts';
 
@@ -90,6 +90,8 @@ export class Slot extends ClaimTable {
   /** The rows still have the times of an earlier term. Call `dropOldTimes` before using any. */
   hasOldTimes = false;
   private maybeExtras: Extras | undefined;
+  /** The keys (latin1) of the stubs in `ended` whose replayed end was no expiry. In memory only. */
+  private releasedStubs: Set<string> | undefined;
 
   /**
    * @param endedKeepMs how long the token of an ended claim is rejected: twice the
@@ -233,6 +235,20 @@ export class Slot extends ClaimTable {
     return this.ended.has(this.tableIndex, 0, viewOf(key), at, length, now);
   }
 
+  /** Call before the end of a session's stub is replayed. The ended tokens don't keep its reason. */
+  replaysStubEnd(row: number, isReleased: boolean): void {
+    // A stub that expires empty leaves no trace.
+    if (!isReleased && boundCount(this.arena, row) === 0) return;
+    const key = latin1(this.bytes, this.keyAt(row), this.keyLength(row));
+    if (isReleased) (this.releasedStubs ??= new Set()).add(key);
+    else this.releasedStubs?.delete(key);
+  }
+
+  /** True if the journal has shown that the client ended this stub's session. */
+  wasStubReleased(key: Uint8Array, at: number, length: number): boolean {
+    return this.releasedStubs?.has(latin1(key, at, length)) ?? false;
+  }
+
   /** The ContendedLock of the lock of `row`; undefined for a lock with a single holder, and for row 0. */
   contendedLockOf(row: number): ContendedLock | undefined {
     return this.isContended(row) ? this.extras.contendedLocks.get(row) : undefined;
@@ -261,6 +277,9 @@ export class Slot extends ClaimTable {
   forgetEnded(now: number): void {
     this.ended.forget(this.tableIndex, now);
     this.maybeExtras?.endedKeyed.forget(0, now);
+    if (this.releasedStubs === undefined) return;
+    for (const key of this.releasedStubs)
+      if (!this.hasEndedStub(Buffer.from(key, 'latin1'), 0, key.length, now)) this.releasedStubs.delete(key);
   }
 
   /** True if the slot must not get more rows. */

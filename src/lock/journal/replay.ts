@@ -156,6 +156,7 @@ function applyToRow(slot: Slot, row: number, effect: Effect, now: number): boole
         endClaim(slot, holder, EndReason.forced, now);
       return true;
     case EffectKind.closed:
+      if (kind === RowKind.stub) slot.replaysStubEnd(row, effect.reason === EndReason.released);
       if (isStub)
         closeStub(slot, row, effect.reason as EndReason, now, (onStub) => endBoundRow(slot, onStub, now));
       return isStub;

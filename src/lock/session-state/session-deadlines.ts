@@ -17,8 +17,8 @@ export interface StubName {
 
 /** Ids are positive 32-bit integers, because a stub's row stores one. */
 const ID_MAX = 2 ** 30;
-/** About 6 MiB. The oldest loss is forgotten first. */
-const LOSSES_MAX = 65_536;
+/** About 6 MiB. */
+const EVENTS_MAX = 65_536;
 
 export class SessionDeadline implements StubName {
   readonly id: number;
@@ -66,8 +66,10 @@ export class SessionDeadline implements StubName {
 export class SessionDeadlines {
   readonly byId = new Map<number, SessionDeadline>();
   private readonly byHash = new Map<number, SessionDeadline>();
-  /** By session: when it last lost claims in this worker, or was ended (monotonic ms). Oldest first. */
-  private readonly losses = new Map<string, number>();
+  /** Claims of the session have expired. */
+  readonly losses = new SessionEvents();
+  /** The session's client has ended it. */
+  readonly ends = new SessionEvents();
   private lastId = 0;
 
   find(shard: number, name: StubName): SessionDeadline | undefined {
@@ -100,26 +102,32 @@ export class SessionDeadlines {
     } else if (deadline.next === undefined) this.byHash.delete(hash);
     else this.byHash.set(hash, deadline.next);
   }
+}
 
-  recordLoss(name: StubName, now: number): void {
+/** When something last happened to each session in this worker (monotonic ms). The oldest is forgotten first. */
+class SessionEvents {
+  private readonly times = new Map<string, number>();
+
+  record(name: StubName, now: number): void {
     const text = textOf(name);
-    if (!this.losses.has(text) && this.losses.size >= LOSSES_MAX) this.forgetOlderLosses();
-    this.losses.set(text, now);
+    if (!this.times.has(text) && this.times.size >= EVENTS_MAX) this.forgetOldest();
+    this.times.set(text, now);
   }
 
-  /** An earlier loss was one of an earlier session with the same id, and is forgotten. */
-  hasLossSince(name: StubName, since: number): boolean {
+  /** An earlier event was one of an earlier session with the same id, and is forgotten. */
+  hasSince(name: StubName, since: number): boolean {
+    if (this.times.size === 0) return false;
     const text = textOf(name);
-    if ((this.losses.get(text) ?? -Infinity) > since) return true;
-    this.losses.delete(text);
+    if ((this.times.get(text) ?? -Infinity) >= since) return true;
+    this.times.delete(text);
     return false;
   }
 
   /** Many at once, because finding the first key of a Map gets slower with each deletion. */
-  private forgetOlderLosses(): void {
-    for (const text of this.losses.keys()) {
-      if (this.losses.size <= (3 / 4) * LOSSES_MAX) return;
-      this.losses.delete(text);
+  private forgetOldest(): void {
+    for (const text of this.times.keys()) {
+      if (this.times.size <= (3 / 4) * EVENTS_MAX) return;
+      this.times.delete(text);
     }
   }
 }

@@ -12,8 +12,26 @@ export class SessionSlots {
   /** All pending slots, once there have been more than a narrow session has. */
   manyPending: SlotSet | undefined = undefined;
   pendingCount = 0;
-  /** This owner has widened the session. In memory only. */
-  wasWidened = false;
+
+  // ---- in memory only
+  /**
+   * Until this time (monotonic ms), a wide session had lost no lock: its widening or its last complete keep-alive
+   * began then. -Infinity: unknown. undefined: the session is narrow.
+   */
+  intactAt: number | undefined = undefined;
+  /** The `servedFrom` of the home's slot for which `intactAt` holds. */
+  private servedFrom = -1;
+
+  get isWide(): boolean {
+    return this.intactAt !== undefined && this.pendingCount > LIMITS.narrowSessionSlotsMax;
+  }
+
+  /** Call before each op. A new owner can tell a wide session only by its long list of pending slots. */
+  serve(servedFrom: number): void {
+    if (servedFrom === this.servedFrom) return;
+    this.servedFrom = servedFrom;
+    this.intactAt = this.pendingCount > LIMITS.narrowSessionSlotsMax ? -Infinity : undefined;
+  }
 
   get(slot: number): SessionSlot | undefined {
     return this.manyPending?.has(slot) ? SessionSlot.pending : this.few.get(slot);

@@ -87,7 +87,7 @@ export function recordLoss(arena: Arena, stub: number, now: number): void {
   const at = stub - arena.base;
   if ((arena.flags(at) & RowFlag.kind) !== RowKind.stub) return;
   const [keyLength, principalLength] = [arena.keyLength(at), arena.principalLength(at)];
-  arena.deadlines?.recordLoss({ view: arena.view, at: arena.keyAt(at), keyLength, principalLength }, now);
+  arena.deadlines?.losses.record({ view: arena.view, at: arena.keyAt(at), keyLength, principalLength }, now);
 }
 
 /** The number of claims and waiters that are bound to the stub. */

@@ -4,7 +4,7 @@
  *
  *   from the home    slots := (slot:u16 state:u8)*          little-endian
  *   … if it is wide  the pending slots as bits, then `slots` with the active ones. The section `queue` has the
- *                    length of the bits, and in place of `retryAfterMs` the session's age in ms
+ *                    length of the bits, and in place of `retryAfterMs` the `sinceIntactMs` of `WideSlots`
  *   from a term      isLost:u8, then the slots that the op has covered, as bits. `queue` has the number of locks
  *
  * The last two are sent only in response to the flag `wide`.
@@ -24,8 +24,8 @@ export interface SessionSlot {
 export interface WideSlots {
   /** Shared with other sessions, so it must not be changed. */
   readonly pending: SlotSet;
-  /** An upper bound. */
-  readonly ageMs: number;
+  /** The session had lost no lock this long ago. Version 0.7.0 sends the session's age. */
+  readonly sinceIntactMs: number;
 }
 
 /** What a term has done with a wide session. */
@@ -36,7 +36,7 @@ export interface Coverage {
 }
 
 const SLOT_BYTES = 3;
-const AGE_MS_MAX = 0xffff_ffff;
+const SINCE_INTACT_MS_MAX = 0xffff_ffff;
 const coverage = new GrowingBytes();
 /** Most wide sessions list the same slots, and each copy would be memory outside the heap. */
 let lastPending = new SlotSet();
@@ -54,12 +54,12 @@ export function describeWideSlots(
   response: OpResponse,
   out: GrowingBytes,
   pending: SlotSet,
-  ageMs: number,
+  sinceIntactMs: number,
 ): void {
   addBits(out, pending);
   response.sections |= Section.queue;
   response.queueLength = pending.bytes.length;
-  response.retryAfterMs = Math.min(AGE_MS_MAX, Math.ceil(ageMs));
+  response.retryAfterMs = Math.min(SINCE_INTACT_MS_MAX, Math.ceil(sinceIntactMs));
 }
 
 /** Reads the slots that the home lists one by one. @throws ProtocolError */
@@ -83,7 +83,7 @@ export function readWideSlots(response: OpResponse): WideSlots | undefined {
   if ((sections & Section.queue) === 0) return undefined;
   const bits = detailBytes.subarray(detailAt, detailAt + queueLength);
   if (Buffer.compare(bits, lastPending.bytes) !== 0) lastPending = new SlotSet(new Uint8Array(bits));
-  return { pending: lastPending, ageMs: retryAfterMs };
+  return { pending: lastPending, sinceIntactMs: retryAfterMs };
 }
 
 /** Makes `response` the one of a term. It is valid until the next call. */

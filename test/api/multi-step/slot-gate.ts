@@ -86,6 +86,11 @@ export class SlotGate {
     while (!this.worker.isServing) await clock.run(1);
   }
 
+  /** Marks all rows as inherited from another owner. The worker keeps the rest of its memory. */
+  pretendHandover(): void {
+    for (const slot of this.worker.slots) slot.servedFrom = slot.counter;
+  }
+
   slotOfKey(bytes: Uint8Array, keyAt = 0, keyLength = bytes.length): number {
     return hashOf(bytes, keyAt, keyLength) % this.slots;
   }

@@ -21,7 +21,7 @@ const CAPPED: readonly (readonly [RegExp, number])[] = [
   [/^(Membership\.peers|Peer\.|FrameWriter\.groups|Evictor\.)|\.suspect/, LIMITS.absentSuspectsMax + 2],
   [/^InboundForwards\.terms/, LIMITS.slotsOverRegions],
   [/^KnownSessions\./, LIMITS.knownSessionSlotsMax],
-  [/^SessionDeadlines\.losses/, 65_536],
+  [/^SessionEvents\./, 65_536],
   [/^ShardTtls\.judged/, 4_096],
   [/^UsageTable\./, 2 * LIMITS.usageEntriesMax],
   [/^keys group-checkpoint/, 3 * GROUPS],

@@ -19,8 +19,12 @@ function stubOp(kind: WorkerOp['kind'], worker: RigWorker, more: Partial<WorkerO
 }
 
 /** Returns the slots that the renewal has covered. */
-async function renew(worker: RigWorker, ageMs = UNKNOWN_AGE_MS): Promise<number[] | 'lost'> {
-  const op = stubOp('stubRenew', worker, { flags: ['wide', 'opensPlace'], fencingToken: ageMs });
+async function renew(
+  worker: RigWorker,
+  ageMs = UNKNOWN_AGE_MS,
+  more: Partial<WorkerOp> = {},
+): Promise<number[] | 'lost'> {
+  const op = stubOp('stubRenew', worker, { flags: ['wide', 'opensPlace'], fencingToken: ageMs, ...more });
   const bytes = Buffer.from((await worker.ask(op)).detail, 'latin1');
   return bytes[0] === 1 ? 'lost' : [...new SlotSet(bytes.subarray(1))];
 }
@@ -69,6 +73,37 @@ it("reports locks that have expired under the slot's previous owner", async () =
   expect(await renew(b)).toBe('lost');
   rig.checkRun();
 });
+
+it("rejects a renewal that the session's end has overtaken, but not one of a later session", async () => {
+  const { rig, a } = await alone();
+  await renew(a);
+  await a.ask(stubOp('stubEnd', a, { flags: ['wide'] }));
+  await rig.run(100);
+  expect(await renew(a, UNKNOWN_AGE_MS, { transitMs: 500 })).toBe('lost');
+  expect(await renew(a)).not.toBe('lost');
+  rig.checkRun();
+});
+
+it.each([
+  ['it was an ordinary end', { isEnded: true, hasNewStub: false, ageMs: UNKNOWN_AGE_MS }],
+  ['the slot has a newer stub', { isEnded: false, hasNewStub: true, ageMs: UNKNOWN_AGE_MS }],
+  ['the session was intact within its TTL', { isEnded: false, hasNewStub: false, ageMs: 100 }],
+])(
+  "ignores an earlier session's stub that a takeover replays, if %s",
+  async (_, { isEnded, hasNewStub, ageMs }) => {
+    const { rig, a } = await alone();
+    await renew(a);
+    await a.ask(bound(3));
+    if (isEnded) await a.ask(stubOp('stubEnd', a, { flags: ['wide'] }));
+    await rig.run(TTL_MS + 3 * REQUEST_TIMEOUT_MS);
+    if (hasNewStub) await a.ask({ ...bound(3), ttlMs: TTL_MS, flags: ['newStub'] });
+    a.killWithLease();
+    const b = rig.start('b');
+    expect(await rig.until(() => b.served.has(3), 20_000)).toBe(true);
+    expect(await renew(b, ageMs)).not.toBe('lost');
+    rig.checkRun();
+  },
+);
 
 it('creates no stub on its own in a slot that has arrived since its last renewal', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');

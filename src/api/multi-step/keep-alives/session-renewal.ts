@@ -118,7 +118,7 @@ export class SessionRenewal extends StubResults {
       fill: (op, slot, isWide) => {
         this.atStub(op);
         if (!isWide) return;
-        op.fencingToken = wide.ageMs;
+        op.fencingToken = wide.sinceIntactMs;
         if (mayOpen && this.isOpen(slot)) op.flags |= OpFlag.opensPlace;
       },
       finished: () => {

@@ -199,11 +199,11 @@ function describeSession(slot: Slot, op: Op): number {
 
 /** Adds the slots of a session, if the outcome has them. */
 function describeSlots(): number {
-  const { sessionSlots, wideAgeMs } = outcome;
+  const { sessionSlots, sinceIntactMs } = outcome;
   if (sessionSlots === undefined) return 0;
   detail.reset();
-  const isWide = wideAgeMs >= 0;
-  if (isWide) describeWideSlots(response, detail, sessionSlots.manyPending!, wideAgeMs);
+  const isWide = sinceIntactMs >= 0;
+  if (isWide) describeWideSlots(response, detail, sessionSlots.manyPending!, sinceIntactMs);
   for (const [slot, state] of isWide ? sessionSlots.few : sessionSlots) addSessionSlot(detail, slot, state);
   attachDetail();
   return 0;

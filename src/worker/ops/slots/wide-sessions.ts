@@ -12,7 +12,7 @@
  *
  * The home of a wide session doesn't know which slots have stubs, so a missing stub proves nothing. Instead a
  * renewal reports a loss if claims of the session have expired in this worker, or recently in a slot that has
- * arrived.
+ * arrived. A session's id may be used again, so only losses count that came after it was last found intact.
  */
 import type { EffectWriter } from '../../../lock/journal/effects.ts';
 import { apply, Outcome } from '../../../lock/machine.ts';
@@ -125,13 +125,13 @@ export class WideSessions {
       if (deadline.shard === shard) this.deadlines.remove(deadline);
   }
 
-  /** Returns the slots that are renewed, or undefined if the session has lost claims. */
+  /** Returns the slots that are renewed, or undefined if the session has ended or lost claims. */
   private renew(op: Op, shard: DecidingShard, now: number): SlotSet | undefined {
     const { deadlines } = this;
     const name = nameOf(op);
-    // A forward's `receivedAt` leaves out its time on the network.
-    const openedAt = op.receivedAt - op.fencingToken - this.requestTimeoutMs;
-    if (deadlines.hasLossSince(name, openedAt)) return undefined;
+    // The session's end has overtaken this renewal, which must not open the place again.
+    if (deadlines.ends.hasSince(name, op.earliestReceivedAt)) return undefined;
+    if (deadlines.losses.hasSince(name, intactAtOf(op))) return undefined;
     const found = deadlines.find(shard.index, name);
     const hasLapsed = found !== undefined && found.freeAt <= now;
     if (hasLapsed) this.lapse(found);
@@ -145,7 +145,7 @@ export class WideSessions {
     const isOpen = covered !== undefined && (op.flags & OpFlag.opensPlace) !== 0;
     deadline.openFrom = isOpen ? op.slot - (op.slot % LIMITS.slots) : -1;
     if (isOpen) this.endEmptyStubs(deadline, now);
-    if (covered === undefined) deadlines.recordLoss(name, now);
+    if (covered === undefined) deadlines.losses.record(name, now);
     return covered;
   }
 
@@ -159,16 +159,12 @@ export class WideSessions {
     const { served } = this;
     const { announcement, numbers, set } = this.slotsOf(shard.index);
     if (deadline.linkedUpTo === announcement) return set;
-    // The slots forget ended stubs after this time, and the worker has its own record of later losses.
-    const mayHaveLosses = now - this.registry.servedAt <= 2 * this.requestTimeoutMs;
-    const { linkedUpTo, view, keyLength } = deadline;
+    const { linkedUpTo } = deadline;
     const arrived =
       linkedUpTo === 0
         ? numbers
         : numbers.filter((number) => served.shardSeenBy(number, linkedUpTo) === NOT_SERVED);
-    const hasEnded = (number: number): boolean =>
-      served.arenas[number]!.ended!.has(served.tableOf(number), 0, view, 0, keyLength, now);
-    if (mayHaveLosses && arrived.some(hasEnded)) return undefined;
+    if (this.hadLoss(arrived, deadline, op, now)) return undefined;
     for (const number of served.withStub(arrived, deadline)) {
       const arena = served.arenas[number]!;
       const stub = this.stubIn(number, deadline);
@@ -189,6 +185,25 @@ export class WideSessions {
     }
     deadline.linkedUpTo = announcement;
     return set;
+  }
+
+  /**
+   * Whether claims of the session have expired under the previous owners of these slots. Loading a slot makes its
+   * ended stubs look recent, so they may also be those of an earlier session with the same id.
+   */
+  private hadLoss(arrived: readonly number[], deadline: SessionDeadline, op: Op, now: number): boolean {
+    const { served } = this;
+    const { view, keyLength } = deadline;
+    // The slots forget ended stubs after this time, and the worker has its own record of later losses.
+    const isRemembered = now - this.registry.servedAt <= 2 * this.requestTimeoutMs;
+    if (!isRemembered || now < intactAtOf(op) + op.ttlMs) return false;
+    return arrived.some(
+      (number) =>
+        served.arenas[number]!.ended!.has(served.tableOf(number), 0, view, 0, keyLength, now) &&
+        // A slot creates no stub while it remembers the last one, so that end is older than it looks.
+        this.stubIn(number, deadline) === 0 &&
+        !served.owned[number]!.slot.wasStubReleased(op.bytes, op.keyAt, op.keyLength),
+    );
   }
 
   /** Lets the stubs without locks expire now. An acquire creates them again. */
@@ -212,8 +227,7 @@ export class WideSessions {
     const name = nameOf(op);
     const deadline = this.deadlines.find(shard.index, name);
     const { numbers, set } = this.slotsOf(shard.index);
-    // Otherwise a renewal that is still on its way would open the place again.
-    this.deadlines.recordLoss(name, now);
+    this.deadlines.ends.record(name, now);
     if (deadline !== undefined) deadline.openFrom = -1;
     for (const number of this.served.withStub(numbers, name))
       if (!this.applyTo(this.served.owned[number]!, op, shard, now)) return slotsBelow(numbers, number);
@@ -286,6 +300,11 @@ export class WideSessions {
 /** In the record of an op on a stub, the principal directly follows the key. */
 function nameOf({ bytes, keyAt, keyLength, principalLength }: Op): StubName {
   return { view: viewOf(bytes), at: keyAt, keyLength, principalLength };
+}
+
+/** Until this time the session had lost no lock, and its stubs were renewed after it. */
+function intactAtOf(renewal: Op): number {
+  return renewal.earliestReceivedAt - renewal.fencingToken;
 }
 
 function slotsBelow(numbers: readonly number[], end: number): SlotSet {

@@ -83,7 +83,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a wide session is extended although its stubs were not',
     file: 'src/lock/sessions.ts',
-    find: '      if (isWide && (op.flags & OpFlag.afterStubs) === 0) return;',
+    find: '  if (isWide && (op.flags & OpFlag.afterStubs) === 0) return;',
     replace: '',
     tests: UNIT_TESTS,
   },
@@ -97,7 +97,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a worker forgets that claims of a session have expired',
     file: WORKER,
-    find: '    if (deadlines.hasLossSince(name, openedAt)) return undefined;',
+    find: '    if (deadlines.losses.hasSince(name, intactAtOf(op))) return undefined;',
     replace: '',
     tests: WORKER_TESTS,
   },
