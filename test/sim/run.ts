@@ -5,7 +5,7 @@
  *     ─► every process is killed, a new process reads everything back ─► checks
  */
 import { Buffer } from 'node:buffer';
-import { STUB_ENDED } from '../../src/api/multi-step/session-acquire.ts';
+import { STUB_ENDED } from '../../src/api/multi-step/sessions/acquire.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots/records.ts';
 import { checkArenas } from '../lock/table/arena-checks.ts';

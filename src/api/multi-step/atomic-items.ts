@@ -5,7 +5,7 @@
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import { BATCH_KEY, type Op, OpFlag } from '../../platform/op.ts';
 import { makeToken } from '../../protocol/token.ts';
-import { clearOp, principalOf, SessionName } from './session-name.ts';
+import { clearOp, principalOf, SessionName } from './sessions/session-name.ts';
 
 const BATCH_ID_BYTES = 16;
 

@@ -38,7 +38,7 @@ import { type AtomicItem, BatchItems, type BatchPart, type Membership } from './
 import { RetryOn, type InternalCalls, type Done, type Reply } from './internal-calls.ts';
 import type { AtomicBatch, AtomicBatches, BatchResponder } from './coordination.ts';
 import { fanOut } from './fan-out.ts';
-import type { KnownSessions } from './known-sessions.ts';
+import type { KnownSessions } from './sessions/known-sessions.ts';
 import { promisedUntil, writeTimes } from './claim-times.ts';
 
 export interface AtomicSettings {

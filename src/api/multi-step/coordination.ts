@@ -1,6 +1,6 @@
 /**
  * Interfaces for requests that take more than one op: waits and watches
- * (waits-and-watches.ts), requests on sessions (sessions.ts), and atomic batches
+ * (waits-and-watches.ts), requests on sessions (sessions/), and atomic batches
  * (atomic.ts). Sockets and HTTP pass such a request to its coordinator and get the
  * responses back.
  */

@@ -5,9 +5,9 @@ import { isSessionKind } from '../../protocol/field-checks.ts';
 import { Atomic } from './atomic.ts';
 import { InternalCalls } from './internal-calls.ts';
 import type { AtomicBatches, Coordinator, SessionCoordinator, Waits } from './coordination.ts';
-import { KnownSessions } from './known-sessions.ts';
+import { KnownSessions } from './sessions/known-sessions.ts';
 import { Orphans } from './orphans.ts';
-import { Sessions } from './sessions.ts';
+import { Sessions } from './sessions/sessions.ts';
 import { WaitsAndWatches, type WaitsContext } from './waits-and-watches.ts';
 
 /** The coordinators of a process. */

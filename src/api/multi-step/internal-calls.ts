@@ -1,6 +1,6 @@
 /**
  * Ops that this process sends itself: the steps of requests that take more than one op
- * (sessions.ts, atomic.ts). Each call has a callback for its one response.
+ * (sessions/, atomic.ts). Each call has a callback for its one response.
  *
  *   open ─ response ─► done
  *     ▲  └─ an error that a retry may solve ─► waiting

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { SessionName } from '../../../src/api/multi-step/session-name.ts';
+import { SessionName } from '../../../src/api/multi-step/sessions/session-name.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { a, acquires, begin, clock, held, gate, names, S, slotOf, take, TTL_MS } from './atomic-rig.ts';

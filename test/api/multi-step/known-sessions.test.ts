@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { KnownSessions } from '../../../src/api/multi-step/known-sessions.ts';
-import { principalOf, SessionName } from '../../../src/api/multi-step/session-name.ts';
+import { KnownSessions } from '../../../src/api/multi-step/sessions/known-sessions.ts';
+import { principalOf, SessionName } from '../../../src/api/multi-step/sessions/session-name.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { keyOf, opOf } from '../../lock/op-words.ts';
 

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { Event } from '../../../src/protocol/binary/response.ts';
-import { Sessions } from '../../../src/api/multi-step/sessions.ts';
+import { Sessions } from '../../../src/api/multi-step/sessions/sessions.ts';
 import { until } from '../../patience.ts';
 import { call } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';

@@ -1,6 +1,6 @@
 /**
  * Renews and ends a wide session in all slots that this worker serves in one shard, with one op. The response
- * names those slots, so the front knows which are left (api/multi-step/keep-alives/session-cover.ts).
+ * names those slots, so the front knows which are left (api/multi-step/sessions/cover.ts).
  *
  *   no deadline ──a renewal links the session's stubs──► deadline ──renewed …──┐
  *        ▲──── it passes: each stub gets the time and a timer, and so expires ◄─┤

@@ -2,7 +2,7 @@
 import type { Mutation } from '../mutation.ts';
 
 const WORKER = 'src/worker/ops/slots/wide-sessions.ts';
-const COVER = 'src/api/multi-step/keep-alives/session-cover.ts';
+const COVER = 'src/api/multi-step/sessions/cover.ts';
 const UNIT_TESTS = 'test/api/multi-step/wide-sessions.test.ts';
 const WORKER_TESTS = 'test/worker/ops/wide-sessions.test.ts';
 const WIDE = { features: ['codecs', 'wideSessions'] } as const;
@@ -76,8 +76,8 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a keep-alive ignores that a term has lost locks',
     file: COVER,
-    find: 'results.isLost = true;',
-    replace: 'slots.subtract(group!);',
+    find: 'return LOST;',
+    replace: 'return (slots.subtract(group!), NO_STUBS);',
     tests: UNIT_TESTS,
   },
   {
@@ -89,9 +89,9 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a session is widened although it has lost locks',
-    file: 'src/api/multi-step/keep-alives/session-widening.ts',
-    find: '!renewal.isComplete || ',
-    replace: '',
+    file: 'src/api/multi-step/sessions/widening.ts',
+    find: "result === 'renewed'",
+    replace: 'true',
     tests: UNIT_TESTS,
   },
   {

@@ -5,10 +5,10 @@
  *   home key := [namespace 00] SESSION_KEY id
  *   stub key := [namespace 00] STUB_KEY id
  */
-import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
-import { LIMITS } from '../../platform/limits.ts';
-import { type Op, SESSION_KEY, STUB_KEY } from '../../platform/op.ts';
-import { tableHash } from '../../platform/tables/table-hash.ts';
+import { copyWords, viewOf } from '../../../platform/byte-ranges.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import { type Op, SESSION_KEY, STUB_KEY } from '../../../platform/op.ts';
+import { tableHash } from '../../../platform/tables/table-hash.ts';
 
 /** text := idLength:u8 key principal */
 const KEY_AT = 1;

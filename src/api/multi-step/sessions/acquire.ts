@@ -35,20 +35,20 @@
  *   this process dies before the activation   the claim ends with the session, or by the
  *                                             TTL of its stub, which nobody renews
  */
-import { CODES, type ErrorCode } from '../../platform/errors.ts';
-import { Kind, Op, OpFlag } from '../../platform/op.ts';
-import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
-import { copyBytes, copyOf } from '../../protocol/bytes.ts';
-import { writeRejection } from '../../protocol/binary/rejection.ts';
-import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
-import type { AdoptedAcquire, Coordinator } from './coordination.ts';
-import { fanOut } from './fan-out.ts';
-import { KeptOps } from './kept-ops.ts';
+import { CODES, type ErrorCode } from '../../../platform/errors.ts';
+import { Kind, Op, OpFlag } from '../../../platform/op.ts';
+import { OpResponse, ResponseBytes, readResponse } from '../../../protocol/binary/response.ts';
+import { copyBytes, copyOf } from '../../../protocol/bytes.ts';
+import { writeRejection } from '../../../protocol/binary/rejection.ts';
+import { RetryOn, type InternalCalls, type Reply } from '../internal-calls.ts';
+import type { AdoptedAcquire, Coordinator } from '../coordination.ts';
+import { fanOut } from '../fan-out.ts';
+import { KeptOps } from '../kept-ops.ts';
 import type { KnownSessions } from './known-sessions.ts';
-import { promisedUntil, writeTimes } from './claim-times.ts';
+import { promisedUntil, writeTimes } from '../claim-times.ts';
 import { SessionName } from './session-name.ts';
-import type { SessionWidenings } from './keep-alives/session-widening.ts';
-import type { OpenRequest, Responder } from '../connections/open-request.ts';
+import type { SessionWidenings } from './widening.ts';
+import type { OpenRequest, Responder } from '../../connections/open-request.ts';
 
 export interface SessionAcquireSettings {
   readonly calls: InternalCalls;

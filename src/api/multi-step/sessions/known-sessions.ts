@@ -14,8 +14,8 @@
  *
  * The size is limited: the most recently used sessions are kept.
  */
-import { LIMITS } from '../../platform/limits.ts';
-import { placeOf } from '../../storage/slots/places.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import { placeOf } from '../../../storage/slots/places.ts';
 import type { SessionName } from './session-name.ts';
 
 interface Known {

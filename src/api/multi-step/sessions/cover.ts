@@ -8,44 +8,22 @@
  *
  * An older version responds for one slot only. The other slots of its term then get one op each.
  */
-import { CODES } from '../../../platform/errors.ts';
 import { Op, OpFlag } from '../../../platform/op.ts';
 import { SlotSet } from '../../../platform/slot-set.ts';
-import { type OpResponse, Section } from '../../../protocol/binary/response.ts';
+import type { OpResponse } from '../../../protocol/binary/response.ts';
 import { readCoverage } from '../../../protocol/binary/session-slots.ts';
-import { promisedUntil } from '../claim-times.ts';
 import { fanOut } from '../fan-out.ts';
 import { type InternalCalls, RetryOn } from '../internal-calls.ts';
-
-/** What the stubs of a session have responded. */
-export class StubResults {
-  /** The earliest expiry, on this process's clock. A term's response has none: it grants a full TTL. */
-  until = Infinity;
-  locks = 0;
-  isLost = false;
-  isUnreachable = false;
-
-  /** Adds the response of a single stub. Returns false if there is no such stub. */
-  add(response: OpResponse, receivedAt: number): boolean {
-    if (response.code === CODES.session_ended.wire) return false;
-    if (response.code !== 0) this.isUnreachable = true;
-    else {
-      this.until = Math.min(this.until, promisedUntil(response, receivedAt));
-      if (response.sections & Section.queue) this.locks += response.queueLength;
-    }
-    return true;
-  }
-}
+import { combine, LOST, NO_STUBS, type Renewal, renewalOfStub, UNREACHABLE } from './renewal.ts';
 
 export interface CoverSettings {
   readonly calls: InternalCalls;
   /** Each slot is removed when it is done. */
   readonly slots: SlotSet;
-  readonly results: StubResults;
   readonly receivedAt: number;
   /** Fills `op` with the op for the stub in this slot. If `isWide`, it is for the slot's whole term. */
   fill(op: Op, slot: number, isWide: boolean): void;
-  finished(): void;
+  finished(renewal: Renewal): void;
 }
 
 interface Target {
@@ -75,6 +53,7 @@ class Cover {
   private readonly settings: CoverSettings;
   private readonly covered = new SlotSet();
   private singles: Target[] = [];
+  private renewal = NO_STUBS;
   private isFirstStep = true;
 
   constructor(settings: CoverSettings) {
@@ -82,13 +61,11 @@ class Cover {
   }
 
   step(): void {
-    const { calls, receivedAt, results, fill, finished } = this.settings;
-    const items = results.isLost ? [] : this.takeTargets();
-    if (items.length === 0) return finished();
-    if (calls.clock.now() >= receivedAt + calls.requestTimeoutMs) {
-      results.isUnreachable = true;
-      return finished();
-    }
+    const { calls, receivedAt, fill, finished } = this.settings;
+    const items = this.renewal.result === 'lost' ? [] : this.takeTargets();
+    if (items.length === 0) return finished(this.renewal);
+    if (calls.clock.now() >= receivedAt + calls.requestTimeoutMs)
+      return finished(combine(this.renewal, UNREACHABLE));
     fanOut({
       items,
       send: ({ slot, group }, done) => {
@@ -96,7 +73,9 @@ class Cover {
         if (group !== undefined) op.flags |= OpFlag.wide;
         calls.callAt(slot, op, RetryOn.shed, done);
       },
-      responded: (target, { response }) => this.responded(target, response),
+      responded: (target, { response }) => {
+        this.renewal = combine(this.renewal, this.tickOff(target, response));
+      },
       finished: () => this.step(),
     });
   }
@@ -115,22 +94,25 @@ class Cover {
     return targets;
   }
 
-  private responded({ slot, group }: Target, response: OpResponse): void {
-    const { slots, results, receivedAt } = this.settings;
+  /** Removes the slots that the response has settled. Returns what it says about their stubs. */
+  private tickOff({ slot, group }: Target, response: OpResponse): Renewal {
+    const { slots, receivedAt } = this.settings;
     const coverage = readCoverage(response);
-    if (coverage === undefined) {
-      results.add(response, receivedAt);
-      if (group === undefined) return;
-      slots.delete(slot);
-      if (response.code === 0 || response.code === CODES.session_ended.wire)
-        for (const other of group) if (slots.has(other)) this.singles.push({ slot: other, group: undefined });
-      slots.subtract(group);
-    } else if (coverage.slots === undefined) results.isLost = true;
-    else {
+    if (coverage !== undefined) {
+      if (coverage.slots === undefined) return LOST;
       slots.subtract(coverage.slots);
       // A term that gains slots meanwhile responds twice.
-      if (!this.covered.overlaps(coverage.slots)) results.locks += coverage.locks;
+      const locks = this.covered.overlaps(coverage.slots) ? 0 : coverage.locks;
       this.covered.addAll(coverage.slots);
+      // A term grants a full TTL.
+      return { result: 'renewed', until: Infinity, locks };
     }
+    const renewal = renewalOfStub(response, receivedAt);
+    if (group === undefined) return renewal;
+    slots.delete(slot);
+    if (renewal.result === 'renewed')
+      for (const other of group) if (slots.has(other)) this.singles.push({ slot: other, group: undefined });
+    slots.subtract(group);
+    return renewal;
   }
 }
