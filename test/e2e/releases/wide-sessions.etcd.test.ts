@@ -6,13 +6,14 @@ import { temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { type ManagedProcess, Processes } from '../../servers/processes.ts';
-import { provideRelease, RELEASES_TO_RUN } from '../../servers/release.ts';
+import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../servers/release.ts';
 import { HttpClient } from '../http.ts';
 
 const TTL_MS = 600_000;
 const LOCKS_PER_STEP = 40;
 /** For rounding, and for the drift that a handover allows. */
 const SLACK_MS = 20;
+const WITH_WIDE_SESSIONS = RELEASES.slice(RELEASES.indexOf('80fe6630'));
 const PATIENT = { timeout: 60_000, interval: 50 };
 
 describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)(
@@ -61,6 +62,23 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)(
       }
     }
 
+    /** A version without wide sessions takes an op for each of 4,096 slots, which overloads it with many sessions. */
+    async function expectFewOps(process: ManagedProcess): Promise<void> {
+      const sessionOps = async (): Promise<number> => {
+        const pages = await Promise.all(
+          processes.places.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()),
+        );
+        const samples = [...pages.join('\n').matchAll(/general_path.*reason="session".* (\d+)$/gm)];
+        return samples.reduce((sum, [, value]) => sum + Number(value), 0);
+      };
+      await processes.settled();
+      const before = await sessionOps();
+      await expectRenewsAll(process);
+      const ops = (await sessionOps()) - before;
+      expect(ops).toBeGreaterThan(0);
+      expect(ops).toBeLessThan(LOCKS_PER_STEP);
+    }
+
     async function restartAs(process: ManagedProcess, program: string | undefined): Promise<void> {
       await process.stop();
       process.program = program;
@@ -80,6 +98,12 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)(
       await restartAs(second, older);
       for (const process of [first, second]) await acquireMore(process);
       for (const process of [first, second]) await expectRenewsAll(process);
+      if (WITH_WIDE_SESSIONS.includes(release)) {
+        for (const process of [first, second]) await expectFewOps(process);
+        await restartAs(first, older);
+        await expectFewOps(first);
+        first.program = undefined;
+      }
       await first.stop();
       await expectRenewsAll(second);
       await first.start();
