@@ -5,6 +5,9 @@ import { checkpointKey, journalKey } from '../../src/storage/slots/records.ts';
 import { startHoldfast, type HoldfastServer } from '../servers/holdfast.ts';
 import { holdfast } from './command.ts';
 import { useFolder } from '../folder.ts';
+import { usePatientDisk } from '../storage/patient-disk.ts';
+
+usePatientDisk();
 
 interface Line {
   readonly shard: string;

@@ -9,6 +9,9 @@ import { PositionFiles } from '../../src/storage/position-files.ts';
 import { ClusterUnreachable } from '../../src/storage/slots/bootstrap.ts';
 import { EMPTY, haltShard } from '../../src/storage/slots/halt.ts';
 import { ShardError, type ShardStore } from '../../src/storage/store.ts';
+import { usePatientDisk } from './patient-disk.ts';
+
+usePatientDisk();
 
 const [ID, OTHER] = ['a'.repeat(16), 'b'.repeat(16)];
 const SHARD: ShardSettings = { name: 's0', engine: 'etcd', endpoints: ['http://127.0.0.1:1'], weight: 1 };

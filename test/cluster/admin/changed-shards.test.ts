@@ -8,6 +8,9 @@ import { restartWarnings, ShardList } from '../../../src/cluster/admin/shard-lis
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { encodeRecord, movedKey } from '../../../src/storage/slots/records.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
+import { usePatientDisk } from '../../storage/patient-disk.ts';
+
+usePatientDisk();
 
 const S0: ShardSettings = { name: 's0', engine: 'etcd', endpoints: ['http://a:1', 'http://b:1'], weight: 1 };
 

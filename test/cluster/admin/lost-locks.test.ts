@@ -28,6 +28,9 @@ import {
   readTtlRecord,
   untilFreeMs,
 } from '../../../src/storage/slots/longest-ttl.ts';
+import { usePatientDisk } from '../../storage/patient-disk.ts';
+
+usePatientDisk();
 
 const HOUR_MS = 3_600_000;
 const UNNOTED = { waitMs: keptMsMax(), waitFrom: 'unnoted' };

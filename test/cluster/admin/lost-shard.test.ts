@@ -37,6 +37,9 @@ import { Domain } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 import { checkStores } from '../../sim/checks/store-audit.ts';
 import { ShardWorker } from '../../../src/worker/loop/shard-worker.ts';
+import { usePatientDisk } from '../../storage/patient-disk.ts';
+
+usePatientDisk();
 
 const SLOTS = 16;
 /** Shorter than a lease, and shorter than the commit timeout. */

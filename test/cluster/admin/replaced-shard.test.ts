@@ -13,6 +13,9 @@ import { encodeRecord, movedKey, PLAN_KEY } from '../../../src/storage/slots/rec
 import { encodePlan, type ShardsPlan, withRemovals } from '../../../src/storage/slots/shards-plan.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
+import { usePatientDisk } from '../../storage/patient-disk.ts';
+
+usePatientDisk();
 
 const shardAt = (name: string, host: string): ShardSettings => {
   return { name, engine: 'etcd', endpoints: [`http://${host}:1`], weight: 1 };

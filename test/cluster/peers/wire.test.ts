@@ -1,7 +1,7 @@
 /** Links over real sockets: npm `ws` on one side, the listener on the other. */
 import { Buffer } from 'node:buffer';
 import { afterEach, expect, test } from 'vitest';
-import { systemClock } from '../../../src/platform/clock.ts';
+import { turnClock } from '../../api/rig/turn-clock.ts';
 import { PEER_FRAME_BYTES_MAX, PeerSocket } from '../../../src/api/transports/sockets/peer-socket.ts';
 import { Backlog, SocketWriter } from '../../../src/api/transports/sockets/socket-writer.ts';
 import type { SocketRoute } from '../../../src/api/transports/listeners/listener.ts';
@@ -53,7 +53,7 @@ function listen(owner: Owner) {
 }
 
 function realSender(address: string, key: Uint8Array | undefined): Sender {
-  const sender = new Sender({ cluster: 'c', process: 'a', key }, openWebSocket, systemClock as never, {
+  const sender = new Sender({ cluster: 'c', process: 'a', key }, openWebSocket, turnClock as never, {
     defer: (run) => void setImmediate(run),
   });
   sender.peers.update([{ id: 'b', address }]);
@@ -62,7 +62,7 @@ function realSender(address: string, key: Uint8Array | undefined): Sender {
 }
 
 function realOwner(key: Uint8Array | undefined): Owner {
-  return new Owner({ cluster: 'c', process: 'b', key }, systemClock as never);
+  return new Owner({ cluster: 'c', process: 'b', key }, turnClock as never);
 }
 
 test('a link connects, carries frames of all sizes both ways, and connects again after a break', async () => {
@@ -70,7 +70,7 @@ test('a link connects, carries frames of all sizes both ways, and connects again
   const { address } = await listen(owner);
   const sender = realSender(address, KEY);
   await until(() => sender.up.length === 1);
-  const now = systemClock.now();
+  const now = turnClock.now();
   const ops = Array.from({ length: 6_000 }, (_, id) =>
     makeOp({ id, key: `k${id}-${'x'.repeat(id % 500)}`, slot: id % 64, receivedAt: now, connection: id % 5 }),
   );
@@ -88,14 +88,14 @@ test('a link connects, carries frames of all sizes both ways, and connects again
   await until(() => sender.told.length === ops.length);
   expect(new Set(sender.told.map(({ id }) => id)).size).toBe(ops.length);
 
-  sender.forward(makeOp({ id: 99_999, receivedAt: systemClock.now() }));
+  sender.forward(makeOp({ id: 99_999, receivedAt: turnClock.now() }));
   await until(() => owner.taken.length === ops.length + 1);
   socket.shutDown();
   await until(() => sender.told.length === ops.length + 1);
   expect(sender.told.at(-1)).toMatchObject({ id: 99_999, status: 504 });
   expect(sender.logged).toEqual(['not connected to a peer: this process is shutting down']);
   await until(() => {
-    sender.peers.sweep(systemClock.now());
+    sender.peers.sweep(turnClock.now());
     return sender.up.length === 2;
   });
 });

@@ -68,10 +68,10 @@ const damage = fc.record({
   ),
 });
 
-const fieldsOf = ({ bytes, ...op }: Op) => {
+const fieldsOf = (op: Op) => {
   const text = (at: number, length: number) =>
-    Buffer.from(bytes.subarray(at, at + length)).toString('latin1');
-  const { kind, flags, ttlMs, namespaceLength, isPlain } = op as Op;
+    Buffer.from(op.bytes.subarray(at, at + length)).toString('latin1');
+  const { kind, flags, ttlMs, namespaceLength, isPlain } = op;
   return [
     ...[kind, flags & ~OpFlag.madeToken, ttlMs, namespaceLength, isPlain, op.metadataLength, op.fencingToken],
     ...[text(op.keyAt, op.keyLength), text(op.ownerAt, op.ownerLength)],

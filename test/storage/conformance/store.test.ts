@@ -5,6 +5,9 @@ import { join } from 'node:path';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { describeStore } from './describe-store.ts';
 import type { StoreFacts } from './scene.ts';
+import { usePatientDisk } from '../patient-disk.ts';
+
+usePatientDisk();
 
 const EMBEDDED: StoreFacts = {
   leases: false,

@@ -10,6 +10,9 @@ import { requestFiles, SnapshotPins } from '../../../src/storage/embedded/snapsh
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { eachEntry, type ShardStore } from '../../../src/storage/store.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
+import { usePatientDisk } from '../patient-disk.ts';
+
+usePatientDisk();
 
 /** Runs after the copier has read the meta pages, and before it reads the rest of the file. */
 const duringCopy = vi.hoisted(() => vi.fn<() => Promise<void>>());

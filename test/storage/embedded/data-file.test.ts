@@ -10,6 +10,9 @@ import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import type { Change } from '../../../src/storage/store.ts';
 import { compileScript } from './compile.ts';
 import { useFolder } from '../../folder.ts';
+import { usePatientDisk } from '../patient-disk.ts';
+
+usePatientDisk();
 
 const PAGE_BYTES = 4_096;
 

@@ -12,6 +12,9 @@ import { DiskGuard } from '../../../src/storage/embedded/disk-guard.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { COMMIT_HEADROOM, getMany, type ShardStore } from '../../../src/storage/store.ts';
 import { failureOf } from '../conformance/scene.ts';
+import { usePatientDisk } from '../patient-disk.ts';
+
+usePatientDisk();
 
 let root: string;
 let freeBytes: number;

@@ -13,6 +13,9 @@ import { ShardError, type Change, type ShardStore, type WatchEvent } from '../..
 import { compileScript, type Script } from './compile.ts';
 import type { ThreadTask } from './thread.ts';
 import { until } from '../../patience.ts';
+import { usePatientDisk } from '../patient-disk.ts';
+
+usePatientDisk();
 
 let folder: string;
 let store: ShardStore;
@@ -196,10 +199,13 @@ describe('large deletions', () => {
 
 describe('a thread that could not write in time', () => {
   it('gets the outcome `rejected`, and the write never takes effect', async () => {
+    const { commitTimeoutMs } = LIMITS;
+    Object.assign(LIMITS, { commitTimeoutMs: 50 });
     const late = put('late');
     // The thread is blocked: the transaction has not run when the deadline comes.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LIMITS.commitTimeoutMs + 100);
     expect((await rejection(late)).message).toContain(`more than ${LIMITS.commitTimeoutMs} ms`);
+    Object.assign(LIMITS, { commitTimeoutMs });
     await put('after');
     expect(await keys()).toEqual(['after']);
     expect((await store.status()).revision).toBe(1);

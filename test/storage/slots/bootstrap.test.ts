@@ -21,6 +21,9 @@ import {
   slotKey,
 } from '../../../src/storage/slots/records.ts';
 import { encodePlan } from '../../../src/storage/slots/shards-plan.ts';
+import { usePatientDisk } from '../patient-disk.ts';
+
+usePatientDisk();
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 

@@ -24,6 +24,9 @@ import {
 import { readMark, replaceMark } from '../../../src/storage/slots/restore-mark.ts';
 import { loadSlots, readSlotRecords } from '../../../src/worker/ownership/takeover/stored-slots.ts';
 import { setLimits } from '../../worker/rig.ts';
+import { usePatientDisk } from '../patient-disk.ts';
+
+usePatientDisk();
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 

@@ -6,6 +6,9 @@ import { expect, it } from 'vitest';
 import { StorageSpace } from '../../../src/worker/shard/storage-space.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
+import { usePatientDisk } from '../../storage/patient-disk.ts';
+
+usePatientDisk();
 
 it('reports that the disk is full until there is space again', async ({ skip, onTestFinished }) => {
   const folder = await temporaryFolder();
