@@ -1,7 +1,8 @@
 /** `holdfast acquire`, `renew`, `release`: for scripts that hold a lock over several commands. */
+import { addAbortSignal } from 'node:stream';
 import { CommandError, Exit } from '../exit.ts';
 import { printHint, writeJson } from './output.ts';
-import { defaultOwner, modeOf, openClient, type ServiceFlags } from './service.ts';
+import { defaultOwner, modeOf, noticeLine, openClient, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
 export interface AcquireFlags extends ServiceFlags {
@@ -20,6 +21,9 @@ export interface RenewFlags extends ServiceFlags {
 
 /** Far longer than any lock token. */
 const INPUT_CHARACTERS_MAX = 4_096;
+/** A script may have inherited a standard input that nobody writes to or closes, as under ssh or in CI. */
+const INPUT_NOTICE_MS = 1_000;
+const INPUT_MS_MAX = 5_000;
 
 /** The lock stays held after the command exits. */
 export async function acquire(name: string, flags: AcquireFlags): Promise<void> {
@@ -57,20 +61,20 @@ export async function acquire(name: string, flags: AcquireFlags): Promise<void> 
 }
 
 export async function renew(name: string, flags: RenewFlags): Promise<void> {
-  const renewed = await openClient(flags).renew(name, await lockToken(), { ttlMs: flags.ttl });
+  const renewed = await openClient(flags).renew(name, await lockToken(flags), { ttlMs: flags.ttl });
   if (flags.json) return writeJson({ name, ...renewed });
   printHint(`${quoted(name)} is yours for ${showDuration(renewed.expiresInMs)} more.`);
 }
 
 export async function release(name: string, flags: ServiceFlags): Promise<void> {
-  await openClient(flags).release(name, await lockToken());
+  await openClient(flags).release(name, await lockToken(flags));
   if (flags.json) return writeJson({ name, released: true });
   printHint(`${quoted(name)} is released.`);
 }
 
 /** The token is a secret, so it has no flag: other users can read command lines. */
-async function lockToken(): Promise<string> {
-  const token = process.env['HOLDFAST_LOCK_TOKEN']?.trim() || (await readInput());
+async function lockToken(flags: ServiceFlags): Promise<string> {
+  const token = process.env['HOLDFAST_LOCK_TOKEN']?.trim() || (await readInput(flags));
   if (token !== '') return token;
   throw new CommandError(
     Exit.usage,
@@ -78,13 +82,24 @@ async function lockToken(): Promise<string> {
   );
 }
 
-async function readInput(): Promise<string> {
+/** Reads until a line is complete, the input ends, or the time is over. */
+async function readInput({ json }: ServiceFlags): Promise<string> {
   if (process.stdin.isTTY) return '';
+  const notice = `HOLDFAST_LOCK_TOKEN is empty; waiting up to ${showDuration(INPUT_MS_MAX)} for a token on standard input`;
+  const timer = setTimeout(() => process.stderr.write(noticeLine(notice, json)), INPUT_NOTICE_MS);
+  const signal = AbortSignal.timeout(INPUT_MS_MAX);
   let text = '';
-  for await (const chunk of process.stdin.setEncoding('utf8')) {
-    text += chunk as string;
-    if (text.length > INPUT_CHARACTERS_MAX)
-      throw new CommandError(Exit.usage, 'standard input is too long for a lock token');
+  try {
+    for await (const chunk of addAbortSignal(signal, process.stdin).setEncoding('utf8')) {
+      text += chunk as string;
+      if (text.length > INPUT_CHARACTERS_MAX)
+        throw new CommandError(Exit.usage, 'standard input is too long for a lock token');
+      if (text.trimStart().includes('\n')) break;
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    clearTimeout(timer);
   }
   return text.trim();
 }

@@ -52,6 +52,18 @@ describe('a script that holds a lock', () => {
     });
   });
 
+  it.concurrent.each(['release', 'renew'])(
+    '%s does not hang on a standard input that stays open',
+    async (word) => {
+      const { name, lockToken } = (await live.client().acquire(`open-input/${word}`)).detach();
+      const [without, late] = [1, 2].map(() => new Started(live.server.url, [word, name]));
+      await late.waitForOutput(/waiting up to 5s for a token/);
+      late.process.stdin!.write(`${lockToken}\n`);
+      expect([(await late.exited).code, (await without.exited).code]).toEqual([0, 64]);
+      expect(without.stderr).toContain('no lock token given');
+    },
+  );
+
   it('gets the grant or the rejection as JSON', async () => {
     expect(await json('acquire', 'pool', '--limit', '1')).toMatchObject({
       name: 'pool',
