@@ -140,7 +140,7 @@ export class Locks {
    *     const term = await holdfast.elect('scheduler');
    *
    * With iteration it takes part again whenever a term has ended, because the lock was
-   * lost or the body of the loop has finished:
+   * lost or the body of the loop has finished. When the client is closed, the loop rejects with `closed`:
    *
    *     for await (const term of holdfast.elect('scheduler')) await lead(term.signal);
    */

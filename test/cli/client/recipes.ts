@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFile
 import { join } from 'node:path';
 import { transform } from 'esbuild';
 import { beforeAll, expect, it } from 'vitest';
-import { useServer } from '../../client/live/server.ts';
+import { LiveServer, useServer } from '../../client/live/server.ts';
 import { useFolder } from '../../folder.ts';
 import { ROOT } from '../../servers/holdfast.ts';
 import { recipe, recipeSources } from './recipe-sources.ts';
@@ -16,6 +16,15 @@ const folder = useFolder();
 const file = (name: string): string => join(folder, name);
 const linesOf = (name: string): string[] => readFileSync(file(name), 'utf8').trimEnd().split('\n');
 const local = (code: string): string => code.replaceAll('http://127.0.0.1:7420', live.server.url);
+
+/** Runs beside a recipe's loop, and needs a part of the grace period to stop. */
+const OTHER_WORK = `holdfast.using('other', { ttlMs: 600_000 }, async (lock) => {
+  process.on('SIGUSR2', () => lock.renew().then(() => console.log('renewed')));
+  console.log('working');
+  await new Promise((done) => lock.signal.addEventListener('abort', () => setTimeout(done, 300)));
+  console.log('stopped');
+}).catch(() => {});
+`;
 
 beforeAll(async () => {
   mkdirSync(file('jobs'));
@@ -86,6 +95,36 @@ it('leader election', async () => {
   expect((await leaders(3))[2]).toBe(second);
   for (const candidate of candidates) candidate.signal('SIGKILL');
 });
+
+it.for([
+  ['worker', 'job/slow'],
+  ['election', 'scheduler'],
+])(
+  'the %s outlasts a restart of the server, and stops in order at SIGTERM',
+  async ([name, lock], context) => {
+    const own = new LiveServer();
+    await own.start();
+    context.onTestFinished(() => own.stop());
+    for (const empty of ['log', 'jobs/slow', 'jobs/then']) writeFileSync(file(empty), '');
+    const code = readFileSync(file(`${name}.js`), 'utf8').replace(live.server.url, own.server.url);
+    writeFileSync(file('service.js'), code.replace(/^(for|try) /m, `${OTHER_WORK}$&`));
+    const service = program('service.js');
+    await service.waitForOutput(/working/);
+    await until(() => linesOf('log')[0] !== '');
+    await own.server.kill();
+    await own.startAgain();
+    // A renewal with its response shows that the service has reconnected.
+    service.signal('SIGUSR2');
+    await service.waitForOutput(/renewed/);
+    const witness = own.client();
+    await until(async () => (await witness.get(lock)).held);
+    service.signal('SIGTERM');
+    expect(await service.exited).toMatchObject({ code: 0 });
+    expect(service.stdout).toContain('stopped');
+    await until(async () => (await witness.list()).locks.length === 0);
+    expect(readdirSync(file('jobs'))).toEqual(['slow', 'then']);
+  },
+);
 
 it('limited access to an API', async () => {
   writeFileSync(file('log'), '');
