@@ -24,6 +24,7 @@ import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { bundleProgram } from './bundle.js';
 import { commitOf } from './commit.js';
+import { inlineNodeTransport } from './inline-node-transport.js';
 import { licensesOf } from './licenses.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -70,7 +71,9 @@ function hashOfSources() {
   const sources = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => relative(root, join(entry.parentPath, entry.name)));
-  const tools = ['tools/build.js', 'tools/bundle.js', 'tools/in-function.js', 'tools/licenses.js'];
+  const tools = ['build', 'bundle', 'in-function', 'inline-node-transport', 'licenses'].map(
+    (name) => `tools/${name}.js`,
+  );
   const settings = ['package-lock.json', ...tools, 'tsconfig.build.json', 'tsconfig.json'];
   const hash = createHash('sha256');
   for (const name of [...sources.sort(), ...settings]) {
@@ -117,6 +120,7 @@ try {
   } else {
     await buildConsole(join(root, 'src', 'console'), join(fresh, 'console'));
     await bundleProgram(root, fresh);
+    await inlineNodeTransport(root, join(fresh, 'client'));
     stamp(fresh);
     chmodSync(join(fresh, 'cli', 'main.js'), 0o755);
     rmSync(builtFrom, { force: true });

@@ -6,16 +6,17 @@
  * In the package:
  *
  *   cjs/        CommonJS, and the only type declarations
- *   esm/        ES modules, only for bundlers
+ *   esm/        ES modules, only for bundlers, with their own copy of `ws`
  *   NAME.js     an entry point for `require`; in the root, where resolvers that ignore `exports` look
  *   NAME.mjs    an entry point for `import`
  *
- * Both kinds of entry points load cjs/. So a process has one copy of each class, and `instanceof` holds
- * however its modules load the package.
+ * Both kinds of entry points load cjs/. So a process has one copy of the client, however its modules load
+ * the package.
  */
 import { execFileSync, execSync } from 'node:child_process';
 import {
   copyFileSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -27,6 +28,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { inlineNodeTransport } from './inline-node-transport.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
@@ -79,6 +81,19 @@ function dropInternalTypes(folder) {
   for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
     const path = realpathSync(join(folder, name));
     if (path.endsWith('.d.ts') && !used.has(path)) rmSync(path);
+  }
+}
+
+/**
+ * Deletes what is left of the modules that have only types. Each would take a block of the user's disk.
+ *
+ * @param {string} folder
+ */
+function dropEmptyModules(folder) {
+  for (const name of readdirSync(join(folder, 'esm'), { recursive: true, encoding: 'utf8' })) {
+    if (!name.endsWith('.js') || readFileSync(join(folder, 'esm', name), 'utf8').trim() !== 'export {};')
+      continue;
+    for (const kind of ['cjs', 'esm']) rmSync(join(folder, kind, name));
   }
 }
 
@@ -156,10 +171,15 @@ function writeManifest(folder, contents) {
 const destination = resolve(process.argv[2] ?? root);
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-client-'));
 try {
-  compile(join(folder, 'cjs'), '--module', 'commonjs', '--declaration');
+  compile(join(folder, 'cjs'), '--module', 'commonjs', '--declaration', '--emitDeclarationOnly');
+  compile(join(folder, 'cjs'), '--module', 'commonjs', '--noCheck', '--removeComments');
   compile(join(folder, 'esm'), '--module', 'es2022', '--noCheck', '--removeComments');
+  rmSync(join(folder, 'esm', 'transport', 'node'), { recursive: true });
+  mkdirSync(join(folder, 'esm', 'transport', 'node'));
+  await inlineNodeTransport(root, join(folder, 'esm'));
   renameImports(join(folder, 'cjs'));
   dropInternalTypes(join(folder, 'cjs'));
+  dropEmptyModules(folder);
   writeManifest(folder, manifest());
   // Bundlers read these fields from the package.json that is nearest to a file.
   writeManifest(join(folder, 'esm'), { type: 'module', browser: browserField('.'), sideEffects: false });

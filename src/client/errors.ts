@@ -2,6 +2,7 @@
  * The errors that calls of the client reject with. Each is a `HoldfastError` with a
  * `code`. Errors that programs often handle separately have their own class.
  */
+import { brand } from './brand.ts';
 import type { OpResponse, Holder } from './protocol/response.ts';
 
 /** Codes of the service, in the order of their numbers in the binary protocol. No code has the number 0. */
@@ -30,7 +31,7 @@ export class HoldfastError extends Error {
   override name = 'HoldfastError';
   /**
    * The code from the service, such as `bad_request`, or one from the client:
-   * `lock_lost`, `unavailable`, `closed`.
+   * `lock_lost`, `unavailable`, `closed`, `unsupported_runtime`.
    */
   readonly code: string;
   /** True if the same call may succeed later. */
@@ -118,6 +119,12 @@ export class UnavailableError extends HoldfastError {
   }
 }
 
+brand(HoldfastError, 'HoldfastError');
+brand(LockHeldError, 'LockHeldError');
+brand(WaitTimeoutError, 'WaitTimeoutError');
+brand(LockLostError, 'LockLostError');
+brand(UnavailableError, 'UnavailableError');
+
 /** Converts a response with an error code to an error. */
 export function errorOf(response: OpResponse, name: string): HoldfastError {
   const { code, status } = response;
@@ -137,6 +144,12 @@ function defaultMessage(code: string, name: string): string {
 /** The caller passed a value that the service would reject. */
 export function badRequest(detail: string): HoldfastError {
   return new HoldfastError('bad_request', detail);
+}
+
+/** The runtime or bundle lacks something that the client needs, so no retry can help. */
+export function unsupportedRuntime(action: string, cause: unknown): HoldfastError {
+  const message = `The client can't ${action} in this runtime or bundle: ${String(cause)}`;
+  return new HoldfastError('unsupported_runtime', message, { cause });
 }
 
 /** Only the session renews its locks, so none of them can outlive it. */

@@ -4,6 +4,9 @@
  * can't push events, so a watch polls once per second, and the client notices a lost lock at the next
  * renewal.
  *
+ * Only waits and forced releases have their lock's name in the path, which a proxy may change. A read of the
+ * same path comes first, and shows which lock the service would act on.
+ *
  * @module holdfast/client/http
  */
 import { INTEGER_OPTIONS } from './acquire-options.ts';
@@ -14,11 +17,21 @@ import * as Op from './protocol/ops.ts';
 import { MOVE, NO_REQUEST } from './protocol/wire.ts';
 import { type HoldfastError, UnavailableError } from './errors.ts';
 import { callHttp, responseOf, type JsonResponse } from './transport/http.ts';
-import { BATCH_OPS_MAX, REQUEST_MS, REQUEST_MS_MAX, TICK_MS, WATCH_MS } from './limits.ts';
+import {
+  BATCH_OPS_MAX,
+  CHECKED_NAMES_MAX,
+  DELAY_MS,
+  REQUEST_MS,
+  REQUEST_MS_MAX,
+  TICK_MS,
+  WATCH_MS,
+} from './limits.ts';
 import type { Link, LinkEvents, OpenTransport } from './transport/link.ts';
 import type { Host } from './transport/host.ts';
+import { changedPathMessage, isPlainName, lockPath, wellFormed } from './transport/lock-path.ts';
 import { Silence } from './transport/silence.ts';
 import { isProblem, jsonOf, rejectionOf } from './transport/socket.ts';
+import { upkeepFirst } from './transport/upkeep.ts';
 import type { ClusterReport } from './transport/web-socket.ts';
 import type { Timer } from './timers.ts';
 
@@ -31,6 +44,8 @@ interface HttpRequest {
    * expected.
    */
   readonly field?: keyof JsonResponse;
+  /** Whether this is a read that only checks its path. */
+  readonly isProbe?: true;
 }
 
 /** Receives Holdfast's response to a request. */
@@ -48,6 +63,9 @@ const JSON_HEADERS = { 'content-type': 'application/json' };
 const PING: HttpRequest = { method: 'GET', path: '/readyz', field: 'ready' };
 const LOST: JsonResponse = { code: 'outcome_unknown', detail: 'The HTTP request got no response.' };
 const BAD_NAME: JsonResponse = { code: 'bad_request', detail: 'A name must not be empty, "." or "..".' };
+
+/** The errors for responses that are not Holdfast's and may be due to the path. */
+const PATH_REJECTIONS = /^status_(200|3\d\d|400|403|404|405|414)$/;
 
 const BATCHED: Readonly<Record<number, string>> = {
   [Op.acquire]: 'acquire',
@@ -82,6 +100,8 @@ class HttpLink implements Link {
   readonly #alone = new Map<Call, Flight>();
   /** The timers of watches that are between two polls. */
   readonly #pauses = new Map<Call, Timer>();
+  /** Names whose paths have reached the service unchanged. */
+  readonly #checked = new Set<string>();
   #isOpen = false;
   #isClosed = false;
 
@@ -138,14 +158,13 @@ class HttpLink implements Link {
 
   #sendDelayed(): void {
     const ready = [...this.#delayed].filter(({ name }) => !this.#busy.has(name));
-    const batch = ready.slice(0, BATCH_OPS_MAX);
+    const batch = upkeepFirst(ready)[0].slice(0, BATCH_OPS_MAX);
     if (batch.length === 0) return;
     for (const call of batch) {
       this.#delayed.delete(call);
       this.#busy.add(call.name);
     }
-    const body = { ops: batch.map((call) => ({ op: BATCHED[call.op], ...fieldsOf(call) })) };
-    const request: HttpRequest = { method: 'POST', path: '/v1/batch', body, field: 'results' };
+    const request = batchRequest(batch.map((call) => ({ op: BATCHED[call.op], ...fieldsOf(call) })));
     this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchCompleted(batch, status, json));
     if (ready.length > batch.length) this.#sendDelayed();
   }
@@ -180,17 +199,73 @@ class HttpLink implements Link {
     // The earlier request keeps the position in the queue until this one has arrived.
     const earlier = this.#alone.get(call);
     if (earlier) earlier.leftMs = REQUEST_MS;
-    const flight = this.#request(requestOf(call), limitMsOf(call), (status, json) => {
+    const needsProbe =
+      op === Op.force || (op === Op.acquire && !isPlainName(name) && !this.#checked.has(name));
+    if (needsProbe) this.#probe(call);
+    else this.#sendToPath(call);
+  }
+
+  #probe(call: Call): void {
+    const { id, name } = call;
+    const request: HttpRequest = { method: 'GET', path: lockPath(name), field: 'holders', isProbe: true };
+    // The connection expects nothing before the end of a wait, so it would not notice that this request is lost.
+    const limitMs = Math.min(REQUEST_MS_MAX, DELAY_MS * 2 ** (call.sends - 1));
+    this.#requestFor(call, request, limitMs, (status, json) => {
+      if (status === 200 && json.name === wellFormed(name)) {
+        if (this.#checked.size >= CHECKED_NAMES_MAX) this.#checked.clear();
+        this.#checked.add(name);
+        if (call.id === id) this.#sendToPath(call);
+      } else if (status === 400) this.#explainBadName(call);
+      else if ([200, 404, 405, 410].includes(status)) this.#rejectPath(id, name);
+      else this.#respond(id, status, json);
+    });
+  }
+
+  /** The service has rejected the name in a path. The same name in a body shows whether a proxy is the cause. */
+  #explainBadName(call: Call): void {
+    const { id, name } = call;
+    this.#read(call, (status, json) =>
+      json.code ? this.#respond(id, status, json) : this.#rejectPath(id, name),
+    );
+  }
+
+  #rejectPath(id: number, name: string): void {
+    this.#checked.clear();
+    this.#respond(id, 400, { code: 'bad_request', detail: changedPathMessage(this.url, name) });
+  }
+
+  #sendToPath(call: Call): void {
+    const { id, op, name, token } = call;
+    this.#requestFor(call, requestOf(call), limitMsOf(call), (status, json) => {
+      const granted = op === Op.acquire && status < 300 && json.name;
+      if (!granted || granted === wellFormed(name)) return this.#respond(id, status, json);
+      // The proxy has changed since the probe. If this release is lost, the other lock expires with its TTL.
+      const release = batchRequest([{ op: 'release', name: granted, lockToken: token }]);
+      this.#request(release, REQUEST_MS, () => this.#rejectPath(id, name));
+    });
+  }
+
+  /** Reads the call's lock, with the name in the body. */
+  #read(call: Call, receive: Receiver): void {
+    const request = batchRequest([{ op: 'get', name: wellFormed(call.name) }]);
+    this.#requestFor(call, request, limitMsOf(call), (status, json) => {
+      const result = json.results?.[0] ?? { ...json, ...json.errors?.[0] };
+      receive(result.status ?? status, result);
+    });
+  }
+
+  /** Sends a request that is aborted when the call is forgotten. */
+  #requestFor(call: Call, request: HttpRequest, limitMs: number, receive: Receiver): void {
+    const flight = this.#request(request, limitMs, (status, json) => {
       if (this.#alone.get(call) === flight) this.#alone.delete(call);
-      this.#respond(id, status, json);
+      receive(status, json);
     });
     this.#alone.set(call, flight);
   }
 
   /** Reads the lock, and reports its state unless it still has the revision that was reported last. */
   #watch(call: Call, reported: number): void {
-    const request: HttpRequest = { method: 'GET', path: lockPath(call), field: 'holders' };
-    const flight = this.#request(request, limitMsOf(call), (status, json) => {
+    this.#read(call, (status, json) => {
       const { code, revision = -1 } = json;
       this.forget(call);
       if (code) return this.#respond(call.id, status, json);
@@ -198,7 +273,6 @@ class HttpLink implements Link {
       this.#pauses.set(call, timer);
       if (revision !== reported) this.#respond(call.id, 101, json);
     });
-    this.#alone.set(call, flight);
   }
 
   #respond(id: number, status: number, json: JsonResponse): void {
@@ -213,11 +287,24 @@ class HttpLink implements Link {
   #request(request: HttpRequest, limitMs: number, receive: Receiver): Flight {
     const flight = { aborter: new AbortController(), receive, leftMs: limitMs };
     this.#flights.add(flight);
-    this.#fetch(request, flight.aborter.signal).then(
+    const { signal } = flight.aborter;
+    (request.isProbe ? this.#fetchProbe(request, signal) : this.#fetch(request, signal)).then(
       ([status, json]) => this.#flights.delete(flight) && receive(status, json),
       (error: HoldfastError) => this.#flights.delete(flight) && this.#fail(error),
     );
     return flight;
+  }
+
+  /**
+   * Yields a 404 if a proxy rejects the path itself. A proxy also does that while the service restarts, so it
+   * counts only if it happens both before and after a ping that gets through.
+   */
+  async #fetchProbe(request: HttpRequest, signal: AbortSignal): Promise<[number, JsonResponse]> {
+    const attempt = (): Promise<[number, JsonResponse] | undefined> =>
+      this.#fetch(request, signal).catch((error: HoldfastError) =>
+        PATH_REJECTIONS.test(error.code) ? undefined : Promise.reject(error),
+      );
+    return (await attempt()) ?? (await this.#fetch(PING, signal).then(attempt)) ?? [404, {}];
   }
 
   /** Rejects unless Holdfast itself responds and accepts the key. */
@@ -272,15 +359,14 @@ function limitMsOf({ waitMs, sends, rejection }: Call): number {
   return waitMs + Math.min(REQUEST_MS_MAX, (rejection?.code === LOST.code ? sends : 1) * REQUEST_MS);
 }
 
-/** A lone surrogate has no UTF-8. It becomes the replacement character, as on a WebSocket. */
-function lockPath({ name }: Call): string {
-  return `/v1/locks/${encodeURIComponent(name.replace(/\p{Cs}/gu, '\ufffd'))}`;
+function batchRequest(ops: readonly object[]): HttpRequest {
+  return { method: 'POST', path: '/v1/batch', body: { ops }, field: 'results' };
 }
 
 /** The fields of a call for JSON, which omits undefined values. */
 function fieldsOf({ op, name, token, ttlMs, waitMs, terms }: Call): Record<string, unknown> {
   const fields: Record<string, unknown> = {
-    name,
+    name: wellFormed(name),
     lockToken: token || undefined,
     ttlMs: ttlMs || undefined,
     waitMs: waitMs || undefined,
@@ -297,7 +383,7 @@ function fieldsOf({ op, name, token, ttlMs, waitMs, terms }: Call): Record<strin
 /** Builds the request for a call that has its own path. */
 function requestOf(call: Call): HttpRequest {
   const { op, token, ttlMs, terms } = call;
-  const lock = lockPath(call);
+  const lock = lockPath(call.name);
   const session = `/v1/sessions/${encodeURIComponent(token)}`;
   switch (op) {
     case Op.force: {

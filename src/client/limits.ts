@@ -110,6 +110,8 @@ export const DELAY_MEMORY_MS = 30_000;
 export const OVERLOAD_MEMORY_MS = 5_000;
 /** The most acquires and reads that are ahead of a renewal on the socket. A server reads them in milliseconds. */
 export const UNREAD_CALLS_MAX = 4_096;
+/** The same bound, including those that leave the backlog early for a later call on their lock. */
+export const UNREAD_CALLS_HARD_MAX = 8_192;
 /** A ping follows this many of them, and its response makes room for as many more. */
 export const PING_EVERY_CALLS = 1_024;
 /** Closing a link withdraws its waits. So a replaced link stays open until the next one has them. */
@@ -135,6 +137,8 @@ export const FRAME_CALLS = 128;
 export const FRAME_BYTES = 16_384;
 /** A frame is sent when it is longer than FRAME_BYTES, and the longest request has less than 8 KiB. */
 export const BUFFER_BYTES = 24_576;
+/** A client without locks or calls disconnects after this time, because its program may have dropped it. */
+export const IDLE_MS = 30_000;
 /** When an unused socket is closed: one for HTTP, or one that always keeps the process alive, as in Bun. */
 export const IDLE_SOCKET_MS = 1_000;
 
@@ -142,6 +146,8 @@ export const IDLE_SOCKET_MS = 1_000;
 
 /** The service accepts 1,000 ops and 1 MiB per batch. This many ops of maximum size fit. */
 export const BATCH_OPS_MAX = 250;
+/** For how many names a link remembers that their paths reach the service unchanged. */
+export const CHECKED_NAMES_MAX = 1_000;
 /** How often a watch reads the lock. */
 export const WATCH_MS = 1_000;
 /**

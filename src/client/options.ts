@@ -15,6 +15,7 @@ import {
   TTL_MS_MIN,
   WARNINGS_MAX,
 } from './limits.ts';
+import { isNode } from './runtime.ts';
 
 const warned = new Set<string>();
 
@@ -26,7 +27,7 @@ export function warnOnce(message: string): void {
 }
 
 export function warn(message: string): void {
-  if (typeof globalThis.process?.emitWarning === 'function') process.emitWarning(message, 'HoldfastWarning');
+  if (isNode) globalThis.process.emitWarning(message, 'HoldfastWarning');
   // oxlint-disable-next-line no-console
   else console.warn(`Holdfast: ${message}`);
 }

@@ -220,10 +220,17 @@ export const STAGES: readonly Stage[] = [
     workers: 1,
   },
   {
+    name: 'node-hosts',
+    level: 'full',
+    purpose: 'the TypeScript client in bundlers, Next.js and Express, and the commands behind proxies',
+    paths: ['frameworks.tools', 'forward-proxy.tools', 'behind-nginx.tools'],
+    workers: 1,
+  },
+  {
     name: 'python-hosts',
     level: 'full',
     purpose: 'the Python client in gunicorn, uWSGI, Celery and others',
-    paths: ['python-hosts.clients'],
+    paths: ['python-hosts.clients', 'frameworks.clients'],
     workers: 1,
   },
   { name: 'bench', level: 'full', purpose: 'short runs of the benchmarks', groups: ['bench'], workers: 1 },

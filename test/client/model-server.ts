@@ -164,7 +164,7 @@ export class ModelServer {
       collection === 'sessions'
         ? requestOfJson(SESSION_KINDS[init.method!], { ...fields, lockToken: item ?? fields.sessionId })
         : requestOfJson(init.method === 'GET' ? Kind.get : Kind.acquire, { ...fields, name: item });
-    return this.handle(request, respond);
+    return this.handle(request, (response) => respond({ ...response, name: request.name }));
   }
 }
 

@@ -11,8 +11,8 @@ import { recipeSources } from '../cli/client/recipe-sources.ts';
 import { ROOT } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);
-const MINIFIED_BYTES_MAX = 52_000;
-const GZIPPED_BYTES_MAX = 19_600;
+const MINIFIED_BYTES_MAX = 55_000;
+const GZIPPED_BYTES_MAX = 20_700;
 let folder: string;
 
 /** The package as it is installed: package.json and dist/, without the sources. */

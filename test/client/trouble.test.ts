@@ -1,6 +1,7 @@
 /** Individual failures on a virtual clock, each with the exact result that the client promises. */
 import { describe, expect, test } from 'vitest';
 import { type HoldfastOptions } from '../../src/client/index.ts';
+import { IDLE_MS } from '../../src/client/limits.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { settled } from './model-world.ts';
 import { TRANSPORTS } from './simulation/program.ts';
@@ -230,10 +231,11 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
         lock = await settled(world, holdfast.adopt(handle));
       } else {
         jam();
-        if (sender === 'the lock') await settled(world, lock.renew(short));
+        if (sender === 'the lock') await stage.errorOf(lock.renew(short));
         else await stage.errorOf(holdfast.renew('lock', lock.lockToken, short));
         // This takes the client off the stuck connection.
-        await settled(world, lock.renew());
+        await settled(world, holdfast.watch('lock').next());
+        await stage.pass(11_000);
         await settled(world, lock.renew({ ttlMs: HOUR_MS }));
       }
       await world.until(150_000);
@@ -242,6 +244,61 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
       expect(lock.remainingMs()).toBeLessThan(short.ttlMs);
     },
   );
+
+  test("the holder's renewals end at the client's timeout, unless the lock depends on them", async () => {
+    const stage = stageOf({ timeoutMs: 1_000, ttlMs: HOUR_MS });
+    const lock = await stage.acquire(HOUR_MS);
+    const manual = await settled(stage.world, stage.holdfast.acquire('manual', { maxHoldMs: 0 }));
+    stage.machine.cut(20_000);
+    const vital = manual.renew();
+    const reports = [1, 2, 3].map((part) => lock.renew({ metadata: { part } }).catch(({ code }) => code));
+    expect(await settled(stage.world, Promise.all(reports), 1_500)).toEqual(Array(3).fill('unavailable'));
+    await settled(stage.world, vital);
+    lock.assertHeld();
+  });
+
+  test.each([
+    ['lock', 0, 3_000],
+    ['lock', 20_000, 23_000],
+    ['a/lock', 20_000, 3_000],
+  ])(
+    'one dead connection after another only delays an acquire of %s with waitMs %d',
+    async (name, waitMs, msMax) => {
+      const stage = stageOf();
+      await stage.acquire(HOUR_MS, 'first');
+      for (let i = 0; i < 6; i++) {
+        stage.machine.jam = { endsAt: stage.world.now + 100, deliversAt: HOUR_MS };
+        await settled(stage.world, stage.holdfast.acquire(name + i, { ttlMs: HOUR_MS, waitMs }), msMax);
+        await stage.pass(1_000);
+      }
+    },
+  );
+
+  test('a client disconnects when it has been idle for long, but not while it holds a lock', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(HOUR_MS);
+    const lines = [...stage.machine.lines];
+    await stage.pass(2 * IDLE_MS);
+    await settled(stage.world, lock.release());
+    await stage.pass(IDLE_MS - 1_000);
+    expect(lines.every((line) => stage.machine.lines.has(line))).toBe(true);
+    expect(stage.machine.wouldExit).toBe(true);
+    await stage.pass(2_000);
+    expect(stage.machine.openHandles).toBe(0);
+    await settled(stage.world, stage.holdfast.get('lock'), 200);
+  });
+
+  test('a client that was frozen for long does not try its old connection', async () => {
+    const stage = stageOf();
+    await settled(stage.world, stage.holdfast.get('lock'));
+    stage.machine.cut(1_000);
+    stage.machine.sleep(2 * IDLE_MS);
+    stage.world.now += 2 * IDLE_MS;
+    const lines = [...stage.machine.lines];
+    const reading = stage.holdfast.get('lock');
+    expect(lines.filter((line) => stage.machine.lines.has(line))).toEqual([]);
+    await settled(stage.world, reading);
+  });
 
   test('a wait warns once of each outage', async () => {
     const stage = stageOf();

@@ -122,7 +122,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 
   // The modules that users import must not load the server's code.
   client: [],
-  'client/fence': [],
+  'client/fence': ['client/brand'],
   'client/redlock': ['client'],
   'client/testing': ['client'],
   // Runs in browsers, and calls the service as any other client does. It imports only types.

@@ -2,8 +2,8 @@
 import type { AuditEvent } from '../../audit/event.ts';
 import { AuditLog } from '../../audit/log/log.ts';
 import { type Holder, verifySlot } from '../../audit/verify.ts';
-import { queryOf, readJson } from '../../client/transport/reading.ts';
-import { openClient, serversOf, type ServiceFlags } from '../client/service.ts';
+import { readLock } from '../client/read-lock.ts';
+import { openClient, type ServiceFlags } from '../client/service.ts';
 import { quoted } from '../client/text.ts';
 
 export interface VerifyFlags extends ServiceFlags {
@@ -22,7 +22,6 @@ interface Checked {
   readonly deletedUpTo: Map<number, number>;
 }
 
-const TIMEOUT_MS = 10_000;
 const PAGE = 1_000;
 /**
  * A claim granted at least this long before the check began must be in the service's first list, despite
@@ -99,6 +98,5 @@ function unknownUpTo(history: readonly AuditEvent[], { deletedUpTo }: Checked): 
 }
 
 async function historyOf(name: string, flags: ServiceFlags): Promise<AuditEvent[]> {
-  const path = `/v1/locks/${encodeURIComponent(name)}/history?${queryOf({ limit: PAGE })}`;
-  return (await readJson<{ events: AuditEvent[] }>(serversOf(flags), path, TIMEOUT_MS)).events;
+  return (await readLock<{ events: AuditEvent[] }>(name, `/history?limit=${PAGE}`, flags)).events;
 }

@@ -4,6 +4,7 @@ import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { type HeldClaim, holdersAt, type HoldersAt, type ShownEvent, type Trail } from './holders-at.ts';
 import { isTerminal, type Row, writeJson, writeTable } from './output.ts';
+import { readLock } from './read-lock.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 import { printable, quoted, showDuration } from './text.ts';
 
@@ -11,6 +12,8 @@ interface Page {
   readonly events: readonly ShownEvent[];
   readonly nextCursor?: string;
 }
+
+type ReadPage = (query: string) => Promise<Page>;
 
 export interface HistoryFlags extends ServiceFlags {
   readonly limit: number;
@@ -44,10 +47,10 @@ export async function history(
   flags: AtFlags,
   events?: AsyncIterable<ShownEvent>,
 ): Promise<void> {
-  const path = `/v1/locks/${encodeURIComponent(name)}`;
-  if (flags.at === undefined) return show(events ?? eventsOf(`${path}/history`, flags), flags);
+  const read: ReadPage = (query) => readLock(name, `/history?${query}`, flags);
+  if (flags.at === undefined) return show(events ?? eventsOf(read, flags), flags);
   const at = timeOf(flags.at, '--at');
-  const state = await readJson<LockState>(serversOf(flags), path, TIMEOUT_MS).catch(() => undefined);
+  const state = await readLock<LockState>(name, '', flags).catch(() => undefined);
   const holdersNow = state?.holders.map(({ fencingToken, mode, permits, owner }) => {
     return {
       fencingToken,
@@ -60,7 +63,7 @@ export async function history(
   // `--from` and `--to` could hide grants and releases that decide the result.
   const { from: _from, to: _to, ...unbounded } = flags;
   const trail: Trail = {
-    events: eventsOf(`${path}/history`, unbounded),
+    events: eventsOf(read, unbounded),
     holdersNow: holdersNow ?? 'unknown',
   };
   showHolders(await holdersAt(trail, at), at, name, flags);
@@ -72,17 +75,17 @@ export async function who(
   flags: HistoryFlags,
   events?: AsyncIterable<ShownEvent>,
 ): Promise<void> {
-  await show(events ?? eventsOf('/v1/audit', flags, principal), flags);
+  const read: ReadPage = (query) => readJson(serversOf(flags), `/v1/audit?${query}`, TIMEOUT_MS);
+  await show(events ?? eventsOf(read, flags, principal), flags);
 }
 
 /** Yields the events newest first, fetching one page at a time. */
-async function* eventsOf(path: string, flags: HistoryFlags, principal?: string): AsyncIterable<ShownEvent> {
-  const servers = serversOf(flags);
+async function* eventsOf(read: ReadPage, flags: HistoryFlags, principal?: string): AsyncIterable<ShownEvent> {
   const { from, to } = flags;
   let cursor: string | undefined;
   do {
     const query = queryOf({ principal, from, to, limit: PAGE, cursor });
-    const page: Page = await readJson(servers, `${path}?${query}`, TIMEOUT_MS);
+    const page: Page = await read(query);
     yield* page.events;
     cursor = page.nextCursor;
   } while (cursor !== undefined);

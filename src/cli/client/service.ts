@@ -138,6 +138,7 @@ const EXITS: Readonly<Record<string, number>> = {
   unauthenticated: Exit.forbidden,
   forbidden: Exit.forbidden,
   internal: Exit.software,
+  unsupported_runtime: Exit.software,
   shards_refused: Exit.usage,
   shards_changed: Exit.notAcquired,
 };

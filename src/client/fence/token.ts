@@ -1,4 +1,5 @@
 /** Validation of fencing tokens, and the error for a stale writer, shared by all resources. */
+import { brand } from '../brand.ts';
 
 /**
  * The token of a writer is lower than one that the resource has seen: the writer no longer holds the
@@ -19,6 +20,8 @@ export class StaleTokenError extends Error {
     this.highestToken = highestToken;
   }
 }
+
+brand(StaleTokenError, 'StaleTokenError');
 
 /**
  * Throws a RangeError for a value that cannot be a fencing token, such as `undefined` from a missing

@@ -357,7 +357,7 @@ export class HeldLock implements KeptLock {
     this.#keeper.keep(this);
   }
 
-  /** `done` gets the error, if there is one. */
+  /** `done` gets the error, if there is one. An automatic renewal has no `done`. */
   #renew(ttlMs: number, metadata: string, done?: (error?: HoldfastError) => void): Call {
     const op = this.name === '' ? Op.sessionKeepAlive : Op.renew;
     const number = ++this.#renewalCount;
@@ -369,7 +369,12 @@ export class HeldLock implements KeptLock {
       this.#renewalFailed(error, call);
       done?.(error);
     };
-    const call: Call = Object.assign(new Call(op, this.name, this.#token, this.#trustedUntil), {
+    const now = this.#keeper.host.now();
+    // A renewal on which the lock depends is tried until the deadline.
+    const isVital = !done || now >= this.#renewUntil;
+    const giveUpAt = Math.min(this.#trustedUntil, isVital ? Infinity : now + this.#keeper.timeoutMs);
+    const call: Call = Object.assign(new Call(op, this.name, this.#token, giveUpAt), {
+      isAutomatic: !done,
       ttlMs,
       terms: metadata === '' ? PLAIN_TERMS : { ...PLAIN_TERMS, metadata },
       responded: (response: OpResponse) => {

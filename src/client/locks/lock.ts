@@ -68,7 +68,8 @@ export interface Lock extends AsyncDisposable {
    */
   assertHeld(): void;
   /**
-   * Renews the lock now. Rejects with a `LockLostError` if it was lost. Rejects with the code `ttl_pending` if
+   * Renews the lock now. Rejects with a `LockLostError` if it was lost. While the lock renews itself, the call
+   * ends after the client's `timeoutMs`; otherwise it tries until the deadline. Rejects with the code `ttl_pending` if
    * a late copy of an earlier renewal could shorten `ttlMs`, and `maxHoldMs` ends too soon to make up for that.
    */
   renew(options?: RenewOptions): Promise<void>;

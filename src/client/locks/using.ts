@@ -5,6 +5,7 @@
 import type { AcquireOptions } from '../acquire-options.ts';
 import { badRequest, HoldfastError, LockLostError, quote, sessionBound } from '../errors.ts';
 import { checkAcquireOptions, keepMsOf, termsOf, wrong } from '../options.ts';
+import { isNode } from '../runtime.ts';
 import { PLAIN_TERMS } from '../transport/call.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
@@ -89,7 +90,7 @@ function acquireOptionsOf({
  * of Node. An import of the module would break browser bundles.
  */
 function contextOf(): Context {
-  const hooks = globalThis.process?.getBuiltinModule?.('node:async_hooks');
+  const hooks = isNode && globalThis.process.getBuiltinModule?.('node:async_hooks');
   if (!hooks) throw badRequest('reentrant needs AsyncLocalStorage, which this runtime lacks');
   return (context ??= new hooks.AsyncLocalStorage<readonly Use[]>());
 }

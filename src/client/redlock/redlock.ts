@@ -5,6 +5,7 @@
  * @module holdfast/redlock
  */
 import { EventEmitter } from 'node:events';
+import { brand } from '../brand.ts';
 import { inspect } from 'node:util';
 import { deadlineOf } from '../locks/deadline.ts';
 import { allSettled, groupOf } from '../locks/group.ts';
@@ -57,6 +58,9 @@ export class ExecutionError extends Error {
     this.attempts = attempts;
   }
 }
+
+brand(ResourceLockedError, 'ResourceLockedError');
+brand(ExecutionError, 'ExecutionError');
 
 export class Lock {
   readonly redlock: Redlock;

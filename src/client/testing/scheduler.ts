@@ -6,7 +6,7 @@
  *   `advanceTimersByTime`, which runs no microtasks.
  * - Time follows `Date`, which all fake timers replace, and never goes back.
  */
-import type { Timer } from '../timers.ts';
+import { onRealClock, type Timer } from '../timers.ts';
 
 interface Task {
   readonly dueAt: number;
@@ -21,10 +21,6 @@ interface Alarm {
   readonly stop: typeof clearTimeout;
   readonly timer: ReturnType<typeof setTimeout>;
 }
-
-/** Jest may have replaced the global timers before this file is loaded, but leaves Node's module alone. */
-const { setTimeout: startReal, clearTimeout: stopReal } =
-  globalThis.process?.getBuiltinModule?.('node:timers') ?? globalThis;
 
 export class Scheduler {
   readonly #mayKeepProcess: () => boolean;
@@ -75,13 +71,13 @@ export class Scheduler {
   afterEitherClock(delayMs: number, run: () => void): Timer {
     const cancel = (): void => {
       task.cancel();
-      stopReal(timer);
+      timer.cancel();
     };
     const ring = (): void => {
       cancel();
       run();
     };
-    const [task, timer] = [this.after(delayMs, ring), startReal(ring, delayMs)];
+    const [task, timer] = [this.after(delayMs, ring), onRealClock(delayMs, ring)];
     return { cancel };
   }
 

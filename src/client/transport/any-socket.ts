@@ -2,6 +2,9 @@
  * Opens a WebSocket or sends an HTTP request, in Node or in a browser. Browser bundles use web-socket.ts
  * instead, through the `browser` field of package.json.
  */
+import { unsupportedRuntime } from '../errors.ts';
+import { isNode } from '../runtime.ts';
+import { loadHttp, loadSocket } from './node/load.ts';
 import {
   openAnySocket as openInBrowser,
   type OpenAnySocket,
@@ -9,15 +12,18 @@ import {
   type SendHttp,
 } from './web-socket.ts';
 
-const isNode = typeof process === 'object' && process.versions?.node !== undefined;
-
 export const openAnySocket: OpenAnySocket = isNode
-  ? async (...parameters) => (await import('./node-socket.ts')).openInNode(...parameters)
+  ? async (...parameters) => (await loadSocket())(...parameters)
   : openInBrowser;
 
-let inNode: Promise<{ sendInNode: SendHttp }> | undefined;
+let loading: Promise<SendHttp> | undefined;
 
-export const sendHttp: SendHttp =
-  isNode && !process.versions['bun']
-    ? async (url, request) => (await (inNode ??= import('./node-http.ts'))).sendInNode(url, request)
-    : sendWithFetch;
+const sendInNode: SendHttp = async (url, request) => {
+  loading ??= loadHttp().catch((error: unknown) => {
+    loading = undefined;
+    throw unsupportedRuntime('send HTTP requests', error);
+  });
+  return (await loading)(url, request);
+};
+
+export const sendHttp: SendHttp = isNode && !globalThis.process.versions['bun'] ? sendInNode : sendWithFetch;

@@ -47,6 +47,8 @@ export class Call {
   waitUntil = 0;
   /** For a release: the service need not remember the token, because no copy of the acquire is left. */
   wasAcquireSentOnce = false;
+  /** For a renewal that the program did not ask for: it need not keep its order with the program's calls. */
+  isAutomatic = false;
 
   // ---- set by the connection
   /** Unique among the open calls. */

@@ -8,6 +8,7 @@
  *                  │               └─silent, can't serve─► linked and dialing, until either works
  *                  └─rejected─► idle: every open call fails
  *   only background calls are open ─► resting: the process may exit ─► dialing
+ *   no lock or call for IDLE_MS ─► idle
  *   any ─close─► closing: only releases go on ─► closed
  */
 import type { OpResponse } from '../protocol/response.ts';
@@ -23,6 +24,7 @@ import {
   CONTINUE_AFTER_MS,
   FINISH_MS,
   FRAME_CALLS,
+  IDLE_MS,
   KEY_MEMORY_MS,
   LEAVE_INTERVAL_MS,
   LEAVE_MS,
@@ -84,7 +86,10 @@ export class Connection {
   readonly #paused = new Map<Call, Timer>();
   #nextId: number;
   #ticker: Timer | undefined;
+  /** Runs while there are no ticks. */
   #restTimer: Timer | undefined;
+  /** When the client last had a tick, or a call after it had none. */
+  #activeAt = Infinity;
   /** When the connection rests if only background calls are open. */
   #restAt = 0;
   #wasAccepted = false;
@@ -122,6 +127,7 @@ export class Connection {
       this.#host.atTurnEnd(() => call.failed(closedError()));
       return;
     }
+    if (this.#open.size === 0) this.#hangUpIfStale(this.#host.now());
     this.#add(call);
     if (pauseMs > 0) this.#pause(call, pauseMs);
     else this.#queue(call);
@@ -133,7 +139,7 @@ export class Connection {
     if (this.#open.get(call.id) !== call) return false;
     this.#open.delete(call.id);
     this.#unsent = this.#unsent.filter((one) => one !== call);
-    this.#flow.backlog.delete(call);
+    this.#flow.forget(call);
     this.#paused.get(call)?.cancel();
     this.#paused.delete(call);
     this.#link?.forget(call);
@@ -234,7 +240,10 @@ export class Connection {
   }
 
   #send(wanted: readonly Call[], link: Link): void {
-    const calls = link.ping ? wanted.filter((call) => this.#flow.admits(call)) : wanted;
+    this.#write(link.ping ? this.#flow.admit(wanted) : wanted, link);
+  }
+
+  #write(calls: readonly Call[], link: Link): void {
     const now = this.#host.now();
     for (const call of calls) {
       call.sentAt = now;
@@ -252,9 +261,10 @@ export class Connection {
   #responded(id: number, response: OpResponse): void {
     if (response.status === MOVE) return this.#move(response.queueLength);
     if (id === NO_REQUEST) return this.#events.event(response);
-    if (id === PING_ID && this.#link) return this.#send(this.#flow.ponged(), this.#link);
+    if (id === PING_ID && this.#link) return this.#write(this.#flow.ponged(), this.#link);
     const call = this.#open.get(id);
     if (call === undefined) return;
+    if (this.#link?.lacksEvents) this.#delays.respondedOverHttp(call);
     call.silentMs = undefined;
     this.#wasAccepted = true;
     this.#keyRejectedAt = -Infinity;
@@ -318,6 +328,8 @@ export class Connection {
   #disconnected(error: HoldfastError): void {
     this.#dropLink();
     this.#dialer.error = error;
+    // No server is at fault, so the next call fails without a backoff.
+    if (error.code === 'unsupported_runtime') this.#dialer.stop();
     if (!error.retryable && !this.#mayGetNewKey(error)) {
       for (const call of this.#calls()) this.#fail(call, error);
     } else if (this.#open.size > 0 || this.#events.isNeeded()) this.#dialer.dial();
@@ -352,7 +364,7 @@ export class Connection {
   #keepReplaced(link: Link): void {
     const isMoving = (call: Call): boolean => call.waitUntil > 0 && call.sends > 1 && isUnconfirmed(call);
     const timer = this.#host.after(OVERLAP_MS, () => {
-      const isNeeded = this.#flow.backlog.size > 0 || this.#calls().some(isMoving);
+      const isNeeded = this.#flow.hasBacklog || this.#calls().some(isMoving);
       if (isNeeded && link.reportsQueued) this.#keepReplaced(link);
       else this.#closeReplaced();
     });
@@ -443,6 +455,7 @@ export class Connection {
     // First, so that the ticks go on in a program that survives an exception of this one.
     this.#tickLater();
     const now = this.#host.now();
+    this.#hangUpIfStale(now);
     const calls = this.#calls();
     for (const call of calls) this.#checkCall(call, now);
     const isExpecting = this.#open.size > 0;
@@ -457,8 +470,20 @@ export class Connection {
     this.#ticker?.cancel();
     this.#ticker = undefined;
     if (isExpecting) this.#rest();
-    else if (this.#link) this.#link.keepProcess(false);
+    else if (this.#link) this.#hangUpLater(this.#link);
     else this.#dialer.stop();
+  }
+
+  /** No timer runs in a frozen serverless function, and its socket may have been dropped meanwhile. */
+  #hangUpIfStale(now: number): void {
+    if (now - this.#activeAt >= IDLE_MS && this.#open.size === 0 && !this.#events.isNeeded()) this.#hangUp();
+    this.#activeAt = now;
+  }
+
+  #hangUpLater(link: Link): void {
+    link.keepProcess(false);
+    this.#restTimer = this.#host.after(IDLE_MS, () => this.#hangUp());
+    this.#restTimer.unref?.();
   }
 
   /** A wait or a watch may retry for ever, so a wrong URL would otherwise look like a busy lock. */

@@ -3,7 +3,7 @@ import { OpResponse, type Holder, type LockState, type Verdict } from '../protoc
 import { sendHttp } from './any-socket.ts';
 import type { HttpResponse, SendHttp } from './web-socket.ts';
 import { type ApiKey, currentKey } from './api-key.ts';
-import { UnavailableError } from '../errors.ts';
+import { HoldfastError, UnavailableError, unsupportedRuntime } from '../errors.ts';
 
 export interface HttpServer<Key extends ApiKey = string> {
   /** Has no trailing slash. */
@@ -26,6 +26,9 @@ export async function callHttp(
   try {
     return await send(url + path, { ...request, headers: { ...headers, ...authorization, ...cluster } });
   } catch (error) {
+    if (error instanceof HoldfastError) throw error;
+    // Such as "fetch is not defined". A failure of the network is a TypeError.
+    if (error instanceof ReferenceError) throw unsupportedRuntime('send HTTP requests', error);
     throw new UnavailableError(`No response from ${url}`, (error as Error).cause ?? error);
   }
 }

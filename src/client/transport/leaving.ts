@@ -37,6 +37,14 @@ export class Delays {
   overloadedAt = -Infinity;
   #factor = 1;
   #leftAt = -Infinity;
+  #leftFor: Call | undefined;
+
+  /** If the retry was fast, the service is not slow. One connection of the pool was dead. */
+  respondedOverHttp(call: Call): void {
+    if (call !== this.#leftFor) return;
+    this.#leftFor = undefined;
+    if ((call.silentMs ?? 0) < delayMs(call)) this.#factor = 1;
+  }
 
   /** Returns the call for which the client must leave its server now, if there is one. */
   reasonToLeave(calls: readonly Call[], now: number): Call | undefined {
@@ -50,19 +58,23 @@ export class Delays {
     if (!delayed || calls.some(forbidsMove)) return undefined;
     this.#factor *= 2;
     this.#leftAt = now;
-    return delayed;
+    return (this.#leftFor = delayed);
   }
 
   #isDelayed(call: Call): boolean {
-    return !isRenewal(call) && (call.silentMs ?? 0) >= this.#factor * Math.min(DELAY_MS, overdueMs(call));
+    return !isRenewal(call) && (call.silentMs ?? 0) >= this.#factor * delayMs(call);
   }
+}
+
+function delayMs(call: Call): number {
+  return Math.min(DELAY_MS, overdueMs(call));
 }
 
 function overdueMs({ firstSentAt, giveUpAt }: Call): number {
   return Math.max(OVERDUE_MS_MIN, OVERDUE * (giveUpAt - firstSentAt));
 }
 
-/** Whether the server has yet to respond to the call, and half of the call's time is over. */
-function mustFinishHere({ silentMs, firstSentAt, giveUpAt }: Call, now: number): boolean {
-  return silentMs !== undefined && giveUpAt - now < now - firstSentAt;
+/** Whether the server has yet to respond to the call, and half of the call's time beyond its wait is over. */
+function mustFinishHere({ silentMs, firstSentAt, waitUntil, giveUpAt }: Call, now: number): boolean {
+  return silentMs !== undefined && giveUpAt - now < now - Math.max(firstSentAt, waitUntil);
 }

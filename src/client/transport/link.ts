@@ -9,6 +9,7 @@ import { type HoldfastError, UnavailableError } from '../errors.ts';
 import type { Host } from './host.ts';
 import { Silence } from './silence.ts';
 import type { Socket, SocketEvents } from './socket.ts';
+import { upkeepFirst } from './upkeep.ts';
 import type { ClusterReport } from './web-socket.ts';
 import { FRAME_BYTES } from '../limits.ts';
 import { PING_ID, PROTOCOLS } from '../protocol/wire.ts';
@@ -101,11 +102,13 @@ export class WebSocketLink implements Link {
 
   send(calls: readonly Call[]): void {
     const out = this.#out;
-    for (const call of calls) {
-      writeCall(out, call, this.#knowsSentOnce);
-      if (out.length >= FRAME_BYTES) this.#flush();
+    for (const group of upkeepFirst(calls)) {
+      for (const call of group) {
+        writeCall(out, call, this.#knowsSentOnce);
+        if (out.length >= FRAME_BYTES) this.#flush();
+      }
+      if (out.length > 0) this.#flush();
     }
-    if (out.length > 0) this.#flush();
   }
 
   ping(): void {

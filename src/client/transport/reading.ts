@@ -27,7 +27,12 @@ export async function readJson<T>(
       const server = untried.shift();
       if (!server || signal.aborted) return;
       open.add(server);
-      timers.push(setTimeout(() => void tryNext(), Math.min(SILENCE_MS, timeoutMs / servers.length)));
+      const onSilence = (): void => {
+        // Perhaps only one connection of the pool is dead, so a silent server gets a second request.
+        if (open.has(server) && servers.includes(server)) untried.push({ ...server });
+        void tryNext();
+      };
+      timers.push(setTimeout(onSilence, Math.min(SILENCE_MS, timeoutMs / (servers.length + 1))));
       try {
         const { status, text, ...report } = await callHttp(server, path, { signal }, send);
         const error = report.cluster && mismatch?.(server.url, report);
@@ -43,7 +48,9 @@ export async function readJson<T>(
     };
     // Aborting the requests is not enough: an `apiKey` function may hang too.
     const giveUp = (): void =>
-      reject(new UnavailableError(`No response from ${[...open].map(({ url }) => url).join()}`));
+      reject(
+        new UnavailableError(`No response from ${[...new Set([...open].map(({ url }) => url))].join()}`),
+      );
     timers.push(setTimeout(giveUp, timeoutMs));
     void tryNext();
   }).finally(() => {

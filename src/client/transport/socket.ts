@@ -2,7 +2,7 @@
 import { openAnySocket } from './any-socket.ts';
 import type { AnySocket } from './web-socket.ts';
 import type { JsonResponse } from './http.ts';
-import { badRequest, HoldfastError, isRetryable, UnavailableError } from '../errors.ts';
+import { badRequest, HoldfastError, isRetryable, UnavailableError, unsupportedRuntime } from '../errors.ts';
 import { PROTOCOLS } from '../protocol/wire.ts';
 
 const NOT_READY = 'the service is not ready';
@@ -45,15 +45,22 @@ class HostSocket implements Socket {
     this.#events = events;
     this.#open(apiKey, turn).catch((error: Error) => {
       // A browser rejects a key that can't be a protocol name, with a message that shows the key.
-      const isBadKey = apiKey !== undefined && error.name === 'SyntaxError';
+      const isBadKey = apiKey !== undefined && error.name === 'SyntaxError' && /[^\w.-]/.test(apiKey);
       this.#end(
-        isBadKey ? badRequest("apiKey has a character that a browser can't send") : this.#unavailable(error),
+        isBadKey
+          ? badRequest("apiKey has a character that a browser can't send")
+          : unsupportedRuntime('open a WebSocket', error),
       );
     });
   }
 
   send(frame: Uint8Array): void {
-    this.#socket?.send(frame);
+    try {
+      this.#socket?.send(frame);
+    } catch (error) {
+      // A failure of the network never throws here. The report waits until the caller has finished its frames.
+      void Promise.resolve().then(() => this.#end(unsupportedRuntime('write to a WebSocket', error)));
+    }
   }
 
   close(): void {

@@ -25,10 +25,9 @@ export type OpenAnySocket = (
   turn?: number,
 ) => Promise<AnySocket>;
 
+declare const WebSocket: new (url: string, protocols: string[]) => AnySocket;
+
 export const openAnySocket: OpenAnySocket = async (url, protocols, apiKey) => {
-  const { WebSocket } = globalThis as unknown as {
-    WebSocket: new (url: string, protocols: string[]) => AnySocket;
-  };
   // A web page can't set headers for a WebSocket, so the API key is sent as a protocol name.
   return new WebSocket(url, apiKey === undefined ? protocols : [...protocols, `holdfast.bearer.${apiKey}`]);
 };
@@ -51,6 +50,7 @@ export interface HttpResponse extends ClusterReport {
 export type SendHttp = (url: string, request: RequestInit) => Promise<HttpResponse>;
 
 export const sendHttp: SendHttp = async (url, request) => {
+  if (typeof fetch !== 'function') throw new ReferenceError('fetch is not defined');
   const response = await fetch(url, request);
   const cluster = response.headers.get('holdfast-cluster') ?? undefined;
   const storage = response.headers.get('holdfast-storage') ?? undefined;

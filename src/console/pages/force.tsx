@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Holder } from '../state/responses.ts';
 import { Name, Owner } from '../parts.tsx';
-import { request, lockPath, type Rejection } from '../state/service.ts';
+import { request, lockPath, readLock, type Rejection } from '../state/service.ts';
 import { count, counted } from '../format.ts';
 
 interface ForceDialogProps {
@@ -85,6 +85,8 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
 async function forceRelease(name: string, holders: readonly Holder[], reason: string): Promise<number> {
   const query = new URLSearchParams({ force: 'true', reason });
   if (holders.length === 1) query.set('fencingToken', String(holders[0].fencingToken));
+  // After the release, it would be too late to learn that the path leads to another lock.
+  await readLock(name);
   const { released } = await request<{ released: number }>(`${lockPath(name)}?${query}`, 'DELETE');
   return released;
 }

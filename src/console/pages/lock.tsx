@@ -4,7 +4,7 @@ import type { Holder, LockEvent, LockState } from '../state/responses.ts';
 import { ForceDialog } from './force.tsx';
 import { useLive, useNow } from '../state/live.ts';
 import { Empty, Loaded, Name, Owner, Table, TimeLeft } from '../parts.tsx';
-import { request, lockPath } from '../state/service.ts';
+import { lockPath, readLock } from '../state/service.ts';
 import { count, counted, duration, moment } from '../format.ts';
 
 const STATE_EVERY_MS = 1_000;
@@ -17,7 +17,7 @@ interface LockPageProps {
 
 export function LockPage({ name, mayForce }: LockPageProps) {
   const path = lockPath(name);
-  const state = useLive(path, () => request<LockState>(`${path}?waiters=true`), STATE_EVERY_MS);
+  const state = useLive(path, () => readLock<LockState>(name, '?waiters=true'), STATE_EVERY_MS);
   const age = Math.max(0, useNow() - state.at);
   const [forced, setForced] = useState<readonly Holder[]>();
   const [done, setDone] = useState('');
@@ -43,7 +43,7 @@ export function LockPage({ name, mayForce }: LockPageProps) {
       </Loaded>
       {/* Reload the history whenever the holders change. */}
       <History
-        path={path}
+        name={name}
         version={lock?.holders.map(({ fencingToken, mode }) => `${fencingToken} ${mode}`).join() ?? ''}
       />
       {forced && (
@@ -176,10 +176,10 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
   );
 }
 
-function History({ path, version }: { readonly path: string; readonly version: string }) {
+function History({ name, version }: { readonly name: string; readonly version: string }) {
   const history = useLive(
-    path,
-    () => request<{ events: readonly LockEvent[] }>(`${path}/history?limit=50`),
+    lockPath(name),
+    () => readLock<{ events: readonly LockEvent[] }>(name, '/history?limit=50'),
     HISTORY_EVERY_MS,
   );
   const hasNoLog = history.rejection?.status === 404;

@@ -83,3 +83,10 @@ export async function request<T>(
 export function lockPath(name: string): string {
   return `locks/${encodeURIComponent(name)}`;
 }
+
+/** Reads a lock's path, followed by `rest`. @throws Rejection: also if the response is about another lock */
+export async function readLock<T>(name: string, rest = ''): Promise<T> {
+  const state = await request<T & { name?: string }>(lockPath(name) + rest);
+  if (state.name === name) return state;
+  throw new Rejection(400, 'bad_request', 'A proxy in front of the service changes the path of this lock.');
+}

@@ -6,6 +6,7 @@ await import('./suites/differential.ts');
 await import('./suites/handover.ts');
 await import('./suites/reentrancy.ts');
 await import('./suites/proxies.ts');
+await import('./suites/paths.ts');
 await import('./suites/addresses.ts');
 await import('./suites/processes.ts');
 await import('./suites/wraparound.ts');

@@ -1,14 +1,13 @@
 /** Tests the tarball of `npm run pack:client` in the runtimes and tools of its users. */
-import { execFile } from 'node:child_process';
-import { copyFile, cp, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
 import { provideNpmTools } from '../../servers/programs/npm.ts';
 import { provideTool } from '../../servers/programs/table.ts';
 import { useServer } from '../live/server.ts';
+import { installClient, packClient, required, runIn } from './project.ts';
 
 const INSTALLED_KIB_MAX = 1_500_000 / 1_024;
 const ENTRIES = ['', '/http', '/fence', '/redlock', '/testing'].map((path) => `holdfast-client${path}`);
@@ -19,34 +18,14 @@ let project: Awaited<ReturnType<typeof temporaryFolder>>;
 let tarball: string;
 let installed: string;
 
-/** Returns all that the program printed. Rejects with that if it fails or does not exit by itself. */
-async function outputOf(program: string, ...args: string[]): Promise<string> {
-  const env = { ...process.env, SERVER_URL: live.server.url, NO_COLOR: '1', DENO_NO_UPDATE_CHECK: '1' };
-  const options = { cwd: project.path, env, timeout: 120_000 };
-  const { stdout, stderr } = await promisify(execFile)(program, args, options).catch(
-    (error: Error & { stdout: string }) => expect.fail(`${error.message}\n${error.stdout}`),
-  );
-  return (stdout + stderr).trim();
-}
-
+const outputOf = (...command: string[]): Promise<string> =>
+  runIn(project.path, command, { SERVER_URL: live.server.url, DENO_NO_UPDATE_CHECK: '1' });
 const node = (...args: string[]): Promise<string> => outputOf(process.execPath, ...args);
-
-/** Skips the test if the program can't be provided, except in CI. */
-async function required<T>(program: Promise<T>, { skip }: TestContext): Promise<T> {
-  return program.catch((error: Error) => {
-    if (process.env['CI'] === 'true') throw error;
-    process.stderr.write(`\n!! A test of the client's package is SKIPPED. ${error.message}\n\n`);
-    return skip();
-  });
-}
 
 beforeAll(async () => {
   project = await temporaryFolder();
-  tarball = await node(join(ROOT, 'tools/pack-client.js'), project.path);
-  installed = join(project.path, 'node_modules/holdfast-client');
-  await mkdir(installed, { recursive: true });
-  await outputOf('tar', '-xzf', tarball, '--strip-components=1', '-C', installed);
-  await cp(join(ROOT, 'node_modules/ws'), join(project.path, 'node_modules/ws'), { recursive: true });
+  tarball = await packClient(project.path);
+  installed = await installClient(tarball, project.path);
   await writeFile(join(project.path, 'package.json'), '{"dependencies":{"holdfast-client":"*"}}');
   await copyFile(join(import.meta.dirname, 'program.mjs'), join(project.path, 'program.mjs'));
   await copyFile(join(import.meta.dirname, 'jest-suite.cjs'), join(project.path, 'client.test.js'));
@@ -139,7 +118,7 @@ describe.concurrent('holdfast-client', () => {
   test('works in Jest as it comes, and under jsdom', async (context) => {
     const bin = await required(provideNpmTools(), context);
     const output = await node(join(bin, 'jest'), '--cacheDirectory', join(project.path, '.jest'));
-    expect(output).toMatch(/Tests: +7 passed, 7 total/);
+    expect(output).toMatch(/Tests: +12 passed, 12 total/);
   });
 
   test('passes publint and arethetypeswrong', async (context) => {

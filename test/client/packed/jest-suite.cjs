@@ -37,3 +37,20 @@ test.each([false, true])(
   },
   60_000,
 );
+
+describe.each([false, true])('fake timers before the import, legacy: %s', (legacyFakeTimers) => {
+  test.each([undefined, http])(
+    'the real server, transport %#',
+    async (transport) => {
+      jest.useFakeTimers({ legacyFakeTimers });
+      jest.resetModules();
+      const holdfast = new (require('holdfast-client').Holdfast)({ url: process.env.SERVER_URL, transport });
+      await holdfast.using('jest', {}, async () => {
+        await expect(holdfast.acquire('jest', { waitMs: 100 })).rejects.toBeInstanceOf(LockHeldError);
+        expect((await holdfast.list({ prefix: 'jest' })).locks).toHaveLength(1);
+      });
+      await holdfast.close();
+    },
+    60_000,
+  );
+});

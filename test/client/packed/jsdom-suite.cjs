@@ -25,3 +25,9 @@ test.each([
   },
   60_000,
 );
+
+test('fake timers before the import, and a lock that stays held', async () => {
+  jest.useFakeTimers();
+  jest.resetModules();
+  await new (require('holdfast-client').Holdfast)({ url: process.env.SERVER_URL }).acquire('left');
+}, 60_000);

@@ -14,7 +14,7 @@ import {
   PYTHON_HOSTS,
 } from './languages.ts';
 import { OTHER_NODES, provideNode } from './node.ts';
-import { provideNpmTools } from './npm.ts';
+import { NEXT_VERSIONS, provideBundlers, provideNext, provideNpmTools } from './npm.ts';
 import { provideTool, type ToolName } from './table.ts';
 
 /** Tests find each one in `HOLDFAST_<name>`, or the reason why it is missing in `HOLDFAST_<name>_MISSING`. */
@@ -58,7 +58,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/conformance\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
   [/nginx\.etcd|conformance\.clients/, ['NGINX']],
-  [/python-hosts\.clients/, ['PYTHON_HOSTS']],
+  [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],
   [/soak\.audit/, ['REDIS_SERVER']],
@@ -68,10 +68,12 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/(console|browser)\.tools|programs\.bench/, tools('chromium')],
   [/helm\.tools/, tools('helm', 'kubectl', 'kube-apiserver')],
   [/packed\/client\.tools/, [...tools('bun', 'deno'), provideNpmTools]],
+  [/frameworks\.tools/, [provideBundlers, ...NEXT_VERSIONS.map((version) => () => provideNext(version))]],
+  [/behind-nginx\.tools/, ['NGINX']],
   [/dns\.tools/, tools('gdnsd', 'dig')],
   [/logs\.tools/, tools('rsyslog')],
   [/k6\.bench/, tools('k6')],
-  [/node-versions\//, OTHER_NODES.map((major) => () => provideNode(major))],
+  [/node-versions\/|forward-proxy\.tools/, OTHER_NODES.map((major) => () => provideNode(major))],
 ];
 
 export function needsOf(paths: readonly string[]): Need[] {

@@ -11,6 +11,25 @@ const PACKAGES = [
   '@arethetypeswrong/cli@0.18.5',
 ];
 
+const BUNDLERS = [
+  'rollup@4.52.5',
+  '@rollup/plugin-node-resolve@16.1.0',
+  '@rollup/plugin-commonjs@29.1.2',
+  'vite@8.4.6',
+];
+const REACT = ['react@19.3.1', 'react-dom@19.3.1'];
+export const NEXT_VERSIONS = ['15.5.31', '16.5.3'];
+
+/** Returns the folder with the commands `rollup` and `vite`. */
+export function provideBundlers(): Promise<string> {
+  return provideCommands(BUNDLERS);
+}
+
+/** Returns the folder with the command `next`. */
+export function provideNext(version: string): Promise<string> {
+  return provideCommands([`next@${version}`, ...REACT]);
+}
+
 /** Returns the folder with the commands `jest`, `publint` and `attw`. */
 export function provideNpmTools(): Promise<string> {
   return provideCommands(PACKAGES);

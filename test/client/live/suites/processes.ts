@@ -75,6 +75,22 @@ describe.concurrent('a program', () => {
     expect(await outputOf(program)).toBe('unavailable');
   });
 
+  test.each([
+    ['has no fetch', 1, 'delete globalThis.fetch', 'fetch is not defined'],
+    [
+      'has no WebSocket',
+      0,
+      'delete globalThis.WebSocket; delete process.versions.node',
+      'WebSocket is not defined',
+    ],
+    ["can't mask a frame", 0, "process.getBuiltinModule('crypto').randomFillSync = 0", 'is not a function'],
+  ])('learns the cause before any timeout if its runtime %s', async (_, transport, damage, cause) => {
+    const program = `${damage};
+      const holdfast = (await load())({ timeoutMs: 3_600_000 })[${transport}];
+      await holdfast.elect('unsupported').catch((error) => console.log(error.code, error.retryable, error.message));`;
+    expect(await outputOf(program)).toMatch(new RegExp(`^unsupported_runtime false .*${cause}$`));
+  });
+
   test.each(['before', 'after'])(
     'goes on after a call under fake timers, installed %s the import',
     async (when) => {

@@ -49,7 +49,9 @@ describe.concurrent.each([
       ...host,
       now: () => host.now() + aheadMs,
       sendHttp: (url, request) =>
-        host.sendHttp(url, request).finally(() => (endedWaits += Number(url.includes('continued')))),
+        host
+          .sendHttp(url, request)
+          .finally(() => (endedWaits += Number(request.method === 'POST' && url.includes('continued')))),
     };
     await using holdfast = new Holdfast({ url: live.server.url, transport }, counting);
     const lock = await live.client().acquire(name);

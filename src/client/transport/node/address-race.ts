@@ -5,8 +5,8 @@
 import dns from 'node:dns';
 import type { LookupFunction, Socket } from 'node:net';
 import type { WebSocket } from 'ws';
-import { NEXT_ADDRESS_MS } from '../limits.ts';
-import type { AnySocket } from './web-socket.ts';
+import { NEXT_ADDRESS_MS } from '../../limits.ts';
+import type { AnySocket } from '../web-socket.ts';
 
 type Connect = (lookup: LookupFunction) => WebSocket;
 

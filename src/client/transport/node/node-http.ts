@@ -11,8 +11,9 @@ import type { LookupFunction } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { IDLE_SOCKET_MS, NEXT_ADDRESS_MS } from '../limits.ts';
-import { type HttpResponse, sendHttp as sendWithFetch } from './web-socket.ts';
+import { IDLE_SOCKET_MS, NEXT_ADDRESS_MS } from '../../limits.ts';
+import { proxyFor } from './forward-proxy.ts';
+import { type HttpResponse, sendHttp as sendWithFetch } from '../web-socket.ts';
 
 /** By origin. Each agent prefers the address that worked. */
 const agents = new Map<string, http.Agent>();
@@ -24,7 +25,7 @@ export async function sendInNode(url: string, request: RequestInit): Promise<Htt
     const agent = agents.get(target.origin);
     return agent ? sendThrough(agent, target, options) : sendWithFetch(url, options);
   };
-  if ((request.method ?? 'GET') !== 'GET') return send(request);
+  if ((request.method ?? 'GET') !== 'GET' || proxyFor(target)) return send(request);
   const aborter = new AbortController();
   const { signal } = aborter;
   const abort = (): void => aborter.abort();

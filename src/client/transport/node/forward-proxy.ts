@@ -1,0 +1,67 @@
+/**
+ * Takes a WebSocket through the proxy of `HTTPS_PROXY` or `HTTP_PROXY` whenever Node's `fetch` would use it.
+ * Node's agents can't do this: they read `NO_PROXY` differently from `fetch`, and open no tunnel for `ws:`.
+ */
+import { once } from 'node:events';
+import http from 'node:http';
+import https from 'node:https';
+import { isIP, type Socket } from 'node:net';
+import tls from 'node:tls';
+
+/** Returns undefined for a direct connection. */
+export function proxyFor(target: URL): URL | undefined {
+  const variables = proxyVariables();
+  const read = (name: string): string => variables?.[name] ?? variables?.[name.toUpperCase()] ?? '';
+  const proxy = (isSecure(target) && read('https_proxy')) || read('http_proxy');
+  return /^https?:/i.test(proxy) && !isExempt(target, read('no_proxy')) ? new URL(proxy) : undefined;
+}
+
+/** Resolves with a connection to `target`, which has TLS if its scheme asks for it. */
+export async function openTunnel(proxy: URL, target: URL, signal: AbortSignal): Promise<Socket> {
+  const authority = `${target.hostname}:${portOf(target)}`;
+  const login = Buffer.from(decodeURIComponent(`${proxy.username}:${proxy.password}`)).toString('base64');
+  const module = isSecure(proxy) ? https : http;
+  const request = module.request(proxy.origin, {
+    method: 'CONNECT',
+    path: authority,
+    headers: { host: authority, ...(proxy.username && { 'proxy-authorization': `Basic ${login}` }) },
+    // The global agent would send this request through the proxy too.
+    agent: new module.Agent({ proxyEnv: {} } as http.AgentOptions),
+    servername: identityOf(proxy).servername,
+    signal,
+  });
+  const [{ statusCode }, socket] = (await once(request.end(), 'connect')) as [http.IncomingMessage, Socket];
+  if (statusCode === 200) return isSecure(target) ? tls.connect({ socket, ...identityOf(target) }) : socket;
+  socket.destroy();
+  throw new Error(`the proxy ${proxy.origin} responded with status ${statusCode}`);
+}
+
+/** Node gives them to its global agent when proxies are turned on, except that 24.0 to 24.4 tell only `fetch`. */
+function proxyVariables(): NodeJS.ProcessEnv | undefined {
+  if (/^24\.[0-4]\./.test(process.versions.node) && process.env['NODE_USE_ENV_PROXY']) return process.env;
+  const agents = [https.globalAgent, http.globalAgent] as { options?: { proxyEnv?: NodeJS.ProcessEnv } }[];
+  return agents.map((agent) => agent?.options?.proxyEnv).find(Boolean);
+}
+
+/** An entry of `NO_PROXY` covers a host and its subdomains, on one port or on all. */
+function isExempt(target: URL, list: string): boolean {
+  const names = [`.${target.hostname}`, `.${target.hostname}:${portOf(target)}`];
+  const suffixes = (list.toLowerCase().match(/[^,\s]+/g) ?? []).map((entry) =>
+    entry.replace(/^(\*?\.)?/, '.'),
+  );
+  return list === '*' || suffixes.some((suffix) => names.some((name) => name.endsWith(suffix)));
+}
+
+/** What the peer's certificate must name. TLS allows no IP address as a server name. */
+function identityOf({ hostname }: URL): { host: string; servername: string } {
+  const host = hostname.replaceAll(/[[\]]/g, '');
+  return { host, servername: isIP(host) ? '' : host };
+}
+
+function isSecure({ protocol }: URL): boolean {
+  return protocol === 'https:' || protocol === 'wss:';
+}
+
+function portOf(url: URL): string {
+  return url.port || (isSecure(url) ? '443' : '80');
+}

@@ -1,0 +1,71 @@
+/** Opens a WebSocket in Node with the package `ws`, which exposes the reason for a rejected handshake. */
+import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { type ClientOptions, WebSocket } from 'ws';
+import { IDLE_SOCKET_MS, REJECTION_CHARACTERS_MAX } from '../../limits.ts';
+import { AddressRace } from './address-race.ts';
+import { openTunnel, proxyFor } from './forward-proxy.ts';
+import { type AnySocket, openAnySocket as openInBrowser } from '../web-socket.ts';
+
+export function openInNode(
+  url: string,
+  protocols: string[],
+  apiKey: string | undefined,
+  rejected: (status: number, text: string) => void,
+  turn = 0,
+): AnySocket | Promise<AnySocket> {
+  // Jest's jsdom environment resolves `ws` to its stub for browsers, and has a WebSocket of its own.
+  if (!WebSocket) return openInBrowser(url, protocols, apiKey, rejected);
+  const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
+  if (process.versions['bun']) return openInBun(url, { protocols, headers });
+  const open = (options: ClientOptions): WebSocket =>
+    new WebSocket(url, protocols, { headers, perMessageDeflate: false, ...options }).on(
+      'unexpected-response',
+      (_request, response) => void textOf(response).then((text) => rejected(response.statusCode ?? 0, text)),
+    );
+  const target = new URL(url);
+  const proxy = proxyFor(target);
+  // A proxy resolves the host name itself, so that race has only one socket.
+  return new AddressRace(turn, (lookup) =>
+    proxy ? openThrough(proxy, target, open) : open({ autoSelectFamily: true, lookup } as ClientOptions),
+  );
+}
+
+function openThrough(proxy: URL, target: URL, open: (options: ClientOptions) => WebSocket): WebSocket {
+  const aborter = new AbortController();
+  const createConnection = (
+    _options: unknown,
+    connected: (error: Error | null, socket?: Socket) => void,
+  ): void =>
+    void openTunnel(proxy, target, aborter.signal).then((socket) => connected(null, socket), connected);
+  // Node also accepts a socket through the callback, which the types of `ws` don't know.
+  return open({ createConnection } as unknown as ClientOptions).on('close', () => aborter.abort());
+}
+
+/**
+ * Bun has a WebSocket of its own in the place of `ws`. It always keeps the process alive, so it is closed as soon as it
+ * is idle. The next call opens a new one.
+ */
+function openInBun(url: string, options: object): AnySocket {
+  const bun = globalThis as unknown as { WebSocket: new (url: string, options: object) => AnySocket };
+  const socket = new bun.WebSocket(url, options);
+  let timer: NodeJS.Timeout | undefined;
+  socket.keepProcess = (isWanted) => {
+    clearTimeout(timer);
+    if (!isWanted) timer = setTimeout(() => socket.terminate?.(), IDLE_SOCKET_MS).unref();
+  };
+  return socket;
+}
+
+async function textOf(response: IncomingMessage): Promise<string> {
+  let text = '';
+  try {
+    for await (const chunk of response.setEncoding('utf8')) {
+      text += String(chunk);
+      if (text.length > REJECTION_CHARACTERS_MAX) break;
+    }
+  } catch {
+    // The text that was read so far is enough.
+  }
+  return text;
+}
