@@ -66,6 +66,11 @@ export class ManagedProcess {
     return `${this.url.replace('http', 'ws')}/v1/ws`;
   }
 
+  /** Returns another process with the same settings, which is not started yet. */
+  sibling(name: string, port: number): ManagedProcess {
+    return new ManagedProcess(name, port, { ...this.options, folder: join(this.folder, '..', name) });
+  }
+
   /** Starts the process, with further arguments for this run. Resolves once it listens. */
   async start(...moreArgs: string[]): Promise<void> {
     await mkdir(this.options.folder, { recursive: true });

@@ -19,6 +19,7 @@ import { applyWeights } from '../../system/shards.ts';
 import { pidsOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import { underLoad } from './failover.ts';
 import { fillOwners } from './fill-owners.ts';
+import { Fleet } from './fleet.ts';
 import { KeptSessions } from './kept-sessions.ts';
 
 export interface EventOptions {
@@ -35,14 +36,18 @@ export interface EventOptions {
 
 interface System extends RunningSystem {
   readonly owners: readonly ManagedProcess[];
-  readonly apiKey: string;
+  readonly fleet: Fleet;
 }
 
 const RESTART_AFTER_MS = 1_000;
 const ETCD_PAUSE_MS = 4_500;
+/** `minReadySeconds` of the manifests. */
+const MIN_READY_MS = 10_000;
+/** How often `kubectl drain` retries an eviction. */
+const EVICTION_RETRY_MS = 5_000;
 const QUIET_MS = 3_000;
 const LOAD_BEFORE_SECONDS = 5;
-const SETTLE_POLL = { timeout: 180_000, interval: 500 };
+const SETTLE_POLL = { timeout: 600_000, interval: 500 };
 /** The slots and copies must be the same in this many further polls. */
 const STABLE_POLLS = 3;
 
@@ -69,7 +74,7 @@ const EVENTS = {
       await owner.start();
     }
   },
-  /** Goes on when the restarted process has its share of the slots again, as the manual tells operators to. */
+  /** Goes on when the restarted process has its share of the slots again, as an operator's script does. */
   async 'rolling-wait'({ owners, targets }) {
     for (const [i, owner] of owners.entries()) {
       await owner.stop();
@@ -79,6 +84,34 @@ const EVENTS = {
         if (!isShare(owned, targets.length)) throw new Error(`the restarted process owns ${owned} slots`);
       }, SETTLE_POLL);
     }
+  },
+  /** A Deployment's rollout with `maxSurge: 1`. It never waits for an exit, so the stops overlap. */
+  async surge({ fleet }) {
+    const stops: Promise<number>[] = [];
+    for (let left = fleet.owners.length; left > 0; left--) {
+      await fleet.add();
+      await pause(MIN_READY_MS);
+      stops.push(fleet.remove());
+    }
+    return { stopMs: Math.max(...(await Promise.all(stops))) };
+  },
+  /** Two owners stop at once, while a newcomer is still taking its share. The cluster then regains its size. */
+  async 'scale-in'({ fleet }) {
+    await fleet.add();
+    await pause(MIN_READY_MS);
+    const stopMs = await fleet.remove(2);
+    await fleet.add();
+    return { stopMs };
+  },
+  /** Evicts each owner before its replacement starts. The disruption budget waits only until that one is ready. */
+  async drain({ fleet }) {
+    const stops: Promise<number>[] = [];
+    for (let left = fleet.owners.length; left > 0; left--) {
+      stops.push(fleet.remove());
+      await fleet.add();
+      await pause(EVICTION_RETRY_MS);
+    }
+    return { stopMs: Math.max(...(await Promise.all(stops))) };
   },
   'etcd-pause': (system) => freeze(pidsOf(system, 'etcd')),
   async 'etcd-quorum'({ cluster }) {
@@ -104,8 +137,17 @@ const EVENTS = {
 type EventName = keyof typeof EVENTS;
 export const EVENT_NAMES = Object.keys(EVENTS) as EventName[];
 
+/** These replace owners, and their load lasts until the cluster has settled. */
+const REPLACING: ReadonlySet<EventName> = new Set(['surge', 'scale-in', 'drain']);
+
 /** These need shards of three members, or relays before them, which would change the figures of the others, or take long. */
-const NOT_IN_ALL: ReadonlySet<EventName> = new Set(['etcd-quorum', 'etcd-cut', 'rolling', 'rolling-wait']);
+const NOT_IN_ALL: ReadonlySet<EventName> = new Set([
+  'etcd-quorum',
+  'etcd-cut',
+  'rolling',
+  'rolling-wait',
+  ...REPLACING,
+]);
 
 function isShare(slots: number, processes: number): boolean {
   return slots >= (0.8 * LIMITS.slots) / processes;
@@ -128,13 +170,16 @@ export function parseEvents(text: string): EventName[] {
 
 export async function measureEvents(options: EventOptions, parent: Cluster): Promise<object> {
   const system = await start(options, parent);
-  const { cluster, owners, targets, apiKey } = system;
+  const { cluster, owners, fleet } = system;
+  const { apiKey } = fleet;
   const startedAt = performance.now();
-  const wsUrls = targets.map(({ wsUrl }) => wsUrl);
+  const wsUrls = fleet.all.map(({ wsUrl }) => wsUrl.replace('//', `//:${apiKey}@`));
   const kept =
     options.sessions > 0 ? cluster.stopLater(await KeptSessions.open(wsUrls, options.sessions)) : undefined;
   const sessionOf = kept && ((lock: number) => kept.idOf(lock, options.locks));
-  await fillOwners(wsUrls, await Owners.read(cluster.endpoints), options.locks, { sessionOf });
+  await fillOwners(wsUrls.slice(0, owners.length), await Owners.read(cluster.endpoints), options.locks, {
+    sessionOf,
+  });
   const locksLeft = (): number =>
     options.locks - (kept ? kept.lostSessions * Math.ceil(options.locks / options.sessions) : 0);
   const filledMs = (await settled(system, () => options.locks)) - startedAt;
@@ -157,15 +202,26 @@ export async function measureEvents(options: EventOptions, parent: Cluster): Pro
       if (sessions) console.log(`${event}: ${sessions.lostSessions} sessions lost so far`);
       return { event, ...figures, ...sessions, settledMs, ...own };
     };
-    const load = { rate: options.rate, seconds: LOAD_BEFORE_SECONDS };
     try {
-      rows.push(await (load.rate > 0 ? underLoad(system, targets[0], load, measure) : measure()));
+      rows.push(await withLoad(system, event, options.rate, measure));
     } finally {
       if (options.logs) writeLogs(options.logs, [...earlier, ...owners.map(({ server }) => server)]);
     }
   }
   await cluster.kill();
   return { rows };
+}
+
+function withLoad(
+  system: System,
+  event: EventName,
+  rate: number,
+  measure: () => Promise<object>,
+): Promise<object> {
+  if (rate === 0) return measure();
+  if (REPLACING.has(event))
+    return system.fleet.underLoad(rate, () => pause(1_000 * LOAD_BEFORE_SECONDS).then(measure));
+  return underLoad(system, system.targets[0], { rate, seconds: LOAD_BEFORE_SECONDS }, measure);
 }
 
 async function start(
@@ -175,14 +231,28 @@ async function start(
   const members = events.includes('etcd-quorum') ? 3 : 1;
   const relayed = events.includes('etcd-cut');
   const system = await startSystem(cluster, { shards, members, relayed, processes, program, keyed: true });
-  return { ...system, owners: system.processes!.places, apiKey: system.targets[0].apiKey! };
+  const fleet = await Fleet.of(
+    system,
+    Math.max(2, processes) * events.filter((event) => REPLACING.has(event)).length,
+  );
+  return {
+    ...system,
+    fleet,
+    owners: fleet.owners,
+    get targets() {
+      return fleet.targets;
+    },
+  };
 }
 
 /** A client that knew only a restarted process would measure how long that takes to stop and start. */
-function applicationUrls({ owners }: System, events: readonly EventName[]): ApplicationSettings['urls'] {
-  const all = owners.map(({ url }) => url);
-  if (events.some((event) => event.startsWith('rolling')))
-    return all.map((_, i) => [...all.slice(i), ...all.slice(0, i)]);
+function applicationUrls(
+  { owners, fleet }: System,
+  events: readonly EventName[],
+): ApplicationSettings['urls'] {
+  const all = fleet.all.map(({ url }) => url);
+  if (events.some((event) => event.startsWith('rolling') || REPLACING.has(event)))
+    return owners.map((_, i) => [...all.slice(i), ...all.slice(0, i)]);
   return all.slice(0, Math.max(1, all.length - 1));
 }
 

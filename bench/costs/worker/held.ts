@@ -117,7 +117,12 @@ const command = scenarioCommand('held')
   .option('--no-expiry', 'with --sessions: let none of them expire')
   .option('--events <event,…>', `measure a cluster during all, or ${EVENT_NAMES.join(', ')}`, parseEvents, [])
   .option('--processes <n>', 'with --events: owners', number, 3)
-  .option('--rate <ops/s>', 'with --events: load from 5 s before each event until 6 s into it', number, 0)
+  .option(
+    '--rate <ops/s>',
+    'with --events: load from 5 s before each event until 6 s into it, or to the end of surge, scale-in and drain',
+    number,
+    0,
+  )
   .option('--logs <folder>', "with --events: keep the servers' logs here")
   .parse();
 const options = command.opts<Options>();
