@@ -7,7 +7,7 @@
  * front serves requests before the workers start, because the workers publish the address at which other
  * processes reach this one. Shutdown:
  *
- *   send clients away ─► hand slots over ─► finish open requests ─► stop workers, links, front
+ *   tell the peers ─► send clients away ─► hand slots over ─► finish open requests ─► stop workers, links, front
  *
  * The port stays open until the workers have stopped, because a process that starts meanwhile must reach their slots.
  * A gateway takes the same steps, with `Gateway` in place of the workers and the keeper.
@@ -19,7 +19,7 @@ import type { RedisReadCache } from './api/cache/read-cache.ts';
 import { WorkerPool } from './worker/channel/pool/pool.ts';
 import { AuditThread } from './audit/audit.ts';
 import { type AuditTrail, AuditUnavailable } from './audit/query.ts';
-import { sleep, systemClock } from './platform/clock.ts';
+import { sleep, systemClock, within } from './platform/clock.ts';
 import type { Settings } from './platform/config/settings.ts';
 import { CODES } from './platform/errors.ts';
 import { checkRegion } from './platform/config/places.ts';
@@ -40,6 +40,7 @@ import type { Listener } from './api/transports/listeners/listener.ts';
 import { respondWhileStarting } from './api/transports/http/starting.ts';
 import type { WorkerMessage } from './worker/channel/messages.ts';
 import { failureTimes } from './platform/failure-times.ts';
+import { stopTimes } from './platform/stop-times.ts';
 import { sizeHeaps } from './platform/v8/heap-sizes.ts';
 import { validateLimits } from './platform/config/limit-relations.ts';
 import { LIMITS } from './platform/limits.ts';
@@ -78,7 +79,7 @@ export interface Server {
   reload(): void;
   /**
    * Rejects new requests, hands over the slots, finishes open requests and ends the terms. Locks stay
-   * held.
+   * held. It resolves within the stop timeout, and the process must exit then.
    */
   stop(): Promise<void>;
 }
@@ -150,7 +151,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
     return {
       url: listeningUrl(settings, port),
       reload: () => void secrets.watcher.poll(true),
-      stop: () => (stopped ??= stop(parts)),
+      stop: () => (stopped ??= stopInTime(parts)),
     };
   } catch (error) {
     await pool.stop();
@@ -305,6 +306,8 @@ function createFront(services: Services): Front {
     activity: (historyMs) =>
       JSON.stringify({
         process: core.settings.identity.id,
+        slots: core.routing.ownedCount,
+        standby: settings.standby,
         shed: core.overload.state.shedCallers,
         ...recorder.report(historyMs),
       }),
@@ -446,14 +449,24 @@ function shardListHost({
   };
 }
 
+function stopInTime(parts: Parts): Promise<void> {
+  const { stopTimeoutMs } = parts.settings;
+  return within(stopTimeoutMs, stop(parts), () =>
+    parts.log.warn({ stopTimeoutMs }, 'the stop timeout has passed, so the process exits now'),
+  );
+}
+
 async function stop(parts: Parts): Promise<void> {
   const { settings, front, core, list, listener, lock } = parts;
+  const { dismissalMs, handoverMs } = stopTimes(settings.stopTimeoutMs);
+  const deadline = systemClock.now() + handoverMs;
   const acceptsPeers = settings.role === 'owner' && list.isShared;
   if (!acceptsPeers) listener.rejectConnections();
+  core.announceStop();
   // Load balancers keep sending requests until their next check.
   const balancersUpdated = list.isShared ? sleep(systemClock, LIMITS.balancerCheckMs) : undefined;
-  await Promise.all([front.dismissClients(), balancersUpdated]);
-  await core.leave();
+  await within(dismissalMs, Promise.all([front.dismissClients(), balancersUpdated]));
+  await core.leave(deadline);
   await stopParts(parts);
   lock.release();
 }

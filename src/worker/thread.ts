@@ -100,7 +100,7 @@ async function stop(): Promise<void> {
   await Promise.all(stores.map((store) => store.close()));
 }
 
-export default function run(task: WorkerTask): Promise<void> | void {
+export default function run(task: WorkerTask): Promise<boolean | void> | void {
   switch (task.kind) {
     case 'wanted':
       return worker?.want(task.slots);
@@ -120,8 +120,10 @@ export default function run(task: WorkerTask): Promise<void> | void {
       return worker?.setSockets(task);
     case 'recordTtl':
       return void worker?.ttls.record(task.ttlMs);
+    case 'announceStop':
+      return worker?.announceStop();
     case 'leave':
-      return worker?.leave();
+      return worker?.leave(task.deadline);
     case 'start':
       return start(task);
     case 'stop':

@@ -296,13 +296,21 @@ test('shutdown does not wait forever', async () => {
 });
 
 test.each([
-  [60_000, 60_000 + LIMITS.stallMs],
-  [10, LIMITS.lateDrainMs],
-])('with %d ms for a handover of 50 ms, open requests get %d ms', async (requestTimeoutMs, drainMs) => {
-  rig = await startRig({ requestTimeoutMs, handOverSlots: () => sleep(50) });
+  ['has ended in time', true, 60_000 + LIMITS.stallMs],
+  ['has timed out', false, LIMITS.lateDrainMs],
+])('after a handover that %s, open requests get their time', async (_, isInTime, drainMs) => {
+  rig = await startRig({ requestTimeoutMs: 60_000, handOverSlots: async () => isInTime });
   const drain = vi.spyOn(rig.front.core, 'drain');
-  await rig.front.core.leave();
+  await rig.front.core.leave(Infinity);
   expect(drain).toHaveBeenCalledExactlyOnceWith(drainMs);
+});
+
+test('open requests get no time beyond the deadline of the stop', async () => {
+  rig = await startRig({ requestTimeoutMs: 60_000 });
+  const { core } = rig.front;
+  const drain = vi.spyOn(core, 'drain');
+  await core.leave(core.settings.clock.now() + 1_000);
+  expect(drain.mock.calls[0][0]).toBeLessThanOrEqual(1_000);
 });
 
 test('a port is never shared by accident', async () => {

@@ -11,6 +11,8 @@ import { WorkerLoop } from '../../src/worker/loop/loop.ts';
 import type { WorkerMessage, WorkerShards } from '../../src/worker/channel/messages.ts';
 import type { PlaceSettings } from '../../src/platform/config/places.ts';
 import type { ShardSettings } from '../../src/platform/config/shards.ts';
+import { sleep } from '../../src/platform/clock.ts';
+import { stopTimes } from '../../src/platform/stop-times.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EvictionCause, WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import type { ProcessMemory } from '../../src/platform/resources/process-memory.ts';
@@ -277,7 +279,7 @@ export class SimProcess implements Station {
 
   private async leave(done: () => void): Promise<void> {
     const { core } = this.front;
-    await core.leave();
+    await core.leave(this.clock.now() + stopTimes(LIMITS.stopTimeoutMsDefault).handoverMs);
     await core.stopWorkers();
     await Promise.all([this.stopAudit(), core.peersLeft(LIMITS.peersLeaveMs)]);
     core.close();
@@ -298,7 +300,7 @@ export class SimProcess implements Station {
     done();
   }
 
-  /** Runs a task on all workers. Does not wait for a worker that does not finish it in time. */
+  /** Runs a task on all workers. Does not wait for a worker that hangs. */
   private async onWorkers(what: string, task: (worker: WorkerLoop) => Promise<void>): Promise<void> {
     const ended = this.workers.map((to) => {
       return new Promise<void>((resolve, reject) => {
@@ -307,10 +309,13 @@ export class SimProcess implements Station {
         });
       });
     });
-    const late = new Promise<void>((resolve) => {
-      this.clock.for(this.domain).after(this.options.requestTimeoutMs + TASK_SLACK_MS, resolve);
-    });
-    await Promise.race([Promise.all(ended), late]);
+    const hangs = async (to: SimWorker): Promise<void> => {
+      for (let seen = -1; seen !== to.progress;) {
+        seen = to.progress;
+        await sleep(this.clock.for(this.domain), (this.options.requestTimeoutMs + TASK_SLACK_MS) / 2);
+      }
+    };
+    await Promise.all(this.workers.map((to, i) => Promise.race([ended[i], hangs(to)])));
   }
 
   private hop(): number {
@@ -462,7 +467,12 @@ export class SimProcess implements Station {
       },
       setQuotas: (quotas) => this.postToAll('receives the quotas', (worker) => worker.setQuotas(quotas)),
       setSockets: (sockets) => toFirst('receives the socket counts', (worker) => worker.setSockets(sockets)),
-      handOverSlots: () => this.onWorkers('leaves', (worker) => worker.leave()),
+      announceStop: () => this.postToAll('announces its stop', (worker) => worker.announceStop()),
+      handOverSlots: async (deadline) => {
+        const results: boolean[] = [];
+        await this.onWorkers('leaves', async (worker) => void results.push(await worker.leave(deadline)));
+        return results.every(Boolean);
+      },
       stop: async () => {
         await this.onWorkers('stops', (worker) => worker.stop());
         // The last responses are still travelling between the threads.

@@ -10,6 +10,7 @@ import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
 import type { HealthMonitor } from './monitor.ts';
+import { PendingWork } from './pending-work.ts';
 import { readinessBody, startingDetail } from './readiness.ts';
 
 interface OwnerReport {
@@ -28,6 +29,7 @@ type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'>;
 const NO_OWNER = 'this gateway is waiting for an owner to start';
 
 export class ClusterView {
+  readonly pending: PendingWork;
   private readonly identity: ProcessIdentity;
   /** The list may grow. A shard with an empty name has been removed. */
   private readonly shards: readonly ShardSettings[];
@@ -63,6 +65,7 @@ export class ClusterView {
     this.clock = clock;
     this.links = links;
     this.access = access;
+    this.pending = new PendingWork(routing, shards);
   }
 
   get hasStarted(): boolean {
@@ -166,6 +169,7 @@ export class ClusterView {
       slots: this.routing.slots,
       shards,
       unowned: this.routing.unowned.groups,
+      pending: this.pending.report(),
       cutOff: this.access.cutOff?.reason,
     });
   }

@@ -1,5 +1,5 @@
 /** Feeds the state machine in cluster/membership/ from the links and the workers, and acts on its decisions. */
-import type { PeerSample, ShardSample, ViewSample } from '../../cluster/membership/inputs.ts';
+import type { Member, PeerSample, ShardSample, ViewSample } from '../../cluster/membership/inputs.ts';
 import { ALL_WELL, type Decision, Membership } from '../../cluster/membership/membership.ts';
 import type { Peers } from '../../cluster/peers/peers.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
@@ -42,6 +42,11 @@ interface CutOff extends Restriction {
 }
 
 const RUNBOOK = 'docs/operating/cluster.md, "Health"';
+/** Longer than the time between two steps of a handover. */
+const MOVING_MS = 1_500;
+
+const hasYielded = ({ places, servingIn, isLeaving }: Member): boolean =>
+  !isLeaving && servingIn.size < places.size;
 
 export class HealthMonitor {
   /** Undefined while this process can serve its clients. */
@@ -59,6 +64,7 @@ export class HealthMonitor {
   private knownMembers: Members | undefined;
   /** Whether any slot can still be served through this process. */
   private reachesSome = true;
+  private movedAt = -Infinity;
 
   constructor(context: MonitorContext) {
     const { identity, shards } = context;
@@ -76,6 +82,11 @@ export class HealthMonitor {
 
   ownersChanged(): void {
     this.knownMembers = undefined;
+  }
+
+  slotsMoved(): void {
+    this.movedAt = this.context.clock.now();
+    this.ownersChanged();
   }
 
   accusedBy(process: string): void {
@@ -127,6 +138,7 @@ export class HealthMonitor {
       shards,
       view,
       hasGateways,
+      areSlotsMoving: now - this.movedAt < MOVING_MS && ![...members.processes.values()].some(hasYielded),
     });
 
     const owners = peers.filter(({ member }) => member.ownsSlots).map(({ link }) => link);

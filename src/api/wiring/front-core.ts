@@ -214,13 +214,20 @@ export class FrontCore {
     this.coordinators.waits.drain();
   }
 
-  /** The first step of a graceful shutdown: hands the slots over and finishes the open requests. */
-  async leave(): Promise<void> {
+  /**
+   * The first step of a graceful shutdown: peers hand no more slots to this process. It comes well before `leave`,
+   * so that processes that stop together don't give their slots to each other.
+   */
+  announceStop(): void {
+    this.settings.workers?.announceStop();
+  }
+
+  /** Hands the slots over and finishes the open requests, by `deadline` (monotonic ms). */
+  async leave(deadline: number): Promise<void> {
     this.rejectClients();
     const { workers, clock, requestTimeoutMs } = this.settings;
-    const deadline = clock.now() + requestTimeoutMs;
-    await workers?.handOverSlots();
-    if (clock.now() < deadline) return this.drain(requestTimeoutMs + LIMITS.stallMs);
+    const isInTime = (await workers?.handOverSlots(deadline)) ?? true;
+    if (isInTime) return this.drain(Math.min(requestTimeoutMs + LIMITS.stallMs, deadline - clock.now()));
     // Nobody serves the remaining slots until the terms end, and only that ends the waits for their locks.
     await this.drain(LIMITS.lateDrainMs);
     this.routing.drained();
@@ -288,7 +295,7 @@ export class FrontCore {
         return this.peers.update([...this.health.members.processes.values()]);
       case 'owners':
         routing.owners(message);
-        return this.health.ownersChanged();
+        return this.health.slotsMoved();
       case 'shardDelay':
         return this.health.shardDelay(worker, message);
       case 'accused':

@@ -62,4 +62,6 @@ export interface Sample {
   readonly view: ViewSample;
   /** Whether a process without terms has a live link to this one. */
   readonly hasGateways: boolean;
+  /** Whether slots are changing owners although no process has yielded. */
+  readonly areSlotsMoving?: boolean;
 }

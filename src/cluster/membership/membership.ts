@@ -86,6 +86,7 @@ export class Membership {
   /** Call this at least every LIMITS.healthSampleMs. */
   step(sample: Sample): Decision {
     const stepMs = sample.ranMs;
+    if (sample.areSlotsMoving) this.forgiveDelays();
     const peers = this.samplePeers(sample, stepMs);
     const report = this.updateReport(sample, peers, stepMs);
     // The term records show only later that this process has yielded.
@@ -101,6 +102,12 @@ export class Membership {
       probes: shardsToProbe(evidence, sample),
       report,
     };
+  }
+
+  /** Givers and receivers of slots are busy, and their frequent delays would look like packet loss. */
+  private forgiveDelays(): void {
+    for (const { responses } of this.peers.values()) responses.forgive();
+    this.shards.forgive();
   }
 
   /** Returns the peers that have terms. */

@@ -49,6 +49,11 @@ export class ResponseMeter {
     this.isSlow = this.score >= (this.isSlow ? SLOW_UNTIL : SLOW_FROM);
   }
 
+  /** Keeps earlier delays from adding up to `slow`. A single delay still leads to `down`. */
+  forgive(): void {
+    this.score = Math.min(this.score, LATE_FROM);
+  }
+
   /** Takes back a delay that has turned out to be a stall of the peer's main thread. */
   excuse(ms: number): void {
     this.overdueMs = Math.max(0, this.overdueMs - ms);

@@ -49,8 +49,10 @@ export function rejectedByOwners({ self, peers }: Evidence): Fault | undefined {
 /** Of each failing pair in a region, one end yields. It is the same end in all places. */
 export function failingLinks(evidence: Evidence): Fault | undefined {
   const { near, self, times } = evidence;
+  // A stopping process is busy with its handover, so it needs as much evidence as one that serves.
+  const hasYielded = !isServing(self) && !self.member.isLeaving;
   const winners = conflicts(evidence, near).filter(
-    (peer) => (!isServing(self) || standsOut(evidence, peer)) && yieldsTo(evidence, peer, near, isServing),
+    (peer) => (hasYielded || standsOut(evidence, peer)) && yieldsTo(evidence, peer, near, isServing),
   );
   if (winners.length === 0) return undefined;
   const unreached = winners.filter((peer) => isServing(peer) && isUnreached(peer));

@@ -22,6 +22,10 @@ export class ShardGrades {
     this.promptAfterMs = Math.max(silenceMs, LIMITS.suspectSilenceMs);
   }
 
+  forgive(): void {
+    for (const { responses } of this.meters.values()) for (const meter of responses) meter.forgive();
+  }
+
   sample(stepMs: number, samples: readonly ShardSample[]): Pick<Report, 'shards' | 'promptShards'> {
     const before = this.meters;
     const shards = new Map<string, Grade>();

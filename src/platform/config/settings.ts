@@ -75,6 +75,8 @@ export interface Settings extends FoundTraces {
   readonly requestTimeoutMs: number;
   /** How long this process may pause before the others take over its slots. */
   readonly failureTimeoutMs: number;
+  /** The longest time from a stop signal to the exit. */
+  readonly stopTimeoutMs: number;
   /** HOST:PORT at which other processes reach this one. Defaults to the listening address. */
   readonly advertise: string | undefined;
   /** The secret shared by the processes of a cluster. Without one, they trust loopback addresses. */
@@ -167,19 +169,16 @@ function parsed<Value>(allowed: string, parse: (value: string) => Value | undefi
   });
 }
 
-const FAILURE_TIMEOUT = `a duration from ${LIMITS.failureTimeoutMsMin}ms to ${LIMITS.failureTimeoutMsMax / 1_000}s, such as 5s`;
-
-/** Commands count in seconds and the other settings in ms. A bare number is in range in only one of the two. */
-function parseFailureTimeout(value: string): number | undefined {
-  return [parseDuration(value), parseDuration(`${value}ms`)].find(
-    (ms = 0) => ms >= LIMITS.failureTimeoutMsMin && ms <= LIMITS.failureTimeoutMsMax,
+/** A bare number is seconds, as in commands. It may also be ms, as in other settings, if the range is unambiguous. */
+function duration(minMs: number, maxMs: number, example: string): z.ZodType {
+  const suffixes = maxMs < 1_000 * minMs ? ['', 'ms'] : [''];
+  const parse = (value: string): number | undefined =>
+    suffixes.map((suffix) => parseDuration(value + suffix)).find((ms = 0) => ms >= minMs && ms <= maxMs);
+  return z.preprocess(
+    (value) => (typeof value === 'number' ? String(value) : value),
+    parsed(`a duration from ${minMs}ms to ${maxMs / 1_000}s, such as ${example}`, parse),
   );
 }
-
-const failureTimeout = z.preprocess(
-  (value) => (typeof value === 'number' ? String(value) : value),
-  parsed(FAILURE_TIMEOUT, parseFailureTimeout),
-);
 
 const REGION_NAME = 'a name of 1–32 characters a–z, 0–9 and -';
 const CLUSTER_ID = 'the 16 hex digits that holdfast shards status --json shows as cluster, quoted in YAML';
@@ -323,9 +322,16 @@ const TABLE: readonly Setting[] = [
   setting(
     'failure-timeout',
     '<duration>',
-    failureTimeout,
+    duration(LIMITS.failureTimeoutMsMin, LIMITS.failureTimeoutMsMax, '5s'),
     'how long this process may pause before the others take over its locks, such as 5s',
     `${LIMITS.failureTimeoutMsDefault / 1_000}s`,
+  ),
+  setting(
+    'stop-timeout',
+    '<duration>',
+    duration(LIMITS.stopTimeoutMsMin, LIMITS.stopTimeoutMsMax, '10m'),
+    'longest time for a stop, including the handover of locks; the supervisor must wait longer',
+    `${LIMITS.stopTimeoutMsDefault / 1_000}s`,
   ),
   setting(
     'advertise',
@@ -545,6 +551,7 @@ export function readSettings(
     logLevel: value<LogLevel>('log-level', 'info'),
     requestTimeoutMs: value<number>('request-timeout-ms', LIMITS.requestTimeoutMsDefault),
     failureTimeoutMs: value<number>('failure-timeout', LIMITS.failureTimeoutMsDefault),
+    stopTimeoutMs: value<number>('stop-timeout', LIMITS.stopTimeoutMsDefault),
     advertise: value<string | undefined>('advertise', undefined),
     clusterKey:
       keyFile === undefined ? undefined : readSecret(keyFile, sources.get('cluster-key')!, CLUSTER_KEY_BYTES),

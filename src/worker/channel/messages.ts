@@ -11,7 +11,7 @@ import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import type { HomeTargets } from '../../storage/slots/home-plan.ts';
-import type { TermState } from '../../storage/slots/records.ts';
+import type { TermRecord, TermState } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import type { RejectedRequests } from './rejected.ts';
 
@@ -110,7 +110,8 @@ export type WorkerTask =
   | { readonly kind: 'wanted' | 'renewing'; readonly slots: Uint16Array }
   | { readonly kind: 'reachable'; readonly reachable: boolean; readonly place?: string | undefined }
   | { readonly kind: 'quotas'; readonly quotas: readonly Quota[] }
-  | { readonly kind: 'leave' | 'stop' }
+  | { readonly kind: 'leave'; readonly deadline: number }
+  | { readonly kind: 'announceStop' | 'stop' }
   // Only for worker 0:
   | { readonly kind: 'suspects'; readonly suspects: ReadonlyMap<string, EvictionCause> }
   | { readonly kind: 'probes'; readonly shards: readonly string[] }
@@ -151,7 +152,8 @@ export interface WorkerReturnsDone {
 }
 
 /** A living term, with the fields of its record. */
-export interface TermInfo extends Omit<ProcessIdentity, 'id' | 'isGateway'> {
+export interface TermInfo
+  extends Omit<ProcessIdentity, 'id' | 'isGateway'>, Partial<Pick<TermRecord, 'born' | 'formats'>> {
   readonly id: string;
   readonly process: string;
   readonly worker: number;

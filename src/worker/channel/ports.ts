@@ -52,6 +52,11 @@ export interface SlotOwner {
   setSuspects(suspects: ReadonlyMap<string, EvictionCause>): void;
   /** Replaces the shards to probe. */
   setProbes(shards: readonly string[]): void;
-  /** Hands all slots over to other processes, if there are any. It has a timeout, and ops continue meanwhile. */
-  handOverSlots(): Promise<void>;
+  /** From now on the workers get no slots, but keep those that they have. */
+  announceStop(): void;
+  /**
+   * Hands all slots over to other processes, if there are any. Ops continue meanwhile. Resolves to false if that
+   * stalls, or is not complete by `deadline` (monotonic ms).
+   */
+  handOverSlots(deadline: number): Promise<boolean>;
 }

@@ -220,7 +220,7 @@ export class WorkerLoop {
   /** Starts serving another shard, which gets the next index and the state of the others. */
   addShard(store: ShardStore): void {
     const shard = this.createShard(store);
-    if (this.isLeaving) shard.setState('leaving');
+    if (this.isLeaving) shard.departure.announce();
     else if (this.yielded.has(shard.place)) shard.setState('isolated');
     if (this.alive) shard.start();
   }
@@ -243,12 +243,19 @@ export class WorkerLoop {
     this.endRest();
   }
 
-  /** Hands all slots over to other processes, if there are any. Takes no longer than the request timeout. */
-  async leave(): Promise<void> {
+  /** From now on this worker gets no slots, but keeps those that it has. */
+  announceStop(): void {
     this.isLeaving = true;
-    for (const shard of this.shards) shard.setState('leaving');
-    await this.until(() => this.shards.every((shard) => shard.isHandedOver));
-    for (const shard of this.shards) shard.endHandovers();
+    for (const shard of this.shards) shard.departure.announce();
+  }
+
+  /** Hands all slots over to other processes, if there are any. See `SlotOwner.handOverSlots`. */
+  async leave(deadline = Infinity): Promise<boolean> {
+    this.announceStop();
+    const advance = ({ departure, place }: ShardWorker): boolean =>
+      departure.advance(!this.yielded.has(place));
+    await this.until(() => this.shards.map(advance).every(Boolean), deadline);
+    return this.shards.map(({ departure }) => departure.end()).every(Boolean);
   }
 
   /** Completes the ops in flight, waiting at most the request timeout, then ends the terms. */
@@ -256,7 +263,10 @@ export class WorkerLoop {
     for (const shard of this.shards) shard.drain();
     // The remaining slots of a shard are unavailable until its term ends, so it waits for no other shard.
     const isDone = (shard: ShardWorker): boolean => shard.isQuiet && this.scans.isIdle;
-    await Promise.all(this.shards.map((shard) => this.until(() => isDone(shard)).then(() => shard.stop())));
+    const end = this.clock.now() + this.host.requestTimeoutMs;
+    await Promise.all(
+      this.shards.map((shard) => this.until(() => isDone(shard), end).then(() => shard.stop())),
+    );
     this.kill();
   }
 
@@ -268,9 +278,8 @@ export class WorkerLoop {
     for (const shard of this.shards) shard.kill();
   }
 
-  /** Resolves when `done` returns true, or after the request timeout. */
-  private async until(done: () => boolean): Promise<void> {
-    const end = this.clock.now() + this.host.requestTimeoutMs;
+  /** Resolves when `done` returns true, or at `end`. */
+  private async until(done: () => boolean, end: number): Promise<void> {
     while (!done() && this.clock.now() < end && this.alive) await sleep(this.clock, 5);
   }
 

@@ -40,6 +40,7 @@ import { OwnershipLoop } from '../ownership/ownership-loop.ts';
 import type { ContractViolation } from '../shard/contract.ts';
 import { OwnerFollower } from '../shard/owners/owner-follower.ts';
 import { OwnerMapPublisher } from '../shard/owners/owner-map-publisher.ts';
+import { copiedSlotsIn } from '../shard/owners/standby-records.ts';
 import type { Scheduler } from '../shard/scheduler.ts';
 import { ShardReport } from '../shard/shard-report.ts';
 import type { ShardMessage } from '../shard/sibling-messages.ts';
@@ -54,6 +55,7 @@ import { Evictor } from '../term/eviction/evictor.ts';
 import type { MovingSlot, OwnedSlot } from '../term/owned-slot.ts';
 import { ShardDelay } from '../term/shard-delay.ts';
 import type { Term } from '../term/term.ts';
+import { Departure } from './departure.ts';
 import { TermLoop } from './term-loop.ts';
 import type { WorkerHost } from './worker-host.ts';
 
@@ -87,6 +89,7 @@ export class ShardWorker {
   readonly ownership: OwnershipLoop;
   readonly ttls: ShardTtls;
   readonly tasks: Scheduler;
+  readonly departure: Departure;
   /** Memory for the slots of the current term. */
   arenas = new Arenas();
 
@@ -142,6 +145,7 @@ export class ShardWorker {
     const isOldest = (): boolean => this.isOldest;
     this.tasks = scheduleTasks({ shard: this, host, view: view.slots, space, ttls, planRepair, isOldest });
     this.termLoop = new TermLoop(this, host);
+    this.departure = new Departure(this, host, this.termLoop);
   }
 
   start(): void {
@@ -188,7 +192,7 @@ export class ShardWorker {
     this.attached.cachedNames.sweep(now);
     this.attached.notifications.watches.resume(now);
     this.moves.refill(now);
-    this.handovers.pace.advance(this.host.counters.decided, now);
+    this.handovers.advance(this.host.counters.decided, now);
     this.proceed(now);
   }
 
@@ -245,6 +249,8 @@ export class ShardWorker {
       this.ownership.planner.sawPlan(plan);
     } else if (this.termLoop.isStopped) return;
     for (const part of [this.publisher, this.defence, this.evictor]) part?.keyWritten(key, value);
+    const copied = this.currentTerm && copiedSlotsIn(key, value, this.currentTerm.id);
+    if (copied !== undefined) this.handovers.setCopied(copied);
     void this.queries.handle(key, value);
   }
 
@@ -404,19 +410,6 @@ export class ShardWorker {
     this.termLoop.show(state);
   }
 
-  get isHandedOver(): boolean {
-    return this.termLoop.isHandedOver || this.isSilent;
-  }
-
-  /** Leaves the remaining slots to the successor, and warns if another process could have taken them. */
-  endHandovers(): void {
-    this.handovers.end();
-    const slots = this.ownedSlots.size;
-    if (slots === 0 || this.termLoop.isHandedOver) return;
-    const message = 'the handover timed out; the remaining slots will be taken over as after a crash';
-    this.report.log('warn', message, undefined, { slots });
-  }
-
   /** From now on no commit is made for checkpoints alone. */
   drain(): void {
     this.roundTrips.drain();
@@ -429,7 +422,7 @@ export class ShardWorker {
   }
 
   /** True if the shard has been unresponsive for so long that a stopping process no longer waits for it. */
-  private get isSilent(): boolean {
+  get isSilent(): boolean {
     return this.roundTrips.inDoubtMs(this.host.clock.now()) > STOP_SILENCE_MS;
   }
 

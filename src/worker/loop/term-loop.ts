@@ -69,7 +69,7 @@ export class TermLoop {
   private state: State = { name: 'beginning' };
   /** The state that the process has asked its terms to show. `shown` differs from it during a probation. */
   private requested: TermState = 'serving';
-  private shown = { state: this.requested, since: -Infinity };
+  private shown = this.requested;
   private ended: Promise<void> | undefined;
 
   constructor(shard: Shard, host: Host) {
@@ -107,20 +107,22 @@ export class TermLoop {
     // Every version knows that an isolated term gets no slots.
     const isBarred = this.requested === 'serving' && this.shard.defence.isOnProbation;
     const state = isBarred ? 'isolated' : this.requested;
-    if (this.shown.state === state) return state;
-    this.shown = { state, since: this.host.clock.now() };
+    if (this.shown === state) return state;
+    this.shown = state;
     this.shard.currentTerm?.setState(state);
     this.shard.commitTermRecord();
     this.wake();
     return state;
   }
 
-  /** True when this worker has no slot left that another process could take. */
-  get isHandedOver(): boolean {
+  /**
+   * True when this worker has no slot left that another process could take.
+   * @param since an older list of terms doesn't count, because it may lack a process that has just started
+   */
+  isHandedOverSince(since: number): boolean {
     const { currentTerm, view, ownership } = this.shard;
     if (currentTerm === undefined) return true;
-    // A list of terms from before the state change may lack a process that has just started.
-    return view.readAt >= this.shown.since && ownership.planner.isHandedOver(view.terms.living);
+    return view.readAt >= since && ownership.planner.isHandedOver(view.terms.living, currentTerm.id);
   }
 
   private async run(): Promise<void> {
@@ -161,7 +163,7 @@ export class TermLoop {
     // Clean up before each attempt, so that abandoned terms don't pile up while the disk is slow.
     if (!store.engine.isShared) await this.endAbandoned((await readTerms(store)).living);
     const id = newTermId(process.address, worker, dependencies.randomHex);
-    const { state } = this.shown;
+    const state = this.shown;
     const term = await Term.begin(store, clock, observer, dependencies.keeper, {
       process,
       worker,
@@ -169,9 +171,9 @@ export class TermLoop {
       state,
       onlyIf: [{ key: cluster.key, modRevision: cluster.modRevision }],
     });
-    term.setState(this.shown.state);
+    term.setState(this.shown);
     this.shard.begin(term);
-    if (this.shown.state !== state) this.shard.commitTermRecord();
+    if (this.shown !== state) this.shard.commitTermRecord();
     return term;
   }
 
@@ -266,7 +268,9 @@ export class TermLoop {
   private async recordPosition(seen: SeenTerms, term: Term): Promise<void> {
     // The oldest term may belong to a worker that records no positions, so its process counts.
     const isOldest = termsByAge(seen.living)[0][1].process === this.host.process.id;
-    const isLeaving = this.shown.state === 'leaving';
+    // A stopping process records every read, unless it is still busy with its handover.
+    const isLeaving =
+      this.shown === 'leaving' && this.shard.ownership.planner.isHandedOver(seen.living, term.id);
     try {
       if (!(await this.shard.olderCopy.remember(seen, isOldest || isLeaving, isLeaving))) return;
       await this.shard.olderCopy.refreshMark(term.key);

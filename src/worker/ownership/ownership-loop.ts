@@ -54,7 +54,7 @@ export class OwnershipLoop {
     this.shard = shard;
     this.host = host;
     this.pause = new Pause(host.clock);
-    this.planner = new SlotPlanner(shard, host.process.id, shard.view.slots, host.requestTimeoutMs);
+    this.planner = new SlotPlanner(shard, host.process.id, host.requestTimeoutMs);
     this.claimer = new SlotClaimer(shard, host, shard.view.slots);
   }
 

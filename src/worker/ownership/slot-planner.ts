@@ -2,7 +2,7 @@
  * Plans which of this worker's slots are handed to which other term, and determines which term may claim
  * slots that have no owner.
  */
-import { LIMITS } from '../../platform/limits.ts';
+import { LIMITS, timeLimits } from '../../platform/limits.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { placeShards, readMembership } from '../../storage/slots/membership.ts';
 import { candidates, servingElsewhere } from '../../storage/slots/placement/candidates.ts';
@@ -10,7 +10,7 @@ import { type Placement, TargetOwners } from '../../storage/slots/placement/plac
 import { Successors } from '../../storage/slots/placement/successors.ts';
 import type { ClusterRecord, TermRecord, TermState } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
-import type { SlotView } from '../shard/view/slot-view.ts';
+import type { ShardView } from '../shard/view/shard-view.ts';
 import type { ShardWith } from '../term/shard-with.ts';
 import type { Handovers } from './handover/handovers.ts';
 
@@ -19,6 +19,7 @@ const PACED_STOP_MS_MAX = 3_000;
 
 interface Shard extends ShardWith<'store' | 'regions' | 'ownedSlots'> {
   readonly handovers: Handovers;
+  readonly view: Pick<ShardView, 'owners' | 'slots'>;
 }
 
 /** What a plan depends on. */
@@ -33,7 +34,6 @@ export interface PlanInputs {
 export class SlotPlanner implements Placement {
   private readonly shard: Shard;
   private readonly process: string;
-  private readonly view: SlotView;
   /** How long the handovers of a busy worker take in each state. */
   private readonly paceMs: Readonly<Record<TermState, number>>;
   /** The shard's own copies. The plan of this process may differ from that of the shard's other workers. */
@@ -54,15 +54,14 @@ export class SlotPlanner implements Placement {
 
   /**
    * @param process id of this worker's process
-   * @param stopMs the time limit for the handovers of a stopping process
+   * @param stallMs how long a stopping process waits for its handovers to make progress
    */
-  constructor(shard: Shard, process: string, view: SlotView, stopMs: number) {
-    const leaving = Math.min(PACED_STOP_MS_MAX, stopMs / 2);
+  constructor(shard: Shard, process: string, stallMs: number) {
+    const leaving = Math.min(PACED_STOP_MS_MAX, stallMs / 2);
     // Nobody can reach the slots of an isolated worker, so they go at once.
     this.paceMs = { serving: LIMITS.pacedRebalanceMs, leaving, isolated: 0 };
     this.shard = shard;
     this.process = process;
-    this.view = view;
   }
 
   /** Reads the weights of the shards. Call this before each term, since the shard may have been restored. */
@@ -105,7 +104,7 @@ export class SlotPlanner implements Placement {
     if (plannedFor === this.plannedFor) return false;
     this.plannedFor = plannedFor;
     handovers.forgetDead((slot, next) => {
-      return living.has(next) || this.view.records.get(slot)?.record.owner === term;
+      return living.has(next) || this.shard.view.slots.records.get(slot)?.record.owner === term;
     });
     const moves = new Map<number, string>();
     for (const slot of mayMove ? ownedSlots.keys() : []) {
@@ -117,6 +116,7 @@ export class SlotPlanner implements Placement {
     handovers.plan(moves, {
       slots: isLeaving ? LIMITS.handoversStoppingMax : LIMITS.handoversOpenMax,
       bytes: LIMITS.handoverBytesMax / Math.max(1, givers),
+      ageMs: state === 'isolated' ? Infinity : timeLimits(this.shard.regions.length).stallMs / 2,
     });
     handovers.isUrgent = isLeaving;
     handovers.pace.begin(moves.size, this.paceMs[state], now);
@@ -147,9 +147,11 @@ export class SlotPlanner implements Placement {
   }
 
   /** True when this worker has no slot left that another process could take. */
-  isHandedOver(living: ReadonlyMap<string, TermRecord>): boolean {
+  isHandedOver(living: ReadonlyMap<string, TermRecord>, term: string): boolean {
     if (servingElsewhere(living, this.process).length === 0) return true;
-    return this.shard.ownedSlots.size === 0 && this.shard.handovers.openCount === 0;
+    const { ownedSlots, handovers, view } = this.shard;
+    // The records also show slots that this term has been given, and doesn't serve yet.
+    return ownedSlots.size === 0 && handovers.openCount === 0 && !view.owners.has(term);
   }
 }
 

@@ -63,7 +63,7 @@ export interface RigOptions extends Partial<FrontSettings> {
   owned?: boolean;
   /** Whether its shards are up. If not, the process stays in startup. */
   ready?: boolean;
-  handOverSlots?: () => Promise<void>;
+  handOverSlots?: () => Promise<boolean>;
   metrics?: () => Promise<string>;
   activity?: FrontDependencies['activity'];
   shardOperations?: FrontDependencies['shardOperations'];
@@ -197,7 +197,7 @@ function portOf(
   worker: GatedWorker,
   count: number,
   heard: Pick<Rig, 'reached' | 'workersHear'>,
-  handOverSlots = async (): Promise<void> => {},
+  handOverSlots = async () => true,
 ): ShardFollower & SlotOwner {
   return {
     count,
@@ -213,6 +213,7 @@ function portOf(
     setProbes() {},
     setQuotas() {},
     setSockets() {},
+    announceStop() {},
     handOverSlots,
     async stop() {},
   };

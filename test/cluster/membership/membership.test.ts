@@ -136,6 +136,29 @@ describe('a fault of one process', () => {
   );
 });
 
+describe('while slots move', () => {
+  it('a process whose responses are often late is not taken for faulty', () =>
+    always(3, (model, a) => {
+      const isLate = () => model.now % 800 < 600;
+      model.link = (_, to) => Number(to === a && isLate());
+      model.isOverdue = (process) => process === a && isLate();
+      model.areSlotsMoving = true;
+      model.run(15_000);
+      expectDisturbed(model);
+      model.areSlotsMoving = false;
+      model.run(15_000);
+      expect(a.hasYielded).toBe(true);
+    }));
+
+  it('a process that nobody reaches yields as soon as ever', () =>
+    always(3, (model, a) => {
+      model.areSlotsMoving = true;
+      model.link = around(a);
+      model.run(DECIDED_MS);
+      expect(a.hasYielded).toBe(true);
+    }));
+});
+
 describe('a broken link', () => {
   it('makes exactly one end yield and send its clients away', () =>
     always(2, (model, a, b) => {

@@ -96,6 +96,7 @@ export class Model {
   isOverdue: (process: Process, shard: string) => boolean = () => false;
   /** Whether some process was ready at all times. */
   wasAlwaysReady = true;
+  areSlotsMoving = false;
 
   constructor(seed: number, processes: number | readonly Traits[]) {
     this.random = new Random(seed);
@@ -172,6 +173,7 @@ export class Model {
       shards,
       view,
       hasGateways,
+      areSlotsMoving: this.areSlotsMoving,
     });
     process.decision = process.traits.isOlder ? { ...ALL_WELL, suspects: after.suspects } : after;
     if (process.hasYielded && before.yielded.size === 0) process.yields++;

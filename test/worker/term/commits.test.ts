@@ -105,7 +105,11 @@ describe('between two chunks of a checkpoint', () => {
 
   it('its slot can be handed over', () =>
     atFirstChunks((a, b, slot) =>
-      a.worker.shards[0].handovers.plan(new Map([[slot, b.term]]), { slots: 1, bytes: Infinity }),
+      a.worker.shards[0].handovers.plan(new Map([[slot, b.term]]), {
+        slots: 1,
+        bytes: Infinity,
+        ageMs: Infinity,
+      }),
     ));
 
   it('its owner can die', () => atFirstChunks((a) => a.kill()));

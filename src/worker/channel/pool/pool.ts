@@ -38,7 +38,7 @@ export type WorkerSetup = Omit<WorkerStart, 'kind' | 'worker' | 'workers' | 'cha
 
 /** More than can ever be in flight: requests are rejected by the front's limits, never by the pool. */
 const TASKS_PER_WORKER = 1_000_000;
-/** Handing over and stopping take a worker at most the request timeout; the pool waits this much longer. */
+/** Stopping takes a worker at most the request timeout. After this much more, the pool takes it to hang. */
 const TASK_SLACK_MS = 7_000;
 
 interface WorkerOption {
@@ -54,6 +54,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
   /** Thread id of each worker. */
   private readonly threads: number[];
   private readonly options: { readonly [queueOptionsSymbol]: WorkerOption }[] = [];
+  private heartbeats: Int32Array = new Int32Array(0);
   private taskTimeoutMs = TASK_SLACK_MS;
   private ending = false;
   private readonly fail = (error: unknown): void => {
@@ -103,6 +104,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
   ): Promise<void> {
     this.ends[worker] = new MainEnd(this.buffers, (message) => onMessage(worker, message));
     this.progress[worker] = new WorkerCounters(setup.counters, []);
+    this.heartbeats = new Int32Array(setup.progress);
     this.taskTimeoutMs = setup.requestTimeoutMs + TASK_SLACK_MS;
     const { channel } = this.ends[worker];
     const task: WorkerStart = { kind: 'start', worker, workers: this.settings.workers, channel, ...setup };
@@ -161,9 +163,25 @@ export class WorkerPool implements ShardFollower, SlotOwner {
     if (!this.ending) this.run(0, { kind: 'recordTtl', ttlMs }, []).catch(this.fail);
   }
 
-  async handOverSlots(): Promise<void> {
-    if (!this.ending)
-      await this.withTimeout(this.ends.map((_, worker) => this.run(worker, { kind: 'leave' }, [])));
+  announceStop(): void {
+    this.sendToAll({ kind: 'announceStop' });
+  }
+
+  async handOverSlots(deadline: number): Promise<boolean> {
+    if (this.ending) return true;
+    const leaving = this.ends.map((_, worker) =>
+      this.whileRunning(worker, this.run(worker, { kind: 'leave', deadline }, [])).catch(this.fail),
+    );
+    return (await Promise.all(leaving)).every((isInTime) => isInTime === true);
+  }
+
+  /** Resolves like the task, or to undefined if the worker hangs. A task's own timeout can't fire then. */
+  private async whileRunning(worker: number, task: Promise<unknown>): Promise<unknown> {
+    for (;;) {
+      const heartbeat = Atomics.load(this.heartbeats, worker);
+      const result = await within(this.taskTimeoutMs / 2, task);
+      if (result !== undefined || Atomics.load(this.heartbeats, worker) === heartbeat) return result;
+    }
   }
 
   /** Lets every worker finish, with a timeout, then ends the threads. Responses arrive until then. */
@@ -175,19 +193,13 @@ export class WorkerPool implements ShardFollower, SlotOwner {
   }
 
   private async finish(): Promise<void> {
-    await this.withTimeout(
-      this.ends.map(async (end, worker) => {
-        while (end.countUntaken() > 0 && !this.ending) await turn();
-        if (!this.ending) await this.run(worker, { kind: 'stop' }, []);
-      }),
-    );
+    const stops = this.ends.map(async (end, worker) => {
+      while (end.countUntaken() > 0 && !this.ending) await turn();
+      if (!this.ending) await this.run(worker, { kind: 'stop' }, []);
+    });
+    await within(this.taskTimeoutMs, Promise.allSettled(stops));
     // The last responses travel on other ports, which are read in the next event-loop turn.
     await turn();
-  }
-
-  /** Waits for the tasks, with a timeout for a worker that hangs: workers have their own timeouts. */
-  private async withTimeout(tasks: readonly Promise<unknown>[]): Promise<void> {
-    await within(this.taskTimeoutMs, Promise.allSettled(tasks));
   }
 
   private sendToAll(task: WorkerTask): void {

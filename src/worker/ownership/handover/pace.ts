@@ -30,6 +30,12 @@ export class HandoverPace {
     this.holdBack(now);
   }
 
+  /** Starts the schedule again, because its handovers could not begin until now. */
+  restart(now: number): void {
+    this.begunAt = now;
+    this.holdBack(now);
+  }
+
   /** Call this every few milliseconds. @param ops how many ops the worker has decided so far */
   advance(ops: number, now: number): void {
     if (now - this.windowAt >= WINDOW_MS) {

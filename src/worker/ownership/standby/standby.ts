@@ -14,7 +14,7 @@ import { type Reader, ShardError } from '../../../storage/store.ts';
 import type { BackgroundBudget } from '../../shard/background-budget.ts';
 import { ContractViolation } from '../../shard/contract.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
-import { writeStandbyRecord } from '../../shard/owners/standby-records.ts';
+import { copiedSlotsEntry, writeStandbyRecord } from '../../shard/owners/standby-records.ts';
 import type { TaskHealth } from '../../shard/task-health.ts';
 import type { SlotView } from '../../shard/view/slot-view.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
@@ -55,7 +55,7 @@ export class Standby {
   private isFollowing = false;
   private isPublishing = false;
   private isClosed = false;
-  /** The terms in this term's standby record; undefined if the last write has an unknown outcome. */
+  /** The entries of this term's standby record; undefined if the last write has an unknown outcome. */
   private published: string | undefined = '';
   /** The newest slot record and the living terms at the last check, serialised for comparison. */
   private checkedFor = '';
@@ -283,16 +283,18 @@ export class Standby {
       slots: followers.reduce((sum, { copy }) => sum + copy.slots.size, 0),
       lagMs: Math.max(0, ...followers.map(({ lagMs }) => lagMs)),
     });
-    const current = followers.filter(({ isCurrent }) => isCurrent).map(({ term }) => term);
-    if (current.join() !== this.published && !this.isPublishing) void this.publish(current);
+    const entries = followers.filter(({ isCurrent }) => isCurrent).map(({ term }) => term);
+    for (const { term, copy } of followers)
+      if (this.living.get(term)?.state === 'leaving') entries.push(copiedSlotsEntry(term, copy.slots.keys()));
+    if (entries.join() !== this.published && !this.isPublishing) void this.publish(entries);
   }
 
-  private async publish(current: readonly string[]): Promise<void> {
+  private async publish(entries: readonly string[]): Promise<void> {
     const { term } = this;
     this.isPublishing = true;
     try {
-      await writeStandbyRecord(this.shard.store, term, current);
-      if (term === this.term) this.published = current.join();
+      await writeStandbyRecord(this.shard.store, term, entries);
+      if (term === this.term) this.published = entries.join();
     } catch (error) {
       this.published = undefined;
       if (!this.isClosed) this.health.failed(error);

@@ -36,6 +36,8 @@ export class OwnerMapPublisher {
         ...(sessions === 0 && { lacksWideSessions: true }),
       };
       const own = {
+        born: record.born,
+        ...(record.formats && { formats: record.formats }),
         ...(tls && { tls }),
         ...(commit !== undefined && { commit }),
         ...(region !== undefined && { region }),

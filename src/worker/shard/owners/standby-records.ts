@@ -1,8 +1,10 @@
 /**
- * Each term lists the terms of whose slots it has current copies. The records are only
- * for `/v1/cluster`: no decision depends on them, and older versions ignore them.
+ * Each term lists the terms of whose slots it has current copies, for `/v1/cluster`. For a stopping term it adds
+ * `TERM:BITMAP`, the slots that it has, which orders that term's handovers. Older versions take such an entry for
+ * the id of a term that has ended. No lock's safety depends on these records.
  */
 import { Buffer } from 'node:buffer';
+import { SlotSet } from '../../../platform/slot-set.ts';
 import type { ShardStore } from '../../../storage/store.ts';
 import { HOMES_PREFIX, type TermRecord } from '../../../storage/slots/records.ts';
 
@@ -12,11 +14,28 @@ const STANDBY_PREFIX = `${HOMES_PREFIX}-standby/`;
 export async function writeStandbyRecord(
   store: ShardStore,
   { id, lease }: { readonly id: string; readonly lease: string },
-  terms: readonly string[],
+  entries: readonly string[],
 ): Promise<void> {
-  const value = Buffer.from(terms.join());
+  const value = Buffer.from(entries.join());
   await store.txn({ compares: [], changes: [{ put: STANDBY_PREFIX + id, value, lease }] });
 }
+
+export function copiedSlotsEntry(term: string, slots: Iterable<number>): string {
+  const set = new SlotSet();
+  for (const slot of slots) set.add(slot);
+  return `${term}:${Buffer.from(set.bytes).toString('base64')}`;
+}
+
+/** Returns undefined unless this is a standby record that lists slots of `term`. */
+export function copiedSlotsIn(key: string, value: Uint8Array, term: string): SlotSet | undefined {
+  if (!key.startsWith(STANDBY_PREFIX)) return undefined;
+  const bitmap = entriesOf(value)
+    .find((entry) => entry.startsWith(`${term}:`))
+    ?.slice(term.length + 1);
+  return bitmap === undefined ? undefined : new SlotSet(Buffer.from(bitmap, 'base64'));
+}
+
+const entriesOf = (value: Uint8Array): string[] => Buffer.from(value).toString().split(',');
 
 /** The standby records of one shard, as its watch has delivered them. */
 export class StandbyRecords {
@@ -26,7 +45,7 @@ export class StandbyRecords {
   /** Returns false for any other key. */
   keyWritten(key: string, value: Uint8Array): boolean {
     if (!key.startsWith(STANDBY_PREFIX)) return false;
-    this.followed.set(key.slice(STANDBY_PREFIX.length), Buffer.from(value).toString().split(','));
+    this.followed.set(key.slice(STANDBY_PREFIX.length), entriesOf(value));
     return true;
   }
 

@@ -229,6 +229,76 @@ describe('a worker that leaves', () => {
   });
 });
 
+describe('a slow handover', () => {
+  const STANDBY = { hasTrail: true, standbyMemory: { usedShare: () => 0, free() {} } };
+
+  /** The receiver runs only now and then. Resolves with the result of `leave`, and its duration. */
+  async function leaveSlowly(rig: WorkerRig, [a, b]: readonly RigWorker[], limitMs = Infinity) {
+    setLimits({ handoversStoppingMax: 1 });
+    const began = rig.now;
+    const results: { isInTime: boolean; tookMs: number }[] = [];
+    void a.worker
+      .leave(a.worker.host.clock.now() + limitMs)
+      .then((isInTime) => results.push({ isInTime, tookMs: rig.now - began }));
+    while (results.length === 0) {
+      rig.scheduler.pause(b.domain);
+      await rig.run(REQUEST_TIMEOUT_MS / 4);
+      const { size } = b.served;
+      rig.scheduler.resume(b.domain);
+      await rig.until(() => b.served.size > size, SOON_MS);
+    }
+    return results[0];
+  }
+
+  it('goes on for as long as it makes progress, and logs that', async () => {
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const { isInTime, tookMs } = await leaveSlowly(rig, workers);
+    expect(tookMs).toBeGreaterThan(2 * REQUEST_TIMEOUT_MS);
+    expect([isInTime, workers[1].served.size, timeoutWarnings(rig)]).toEqual([true, SLOTS, []]);
+    expect(workers[0].said('log').map(({ message }) => message)).toContain('handing slots over');
+    rig.check();
+  });
+
+  it('ends at the deadline of the stop', async () => {
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const { isInTime, tookMs } = await leaveSlowly(rig, workers, 1.5 * REQUEST_TIMEOUT_MS);
+    expect([isInTime, tookMs]).toEqual([false, expect.closeTo(1.5 * REQUEST_TIMEOUT_MS, -2)]);
+    expect(timeoutWarnings(rig)).toMatchObject([{ cause: '--stop-timeout is too short' }]);
+  });
+
+  it('ends after the request timeout if nobody can reach the remaining slots', async () => {
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    workers[0].worker.announceStop();
+    workers[0].worker.setReachable(false);
+    expect(await leaveSlowly(rig, workers)).toEqual({
+      isInTime: false,
+      tookMs: expect.closeTo(REQUEST_TIMEOUT_MS, -2),
+    });
+  });
+
+  it('begins with the slots of which the standby has no copy', async () => {
+    const rig = await WorkerRig.begin();
+    const [a, b, c] = ['a', 'b', 'c'].map((name) => rig.start(name, STANDBY));
+    await rig.run(3 * LIMITS.rebalanceDelayMs);
+    const copiesAt = ({ worker }: RigWorker, slot: number) =>
+      worker.shards[0].ownership.claimer.copies.standby!.hasCopy(slot);
+    const [standby, third] = copiesAt(b, [...a.served][0]) ? [b, c] : [c, b];
+    // No copies are loaded while a process is stopping.
+    await leave(rig, third);
+    a.worker.announceStop();
+    await rig.run(LIMITS.balancerCheckMs);
+    const copied = [...a.served].filter((slot) => copiesAt(standby, slot));
+    expect(copied.length).toBeLessThan(a.served.size);
+    setLimits({ handoversStoppingMax: 1 });
+    a.worker.shards[0].ownership.planner.reset();
+    await rig.run(SOON_MS);
+    void a.worker.leave();
+    expect(await rig.until(() => a.served.size <= copied.length, SOON_MS)).toBe(true);
+    expect(a.served.size).toBeGreaterThan(0);
+    expect([...a.served].filter((slot) => !copied.includes(slot))).toEqual([]);
+  });
+});
+
 describe('a worker that other processes cannot reach', () => {
   it('hands its slots over immediately, and gets its share back once it is reachable again', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');

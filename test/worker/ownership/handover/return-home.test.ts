@@ -3,7 +3,6 @@ import { LIMITS } from '../../../../src/platform/limits.ts';
 import { Handovers } from '../../../../src/worker/ownership/handover/handovers.ts';
 import type { OwnedSlot } from '../../../../src/worker/term/owned-slot.ts';
 import { SlotPlanner } from '../../../../src/worker/ownership/slot-planner.ts';
-import type { SlotView } from '../../../../src/worker/shard/view/slot-view.ts';
 import type { TermRecord } from '../../../../src/storage/slots/records.ts';
 
 const HOME = 'a'.repeat(16);
@@ -21,9 +20,6 @@ it('returns slots to their home region once its terms have been stable for a min
       typeof SlotPlanner
     >[0],
     'away',
-    {
-      records: new Map(),
-    } as unknown as SlotView,
     LIMITS.requestTimeoutMsDefault,
   );
   const plan = (now: number, ...homes: string[]): boolean => {
