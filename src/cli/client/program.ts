@@ -13,6 +13,7 @@ import type { ForceFlags, ListFlags, VerifyFlags } from './states.ts';
 import { parseDuration } from '../../platform/duration.ts';
 import { printable, quoted } from './text.ts';
 import type { TopFlags } from './top.ts';
+import type { WaitFlags } from './wait/wait.ts';
 
 const TTL_MS_MIN = 1_000;
 const TTL_MS_MAX = 86_400_000;
@@ -32,6 +33,7 @@ export function addClientCommands(program: Command): void {
   addTop(program);
   addForceRelease(program);
   addShards(program);
+  addWait(program);
   addCompletion(program);
 }
 
@@ -260,6 +262,22 @@ function rate(command: Command): Command {
 
 function withFile(command: Command): Command {
   return rate(command).option('--shards <file>', 'the shards file (HOLDFAST_SHARDS; default: shards.yaml)');
+}
+
+function addWait(program: Command): void {
+  clientCommand(
+    program,
+    'wait',
+    'wait until all slots are served, none moves, and the standby copies exist',
+    'holdfast wait --timeout 15m',
+  )
+    .addOption(
+      new Option('--timeout <duration>', 'exit with 75 if the cluster has not settled by then')
+        .argParser(duration(0))
+        .default(600_000, '10m'),
+    )
+    .option('--no-standby', 'do not wait for standby copies')
+    .action((flags: WaitFlags) => respond(flags, async () => (await import('./wait/wait.ts')).wait(flags)));
 }
 
 function addShards(program: Command): void {

@@ -1,0 +1,87 @@
+/** Tells from a server's reports why its cluster has not settled. */
+
+interface Owner {
+  readonly process: string;
+  readonly state: string;
+  readonly slots: number;
+  readonly standby?: string | null;
+}
+
+/** See api/health/pending-work.ts. */
+interface Pending {
+  readonly takeovers: number;
+  readonly handovers: number;
+  readonly copies: Readonly<Record<string, number>>;
+  readonly states: Readonly<Record<string, string>>;
+}
+
+/** The parts of `/v1/cluster`, `/v1/activity` and `/v1/shards` that matter. 0.7.0 lacks the optional fields. */
+export interface Reports {
+  readonly cluster: {
+    readonly processes: readonly { readonly id: string; readonly address: string; readonly link?: string }[];
+    readonly shards: readonly {
+      readonly name: string;
+      readonly state: string;
+      readonly owners: readonly Owner[];
+    }[];
+    readonly pending?: Pending;
+  };
+  readonly activity: {
+    readonly processes: readonly {
+      readonly process: string;
+      readonly slots?: number;
+      readonly standby?: string;
+    }[];
+    readonly missing: readonly string[];
+  };
+  readonly moves: {
+    readonly slotsToMove: number;
+    readonly paused: boolean;
+    readonly shards: readonly { readonly slots: number }[];
+  };
+}
+
+const NOTHING_PENDING: Pending = { takeovers: 0, handovers: 0, copies: {}, states: {} };
+
+const slotsOf = (all: readonly { readonly slots: number }[]): number =>
+  all.reduce((sum, { slots }) => sum + slots, 0);
+
+/** Each reason continues the words "waiting for". */
+export function reasonsToWait(reports: Reports, needsCopies: boolean): string[] {
+  const { cluster, activity, moves } = reports;
+  const owners = cluster.shards.flatMap((shard) => shard.owners);
+  const { takeovers, handovers, copies, states } = cluster.pending ?? NOTHING_PENDING;
+  const reasons = cluster.shards.flatMap(({ name, state }) =>
+    state === 'up' ? [] : `shard ${name}, which is ${state}`,
+  );
+  if (takeovers > 0) reasons.push(`${takeovers} slots to get an owner`);
+  if (handovers > 0) reasons.push(`${handovers} slots to be handed over`);
+  if (moves.slotsToMove > 0 && !moves.paused)
+    reasons.push(`${moves.slotsToMove} slots to move between shards`);
+  for (const { id, address, link = 'up' } of cluster.processes) {
+    const own = owners.filter(({ process }) => process === id);
+    const { slots: served = Infinity, standby } =
+      activity.processes.find(({ process }) => process === id) ?? {};
+    const state = states[id] ?? own.find((owner) => owner.state !== 'serving')?.state;
+    if (state !== undefined)
+      reasons.push(`${address} to ${state === 'leaving' ? 'stop' : 'accept slots again'}`);
+    else if (link !== 'up' || activity.missing.includes(id)) reasons.push(`${address} to respond`);
+    else if (served < slotsOf(own)) reasons.push(`${address} to load ${slotsOf(own) - served} slots`);
+    else if (needsCopies && copies[id] > 0 && standby !== 'off')
+      reasons.push(`${address} to complete its standby copies of ${copies[id]} slots`);
+  }
+  return [...reasons, ...reasonsFromOwners(reports, owners, needsCopies)];
+}
+
+function reasonsFromOwners(
+  { cluster, moves }: Reports,
+  owners: readonly Owner[],
+  needsCopies: boolean,
+): string[] {
+  // The responding process lists its own slots only once it has loaded them.
+  const unserved = slotsOf(moves.shards) - slotsOf(owners) - (cluster.pending?.takeovers ?? 0);
+  if (unserved > 0) return [`${unserved} slots to be served`];
+  if (cluster.pending !== undefined || cluster.processes.length === 1 || !needsCopies) return [];
+  const uncopied = slotsOf(owners.filter(({ standby }) => standby === null));
+  return uncopied > 0 ? [`standby copies of ${uncopied} slots`] : [];
+}
