@@ -43,7 +43,7 @@ ENV HOLDFAST_HOST=0.0.0.0 HOLDFAST_DATA=/data
 EXPOSE 7420
 # /healthz succeeds while a shard is down, so a shard outage does not restart the container.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=10s CMD ["node", "/holdfast/deploy/container/health.js", "/healthz"]
-# SIGTERM hands the slots over to the other processes. Give it 30 s: `docker run --stop-timeout 30`.
+# SIGTERM hands the slots over to the other processes. Allow for that: `docker run --stop-timeout 310`.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["node", "/holdfast/dist/cli/main.js"]
 CMD ["serve"]

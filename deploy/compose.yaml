@@ -25,7 +25,8 @@ x-holdfast: &holdfast
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  stop_grace_period: 30s
+  # 10 s more than --stop-timeout.
+  stop_grace_period: 310s
 
 x-settings: &settings
   HOLDFAST_HOST: 127.0.0.1

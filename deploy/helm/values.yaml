@@ -186,6 +186,8 @@ service:
   ipFamilyPolicy: ''
 # How long a terminating pod keeps serving, until nodes and load balancers have stopped routing to it.
 preStopSeconds: 5
+# How long it may then take to hand its locks over, such as 90s or 10m. The grace period follows. Default: 300s.
+stopTimeout: ''
 
 # Admits this namespace, and namespaces with the label holdfast-clients=true.
 networkPolicy:

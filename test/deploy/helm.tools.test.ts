@@ -40,6 +40,7 @@ const CLUSTER_KEY = 'a secret of the cluster';
 const OTHER_VALUES = JSON.stringify({
   keys: { file: 'keys: []\n', clusterKey: CLUSTER_KEY },
   failureTimeout: '5s',
+  stopTimeout: '10m',
   etcd: {
     shards: 3,
     quotaBytes: 4 * 2 ** 30,
@@ -220,6 +221,7 @@ describe.skipIf(programs === undefined)('the chart', () => {
     expect(settings).toMatchObject({
       workers: 4,
       failureTimeoutMs: 5_000,
+      stopTimeoutMs: 600_000,
       log: 'ecs',
       redis: { hosts: [{ host: 'cache' }] },
     });
@@ -227,7 +229,7 @@ describe.skipIf(programs === undefined)('the chart', () => {
     expect(readShardsFile(settings.shards!).shards.map(({ name }) => name)).toEqual(['s0', 's1', 's2']);
     expect(find(manifests, 'Deployment', 'holdfast').spec).toMatchObject({
       replicas: 2,
-      template: { spec: { terminationGracePeriodSeconds: 100, imagePullSecrets: [{ name: 'registry' }] } },
+      template: { spec: { terminationGracePeriodSeconds: 670, imagePullSecrets: [{ name: 'registry' }] } },
     });
     const { template, volumeClaimTemplates } = find(manifests, 'StatefulSet', 'holdfast-etcd-s2').spec;
     expect(template.spec.containers[0].command).toContain('--quota-backend-bytes=4294967296');

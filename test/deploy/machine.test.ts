@@ -18,8 +18,16 @@ it("starts Holdfast's unit after etcd's, but without waiting for a quorum", () =
 it.each([
   ['deploy/systemd/holdfast.service', /^TimeoutStopSec=(\d+)$/m],
   ['deploy/compose.yaml', /^ +stop_grace_period: (\d+)s$/m],
+  ['Dockerfile', /docker run --stop-timeout (\d+)/],
+  ['docs/operating/deploy.md', /docker run .*--stop-timeout (\d+)/],
 ])('%s waits for the slowest stop', (file, setting) => {
   expect(Number(setting.exec(textOf(file))![1])).toBeGreaterThanOrEqual(STOP_SECONDS_MAX);
+});
+
+it('gives a pod the default stop timeout', () => {
+  expect(textOf('deploy/kubernetes/base/holdfast.yaml')).toContain(
+    `HOLDFAST_STOP_TIMEOUT, value: ${readSettings({}, {}).stopTimeoutMs / 1_000}s`,
+  );
 });
 
 describe('the files of Docker Compose', () => {

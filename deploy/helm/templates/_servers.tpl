@@ -10,10 +10,13 @@
 {{- $container := first $pod.containers -}}
 {{- include "holdfast.pod" (list $root $pod) -}}
 
-{{- /* A longer pause must not shorten the time for the handover. */ -}}
-{{- $sleep := $container.lifecycle.preStop.sleep -}}
-{{- $_ := set $pod "terminationGracePeriodSeconds" (add (sub $pod.terminationGracePeriodSeconds $sleep.seconds) $values.preStopSeconds) -}}
-{{- $_ = set $sleep "seconds" $values.preStopSeconds -}}
+{{- /* The grace period covers the pause and the stop. */ -}}
+{{- $stopTimeout := $values.stopTimeout | default 300 | toString -}}
+{{- $stopSeconds := mul (trimAll "sm" $stopTimeout | atoi) (ternary 60 1 (hasSuffix "m" $stopTimeout)) -}}
+{{- if gt $stopSeconds 3600 }}{{ fail "stopTimeout must be at most 60m" }}{{ end -}}
+{{- include "holdfast.env" (list $container "HOLDFAST_STOP_TIMEOUT" (printf "%ds" $stopSeconds)) -}}
+{{- $_ := set $pod "terminationGracePeriodSeconds" (add $values.preStopSeconds $stopSeconds 10) -}}
+{{- $_ = set $container.lifecycle.preStop.sleep "seconds" $values.preStopSeconds -}}
 
 {{- /* The processes read their shards at startup, and keep the links that an old cluster key has opened. */ -}}
 {{- $checksum := list (include "holdfast.shards" $root) $values.keys | toJson | sha256sum -}}

@@ -11,7 +11,7 @@ patches:
         value: 60
       - op: replace
         path: /spec/template/spec/terminationGracePeriodSeconds
-        value: 100
+        value: 370
   - target: { kind: NetworkPolicy, name: holdfast }
     patch: |
       # The balancer connects from VPC addresses. Its security group controls who may use it.

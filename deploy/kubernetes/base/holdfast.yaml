@@ -19,8 +19,8 @@ spec:
       # Service links would set HOLDFAST_PORT to the address of the Service below.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Covers the preStop pause and the stop, which takes up to 14 s plus twice the request timeout (8 s).
-      terminationGracePeriodSeconds: 45
+      # The preStop pause, HOLDFAST_STOP_TIMEOUT, and 10 s to spare.
+      terminationGracePeriodSeconds: 315
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -53,6 +53,8 @@ spec:
             - { name: HOLDFAST_CLUSTER_KEY, value: /etc/holdfast/secrets/cluster-key }
             # The autoscaler adds a process before one worker is fully loaded.
             - { name: HOLDFAST_WORKERS, value: '1' }
+            # A stop takes this long only with many millions of locks. Change the grace period with it.
+            - { name: HOLDFAST_STOP_TIMEOUT, value: 300s }
             - { name: HOLDFAST_LOG, value: json }
           # Liveness only checks that the process responds, so an etcd outage does not restart it.
           startupProbe: &alive

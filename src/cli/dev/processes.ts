@@ -15,6 +15,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ownOrigins } from '../../platform/config/urls/address.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { announceListening, type LogFormat } from '../../platform/log.ts';
 import { Child } from './servers/children.ts';
 import { CommandError, Exit } from '../exit.ts';
@@ -25,8 +26,6 @@ import type { Say } from './programs/provide.ts';
 
 const READY_MS = 60_000;
 const POLL_MS = 100;
-/** Longer than a process needs to finish its open requests. */
-const STOP_MS = 15_000;
 const EXIT_FAILED = 1;
 /** The path of this program: dist/cli/main.js. */
 export const MAIN = fileURLToPath(new URL(`../main${extname(import.meta.url)}`, import.meta.url));
@@ -42,6 +41,7 @@ export interface ProcessesOptions {
   readonly backends: readonly Backend[];
   readonly haproxy: Binary;
   readonly log: LogFormat;
+  readonly stopTimeoutMs: number;
   readonly say: Say;
   /** Without it, the processes use plain HTTP. */
   readonly tls: LocalTls | undefined;
@@ -111,7 +111,8 @@ class Processes {
 
   async stop(): Promise<void> {
     this.isStopping = true;
-    await Promise.all(this.children.map((child) => child.stop(STOP_MS)));
+    const graceMs = this.options.stopTimeoutMs + LIMITS.supervisorMarginMs;
+    await Promise.all(this.children.map((child) => child.stop(graceMs)));
     await this.haproxy?.stop();
     await this.options.stopShards();
   }

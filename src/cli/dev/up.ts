@@ -80,7 +80,7 @@ async function runUpWithProcesses(
   own: Flags,
   tls: LocalTls | undefined,
 ): Promise<void> {
-  const { port, log, logLevel } = readSettings(own);
+  const { port, log, logLevel, stopTimeoutMs } = readSettings(own);
   if (!(await isFree(port))) {
     throw new CommandError(Exit.unavailable, `cannot listen on 127.0.0.1:${port}: the port is in use`);
   }
@@ -102,6 +102,7 @@ async function runUpWithProcesses(
       port,
       backends,
       haproxy,
+      stopTimeoutMs,
       log,
       say,
       tls,

@@ -20,6 +20,7 @@ import { checkRunning } from './running.ts';
 import { checkService, serviceToCheck } from './service.ts';
 import { readSetup, type Setup } from './setup.ts';
 import { loadShardChecks } from './shards.ts';
+import { checkSupervisor } from './supervisor.ts';
 
 interface Switches {
   readonly offline: boolean | undefined;
@@ -56,6 +57,7 @@ async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly
   if (setup === undefined) return;
   const files = await checkFiles(setup, Date.now());
   yield files.findings;
+  if (setup.isServer) yield checkSupervisor(setup.settings, process.env);
   if (offline) return;
   const checks: (() => Promise<Finding[]>)[] = [];
   if (setup.isServer) {

@@ -6,6 +6,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { userInfo } from 'node:os';
 import { environmentName, type Flags, SETTINGS } from '../../platform/config/settings.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
+import { UNIT_STOP_MS } from './supervisor.ts';
 import { environmentOf, findUnit, type Unit, UNIT_NAME } from './unit.ts';
 
 const check = new Check('service', UNIT_NAME);
@@ -34,7 +35,11 @@ export function checkService(unit: Unit, offline: boolean): Finding[] {
   try {
     // systemd reads the files as root too.
     const variables = Object.entries(environmentOf(unit)).filter(([name]) => PASSED_ON.test(name));
-    const environment = { ...Object.fromEntries(variables), [SECOND_RUN]: 'true' };
+    const environment = {
+      ...Object.fromEntries(variables),
+      [SECOND_RUN]: 'true',
+      [UNIT_STOP_MS]: unit.stopMs?.toString(),
+    };
     const message = `${unit.state}; checking its settings as the user ${unit.user}`;
     return [
       offline || unit.state === 'active'

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
+import { parseDuration } from '../../platform/duration.ts';
 import { LIMITS } from '../../platform/limits.ts';
 
 export const UNIT_NAME = 'holdfast.service';
@@ -13,6 +14,8 @@ export interface Unit {
   readonly group: string | undefined;
   readonly folder: string;
   readonly command: string;
+  /** How long systemd waits after SIGTERM, if that is known. */
+  readonly stopMs: number | undefined;
   readonly variables: Readonly<Record<string, string>>;
   /** They override the variables, and later files override earlier ones. */
   readonly files: readonly { readonly path: string; readonly isOptional: boolean }[];
@@ -25,6 +28,7 @@ const SHIPPED: Unit = {
   group: undefined,
   folder: '/',
   command: 'holdfast serve',
+  stopMs: LIMITS.stopTimeoutMsDefault + LIMITS.supervisorMarginMs,
   variables: { HOLDFAST_DATA: '/var/lib/holdfast' },
   files: [{ path: '/etc/holdfast/holdfast.env', isOptional: true }],
 };
@@ -51,6 +55,7 @@ function parseUnit(properties: string): Unit | undefined {
     group: one('Group'),
     folder: one('WorkingDirectory')?.replace(/^!/, '') ?? '/',
     command: /argv\[\]=(.*?) ;/.exec(one('ExecStart') ?? '')?.[1] ?? '',
+    stopMs: parseTimeSpan(one('TimeoutStopUSec') ?? ''),
     // systemctl quotes a whole assignment, and a file only its value.
     variables: parseVariables(words.map((word) => word.replace(/^"(\w+=)/, '$1"')).join('\n')),
     files: all('EnvironmentFiles').map((line) => ({
@@ -58,6 +63,11 @@ function parseUnit(properties: string): Unit | undefined {
       isOptional: line.endsWith('=yes)'),
     })),
   };
+}
+
+/** systemctl prints a time span as `5min 10s`. */
+function parseTimeSpan(text: string): number | undefined {
+  return text === 'infinity' ? Infinity : parseDuration(text.replace('min', 'm').replaceAll(' ', ''));
 }
 
 /** @throws if one of the unit's files can't be read */

@@ -41,6 +41,21 @@ describe.concurrent('holdfast doctor without settings', () => {
     expect(report.lines('service')).toEqual(matching(/^warn holdfast.service: failed/));
   });
 
+  it.each([
+    ['30s', '', /^warn .*300 s.*after 30 s.*TimeoutStopSec=310/],
+    ['30s', 'HOLDFAST_STOP_TIMEOUT=20s', /^ok /],
+    ['5min 10s', '', /^ok /],
+    ['5min 10s', 'HOLDFAST_STOP_TIMEOUT=10m', /^warn .*TimeoutStopSec=610/],
+    ['infinity', 'HOLDFAST_STOP_TIMEOUT=1h', /^ok /],
+  ])(
+    'compares the %s that systemd allows with the stop timeout %s',
+    async (TimeoutStopUSec, Environment, line) => {
+      expect((await doctorWith({ TimeoutStopUSec, Environment })).lines('supervisor')).toEqual(
+        matching(line),
+      );
+    },
+  );
+
   it('accepts a unit without settings', async () => {
     const report = await doctorWith({ Environment: '', EnvironmentFiles: 'none (ignore_errors=yes)' });
     expect([report.code, report.lines('service')]).toEqual([0, matching(/^ok /)]);
@@ -62,6 +77,14 @@ it('leaves the service alone if a flag or a variable gives a setting', async () 
     await doctorWith({}, ['--offline'], { HOLDFAST_WORKERS: '1' }),
   ])
     expect([report.code, report.lines('service')]).toEqual([0, []]);
+});
+
+it('warns in a pod whose manifest predates the stop timeout', async () => {
+  const pod = { KUBERNETES_SERVICE_HOST: '127.0.0.1', POD_IP: '127.0.0.1' };
+  const linesWith = async (env: object) =>
+    (await doctor(['--offline'], parent, { ...pod, ...env })).lines('supervisor');
+  expect(await linesWith({})).toEqual(matching(/^warn .*terminationGracePeriodSeconds to 310/));
+  expect(await linesWith({ HOLDFAST_STOP_TIMEOUT: '300s' })).toEqual([]);
 });
 
 describe('an environment file', () => {

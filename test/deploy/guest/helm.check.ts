@@ -23,6 +23,13 @@ const OWNERS = 2;
 /** The node has one core. */
 const SMALL = { resources: { requests: { cpu: '50m', memory: '64Mi' } } };
 const LONG = { ttlMs: 3_600_000 };
+const OLD_GRACE_MS = 45_000;
+/**
+ * A commit hands over about 64 KiB, and waits for three or four delayed links. So half of 60,000 locks of 1 KiB
+ * take about a minute, however fast the host is.
+ */
+const BALLAST = { batches: 1_200, locks: 50 };
+const LINK_DELAY_MS = 35;
 
 const guest = useGuest('helm', (): Promise<string> =>
   shell('k get pods,events; k logs --prefix --tail 30 --ignore-errors --selector app.kubernetes.io/name'),
@@ -78,6 +85,25 @@ async function expectLockKept(): Promise<void> {
   expect(await shell('k get pod client --output jsonpath={.status.phase}')).toBe('Running');
 }
 
+async function holdBallast(): Promise<void> {
+  const script = `for (let batch = 0; batch < ${BALLAST.batches}; batch++) {
+    const lock = { op: 'acquire', ttlMs: 86400000, metadata: { text: 'x'.repeat(1000) } };
+    const ops = Array.from({ length: ${BALLAST.locks} }, (_, i) => ({ ...lock, name: ['ballast', batch, i].join('-') }));
+    const headers = { authorization: 'Bearer ${apiKey}', 'content-type': 'application/json' };
+    const response = await fetch('http://${service}:7420/v1/batch', { method: 'POST', headers, body: JSON.stringify({ ops }) });
+    const text = await response.text();
+    if (!response.ok) throw new Error(text);
+  }`;
+  await guest.run(`node --input-type module <<'END'\n${script}\nEND`);
+}
+
+/** Runs `tc qdisc` for the node's end of each pod's link, inside the guest. */
+function onPodLinks(command: string): Promise<string> {
+  return guest.run(
+    `for link in $(ls /sys/class/net | grep ^veth); do tc qdisc ${command} || ! ip link show $link; done`,
+  );
+}
+
 it('starts a cluster', async () => {
   const { path: helm } = await provideTool('helm');
   await packChart(guest.folder, guest.folder, helm);
@@ -122,6 +148,26 @@ it("keeps the client's lock through an upgrade that replaces every server", asyn
   await shell(UPGRADE);
   await readyServers(before);
   await expectLockKept();
+});
+
+it('lets the stops of a rollout outlast the grace period of older charts', async () => {
+  const before = await readyPods('holdfast', OWNERS);
+  await holdBallast();
+  await onPodLinks(`add dev $link root netem delay ${LINK_DELAY_MS}ms`);
+  const following = Promise.all(before.map((pod) => shell(`k logs --follow --tail 0 ${pod}`)));
+  await shell('k rollout restart deployment holdfast');
+  const logs = await following;
+  await onPodLinks('replace dev $link root noqueue');
+  for (const log of logs) expect(log).toContain('all slots handed over');
+  const progress = logs
+    .join('\n')
+    .split('\n')
+    .filter((line) => line.includes('handing slots over'));
+  expect(Math.max(...progress.map((line) => JSON.parse(line).ms))).toBeGreaterThan(OLD_GRACE_MS);
+  await readyServers(before);
+  await shell('k exec client -- node /holdfast/dist/cli/main.js wait');
+  await expectLockKept();
+  expect(await lock('ballast-1-1')).toMatchObject({ held: true });
   await shell('k delete pod client');
 });
 
