@@ -39,8 +39,8 @@ function acquireEnded(decision: Decision, row: number, op: Op, out: Outcome): vo
   const polled = slot.arena.polled!.find(slot, op, now);
   if (polled === undefined) return out.reject('not_held');
   // If the lock is busy, a polling caller expects to hear that, and nobody reads the response to a late copy.
-  const mayClaim = op.waitMs > 0 || isGrantable(slot, row, op);
-  if (!polled.accepts(op) && mayClaim) return out.reject('not_held');
+  const reportsBusy = !polled.mayHaveHadClaim && op.waitMs === 0 && !isGrantable(slot, row, op);
+  if (!polled.accepts(op) && !reportsBusy) return out.reject('not_held');
   acquireNew(decision, row, op, out);
   if (out.code === 0) polled.claimed();
 }

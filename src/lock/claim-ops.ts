@@ -136,8 +136,9 @@ function recordToken(decision: Decision, op: Op): void {
   effects.queued(slot, row, false);
   decision.nextNumber();
   effects.withdrawn(slot, row, WithdrawReason.released, false);
+  const wasEnded = slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now);
+  slot.arena.polled!.released(slot, op, wasEnded, now);
   withdraw(slot, row, true, now);
-  slot.arena.polled!.released(slot, op, now);
 }
 
 export function get(decision: Decision, found: number, op: Op, out: Outcome): void {

@@ -27,10 +27,16 @@ interface ServedSlot {
 
 export class PolledToken {
   releasedAt = 0;
+  /** If not, only releases have ended the token. */
+  mayHaveHadClaim: boolean;
   private releases = 0;
   private releasesBeforeLastTry = 0;
   /** The verdict on the current try, which may consist of several acquires. */
   private isAccepted = false;
+
+  constructor(mayHaveHadClaim: boolean) {
+    this.mayHaveHadClaim = mayHaveHadClaim;
+  }
 
   released(now: number): void {
     this.releasedAt = now;
@@ -51,6 +57,7 @@ export class PolledToken {
   /** The try was granted or queued. Once that claim has ended, a copy of its acquire must be rejected. */
   claimed(): void {
     this.isAccepted = false;
+    this.mayHaveHadClaim = true;
   }
 }
 
@@ -65,10 +72,10 @@ export class PolledTokens {
     this.keepMs = keepMs;
   }
 
-  /** Call when a release has found no claim, and has ended its token. */
-  released(slot: ServedSlot, op: Op, now: number): void {
+  /** Call when a release has found no claim. `wasEnded`: its token had ended before. */
+  released(slot: ServedSlot, op: Op, wasEnded: boolean, now: number): void {
     const key = keyOf(slot, op);
-    const token = this.get(key, now) ?? new PolledToken();
+    const token = this.get(key, now) ?? new PolledToken(wasEnded);
     token.released(now);
     if (this.current.size >= GENERATION_TOKENS_MAX || now - this.currentSince >= this.keepMs) {
       this.previous = this.current;

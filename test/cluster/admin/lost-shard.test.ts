@@ -39,8 +39,6 @@ import { checkStores } from '../../sim/checks/store-audit.ts';
 import { ShardWorker } from '../../../src/worker/loop/shard-worker.ts';
 import { usePatientDisk } from '../../storage/patient-disk.ts';
 
-usePatientDisk();
-
 const SLOTS = 16;
 /** Shorter than a lease, and shorter than the commit timeout. */
 const SLOW_MS = 1_000;
@@ -141,6 +139,7 @@ it('recreates no slot until every living worker has given up the shard', async (
 });
 
 describe('a shard that was alone in its place', () => {
+  usePatientDisk();
   const PLACES = [
     { name: 'global', regions: ['us', 'eu'] },
     { name: 'pair', regions: ['eu', 'us'] },

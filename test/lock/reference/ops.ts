@@ -65,7 +65,8 @@ export class Reference extends ReferenceSlot {
     const isFresh = (op.receivedAt ?? this.now) > poll.releasedAt && !op.flags?.includes('resumed');
     if (isFresh) poll.steps += 'A';
     const isNewTry = isFresh && /(R+)[AC]+\1A+$/.test(poll.steps);
-    if (!isNewTry && (op.waitMs || mayHave(op, lock, lock.waiters))) return say(410, 'not_held');
+    if (!isNewTry && (poll.steps.includes('C') || op.waitMs || mayHave(op, lock, lock.waiters)))
+      return say(410, 'not_held');
     const response = this.acquireNew(op, lock);
     if (response.code === '') poll.steps += 'C';
     return response;
@@ -222,8 +223,8 @@ export class Reference extends ReferenceSlot {
     if (pending !== undefined) this.endHolder(lock, pending, 'released');
     if (!lock.members.some(({ token }) => token === op.token)) {
       this.counter += 2;
-      const steps = `${this.pollOf(op)?.steps ?? ''}R`;
-      this.polls.set(`${hashOf(op.name)} ${op.token}`, { steps, releasedAt: this.now });
+      const before = this.pollOf(op)?.steps ?? (this.remembers(op.name, op.token!) ? 'C' : '');
+      this.polls.set(`${hashOf(op.name)} ${op.token}`, { steps: `${before}R`, releasedAt: this.now });
       this.remember({ name: op.name, token: op.token!, op: { ...op, flags: [] } });
     }
     if (pending !== undefined) this.grantWaiting(op.name);

@@ -36,7 +36,7 @@ export class ReferenceSlot {
   /** Locks that may have become free for a waiter, in this order. */
   readonly free = new Set<string>();
   private readonly ended = new Map<string, number>();
-  /** By token: its releases that found no claim (R), its acquires (A) and its claims (C), since the first release. */
+  /** By token: its releases that found no claim (R), its acquires (A) and its claims (C). */
   readonly polls = new Map<string, { steps: string; releasedAt: number }>();
   private latest = 0;
   private latestKeyed = 0;
