@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, test } from 'vitest';
 
@@ -35,7 +35,7 @@ async function simulate(spec: string, ...flags: string[]): Promise<Map<string, n
 }
 
 describe.each(SPECS)('$name', ({ name, mustReach, samples, brokenSamples }) => {
-  const spec = fileURLToPath(new URL(`../../spec/${name}.qnt`, import.meta.url));
+  const spec = join(import.meta.dirname, '../../spec', `${name}.qnt`);
   const guards = [...readFileSync(spec, 'utf8').matchAll(/has\("(\w+)"\)/g)].map(([, guard]) => guard);
 
   test('the invariants hold, in traces that reach the hard cases', async () => {
