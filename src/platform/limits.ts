@@ -127,6 +127,8 @@ export const LIMITS = {
   backlogOpsMax: 8_192,
   /** Ops that the main thread admits in one event-loop turn: about 3 ms. */
   turnOpsMax: 4_096,
+  /** A process that forwards has this share of both bounds. A forward costs more, and waits for several turns. */
+  forwardingShare: 1,
   /** A shard or link that has not responded for this long is down, and its ops no longer count as a backlog. */
   outageAfterMs: 1_000,
   /** Open ops of a process, from which on frames wait while no destination works. */
@@ -147,9 +149,12 @@ export const LIMITS = {
   shedCalmMs: 300,
   /** A queue that returns soon afterwards may stand for this long. That of a pause of the machine is gone sooner. */
   shedAgainMs: 500,
-  /** A renewal passes its own socket's frames after this time. One sweep searches at most this many requests. */
-  renewalWaitMs: 500,
-  searchedOpsMax: 8_192,
+  /** Upkeep may fill each of these bounds this many times. New work fills them once, or twice for lighter callers. */
+  upkeepHeadroom: 3,
+  /** How long a renewal may wait for other upkeep, or for its socket's earlier requests on the same lock. */
+  renewalWaitMs: 250,
+  /** After this many 410s in a row, a connection's releases or renewals count as new work. */
+  missesMax: 64,
   /** Ops of light callers that are admitted without room, between two sweeps. */
   lightOpsMax: 512,
   /** Callers with fewer requests per second are light. As much of any caller's usual rate is never held against it. */

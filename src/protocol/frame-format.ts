@@ -1,108 +1,139 @@
-/** Takes a WebSocket frame apart into its requests, and builds frames from them. It is not for the hot path. */
-import { isRenewal, Op, PING, SESSION_KEY } from '../platform/op.ts';
-import { parseRequest } from './binary/request.ts';
+/** Finds the requests of a WebSocket frame without executing them, and builds frames from some of them. */
+import { copyWords, partialWord, viewOf } from '../platform/byte-ranges.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { Kind, Op, PING } from '../platform/op.ts';
+import { parseRequest, REQUEST_LAYOUT } from './binary/request.ts';
 import { ANONYMOUS } from './caller.ts';
 import { type Fields, SOCKET_OPS } from './json/fields.ts';
+import { scan, ScannedText } from './json/scan.ts';
 
-export interface RequestBytes {
-  /** 0 if it is unknown. */
-  readonly kind: number;
-  /** Equal for all requests of a socket that name the same lock or session, and empty if it names none. */
-  readonly key: string;
-  readonly bytes: Uint8Array;
-}
+/**
+ * Returns the part, a small number, to which a request belongs.
+ *
+ * @param kind 0 if it is unknown
+ * @param key a hash that is equal for all requests of a socket that name the same lock or session
+ */
+export type Sort = (kind: number, key: number) => number;
 
 export interface FrameFormat {
-  /** Quick tests without parsing. */
-  mayHavePing(frame: Uint8Array): boolean;
-  mayHaveRenewal(frame: Uint8Array): boolean;
-  /** Returns nothing for a malformed frame. */
-  split(frame: Uint8Array): RequestBytes[];
-  join(requests: readonly RequestBytes[]): Uint8Array;
+  /** Calls `sort` for each request, in order. A malformed frame counts as one request. */
+  split(frame: Uint8Array, sort: Sort): void;
+  /** Builds a frame from one part of the frame that was split last, which had several. Valid until the next call. */
+  join(part: number): Uint8Array;
 }
 
+/** The last frame, and the part of each of its requests. */
+const source = Buffer.alloc(LIMITS.frameBytesMax);
+const view = new DataView(source.buffer);
+let length = 0;
+const parts = new Uint8Array(LIMITS.frameBytesMax / 8);
+const target = new Uint8Array(LIMITS.frameBytesMax);
+const targetView = new DataView(target.buffer);
 const op = new Op();
-const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
-  Buffer.from(buffer, byteOffset, length);
+const { FIXED_BYTES, Flag } = REQUEST_LAYOUT;
 
-const isPing = (kind: number): boolean => kind === PING;
-
-function hasKind(frame: Uint8Array, matches: (kind: number) => boolean): boolean {
-  for (let at = 0; at < frame.length; at += frame[at] | (frame[at + 1] << 8))
-    if (matches(frame[at + 2])) return true;
-  return false;
+/** Has 30 bits, so that V8 stores it without an allocation. */
+function hashOf(bytes: DataView, from: number, end: number): number {
+  let hash = 0;
+  for (let at = from; at < end; at += 4) {
+    const word = at + 4 <= end ? bytes.getInt32(at, true) : partialWord(bytes, at, end);
+    hash = Math.imul(hash ^ word, 0x9e3779b1);
+    hash = Math.imul(hash ^ (hash >>> 15), 0x85ebca6b);
+  }
+  return hash >>> 2;
 }
 
 /** For frames that `countRequests` has accepted. */
 export const BINARY_FRAMES: FrameFormat = {
-  mayHavePing: (frame) => hasKind(frame, isPing),
-  mayHaveRenewal: (frame) => hasKind(frame, isRenewal),
-  split(frame) {
-    // Parsing changes the bytes.
-    const copy = Buffer.from(frame);
-    const view = new DataView(copy.buffer, copy.byteOffset, copy.length);
-    const requests: RequestBytes[] = [];
-    for (let at = 0; at < frame.length;) {
-      const bytes = frame.subarray(at, at + view.getUint16(at, true));
-      parseRequest(copy, view, at, op, ANONYMOUS, undefined, true);
-      const key = (op.bytes === copy ? copy : bufferOf(op.bytes)).toString(
-        'latin1',
-        op.keyAt,
-        op.keyAt + op.keyLength,
-      );
-      requests.push({ kind: op.kind, key, bytes });
-      at += bytes.length;
+  split(frame, sort) {
+    source.set(frame);
+    length = frame.length;
+    for (let at = 0, end = 0, i = 0; at < length; at = end) {
+      end = at + view.getUint16(at, true);
+      const kind = source[at + 2];
+      parts[i++] = sort(kind, binaryKey(kind, at, end));
     }
-    return requests;
   },
-  join: (requests) => Buffer.concat(requests.map(({ bytes }) => bytes)),
-};
-
-const [QUOTE, BACKSLASH, COMMA, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"\\,[]{}');
-const PING_TEXT = Buffer.from('"ping"');
-const RENEWAL_TEXTS = [...SOCKET_OPS].flatMap(([name, kind]) =>
-  isRenewal(kind) ? Buffer.from(`"${name}"`) : [],
-);
-
-export const JSON_FRAMES: FrameFormat = {
-  mayHavePing: (frame) => bufferOf(frame).includes(PING_TEXT),
-  mayHaveRenewal: (frame) => RENEWAL_TEXTS.some((text) => bufferOf(frame).includes(text)),
-  split(frame) {
-    let value: unknown;
-    try {
-      value = JSON.parse(bufferOf(frame).toString());
-    } catch {
-      return [];
+  join(part) {
+    let to = 0;
+    for (let at = 0, size = 0, i = 0; at < length; at += size) {
+      size = view.getUint16(at, true);
+      if (parts[i++] === part) to = copyWords(view, at, size, targetView, to);
     }
-    if (!Array.isArray(value)) return [describe(value, frame)];
-    const elements = elementsOf(frame);
-    return value.map((request, i) => describe(request, elements[i]));
-  },
-  join(requests) {
-    const parts = requests.flatMap(({ bytes }, i) => [Uint8Array.of(i === 0 ? OPEN_ARRAY : COMMA), bytes]);
-    return Buffer.concat([...parts, Uint8Array.of(CLOSE_ARRAY)]);
+    return target.subarray(0, to);
   },
 };
 
-function describe(request: unknown, bytes: Uint8Array): RequestBytes {
-  const { op: name, name: lock, sessionId } = (request ?? {}) as Fields;
-  const kind = name === 'ping' ? PING : (SOCKET_OPS.get(name as string) ?? 0);
-  const session = typeof sessionId === 'string' ? String.fromCharCode(SESSION_KEY) + sessionId : '';
-  return { kind, key: typeof lock === 'string' ? lock : session, bytes };
+function binaryKey(kind: number, at: number, end: number): number {
+  if (kind >= Kind.acquire && kind <= Kind.get && (source[at + 3] & Flag.optional) === 0) {
+    const nameAt = at + FIXED_BYTES[kind];
+    if (nameAt > end) return 0;
+    const nameLength = view.getUint16(at + (kind <= Kind.renew ? 12 : 8), true);
+    return hashOf(view, nameAt, Math.min(end, nameAt + nameLength));
+  }
+  // Parsing changes the bytes, so it gets a copy.
+  copyWords(view, at, end - at, targetView, 0);
+  // The key is also set if the parser stops at an Idempotency-Key, but that of a malformed request can lie anywhere.
+  parseRequest(target, targetView, 0, op, ANONYMOUS, undefined, true);
+  return hashOf(
+    viewOf(op.bytes),
+    op.keyAt,
+    Math.min(op.bytes.length, op.keyAt + Math.min(op.keyLength, end - at)),
+  );
 }
 
-/** Returns the text of each element of a valid JSON array. */
-function elementsOf(array: Uint8Array): Uint8Array[] {
-  const elements: Uint8Array[] = [];
-  let from = array.indexOf(OPEN_ARRAY) + 1;
-  for (let at = from, depth = 0; depth >= 0; at++) {
-    const byte = array[at];
-    if (byte === QUOTE) for (at++; array[at] !== QUOTE; at++) at += Number(array[at] === BACKSLASH);
-    else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
-    else if (byte === CLOSE_ARRAY || byte === CLOSE_OBJECT) depth--;
-    if (depth > 0 || (depth === 0 && byte !== COMMA)) continue;
-    elements.push(array.subarray(from, at));
-    from = at + 1;
+const [QUOTE, BACKSLASH, COMMA, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"\\,[]{}');
+const { name: NAME } = ScannedText;
+const JSON_KINDS = new Map<unknown, number>([...SOCKET_OPS, ['ping', PING], ['cancel', Kind.cancel]]);
+const encoder = new TextEncoder();
+
+export const JSON_FRAMES: FrameFormat = {
+  split(frame, sort) {
+    source.set(frame);
+    length = frame.length;
+    if (scan.read(frame, true)) {
+      for (let i = 0; i < scan.count; i++) {
+        const key = hashOf(view, scan.from(i, NAME), scan.to(i, NAME));
+        parts[i] = sort(scan.kind(i), key);
+      }
+      return;
+    }
+    for (const [i, request] of parseJson().entries()) {
+      const { op: name, name: lock, sessionId } = (request ?? {}) as Fields;
+      const key = hashOfString(lock ?? sessionId);
+      parts[i] = sort(JSON_KINDS.get(name) ?? 0, key);
+    }
+  },
+  join(part) {
+    let to = 0;
+    // Each element is copied with the bracket or comma before it.
+    let from = source.indexOf(OPEN_ARRAY);
+    for (let at = from + 1, depth = 0, i = 0; depth >= 0; at++) {
+      const byte = source[at];
+      if (byte === QUOTE) for (at++; source[at] !== QUOTE; at++) at += Number(source[at] === BACKSLASH);
+      else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
+      else if (byte === CLOSE_ARRAY || byte === CLOSE_OBJECT) depth--;
+      if (depth > 0 || (depth === 0 && byte !== COMMA)) continue;
+      if (parts[i++] === part) to = copyWords(view, from, at - from, targetView, to);
+      from = at;
+    }
+    target[0] = OPEN_ARRAY;
+    target[to] = CLOSE_ARRAY;
+    return target.subarray(0, to + 1);
+  },
+};
+
+function parseJson(): unknown[] {
+  try {
+    const value: unknown = JSON.parse(source.toString('utf8', 0, length));
+    return Array.isArray(value) && value.length > 0 && value.length <= LIMITS.frameRequestsMax
+      ? value
+      : [value];
+  } catch {
+    return [null];
   }
-  return elements;
+}
+
+function hashOfString(value: unknown): number {
+  return typeof value === 'string' ? hashOf(targetView, 0, encoder.encodeInto(value, target).written) : 0;
 }

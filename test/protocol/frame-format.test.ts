@@ -1,59 +1,69 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Kind, PING } from '../../src/platform/op.ts';
-import { BINARY_FRAMES, JSON_FRAMES } from '../../src/protocol/frame-format.ts';
+import { BINARY_FRAMES, type FrameFormat, JSON_FRAMES } from '../../src/protocol/frame-format.ts';
 import { frameOf } from '../api/rig/sockets.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
-const parse = (bytes: Uint8Array): unknown => JSON.parse(Buffer.from(bytes).toString());
+const parse = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString()) as unknown[];
 
-test('a JSON array is split into the text of its elements, whatever they contain', () => {
+/** Assigns the requests to the parts 0 and 1 in turns. */
+function split(format: FrameFormat, frame: Uint8Array | string) {
+  const found: { kind: number; key: number }[] = [];
+  format.split(Buffer.from(frame), (kind, key) => (found.push({ kind, key }) - 1) % 2);
+  return found;
+}
+
+test('a JSON array is split into its elements, whatever they contain', () => {
   const element = fc.oneof(fc.jsonValue(), fc.string({ unit: fc.constantFrom(...'"\\,[]{} ä') }));
   fc.assert(
-    fc.property(fc.array(element, { minLength: 1 }), fc.nat(2), (values, indent) => {
+    fc.property(fc.array(element, { minLength: 2 }), fc.nat(2), (values, indent) => {
       const frame = Buffer.from(` ${JSON.stringify(values, undefined, indent)} `);
-      const requests = JSON_FRAMES.split(frame);
-      expect(requests.map(({ bytes }) => parse(bytes))).toEqual(parse(frame));
-      expect(parse(JSON_FRAMES.join(requests))).toEqual(parse(frame));
-      expect(JSON_FRAMES.join(requests).length).toBeLessThanOrEqual(frame.length);
+      expect(split(JSON_FRAMES, frame)).toHaveLength(values.length);
+      for (const part of [0, 1])
+        expect(parse(JSON_FRAMES.join(part))).toEqual(parse(frame).filter((_, i) => i % 2 === part));
     }),
   );
 });
 
-test('a JSON request has the same key however its name is escaped, and malformed JSON has no requests', () => {
-  const text = '[{"op":"acquire","name":"a","sessionId":"s"},{"op":"renew","name":"\\u0061"},{"op":"ping"}]';
-  expect(JSON_FRAMES.split(Buffer.from(text))).toMatchObject([
-    { kind: Kind.acquire, key: 'a' },
-    { kind: Kind.renew, key: 'a' },
-    { kind: PING, key: '' },
-  ]);
-  expect(JSON_FRAMES.split(Buffer.from(text.slice(1)))).toEqual([]);
+test('a binary frame is split into its requests, whatever they contain', () => {
+  const bytes = fc.uint8Array({ minLength: 8, maxLength: 60, size: 'max' });
+  const request = fc.tuple(bytes, fc.nat(21), fc.nat(3)).map(([one, kind, flags]) => {
+    return Buffer.from([one.length, 0, kind, flags, ...one.subarray(4)]);
+  });
+  fc.assert(
+    fc.property(fc.array(request, { minLength: 2 }), (requests) => {
+      split(BINARY_FRAMES, Buffer.concat(requests));
+      for (const part of [0, 1]) {
+        const expected = Buffer.concat(requests.filter((_, i) => i % 2 === part));
+        expect(Buffer.from(BINARY_FRAMES.join(part))).toEqual(expected);
+      }
+    }),
+  );
 });
 
-test('a binary frame is split without being changed', () => {
-  const frame = frameOf(
-    { name: 'a', waitMs: 5 },
-    { kind: Kind.renew, name: 'a', token: TOKEN },
+test('a JSON request has the same key however it is written, and malformed JSON is one request', () => {
+  const [{ key }] = split(JSON_FRAMES, `{"id":1,"op":"renew","name":"a","lockToken":"${TOKEN}"}`);
+  const text = `[{"op":"acquire","name":"a","sessionId":"s"},{"op":"renew","name":"\\u0061","lockToken":"${TOKEN}"},{"op":"ping"}]`;
+  expect(split(JSON_FRAMES, text)).toMatchObject([
+    { kind: Kind.acquire, key },
+    { kind: Kind.renew, key },
     { kind: PING },
-  );
-  const before = Buffer.from(frame);
-  const requests = BINARY_FRAMES.split(frame);
-  expect(requests).toMatchObject([
-    { kind: Kind.acquire, key: 'a' },
-    { kind: Kind.renew, key: 'a' },
-    { kind: PING, key: '' },
   ]);
-  expect(BINARY_FRAMES.join(requests)).toEqual(before);
-  expect([frame, frame.subarray(0, -8)].map((one) => BINARY_FRAMES.mayHavePing(one))).toEqual([true, false]);
+  expect(split(JSON_FRAMES, text.slice(1))).toMatchObject([{ kind: 0 }]);
 });
 
-test('a frame is searched for renewals only if it may have one', () => {
-  const binary = [Kind.renew, Kind.sessionRenew, Kind.release].map((kind) =>
-    BINARY_FRAMES.mayHaveRenewal(frameOf({ name: 'a' }, { kind, name: 'a', token: TOKEN })),
-  );
-  const json = ['renew', 'session.keepalive', 'release'].map((op) =>
-    JSON_FRAMES.mayHaveRenewal(Buffer.from(JSON.stringify([{ op: 'get' }, { op }]))),
-  );
-  expect(binary).toEqual([true, true, false]);
-  expect(json).toEqual(binary);
+test('the binary requests for one lock have one key', () => {
+  const requests = [
+    {},
+    { waitMs: 5 },
+    { idempotencyKey: 'once' },
+    ...[Kind.get, Kind.watch, Kind.force].map((kind) => ({ kind })),
+    ...[Kind.renew, Kind.release, Kind.verify, Kind.downgrade].map((kind) => ({ kind, token: TOKEN })),
+  ];
+  const keys = ['order-1', 'order-2'].flatMap((name) => {
+    const found = split(BINARY_FRAMES, frameOf(...requests.map((one) => ({ ...one, name }))));
+    return [...new Set(found.map(({ key }) => key))];
+  });
+  expect([keys.length, new Set(keys).size]).toEqual([2, 2]);
 });

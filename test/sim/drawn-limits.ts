@@ -105,6 +105,7 @@ export function setOverloadLimits(random: Random): void {
   limits.backlogOpsMax = limits.turnOpsMax = random.pick([1, 3]);
   limits.unreadForwardsMin = limits.unreadForwardsMax = 4;
   limits.forwardsPerMs = 0;
+  limits.forwardingShare = 1;
   limits.lightOpsMax = random.pick([0, 2]);
   limits.queuedOpsMax = random.pick([8, 100]);
   validateLimits(limits);

@@ -13,7 +13,7 @@
 import { crc32 } from 'node:zlib';
 import type { Clock, Timer } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { type Count, FadingCounts } from '../../platform/tables/fading-counts.ts';
+import { type Demand, newReadDemand, RecentCallers } from '../../platform/tables/demand.ts';
 import type { ShedReport } from './overload/shed-report.ts';
 import { groupKeyOf } from './overload/flows.ts';
 
@@ -47,15 +47,14 @@ interface Request {
   readonly run: () => void;
   readonly arrivedAt: number;
   startedAt?: number;
-  /** The keys under which it is charged, and what has been charged to them. */
-  readonly keys: readonly [group: string, connection: string, query: string];
-  readonly used: readonly Count[];
+  /** The time that has been charged to its group, its connection and its query. */
+  readonly used: readonly Demand[];
 }
 
 export class ExpensiveReads {
   private readonly settings: ExpensiveReadsSettings;
   private readonly waitMsMax: number;
-  private readonly usedMs = new FadingCounts();
+  private readonly usedMs = new RecentCallers<Demand>();
   /** Oldest first. */
   private readonly waiting = new Set<Request>();
   private running = 0;
@@ -77,9 +76,9 @@ export class ExpensiveReads {
     const { principal } = exchange.identity;
     const group = groupKeyOf({ principal, address });
     const query = `${exchange.path}?${exchange.query}`.slice(0, QUERY_CHARACTERS_MAX);
-    const keys = [group, `${group} ${address} ${port}`, `${group} ${query}`] as const;
-    const used = keys.map((key) => this.usedMs.add(key, 0, now));
-    const request: Request = { exchange, run, arrivedAt: now, keys, used };
+    const keys = [group, `${group} ${address} ${port}`, `${group} ${query}`];
+    const used = keys.map((key) => this.usedMs.get(key, newReadDemand));
+    const request: Request = { exchange, run, arrivedAt: now, used };
     const { onOver } = exchange;
     exchange.onOver = (body) => {
       this.ended(request);
@@ -115,12 +114,11 @@ export class ExpensiveReads {
   /** The request has got its response, or its client has left. */
   private ended(request: Request): void {
     const { arrivedAt, startedAt } = request;
-    const [group, ...own] = request.keys;
+    const [group, ...own] = request.used;
     const now = this.settings.clock.now();
-    for (const key of own)
-      this.usedMs.add(key, startedAt === undefined ? this.waitMsMax : now - arrivedAt, now);
+    for (const used of own) used.add(startedAt === undefined ? this.waitMsMax : now - arrivedAt, now);
     if (this.waiting.delete(request)) return;
-    this.usedMs.add(group, now - startedAt!, now);
+    group.add(now - startedAt!, now);
     this.running--;
     this.schedule();
   }
@@ -150,6 +148,8 @@ export class ExpensiveReads {
 
   /** The waiting request that comes first in this order. At least one must be waiting. */
   private first(isBefore: (later: Request, earlier: Request) => boolean): Request {
+    const now = this.settings.clock.now();
+    for (const { used } of this.waiting) for (const one of used) one.add(0, now);
     return [...this.waiting].reduce((found, request) => (isBefore(request, found) ? request : found));
   }
 }
@@ -159,7 +159,11 @@ export function reportShed(
   { shedReport }: ExpensiveReadsSettings,
   { identity, remoteEnd }: ExpensiveRead,
 ): void {
-  shedReport.count({ principal: identity.principal, address: remoteEnd.address, connection: 'http' });
+  shedReport.count('expensive_read', {
+    principal: identity.principal,
+    address: remoteEnd.address,
+    connection: 'http',
+  });
 }
 
 /**

@@ -2,7 +2,8 @@
  * Every reason to turn a client's request away, in the order in which they apply. HTTP and both WebSocket protocols
  * ask the gate once the caller is identified, and only render its rejections.
  *
- *   1  rate      the principal sends too much              rate_limited        except renewals and releases
+ *   1  rate      the principal sends too much              rate_limited        except upkeep
+ *      … a frame or batch may wait for its verdict (overload/)
  *      … the transport parses the request, and rejects it if it is malformed
  *   2  rights    the key doesn't allow this op or name     forbidden
  *   3  stall     it may have waited during a stall         overloaded          except releases
@@ -10,7 +11,7 @@
  *   5  overload  its workers are too far behind            overloaded          except upkeep
  *   6  caps      too many requests are open                overloaded          twice as many for upkeep
  *
- * Before that, a frame or batch may wait for its verdict (overload/). Afterwards, a coordinator still bounds its
+ * Upkeep that keeps finding no claim is new work (overload/upkeep.ts). Afterwards, a coordinator still bounds its
  * waits, and a worker checks the quotas. A WebSocket's handshake has its own reasons: see `rejectionOfSocket`.
  */
 import type { ErrorCode } from '../../platform/errors.ts';
@@ -19,8 +20,9 @@ import { boundFor, isUpkeep, Kind, KIND_MAX, type Op, PING } from '../../platfor
 import type { Connections } from '../connections/connections.ts';
 import type { Identity } from '../identity/identity.ts';
 import type { Rejections } from '../identity/rejections.ts';
-import { Flow, type Verdict } from './overload/flows.ts';
-import type { Overload } from './overload/overload.ts';
+import { type Verdict, WorkFlow } from './overload/flows.ts';
+import { MISS_STATUS } from './overload/upkeep.ts';
+import { dependsOnRoom, type Overload } from './overload/overload.ts';
 import { MAYBE_STALE, type Restriction } from './restrictions.ts';
 import type { SocketQuotas } from './socket-quotas.ts';
 
@@ -43,13 +45,19 @@ export interface GateSettings {
   unready(): string | undefined;
 }
 
+/** How step 1 has classified a request. `excess` is beyond the rate limit. */
+export const Part = { excess: 0, upkeep: 1, work: 2 } as const;
+
 /** What is known about requests that arrive together. A socket reuses one object for all its frames. */
 export class Arrival {
   identity: Identity;
-  flow: Flow;
-  /** When they were read, and when their turn came. */
+  flow: WorkFlow;
   receivedAt = 0;
-  takenAt = 0;
+  /** The `Part` of all of them, if they have been through step 1. */
+  part: number | undefined = undefined;
+  /** How many of them step 1 has let pass as upkeep, and as new work. */
+  upkeep = 0;
+  work = 0;
   verdict: Verdict = 'admit';
   restriction: Restriction | undefined = undefined;
   /** The open requests of their socket, including the one that is being decided. */
@@ -57,7 +65,7 @@ export class Arrival {
   /** 1 if the process doesn't count that request as open yet. */
   readonly uncounted: 0 | 1;
 
-  constructor(identity: Identity, flow: Flow, uncounted: 0 | 1) {
+  constructor(identity: Identity, flow: WorkFlow, uncounted: 0 | 1) {
     this.identity = identity;
     this.flow = flow;
     this.uncounted = uncounted;
@@ -65,27 +73,16 @@ export class Arrival {
 }
 
 const OVERLOADED: Rejection = { code: 'overloaded', detail: '' };
-const NO_FLOW = new Flow({ principal: '', address: '', connection: '' });
+const NO_FLOW = new WorkFlow({ principal: '', address: '', connection: '' });
 
-/**
- * A burst of other work must not cost a principal the locks that it holds.
- *
- * @param kind undefined for an invalid op, or a request that is no op
- */
-export function countsTowardRate(kind: number | undefined): boolean {
-  return !(
-    kind === Kind.renew ||
-    kind === Kind.release ||
-    kind === Kind.sessionRenew ||
-    kind === Kind.sessionEnd ||
-    kind === Kind.cancel
-  );
-}
+/** For this long after a 410 over HTTP, the upkeep of each HTTP connection is judged. */
+const HTTP_MISS_MS = 2_000;
 
 export class Gate {
   readonly overload: Overload;
   private readonly settings: GateSettings;
   private readonly connections: GateSettings['connections'];
+  private httpMissAt = -Infinity;
 
   constructor(settings: GateSettings) {
     this.settings = settings;
@@ -93,19 +90,28 @@ export class Gate {
     this.connections = settings.connections;
   }
 
-  /** Step 1. If true, reject the request with `rate_limited` and the `waitMs` of the identity's rate. */
-  isOverRate(identity: Identity, kind: number | undefined, now: number): boolean {
-    return countsTowardRate(kind) && !identity.admit(now);
+  /** Step 1, as of the request's arrival. If it is `excess`, respond with `rate_limited` and the rate's `waitMs`. */
+  classify(kind: number, arrival: Arrival): number {
+    if (arrival.part !== undefined) return arrival.part;
+    const isTrusted = arrival.flow.misses.received(kind, arrival.receivedAt);
+    if ((!isTrusted || kind === Kind.downgrade) && !arrival.identity.admit(arrival.receivedAt))
+      return Part.excess;
+    if (isTrusted) arrival.upkeep++;
+    else arrival.work++;
+    return isTrusted ? Part.upkeep : Part.work;
   }
 
   /** Steps 2 to 6. Runs for every op, and allocates nothing for one that passes. */
   rejectionOf(op: Op, arrival: Arrival): Rejection | undefined {
     const { identity, restriction } = arrival;
     if (!identity.permits(op)) return { code: 'forbidden', detail: identity.reject(op) };
-    if (restriction !== undefined && !restriction.allows(op.kind)) return restriction;
+    if (restriction !== undefined && !restriction.allows(op.kind)) {
+      if (restriction === MAYBE_STALE) this.overload.report.count('stall');
+      return restriction;
+    }
     if (!this.overload.admits(op, arrival.flow, arrival.verdict)) return OVERLOADED;
     if (!this.isFull(op.kind, arrival)) return undefined;
-    this.overload.countShed(op.kind, arrival.flow.name);
+    this.overload.report.countOp(op.kind, 'open_requests', arrival.flow.name);
     return OVERLOADED;
   }
 
@@ -118,7 +124,7 @@ export class Gate {
 
   /** Whether `shedsUnparsed` can be true for any request of the frame. */
   mayShed(arrival: Arrival): boolean {
-    const isShed = arrival.verdict === 'shed' || this.isFull(Kind.acquire, arrival);
+    const isShed = arrival.verdict !== 'admit' || this.isFull(Kind.acquire, arrival);
     return isShed && arrival.restriction === undefined;
   }
 
@@ -126,38 +132,56 @@ export class Gate {
   shedsUnparsed(kind: number, arrival: Arrival): boolean {
     if (kind > KIND_MAX || kind === PING || kind === Kind.cancel) return false;
     if (!arrival.identity.permitsAll(kind)) return false;
-    const isShed = (arrival.verdict === 'shed' && !isUpkeep(kind)) || this.isFull(kind, arrival);
-    if (isShed) this.overload.countShed(kind, arrival.flow.name);
-    return isShed;
+    const { verdict, flow } = arrival;
+    const isShed = verdict !== 'admit' && !dependsOnRoom(verdict) && !flow.misses.trusts(kind);
+    if (!isShed && !this.isFull(kind, arrival)) return false;
+    this.overload.report.countOp(kind, isShed ? verdict : 'open_requests', flow.name);
+    return true;
   }
 
   // ---- HTTP
 
   /**
-   * An HTTP connection has only one open request, so that request never waits.
+   * An HTTP connection has only one open request, so that request never waits. Its route has applied step 1, unless
+   * it is a renewal or release. Returns undefined if such a request is beyond the rate limit.
    *
-   * @param flowOf is called only if the request may be shed, because it costs system calls
+   * @param flowOf is called only if the request may be rejected, because it costs system calls
    */
-  arrivalOfRequest(identity: Identity, mayBeStale: boolean, now: number, flowOf: () => Flow): Arrival {
+  arrivalOfRequest(
+    op: Op,
+    identity: Identity,
+    mayBeStale: boolean,
+    flowOf: () => WorkFlow,
+  ): Arrival | undefined {
     const { overload } = this;
-    const arrival = new Arrival(
-      identity,
-      overload.isShedding || this.connections.full(1) ? flowOf() : NO_FLOW,
-      1,
-    );
+    const { kind, receivedAt } = op;
+    const isJudged = isUpkeep(kind) && kind !== Kind.downgrade && receivedAt - this.httpMissAt < HTTP_MISS_MS;
+    const needsFlow = isJudged || this.connections.full(1) || (overload.isShedding && !isUpkeep(kind));
+    const arrival = new Arrival(identity, needsFlow ? flowOf() : NO_FLOW, 1);
+    arrival.receivedAt = receivedAt;
     arrival.restriction = this.restrictionOf(mayBeStale);
-    if (overload.isShedding) arrival.verdict = overload.decideSingle(arrival.flow, now);
+    if (isJudged && this.classify(kind, arrival) === Part.excess) return undefined;
+    if (!overload.isShedding || (isUpkeep(kind) && arrival.work === 0)) return arrival;
+    overload.count(arrival.flow, 1, receivedAt);
+    arrival.verdict = 'worker_busy';
     return arrival;
+  }
+
+  /** Call this with the status of the response to such a request. */
+  responded({ flow, upkeep, work }: Arrival, status: number): void {
+    if (status === MISS_STATUS) this.httpMissAt = this.overload.settings.clock.now();
+    if (upkeep + work > 0) flow.misses.responded(status);
   }
 
   /**
    * Returns `full` if the caps leave no room for the batch, or undefined if it must wait. A batch that has nothing
    * but upkeep never waits.
    */
-  verdictOfBatch(flow: Flow, count: number, upkeep: number, now: number): Verdict | 'full' | undefined {
+  verdictOfBatch(flow: WorkFlow, count: number, upkeep: number, now: number): Verdict | 'full' | undefined {
     if (this.connections.full(count, upkeep > 0 ? Kind.release : Kind.acquire)) return 'full';
-    if (upkeep === count) return 'admit';
-    return this.connections.full(count) ? 'shed' : this.overload.decide(flow, count, now);
+    if (upkeep === count) return 'worker_busy';
+    this.overload.count(flow, count - upkeep, now);
+    return this.connections.full(count) ? 'open_requests' : this.overload.decide(flow, count - upkeep);
   }
 
   /** For a WebSocket's handshake. Its rate is no reason, because the client may have locks to renew. */
@@ -166,7 +190,10 @@ export class Gate {
     if (settings.isDraining()) return { code: 'draining', detail: '' };
     const unready = settings.unready();
     if (unready !== undefined) return { code: 'shard_unavailable', detail: unready };
-    if (settings.quotas.total >= LIMITS.socketsMax) return OVERLOADED;
+    if (settings.quotas.total >= LIMITS.socketsMax) {
+      this.overload.report.count('sockets');
+      return OVERLOADED;
+    }
     const detail = settings.quotas.rejectionOf(identity);
     if (detail === '') return undefined;
     settings.rejections.count('quota');

@@ -10,6 +10,7 @@
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import type { OverloadReason } from '../../platform/metrics/overload-reasons.ts';
 import { boundFor, Kind, type Op } from '../../platform/op.ts';
 import { ResponseBytes } from '../../protocol/binary/response.ts';
 import type { Rejecter } from '../../cluster/routing/rejecter.ts';
@@ -50,6 +51,7 @@ export class Connections implements Rejecter {
   onError = (error: unknown): void => {
     throw error;
   };
+  onOverloaded: (reason: OverloadReason) => void = () => {};
   private readonly byNumber = new ConnectionTable<Connection>();
   private unflushed: Connection[] = [];
   private readonly defer: (run: () => void) => void;
@@ -91,6 +93,12 @@ export class Connections implements Rejecter {
     return this.open + more > boundFor(kind, LIMITS.processRequestsMax);
   }
 
+  /** Reports a request that meets a bound, and returns the code for its rejection. */
+  overloaded(reason: OverloadReason = 'open_requests'): 'overloaded' {
+    this.onOverloaded(reason);
+    return 'overloaded';
+  }
+
   /**
    * Delivers a worker's responses, which are grouped by connection (WorkerResponses in
    * worker/channel/messages.ts).
@@ -115,6 +123,7 @@ export class Connections implements Rejecter {
   }
 
   reject(connection: number, id: number, code: ErrorCode): void {
+    if (code === 'overloaded') this.onOverloaded('routing_full');
     try {
       this.byNumber.get(connection)?.reject(id, code);
     } catch (error) {

@@ -122,7 +122,7 @@ export class InternalCalls implements Connection {
   readonly clock: Clock;
   readonly slots: Slots;
   readonly requestTimeoutMs: number;
-  private readonly connections: Connections;
+  readonly connections: Connections;
   private readonly number: number;
   private nextId = 0;
   private readonly underWay = new Map<number, Call>();

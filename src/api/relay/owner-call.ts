@@ -47,7 +47,7 @@ export function callOwner(
     });
     if (op.metadataLength > RELAYED_CALL_BYTES_MAX) return fail("the key's prefixes are too long");
     const outcome = connections.full(0) ? 'full' : routing.forwardList(owner, op);
-    if (outcome !== 'taken') fail(outcome === 'full' ? 'overloaded' : 'no link');
+    if (outcome !== 'taken') fail(outcome === 'full' ? connections.overloaded() : 'no link');
   });
   return result.finally(() => {
     connections.remove(op.connection);

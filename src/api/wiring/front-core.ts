@@ -129,7 +129,7 @@ export class FrontCore {
     routing.forwardTo(peers);
     const { added } = this.collector;
     this.backlogs = new Backlogs({ workers, added, peers, routing, connections });
-    this.overload = new Overload({ ...settings, routing, backlogs: this.backlogs });
+    this.overload = this.createOverload();
     this.demand = new SlotDemand(layout.slots, (slots) => settings.follower.setWantedSlots(slots));
     routing.onRenewingSlots((slots) => workers?.setRenewingSlots(slots));
     routing.onWantedSlots((slots) => {
@@ -149,6 +149,18 @@ export class FrontCore {
     }));
     this.cluster = new ClusterView(identity, shards.settings, count, routing, outages, clock, links, health);
     peers.onVacated = () => this.updateHealth(0);
+  }
+
+  private createOverload(): Overload {
+    const { settings, routing, backlogs, collector } = this;
+    const overload = new Overload({ ...settings, routing, backlogs });
+    this.connections.onOverloaded = (reason) => overload.report.count(reason);
+    overload.report.ofWorkers = (reason) =>
+      collector.added.reduce(
+        (sum, _, i) => sum + (settings.workers?.progressOf(i)?.overloaded(reason) ?? 0),
+        0,
+      );
+    return overload;
   }
 
   /** Starts the periodic sweep, which times requests out and keeps the links up. */

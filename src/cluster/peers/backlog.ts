@@ -10,7 +10,7 @@ export interface BacklogReport {
   readonly read: number;
   /** The links with at least the smallest window of open forwards, which share the owner's bounds. At least 1. */
   readonly senders: number;
-  /** The backlog of the fullest worker as a multiple of its bound, rounded down: 0, 1, or 2 for more. */
+  /** The backlog of the fullest worker as a multiple of its bound, rounded down. At most 3, or 2 from 0.7.0. */
   readonly fill: number;
   /** The `WorkState` of its workers. */
   readonly state: number;
@@ -42,7 +42,7 @@ export class BacklogReporter {
     { ownFill, ownState: state }: OwnBacklog,
   ): BacklogReport | undefined {
     const { last } = this;
-    const fill = Math.min(2, Math.floor(ownFill));
+    const fill = Math.min(LIMITS.upkeepHeadroom, Math.floor(ownFill));
     const isSame = last?.fill === fill && last.state === state && (fill === 0 || last.senders === senders);
     if (isSame && Math.min(open, (read - last.read) >>> 0) < windowOf(last.senders) / 4) return undefined;
     return (this.last = { read: read >>> 0, senders, fill, state });
@@ -77,7 +77,7 @@ export class LinkBacklog {
     const underWay = Math.max(0, this.distanceMs - NEARBY_MS) * LIMITS.forwardsPerMs;
     if (report === undefined) return open / (LIMITS.olderPeerOpsMax + underWay);
     const unread = Math.min(open, (this.sent - report.read) >>> 0);
-    const share = (open * report.senders) / LIMITS.backlogOpsMax;
+    const share = (open * report.senders) / Math.ceil(LIMITS.backlogOpsMax * LIMITS.forwardingShare);
     return Math.max(unread / (windowOf(report.senders) + underWay), Math.min(report.fill, share));
   }
 

@@ -8,12 +8,13 @@
  * machines that Node runs on) and exact up to 2^53.
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay progress longestTtl
- *                generalPath[reason] taskNames shard*
+ *                overloaded[reason] generalPath[reason] taskNames shard*
  *   shard     := commit durations, commit ops, gauges[12], commits too large, commits resent,
  *                commits abandoned, failing[task], evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
 import { Reason } from './general-path.ts';
+import { OVERLOAD_REASONS, type OverloadReason } from './overload-reasons.ts';
 import { LIMITS } from '../limits.ts';
 
 /** Op kinds from op.ts, with spare capacity. */
@@ -79,7 +80,8 @@ const DECIDED_AT = LOOP_DELAY_AT + DURATION_SIZE;
 const TAKEN_AT = DECIDED_AT + 1;
 const WORK_STATE_AT = DECIDED_AT + 2;
 const LONGEST_TTL_AT = DECIDED_AT + 3;
-const GENERAL_PATH_AT = LONGEST_TTL_AT + 1;
+const OVERLOADED_AT = LONGEST_TTL_AT + 1;
+const GENERAL_PATH_AT = OVERLOADED_AT + OVERLOAD_REASONS.length;
 const TASK_NAMES_AT = GENERAL_PATH_AT + Math.max(...Object.values(Reason)) + 1;
 const SHARDS_AT = TASK_NAMES_AT + LIMITS.taskNamesBytesMax / 8;
 
@@ -148,6 +150,10 @@ export class WorkerCounters {
   /** Records that a claim ended after it was held for `ms`. */
   recordHold(ms: number): void {
     this.record(HOLD_AT, SPAN_BOUNDS_MS, ms);
+  }
+
+  countOverloaded(reason: OverloadReason): void {
+    this.cells[OVERLOADED_AT + OVERLOAD_REASONS.indexOf(reason)] += 1;
   }
 
   countGeneralPath(reason: Reason): void {
@@ -264,6 +270,10 @@ export class WorkerCounters {
 
   ops(kind: number, wireCode: number): number {
     return this.cells[kind * CODES + wireCode];
+  }
+
+  overloaded(reason: OverloadReason): number {
+    return this.cells[OVERLOADED_AT + OVERLOAD_REASONS.indexOf(reason)];
   }
 
   generalPath(reason: Reason): number {

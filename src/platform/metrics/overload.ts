@@ -1,5 +1,10 @@
 /** The metrics of admission (api/admission/overload/). */
 import { Counter, Gauge, type Registry } from 'prom-client';
+import type { OverloadReason } from './overload-reasons.ts';
+
+const STATES = ['calm', 'queueing', 'shedding', 'easing', 'outage', 'recovering'] as const;
+export type AdmissionState = (typeof STATES)[number];
+export type ReasonCounts = ReadonlyMap<OverloadReason, number>;
 
 export interface ShedCaller {
   /** Empty without keys. */
@@ -10,8 +15,13 @@ export interface ShedCaller {
   readonly rejected: number;
 }
 
-export interface OverloadState {
+export interface OverloadState extends ShedTotals {
+  readonly name: AdmissionState;
   readonly queued: number;
+}
+
+export interface ShedTotals {
+  readonly byReason: ReasonCounts;
   readonly shedByPrincipal: ReadonlyMap<string, number>;
   /** The callers that were shed most recently, heaviest first. */
   readonly shedCallers: readonly ShedCaller[];
@@ -36,6 +46,24 @@ export function addOverloadMetrics(registry: Registry, read: () => OverloadState
       for (const [principal, count] of read().shedByPrincipal) this.inc({ principal }, count);
     },
   });
-  registry.registerMetric(queued);
-  registry.registerMetric(shed);
+  const reasons = new Counter({
+    name: 'holdfast_overloaded_total',
+    help: 'Requests that this process rejected with the code overloaded, by reason.',
+    labelNames: ['reason'],
+    registers: [],
+    collect() {
+      this.reset();
+      for (const [reason, count] of read().byReason) this.inc({ reason }, count);
+    },
+  });
+  const states = new Gauge({
+    name: 'holdfast_admission_state',
+    help: '1 for the current state of admission, and 0 for the others.',
+    labelNames: ['state'],
+    registers: [],
+    collect() {
+      for (const state of STATES) this.set({ state }, Number(state === read().name));
+    },
+  });
+  for (const metric of [queued, shed, reasons, states]) registry.registerMetric<string>(metric);
 }

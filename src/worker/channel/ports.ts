@@ -1,4 +1,5 @@
 /** What the front calls in the rest of its process. The results arrive as WorkerMessages. */
+import type { OverloadReason } from '../../platform/metrics/overload-reasons.ts';
 import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import type { Buffers } from './buffers.ts';
@@ -23,6 +24,8 @@ export interface WorkerProgress {
   readonly taken: number;
   /** The best `WorkState` of the shards in which it has slots. */
   readonly state: number;
+  /** How many ops it has rejected with `overloaded`. */
+  overloaded(reason: OverloadReason): number;
 }
 
 /** The workers of a process that owns slots. A gateway has none. */

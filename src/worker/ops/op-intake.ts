@@ -12,7 +12,7 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
 import { Kind, type Op, OpFlag } from '../../platform/op.ts';
-import { writeResponse } from '../../protocol/binary/response.ts';
+import { RESPONSE_CODE_AT, writeResponse } from '../../protocol/binary/response.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { type BatchBytes, sizeAt, slotAt } from '../channel/op-record.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
@@ -28,6 +28,7 @@ import type { Quotas } from './quotas.ts';
 import type { StateAdmission } from './responses/state-admission.ts';
 import { decide, isShed, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
+import type { OverloadReason } from '../../platform/metrics/overload-reasons.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
 import { ResponseFlag, Round } from './responses/round.ts';
 import type { RoundTrips } from './round-trips.ts';
@@ -196,11 +197,16 @@ export class OpIntake {
       this.reject(op, CODES.mixed_versions.wire);
     else if (overQuota !== '') reject(this.rejections, op, CODES.quota_exceeded.wire, overQuota);
     else if (this.shard.space.state !== 'enough' && isShed(owned.slot, op))
-      this.reject(op, CODES.overloaded.wire);
+      this.reject(op, this.overloaded('store_full'));
     // In the round, so that the rejection follows the responses that used up the limit.
     else if (this.largeReads.isOverLimit(op) || !this.host.largeStates.admits(owned.slot, op, now))
-      reject(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
+      reject(round, op, this.overloaded('expensive_read'), TOO_MANY_LARGE_READS);
     else if (decide(owned.slot, op, now, this.attached.notifications)) this.roundTrips.slotChanged(owned);
+    else if (
+      round.responses.length > start &&
+      round.responses.bytes[start + RESPONSE_CODE_AT] === CODES.overloaded.wire
+    )
+      this.overloaded('slot_full');
     this.largeReads.record(op, round.responses.length - start);
   }
 
@@ -231,7 +237,12 @@ export class OpIntake {
     this.fastPath.close();
     if (this.roundTrips.inDoubtMs(now) > this.host.requestTimeoutMs)
       this.reject(op, CODES.shard_unavailable.wire);
-    else if (!this.undecided.add(op)) this.reject(op, CODES.overloaded.wire);
+    else if (!this.undecided.add(op)) this.reject(op, this.overloaded('worker_full'));
+  }
+
+  private overloaded(reason: OverloadReason): number {
+    this.host.counters.countOverloaded(reason);
+    return CODES.overloaded.wire;
   }
 
   private reject(op: Op, code: number): void {

@@ -1,5 +1,6 @@
 /** HTTP, JSON and binary reject the same requests for the same reason, also when several reasons apply. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { WaitingFlows } from '../../../src/api/admission/overload/waiting-flows.ts';
 import { DRAINING, MAYBE_STALE } from '../../../src/api/admission/restrictions.ts';
 import { Freshness } from '../../../src/api/admission/stale-requests.ts';
 import { Authenticator } from '../../../src/api/identity/auth.ts';
@@ -59,16 +60,19 @@ function cause(reasons: readonly string[]): () => void {
   if (reasons.includes('stop')) core.restriction = DRAINING;
   if (reasons.includes('overload')) {
     vi.spyOn(core.overload, 'sweep').mockReturnValue();
-    vi.spyOn(core.overload, 'decide').mockReturnValue('shed');
-    vi.spyOn(core.overload, 'decideSingle').mockReturnValue('shed');
-    core.overload.isShedding = true;
+    vi.spyOn(core.overload.settings.backlogs, 'shareFilledTo').mockImplementation((fill) =>
+      fill > 2 ? 0 : 1 / 2,
+    );
+    vi.spyOn(core.overload.settings.backlogs, 'fillAt').mockReturnValue(2);
+    vi.spyOn(WaitingFlows.prototype, 'excuses').mockReturnValue(false);
+    core.overload.load.name = 'shedding';
   }
   const open = reasons.includes('caps') ? LIMITS.processRequestsMax : 0;
   core.connections.open += open;
   return () => {
     vi.restoreAllMocks();
     core.restriction = undefined;
-    core.overload.isShedding = false;
+    core.overload.load.name = 'calm';
     core.connections.open -= open;
   };
 }

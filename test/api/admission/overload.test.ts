@@ -1,4 +1,6 @@
 /** Admission over each protocol, with tiny limits and a worker that doesn't respond yet. */
+import { randomUUID } from 'node:crypto';
+import fc from 'fast-check';
 import { Registry } from 'prom-client';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Limits } from '../../../src/platform/config/limit-relations.ts';
@@ -11,7 +13,12 @@ import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 
 const KINDS = { acquire: Kind.acquire, renew: Kind.renew, release: Kind.release, get: Kind.get, ping: PING };
-type Request = { readonly id: number; readonly op: keyof typeof KINDS; readonly name?: string };
+type Request = {
+  readonly id: number;
+  readonly op: keyof typeof KINDS;
+  readonly name?: string;
+  readonly lockToken?: string;
+};
 type Responses = { id: unknown; status: number }[];
 
 interface Socket {
@@ -21,7 +28,8 @@ interface Socket {
   statuses(count: number): Promise<Record<number, number>>;
 }
 
-const tokenOf = ({ op }: Request) => (op === 'get' || op === 'ping' ? undefined : TOKEN);
+const tokenOf = ({ op, lockToken = TOKEN }: Request) =>
+  op === 'get' || op === 'ping' ? undefined : lockToken;
 const byId = (responses: Responses) => Object.fromEntries(responses.map(({ id, status }) => [id, status]));
 
 const SOCKETS: Record<string, (rig: Rig) => Promise<Socket>> = {
@@ -78,17 +86,54 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     expect(queued(rig)).toBe(0);
   });
 
-  test('an old renewal passes the waiting requests, except those for its own lock', async () => {
-    const rig = await busyRig({ renewalWaitMs: 0 });
+  test('upkeep passes the waiting requests, except those for its own lock', async () => {
+    const rig = await busyRig();
     const socket = await SOCKETS[protocol](rig);
     const order: number[] = [];
     rig.worker.onOp = ({ kind }) => order.push(kind);
     socket.send({ id: 1, op: 'acquire', name: 'c' });
-    socket.send({ id: 2, op: 'release', name: 'c' }, { id: 3, op: 'renew', name: 'a' });
-    await until(() => rig.front.connections.open === 3);
+    socket.send(
+      { id: 2, op: 'release', name: 'c' },
+      { id: 3, op: 'renew', name: 'a' },
+      { id: 4, op: 'release', name: 'b' },
+    );
+    await until(() => rig.front.connections.open === 4);
     rig.worker.speak();
-    expect(await socket.statuses(3)).toEqual({ 1: 201, 2: 204, 3: 200 });
-    expect(order.slice(2)).toEqual([Kind.renew, Kind.acquire, Kind.release]);
+    expect(await socket.statuses(4)).toEqual({ 1: 201, 2: 204, 3: 200, 4: 204 });
+    expect(order.slice(2)).toEqual([Kind.renew, Kind.release, Kind.acquire, Kind.release]);
+  });
+
+  test('a renewal that waits for a read of its lock soon takes that read along', async () => {
+    const rig = await busyRig({ renewalWaitMs: 0 });
+    const socket = await SOCKETS[protocol](rig);
+    socket.send({ id: 1, op: 'get', name: 'a' }, { id: 2, op: 'renew', name: 'a' });
+    await until(() => rig.front.connections.open === 4);
+    rig.worker.speak();
+    expect(await socket.statuses(2)).toEqual({ 1: 200, 2: 200 });
+  });
+
+  test('the requests for each lock take effect in order, however their frames are split', async () => {
+    const rig = await busyRig({ missesMax: Infinity, lightOpsMax: 2 });
+    const socket = await SOCKETS[protocol](rig);
+    rig.worker.speak();
+    await until(() => rig.front.connections.open === 0);
+    const request = fc.record({
+      op: fc.constantFrom('acquire', 'renew', 'release', 'get'),
+      name: fc.constantFrom(...'wxyz'),
+    });
+    const frames = fc.array(fc.array(request, { minLength: 1, maxLength: 4 }), { minLength: 1 });
+    const property = fc.asyncProperty(frames, async (sent) => {
+      const seen: string[] = [];
+      let id = 0;
+      rig.worker.onOp = ({ kind, bytes, keyAt }) => seen.push(`${String.fromCharCode(bytes[keyAt])}${kind}`);
+      // Repeated renewals could be rejected, so each has its own token.
+      for (const frame of sent)
+        socket.send(...frame.map((one) => ({ ...one, id: ++id, lockToken: randomUUID() })));
+      await socket.statuses(id);
+      const byLock = (all: string[]) => all.sort((a, b) => a[0].localeCompare(b[0]));
+      expect(byLock(seen)).toEqual(byLock(sent.flat().map(({ op, name }) => `${name}${KINDS[op]}`)));
+    });
+    await fc.assert(property, { numRuns: 40 });
   });
 
   test('when too much waits, only new work is shed, and its caller is reported', async () => {
@@ -110,6 +155,8 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     const registry = new Registry();
     addOverloadMetrics(registry, () => overload.state);
     expect(await registry.metrics()).toContain('holdfast_shed_total{principal=""} 2');
+    expect(await registry.metrics()).toContain('holdfast_overloaded_total{reason="queue_full"} 2');
+    expect(await registry.metrics()).toContain('holdfast_admission_state{state="shedding"} 1');
   });
 
   test('after it has closed, its waiting releases are executed, and its acquires are not', async () => {

@@ -1,7 +1,10 @@
 /** A front with rate limits, over HTTP and both WebSocket protocols. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { Client as HttpConnection } from 'undici';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { checkKeysFile, makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Authenticator } from '../../../src/api/identity/auth.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { until } from '../../patience.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
@@ -128,6 +131,67 @@ describe('rate limits', () => {
       }
       expect(statuses).toEqual([429, 200, 200, 429, 204, 204]);
     });
+
+    let socket: Client | undefined;
+    const TRANSPORTS = ['HTTP', 'batch', 'holdfast.v1.json', 'holdfast.v1.bin'];
+
+    /** Returns a function that sends requests on one connection, and resolves with their statuses. */
+    async function senderOver(
+      transport: string,
+    ): Promise<(op: 'renew' | 'release', name: string) => Promise<number>> {
+      if (transport.startsWith('holdfast')) {
+        const client = await connect(transport, one);
+        socket = client;
+        const isBinary = transport.endsWith('bin');
+        return async (op, name) => {
+          client.ws.send(
+            isBinary
+              ? frameOf({ kind: Kind[op], name, token: TOKEN })
+              : JSON.stringify({ id: 1, op, name, lockToken: TOKEN }),
+          );
+          return (await (isBinary ? binaryResponses : jsonResponses)(client, 1))[0].status;
+        };
+      }
+      const connection = new HttpConnection(rig.url);
+      onTestFinished(() => connection.destroy());
+      return async (op, name) => {
+        const { statusCode, body } = await connection.request(
+          transport === 'batch'
+            ? {
+                method: 'POST',
+                path: '/v1/batch',
+                headers: { ...bearer(one), 'content-type': 'application/json' },
+                body: JSON.stringify({ ops: [{ op, name, lockToken: TOKEN }] }),
+              }
+            : {
+                method: op === 'renew' ? 'PUT' : 'DELETE',
+                path: `/v1/locks/${name}`,
+                headers: { ...bearer(one), ...withToken },
+              },
+        );
+        return Number(/"status":(\d+)/.exec(await body.text())?.[1] ?? statusCode);
+      };
+    }
+
+    test.each(TRANSPORTS)(
+      '%s: upkeep that keeps finding no claim is limited, until some succeeds',
+      async (transport) => {
+        const send = await senderOver(transport);
+        const missUntilLimited = async (op: 'renew' | 'release'): Promise<void> => {
+          let misses = 0;
+          while (misses < 1_000 && (await send(op, 'unknown')) === 410) misses++;
+          expect(misses).toBeGreaterThanOrEqual(LIMITS.missesMax);
+          expect(misses).toBeLessThan(1_000);
+        };
+        await missUntilLimited('release');
+        for (let i = 0; i < 20; i++) expect(await send('renew', 'leader')).toBe(200);
+        await until(async () => (await send('release', 'leader')) === 204, { interval: 100 });
+        await missUntilLimited('release');
+        await missUntilLimited('renew');
+        socket?.ws.close();
+        await until(() => rig.front.sockets === 0);
+      },
+    );
 
     test('a batch executes only its renewals and releases', async () => {
       const batch = (...ops: object[]) => call(rig, 'POST', '/v1/batch', { ops }, bearer(one));

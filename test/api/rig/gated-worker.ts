@@ -68,7 +68,7 @@ export class GatedWorker implements WorkerGate {
 
   /** Ops count as taken when they pass the gate. */
   progressOf(worker: number): WorkerProgress {
-    return { taken: this.passed[worker] ?? 0, state: WorkState.working };
+    return { taken: this.passed[worker] ?? 0, state: WorkState.working, overloaded: () => 0 };
   }
 
   connectionClosed(connection: number): void {

@@ -225,6 +225,7 @@ export class Owner {
           return this.numbers;
         },
         remove: (number) => void this.byNumber.delete(number),
+        overloaded: () => 'overloaded',
         full: () => this.full,
         flushLater: (socket) => this.turn.defer(() => socket.flush()),
       },

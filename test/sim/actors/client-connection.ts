@@ -6,7 +6,7 @@
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import type { Connection } from '../../../src/api/connections/connections.ts';
 import type { Coordinator } from '../../../src/api/multi-step/coordination.ts';
-import { Flow, type Verdict } from '../../../src/api/admission/overload/flows.ts';
+import { WorkFlow, type Verdict } from '../../../src/api/admission/overload/flows.ts';
 import { coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
 import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -83,7 +83,7 @@ export class ClientConnection implements Connection {
   private readonly host: ConnectionHost;
   private readonly core: FrontCore;
   private readonly number: number;
-  private readonly flow = new Flow({ principal: '', address: '', connection: '' });
+  private readonly flow = new WorkFlow({ principal: '', address: '', connection: '' });
   private readonly pending = new Map<number, Pending>();
   /** Waits and session requests: by frame and index in it, and by their handle. */
   private readonly handles = new Map<Frame, Map<number, OpenRequest>>();
@@ -120,12 +120,14 @@ export class ClientConnection implements Connection {
   private admit(count: number, take: (receivedAt: number, verdict: Verdict) => void): void {
     const { overload, settings, restriction } = this.core;
     const receivedAt = settings.clock.now();
-    const verdict = restriction === undefined ? overload.decide(this.flow, count, receivedAt) : 'admit';
+    overload.count(this.flow, count, receivedAt);
+    const verdict = restriction === undefined ? overload.decide(this.flow, count) : 'admit';
     if (verdict !== undefined) return take(receivedAt, verdict);
     overload.hold(this.flow, {
       count,
       size: 0,
       receivedAt,
+      hasRenewal: false,
       next: undefined,
       take: (late) => take(receivedAt, late),
     });

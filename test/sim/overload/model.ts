@@ -4,13 +4,13 @@
  * rejection; a worker decides a fixed number of ops per ms; and commits take as long as a test says.
  */
 import { Backlogs } from '../../../src/api/admission/overload/backlogs.ts';
-import type { Flow, Verdict } from '../../../src/api/admission/overload/flows.ts';
+import type { Verdict, WorkFlow } from '../../../src/api/admission/overload/flows.ts';
 import { Overload } from '../../../src/api/admission/overload/overload.ts';
 import { BacklogReporter, LinkBacklog } from '../../../src/cluster/peers/backlog.ts';
 import { NOBODY } from '../../../src/cluster/routing/local-ownership.ts';
 import { SlotLocator } from '../../../src/cluster/routing/slot-locator.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { Kind, Op } from '../../../src/platform/op.ts';
+import { isRenewal, isUpkeep, Kind, Op } from '../../../src/platform/op.ts';
 import { WorkState } from '../../../src/worker/channel/work-state.ts';
 import type { TermInfo } from '../../../src/worker/channel/messages.ts';
 
@@ -83,6 +83,7 @@ class Worker {
   taken = 0;
   state: number = WorkState.working;
   readonly added = [0];
+  readonly overloaded = (): number => 0;
   private readonly model: Model;
   private readonly undecided: Ops[] = [];
   private next = 0;
@@ -305,7 +306,7 @@ export class Caller {
   private readonly model: Model;
   private readonly options: CallerOptions;
   private readonly entry: Process;
-  private readonly flow: Flow;
+  private readonly flow: WorkFlow;
   private due: number;
   private sent = 0;
   private open = 0;
@@ -344,12 +345,23 @@ export class Caller {
   }
 
   private read(count: number, sentAt: number): void {
-    const { flow, entry } = this;
+    const { entry } = this;
+    const { kind = Kind.acquire } = this.options;
+    const flow = isUpkeep(kind) ? this.flow.upkeep : this.flow;
     const receivedAt = this.model.now;
     const take = (verdict: Verdict): void => this.take(count, sentAt, verdict);
-    const verdict = entry.isOlder ? 'admit' : entry.gate.decide(flow, count, receivedAt);
+    entry.gate.count(flow, count, receivedAt);
+    const verdict = entry.isOlder ? 'admit' : entry.gate.decide(flow, count);
     if (verdict !== undefined) take(verdict);
-    else entry.gate.hold(flow, { count, size: 0, receivedAt, next: undefined, take });
+    else
+      entry.gate.hold(flow, {
+        count,
+        size: 0,
+        receivedAt,
+        hasRenewal: isRenewal(kind),
+        next: undefined,
+        take,
+      });
   }
 
   private take(ops: number, sentAt: number, verdict: Verdict): void {
@@ -363,6 +375,7 @@ export class Caller {
     };
     op.kind = kind;
     for (let i = 0; i < ops; i++) {
+      op.hash++;
       op.slot = owner ?? this.sent++ % admitted.length;
       if (verdict === 'admit' || entry.gate.admits(op, this.flow, verdict)) admitted[op.slot]++;
       else respond(false, 1);

@@ -29,9 +29,7 @@ const RECOVERY_MS_MAX = 3_000;
 
 export class Backlogs {
   /** The last sweep at which all destinations were down. */
-  outageAt = -Infinity;
-  /** At the last sweep, no destination was stalled or down. */
-  areAllWorking = false;
+  private outageAt = -Infinity;
   private readonly sources: BacklogSources;
   private isRecovering = false;
 
@@ -52,13 +50,21 @@ export class Backlogs {
     return state;
   }
 
-  sweep(now: number): void {
+  sweep(now: number): { readonly isOutage: boolean; readonly areAllWorking: boolean } {
     const states = this.states();
     if (states.every((state) => state === WorkState.down)) this.outageAt = now;
-    this.areAllWorking = states.every((state) => state === WorkState.working);
     this.isRecovering =
       now - this.outageAt < RECOVERY_MS_MAX &&
       (states.includes(WorkState.down) || this.sources.routing.lacksOwner());
+    return {
+      isOutage: this.outageAt === now,
+      areAllWorking: states.every((one) => one === WorkState.working),
+    };
+  }
+
+  /** Returns the value of a bound for this process. */
+  scaled(opsMax: number): number {
+    return this.sources.peers.backlogs.size > 0 ? Math.ceil(opsMax * LIMITS.forwardingShare) : opsMax;
   }
 
   fillAt(slot: number): number {
@@ -101,7 +107,7 @@ export class Backlogs {
 
   private fillOf(worker: number): number {
     const { added, workers } = this.sources;
-    return (added[worker] - (workers?.progressOf(worker)?.taken ?? 0)) / LIMITS.backlogOpsMax;
+    return (added[worker] - (workers?.progressOf(worker)?.taken ?? 0)) / this.scaled(LIMITS.backlogOpsMax);
   }
 
   private stateOf(worker: number): number {

@@ -1,17 +1,14 @@
 /**
- * Measures how much each caller asks for, so that light callers can be served first. A flow is the requests of one
- * connection. Rejected requests count too, so a caller that backs off is served sooner.
- *
- * A flood can consist of thousands of connections that are each as light as a small application. What sets them
- * apart is that their load is new. So a light caller is ranked only by what it asks beyond its usual rate.
+ * Ranks callers by their demand, so that light ones are served first. Each connection has two flows, its new work and
+ * its upkeep, which are measured and queued apart. Shed requests count too, so a caller that backs off is served sooner.
  */
 import { LIMITS } from '../../../platform/limits.ts';
+import type { OverloadReason } from '../../../platform/metrics/overload-reasons.ts';
+import { Demand, RecentCallers } from '../../../platform/tables/demand.ts';
+import { ExcessUpkeep, Misses } from './upkeep.ts';
 
-/** The time over which a caller's usual rate is averaged. */
-const USUAL_RATE_MS = 3_000;
-
-/** What to do with the new work among some requests. `check` leaves it to each op's destination. */
-export type Verdict = 'admit' | 'check' | 'shed';
+/** What to do with some requests: admit them, or shed them for this reason as far as `Overload.admits` allows. */
+export type Verdict = 'admit' | OverloadReason;
 
 /** A frame or batch that waits for admission. */
 export interface Waiting {
@@ -19,49 +16,12 @@ export interface Waiting {
   readonly count: number;
   readonly size: number;
   readonly receivedAt: number;
+  readonly hasRenewal: boolean;
   next: Waiting | undefined;
   take(verdict: Verdict): void;
 }
 
-const LEVELS = 33;
-const DECAY_STEP_MS = 20;
-/** A rate may fluctuate by this factor and still be the usual one. */
-const USUAL_MARGIN = 1.5;
-
-/** Whether the demands of two ranks differ by more than fluctuation. */
-export function isMuchLighter(rank: number, than: number): boolean {
-  const groupLevels = Math.floor(than / LEVELS) - Math.floor(rank / LEVELS);
-  return (groupLevels === 0 ? than - rank : groupLevels) >= 2;
-}
-
-/** A count of requests in which older ones fade. Under a steady load, it is the rate per second. */
-class Demand {
-  count = 0;
-  /** The average count while the process was calm. */
-  private usual = 0;
-  private decayedAt = -Infinity;
-
-  /** Rises by one whenever the unusual demand doubles. */
-  get level(): number {
-    const excused = Math.min(USUAL_MARGIN * this.usual, LIMITS.lightCallerRate);
-    return 32 - Math.clz32(Math.max(0, this.count - excused));
-  }
-
-  add(requests: number, now: number, isCalm: boolean): void {
-    if (now - this.decayedAt >= DECAY_STEP_MS) this.decay(now, isCalm);
-    this.count += requests;
-  }
-
-  private decay(now: number, isCalm: boolean): void {
-    const passedMs = now - this.decayedAt;
-    this.count *= Math.exp(-passedMs / 1_000);
-    if (isCalm && passedMs < Infinity)
-      this.usual += (this.count + 1 - this.usual) * (1 - Math.exp(-passedMs / USUAL_RATE_MS));
-    this.decayedAt = now;
-  }
-}
-
-/** How an operator can recognize a flow. */
+/** How an operator can recognize a connection. */
 export interface FlowName {
   /** Empty without keys. */
   readonly principal: string;
@@ -70,19 +30,45 @@ export interface FlowName {
   readonly connection: string;
 }
 
+const LEVELS = 33;
+
+/** Whether the demands of two ranks differ by more than fluctuation. */
+export function isMuchLighter(rank: number, than: number): boolean {
+  const groupLevels = Math.floor(than / LEVELS) - Math.floor(rank / LEVELS);
+  return (groupLevels === 0 ? than - rank : groupLevels) >= 2;
+}
+
+/**
+ * Requests per second. A flood can consist of thousands of connections that are each as light as a small application.
+ * What sets them apart is that their load is new, so a light caller is ranked by what it asks beyond its usual rate.
+ */
+class Rate {
+  readonly recent = new Demand(1_000);
+  /** The requests in 3 s of the time in which nobody waited. Half of that is the usual rate with a margin. */
+  private readonly usual = new Demand(3_000);
+
+  /** Rises by one whenever the unusual demand doubles. */
+  get level(): number {
+    const excused = Math.min(this.usual.value / 2, LIMITS.lightCallerRate);
+    return 32 - Math.clz32(Math.max(0, this.recent.value - excused));
+  }
+
+  add(requests: number, now: number, isCalm: boolean): void {
+    this.recent.add(requests, now);
+    if (isCalm) this.usual.add(requests, now);
+  }
+}
+
 export class Flow {
-  readonly name: FlowName;
-  /** Its waiting requests, oldest first (waiting-flows.ts). */
+  /** Its waiting requests, oldest first, and how many of these frames have renewals (waiting-flows.ts). */
   first: Waiting | undefined = undefined;
   last: Waiting | undefined = undefined;
+  renewals = 0;
   isInLine = false;
-  /** Executes old renewals ahead of the rest. Returns how many requests it has searched, about `opsMax` at most. */
-  advanceRenewals: ((receivedBefore: number, opsMax: number) => number) | undefined = undefined;
-  private readonly own = new Demand();
-  private readonly group: Demand | undefined;
+  private readonly own = new Rate();
+  private readonly group: Rate | undefined;
 
-  constructor(name: FlowName, group?: Demand) {
-    this.name = name;
+  constructor(group?: Rate) {
     this.group = group;
   }
 
@@ -92,7 +78,7 @@ export class Flow {
   }
 
   get isLight(): boolean {
-    return (this.group ?? this.own).count <= LIMITS.lightCallerRate;
+    return (this.group ?? this.own).recent.value <= LIMITS.lightCallerRate;
   }
 
   count(requests: number, now: number, isCalm: boolean): void {
@@ -101,47 +87,42 @@ export class Flow {
   }
 }
 
+/** The new work of a connection. */
+export class WorkFlow extends Flow {
+  readonly name: FlowName;
+  readonly upkeep = new Flow();
+  readonly misses: Misses;
+
+  constructor(name: FlowName, excess?: ExcessUpkeep, group?: Rate) {
+    super(group);
+    this.misses = new Misses(excess);
+    this.name = name;
+  }
+}
+
 export class Flows {
-  private readonly groups = new RecentlyUsed<Demand>();
-  private readonly overHttp = new RecentlyUsed<Flow>();
+  readonly excess = new ExcessUpkeep();
+  private readonly groups = new RecentCallers<Rate>();
+  private readonly overHttp = new RecentCallers<WorkFlow>();
 
   /** A WebSocket keeps its flow for as long as it is open. */
-  ofSocket(name: FlowName): Flow {
-    return new Flow(name, name.principal === '' ? undefined : this.groupOf(name));
+  ofSocket(name: FlowName): WorkFlow {
+    return name.principal === '' ? new WorkFlow(name, this.excess) : this.inGroup(name);
   }
 
-  /**
-   * An HTTP connection has only one open request, so a heavy caller opens many. Without keys, the connections
-   * from one address therefore form a group.
-   */
-  ofHttp(principal: string, address: string, port: number): Flow {
-    return this.overHttp.get(`${address} ${port} ${principal}`, () => {
-      const name = { principal, address, connection: 'http' };
-      return new Flow(name, this.groupOf(name));
-    });
+  /** An HTTP connection has only one open request, so a heavy caller opens many. They always form a group. */
+  ofHttp(principal: string, address: string, port: number): WorkFlow {
+    const key = `${address} ${port} ${principal}`;
+    return this.overHttp.get(key, () => this.inGroup({ principal, address, connection: 'http' }));
   }
 
-  private groupOf(name: FlowName): Demand {
-    return this.groups.get(groupKeyOf(name), () => new Demand());
+  private inGroup(name: FlowName): WorkFlow {
+    const group = this.groups.get(groupKeyOf(name), () => new Rate());
+    return new WorkFlow(name, this.excess, group);
   }
 }
 
 /** Callers with the same key share their fair part: a principal, or without keys an address. */
 export function groupKeyOf({ principal, address }: Omit<FlowName, 'connection'>): string {
   return principal === '' ? `address ${address}` : `principal ${principal}`;
-}
-
-/** Remembers at least the last LIMITS.flowsMax keys, and at most twice as many. */
-class RecentlyUsed<Value> {
-  private newer = new Map<string, Value>();
-  private older = new Map<string, Value>();
-
-  get(key: string, create: () => Value): Value {
-    let value = this.newer.get(key);
-    if (value !== undefined) return value;
-    value = this.older.get(key) ?? create();
-    if (this.newer.size >= LIMITS.flowsMax) [this.older, this.newer] = [this.newer, new Map()];
-    this.newer.set(key, value);
-    return value;
-  }
 }

@@ -1,7 +1,9 @@
-/** Tells operators whose requests are being shed: in the log, the metrics and the console. */
+/** Tells operators whose requests get `overloaded`, and why: in the log, the metrics and the console. */
+import type { Routing } from '../../../cluster/routing/routing.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { Log } from '../../../platform/log.ts';
-import type { ShedCaller } from '../../../platform/metrics/overload.ts';
+import { OVERLOAD_REASONS, type OverloadReason } from '../../../platform/metrics/overload-reasons.ts';
+import type { ReasonCounts, ShedCaller, ShedTotals } from '../../../platform/metrics/overload.ts';
 import type { FlowName } from './flows.ts';
 
 /** How often the callers that are shed are logged, how many, and for how long the console shows them. */
@@ -13,32 +15,58 @@ const SHED_SHOWN_MS = 300_000;
 const OTHERS: FlowName = { principal: '*', address: '*', connection: '*' };
 
 export class ShedReport {
+  /** The rejections of this process's workers since the start. */
+  ofWorkers: (reason: OverloadReason) => number = () => 0;
   /** Rejected ops since the start. */
-  readonly byPrincipal = new Map<string, number>();
+  private readonly byPrincipal = new Map<string, number>();
+  private readonly byReason = new Map(OVERLOAD_REASONS.map((reason) => [reason, { count: 0 }]));
+  private loggedReasons: ReasonCounts = new Map();
   /** The callers in the last log line, heaviest first. */
-  callers: readonly ShedCaller[] = [];
+  private callers: readonly ShedCaller[] = [];
   private readonly log: Log<'info' | 'warn'>;
+  private readonly routing: Pick<Routing, 'countError'>;
   /** Rejections since the last sweep, and since the last log line. */
   private readonly unswept = new Map<FlowName, { count: number }>();
   private readonly unlogged = new Map<string, ShedCaller>();
   private loggedAt = -Infinity;
   private isShedding = false;
 
-  constructor(log: Log<'info' | 'warn'>) {
+  constructor(log: ShedReport['log'], routing: ShedReport['routing']) {
     this.log = log;
+    this.routing = routing;
   }
 
-  count(name: FlowName, count = 1): void {
-    const known = this.unswept.get(name);
-    if (known === undefined) this.unswept.set(name, { count });
-    else known.count += count;
+  get totals(): ShedTotals {
+    const byReason = new Map(
+      Array.from(this.byReason, ([why, { count }]) => [why, count + this.ofWorkers(why)]),
+    );
+    return { byReason, shedByPrincipal: this.byPrincipal, shedCallers: this.callers };
+  }
+
+  /** @param caller if its own load is the cause */
+  count(reason: OverloadReason, caller?: FlowName): void {
+    this.byReason.get(reason)!.count++;
+    if (caller === undefined) return;
+    const known = this.unswept.get(caller);
+    if (known === undefined) this.unswept.set(caller, { count: 1 });
+    else known.count++;
+  }
+
+  countOp(kind: number, reason: OverloadReason, caller: FlowName): void {
+    this.count(reason, caller);
+    this.routing.countError(kind, 'overloaded');
   }
 
   sweep(now: number): void {
     for (const [name, { count }] of this.unswept) this.add(name, count);
     this.unswept.clear();
     if (now - this.loggedAt < SHED_LOGGED_MS) return;
-    if (this.unlogged.size > 0) return this.write(now);
+    const { byReason } = this.totals;
+    const reasons = [...byReason]
+      .map(([why, count]) => [why, count - (this.loggedReasons.get(why) ?? 0)] as const)
+      .filter(([, count]) => count > 0);
+    this.loggedReasons = byReason;
+    if (reasons.length > 0) return this.write(Object.fromEntries(reasons), now);
     if (this.isShedding) this.log.info({}, 'no longer overloaded');
     this.isShedding = false;
     if (now - this.loggedAt > SHED_SHOWN_MS) this.callers = [];
@@ -53,14 +81,13 @@ export class ShedReport {
     unlogged.set(keyOf(shown), { ...shown, rejected: (unlogged.get(keyOf(shown))?.rejected ?? 0) + count });
   }
 
-  private write(now: number): void {
+  private write(reasons: Record<string, number>, now: number): void {
     const all = [...this.unlogged.values()].sort((a, b) => b.rejected - a.rejected);
-    const rejected = all.reduce((sum, caller) => sum + caller.rejected, 0);
+    const rejected = Object.values(reasons).reduce((sum, count) => sum + count);
     this.callers = all.slice(0, SHED_CALLERS_SHOWN);
-    this.log.warn(
-      { rejected, callers: this.callers },
-      'overloaded: shedding requests of the heaviest callers',
-    );
+    const fields = { rejected, reasons, callers: this.callers };
+    if (all.length > 0) this.log.warn(fields, 'overloaded: shedding requests of the heaviest callers');
+    else this.log.info({ rejected, reasons }, 'overloaded: rejected requests');
     this.unlogged.clear();
     this.loggedAt = now;
     this.isShedding = true;

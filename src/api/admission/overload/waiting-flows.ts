@@ -15,11 +15,22 @@ export class WaitingFlows {
   /** The number and size of all waiting requests. */
   ops = 0;
   private bytes = 0;
+  /** Ops that the next callers get, room or not. */
+  owedOps = 0;
+  /** Ops of light callers that were admitted without room since the last sweep. */
+  private lightOps = 0;
+  /** The highest rank that found no room, since the last sweep and in the interval before. */
+  private heaviest = 0;
+  private heaviestBefore = 0;
   /** Sorted by rank. */
   private readonly lines: Line[] = [];
 
   get isOverfull(): boolean {
     return this.ops > LIMITS.queuedOpsMax || this.bytes > LIMITS.queuedBytesMax;
+  }
+
+  get isCalm(): boolean {
+    return this.heaviest + this.heaviestBefore === 0;
   }
 
   /** The flow to serve next. */
@@ -38,6 +49,26 @@ export class WaitingFlows {
     return flow.first === undefined && isMuchLighter(flow.rank, this.lineAt(0)!.rank);
   }
 
+  hasMuchHeavier(flow: Flow): boolean {
+    return !this.isCalm && isMuchLighter(flow.rank, Math.max(this.heaviest, this.heaviestBefore));
+  }
+
+  foundNoRoom(flow: Flow): void {
+    this.heaviest = Math.max(this.heaviest, flow.rank);
+  }
+
+  /** Whether these requests need no room. Those of light callers don't, unless there are very many. */
+  excuses(flow: Flow, count: number): boolean {
+    if (flow.isLight && this.lightOps + count <= LIMITS.lightOpsMax) this.lightOps += count;
+    else if (this.owedOps > 0) this.owedOps -= count;
+    else return false;
+    return true;
+  }
+
+  sweep(): void {
+    [this.heaviestBefore, this.heaviest, this.lightOps, this.owedOps] = [this.heaviest, 0, 0, 0];
+  }
+
   hasOlder(than: number): boolean {
     return this.all().some(({ first }) => first !== undefined && first.receivedAt < than);
   }
@@ -51,6 +82,8 @@ export class WaitingFlows {
     if (flow.last === undefined) flow.first = requests;
     else flow.last.next = requests;
     flow.last = requests;
+    if (requests.hasRenewal) flow.renewals++;
+    this.foundNoRoom(flow);
     this.ops += requests.count;
     this.bytes += requests.size;
     if (!flow.isInLine) this.line(flow);
@@ -60,6 +93,7 @@ export class WaitingFlows {
     const requests = flow.first!;
     flow.first = requests.next;
     if (flow.first === undefined) flow.last = undefined;
+    if (requests.hasRenewal) flow.renewals--;
     this.ops -= requests.count;
     this.bytes -= requests.size;
     return requests;

@@ -162,7 +162,7 @@ export class SessionAcquire implements AdoptedAcquire {
     const widened = (): void => {
       if (this.state !== 'joining') return;
       if (!known.isActive(name, slot)) this.join();
-      else if (!this.acquire()) this.fault('overloaded');
+      else if (!this.acquire()) this.fault(this.calls.connections.overloaded());
     };
     this.hasWaitedForWidening = true;
     if (widenings.waitFor(name, widened)) return true;
@@ -178,7 +178,7 @@ export class SessionAcquire implements AdoptedAcquire {
     if (response.code !== 0) return this.respond(source, at, end);
     this.isNew = response.detailBytes[response.detailAt] !== 1;
     this.ttlMs = response.ttlMs;
-    if (!this.acquire()) this.fault('overloaded');
+    if (!this.acquire()) this.fault(this.calls.connections.overloaded());
   }
 
   /** Returns false, without sending anything, if there are too many waits. */

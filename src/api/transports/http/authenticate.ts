@@ -8,11 +8,13 @@
 import type { Clock } from '../../../platform/clock.ts';
 import { type Authenticator, UNAUTHENTICATED, UNCHECKED } from '../../identity/auth.ts';
 import { Identity } from '../../identity/identity.ts';
+import type { ShedReport } from '../../admission/overload/shed-report.ts';
 import type { Exchange } from './exchange.ts';
 
 export interface AuthenticationContext {
   readonly auth: Authenticator;
   readonly clock: Clock;
+  readonly shedReport: Pick<ShedReport, 'count'>;
 }
 
 /**
@@ -52,7 +54,10 @@ export function authenticate(
     .check(authorization)
     .then((found) => {
       if (!exchange.waiting) return;
-      if (!(found instanceof Identity)) return exchange.rejectToken(found);
+      if (!(found instanceof Identity)) {
+        if (found.code === 'overloaded') context.shedReport.count('access_token');
+        return exchange.rejectToken(found);
+      }
       bucket?.charge(-1);
       exchange.identity = found;
       go();

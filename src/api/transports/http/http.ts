@@ -176,7 +176,7 @@ export class Http {
     exchange.keepBody();
   }
 
-  /** Renewals and releases don't count (api/admission/gate.ts), and a batch counts its own items. */
+  /** Renewals and releases are left to the gate (api/admission/gate.ts), and a batch counts its own items. */
   private countsTowardRate(
     { method, path, query }: Exchange,
     endpoint: Endpoint<Handler> | undefined,
@@ -188,7 +188,7 @@ export class Http {
 
   private isWithinRate(exchange: Exchange): boolean {
     const { identity } = exchange;
-    if (!this.settings.gate.isOverRate(identity, undefined, this.settings.clock.now())) return true;
+    if (identity.admit(this.settings.clock.now())) return true;
     exchange.rateLimited(identity.rate.waitMs);
     return false;
   }

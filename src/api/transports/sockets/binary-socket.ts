@@ -30,7 +30,7 @@ import type { Connection } from '../../connections/connections.ts';
 import { FAILURE_STATUS_MIN } from '../failures.ts';
 import type { Coordinator } from '../../multi-step/coordination.ts';
 import { coordinatorOf } from '../../multi-step/coordinators.ts';
-import type { Flow } from '../../admission/overload/flows.ts';
+import type { WorkFlow } from '../../admission/overload/flows.ts';
 import { HeldFrames } from './held-frames.ts';
 import { OpenSpans } from './open-spans.ts';
 import { QueuedWaits } from './silent-waiters.ts';
@@ -39,7 +39,7 @@ import { UntrackedWaits } from './untracked-waits.ts';
 import { viewOf } from '../../../platform/byte-ranges.ts';
 import type { OpenRequest, Responder } from '../../connections/open-request.ts';
 import type { SocketContext } from './socket-context.ts';
-import { Arrival } from '../../admission/gate.ts';
+import { Arrival, Part } from '../../admission/gate.ts';
 
 /** The id in a response that rejects a whole frame. */
 export const NO_ID = 0xffff_ffff;
@@ -96,7 +96,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     address: Uint8Array,
     requestId: string,
     { hasSentOnce, namesCluster, canMove }: Subprotocol,
-    flow: Flow,
+    flow: WorkFlow,
   ) {
     this.context = context;
     this.writer = writer;
@@ -136,6 +136,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     if (!this.held.admit(frame, count)) return;
     this.flushing = true;
     this.take(bytes, view, count);
+    this.held.countDemand();
     this.flush();
   }
 
@@ -176,12 +177,11 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   /** Sends the responses in [at, end) as one frame, and logs server errors. */
   private send({ bytes, view }: ResponseBytes, at: number, end: number): void {
+    const { misses } = this.arrival.flow;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
-      if (
-        view.getUint16(next + RESPONSE_STATUS_AT, true) >= FAILURE_STATUS_MIN &&
-        !this.context.failures.skips()
-      )
-        this.failed(view, next);
+      const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
+      if (status < FAILURE_STATUS_MIN) misses.responded(status);
+      else if (!this.context.failures.skips()) this.failed(view, next);
     }
     if (this.spans?.isEmpty === false) this.endSpans(this.spans, view, at, end);
     this.writer.send(bytes.subarray(at, end), true);
@@ -357,9 +357,12 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   // Each of these three asks the gate, and writes the rejection if it returns true.
 
   private isOverRate(view: DataView, at: number): boolean {
-    const { identity, takenAt } = this.arrival;
+    const { identity } = this.arrival;
     const kind = view.getUint8(at + 2);
-    if ((kind === PING && this.namesCluster) || !this.context.gate.isOverRate(identity, kind, takenAt))
+    if (
+      (kind === PING && this.namesCluster) ||
+      this.context.gate.classify(kind, this.arrival) !== Part.excess
+    )
       return false;
     writeRejection(this.own, readRequestId(view, at), 'rate_limited', NO_TOKEN, '', identity.rate.waitMs);
     return true;
@@ -390,7 +393,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     const isAccepted =
       coordinated.size + untracked.size < LIMITS.socketStandingMax &&
       (coordinator === undefined ? untracked.begin(op) : this.submitTo(coordinator));
-    if (!isAccepted) writeRejection(this.own, id, 'overloaded');
+    if (!isAccepted) writeRejection(this.own, id, this.context.connections.overloaded());
     return isAccepted && coordinator === undefined;
   }
 

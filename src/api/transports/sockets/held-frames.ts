@@ -1,16 +1,17 @@
 /**
- * The frames of one socket that wait for admission (api/admission/overload/), unparsed and in order. Two kinds of requests
- * leave a frame early:
+ * The frames of one socket on their way through admission (api/admission/overload/). A frame that can't be taken at
+ * once is split when it arrives:
  *
- * - Pings, at once. They concern no lock, and a client that gets no response leaves.
- * - Renewals that have waited for long in a slow queue, unless an earlier request names the same lock or session.
+ * - Pings, and requests beyond the rate limit, get their responses now.
+ * - Upkeep goes ahead, unless an earlier request that names the same lock or session still waits.
+ * - The rest waits in order.
  */
-import { isRenewal, PING } from '../../../platform/op.ts';
-import type { FrameFormat, RequestBytes } from '../../../protocol/frame-format.ts';
-import type { Flow, Verdict, Waiting } from '../../admission/overload/flows.ts';
+import { isRenewal, Kind, PING } from '../../../platform/op.ts';
+import type { FrameFormat, Sort } from '../../../protocol/frame-format.ts';
+import type { Flow, Verdict } from '../../admission/overload/flows.ts';
 import type { Overload } from '../../admission/overload/overload.ts';
 import type { Clock } from '../../../platform/clock.ts';
-import type { Arrival, Gate } from '../../admission/gate.ts';
+import { type Arrival, type Gate, Part } from '../../admission/gate.ts';
 import type { Restriction } from '../../admission/restrictions.ts';
 import { Freshness, type StaleRequests } from '../../admission/stale-requests.ts';
 
@@ -59,165 +60,157 @@ class Chunk {
   }
 }
 
-class HeldFrame implements Waiting {
-  next: HeldFrame | undefined = undefined;
-  readonly count: number;
-  readonly size: number;
-  readonly receivedAt: number;
-  /** Empty if all requests have left early. */
-  bytes: Uint8Array;
-  /** What its requests name. Undefined until it has been searched for renewals. */
-  keys: string[] | undefined = undefined;
-  private readonly chunk: Chunk;
-  private readonly owner: HeldFrames;
+const PINGS = Part.work + 1;
+/** By part of the frame that is being split: its requests, and its renewals. */
+const requests = new Int32Array(PINGS + 1);
+const renewals = new Int32Array(PINGS + 1);
 
-  constructor(owner: HeldFrames, frame: Uint8Array, count: number, receivedAt: number) {
-    this.owner = owner;
-    this.count = count;
-    this.size = frame.length;
-    this.receivedAt = receivedAt;
-    this.chunk = Chunk.withRoomFor(frame.length);
-    this.bytes = this.chunk.copy(frame);
-  }
-
-  take(verdict: Verdict): void {
-    try {
-      this.owner.leave(this, verdict);
-    } finally {
-      this.chunk.free();
-    }
-  }
-}
+const concernsAnyLock = (kind: number): boolean => kind === Kind.cancel || kind === Kind.sessionEnd;
 
 export class HeldFrames {
   readonly freshness: Freshness;
   private readonly context: FrameContext;
   private readonly arrival: Arrival;
   private readonly overload: Overload;
-  private readonly flow: Flow;
   private readonly format: FrameFormat;
   private readonly take: Take;
-  /** The last frame that has been searched, and for each key the last such frame that names it. */
-  private searched: HeldFrame | undefined;
-  private readonly lastByKey = new Map<string, HeldFrame>();
-  /** Where the search ends: the last frame that may have a renewal, unless it has been searched. */
-  private lastToSearch: HeldFrame | undefined;
+  /** The frames of new work are numbered. Those from `taken` up to `next` wait. */
+  private next = 0;
+  private taken = 0;
+  /** The last frame that names each key. The older map is dropped when its frames, up to `newerFrom`, are gone. */
+  private newer: Map<number, number> | undefined;
+  private older: Map<number, number> | undefined;
+  private newerFrom = 0;
+  /** The last frame with a request that can concern any lock. */
+  private anyLockIn = -1;
+  private isSplitting = false;
+  private readonly sort: Sort = (kind, key) => {
+    let part = kind === PING ? PINGS : this.context.gate.classify(kind, this.arrival);
+    const isTrusted = part === Part.upkeep;
+    if (isTrusted && this.mustFollow(kind, key)) part = Part.work;
+    if (part === Part.work) {
+      (this.newer ??= new Map()).set(key, this.next);
+      if (concernsAnyLock(kind)) this.anyLockIn = this.next;
+    }
+    requests[part]++;
+    if (isTrusted && isRenewal(kind)) renewals[part]++;
+    return part;
+  };
 
   constructor(context: FrameContext, arrival: Arrival, format: FrameFormat, take: Take) {
-    const { flow } = arrival;
     this.context = context;
     this.arrival = arrival;
     this.freshness = new Freshness(context.staleRequests);
     this.overload = context.gate.overload;
-    this.flow = flow;
     this.format = format;
     this.take = take;
-    flow.advanceRenewals = (receivedBefore, opsMax) => this.advanceRenewals(receivedBefore, opsMax);
   }
 
   get isEmpty(): boolean {
-    return this.flow.first === undefined;
+    const { flow } = this.arrival;
+    return flow.first === undefined && flow.upkeep.first === undefined;
   }
 
   /** Call this first for each frame. If the socket rejects new work now, the frames that wait are taken here. */
   arrive(): void {
+    const { arrival } = this;
     const now = this.context.clock.now();
     const restriction = this.restrictionAt(now);
-    if (restriction !== undefined) this.overload.shedWaiting(this.flow);
-    this.describe(now, now, 'admit', restriction);
+    if (restriction !== undefined) this.overload.shedWaiting(arrival.flow);
+    arrival.receivedAt = now;
+    arrival.verdict = 'admit';
+    arrival.restriction = restriction;
+    arrival.part = undefined;
+    arrival.upkeep = arrival.work = 0;
   }
 
-  /** Returns true if the frame, of about `count` requests, must be taken now. Otherwise it has been copied to wait. */
+  /** If true, the socket takes the frame, of about `count` requests, and then calls `countDemand`. */
   admit(frame: Uint8Array, count: number): boolean {
-    const { arrival } = this;
-    if (arrival.restriction !== undefined) return true;
-    const verdict = this.overload.decide(this.flow, count, arrival.receivedAt);
-    if (verdict !== undefined) {
-      arrival.verdict = verdict;
-      return true;
+    const { arrival, format } = this;
+    if (arrival.restriction !== undefined || this.overload.admitsAtOnce(count)) return true;
+    requests.fill(0);
+    renewals.fill(0);
+    format.split(frame, this.sort);
+    this.countDemand();
+    const total = requests.reduce((sum, one) => sum + one);
+    this.isSplitting = true;
+    for (let part = 0; part <= PINGS; part++) {
+      if (requests[part] === 0) continue;
+      const bytes = requests[part] === total ? frame : format.join(part);
+      if (part === Part.work) this.next++;
+      if (part === Part.excess || part === PINGS) this.takePart(bytes, part, arrival.receivedAt, 'admit');
+      else this.submit(bytes, part, part === Part.work ? arrival.flow : arrival.flow.upkeep);
     }
-    const held = new HeldFrame(this, frame, count, arrival.receivedAt);
-    this.overload.hold(this.flow, held);
-    if (this.format.mayHaveRenewal(frame)) this.lastToSearch = held;
-    if (this.format.mayHavePing(frame)) this.advance(held, ({ kind }) => kind === PING);
+    this.isSplitting = false;
     return false;
+  }
+
+  countDemand(): void {
+    const { flow, work, upkeep, receivedAt } = this.arrival;
+    if (work > 0) this.overload.count(flow, work, receivedAt);
+    if (upkeep > 0) this.overload.count(flow.upkeep, upkeep, receivedAt);
   }
 
   /** The socket has closed. The upkeep of its waiting frames is still executed, and then `end` is called. */
   close(end: () => void): void {
-    if (this.isEmpty) return end();
     // A socket can close in the middle of any frame, whose buffers must stay as they are.
-    this.overload.defer(() => {
-      this.overload.shedWaiting(this.flow);
+    if (this.isEmpty && !this.isSplitting) return end();
+    this.overload.settings.defer(() => {
+      this.overload.shedWaiting(this.arrival.flow);
       end();
     });
   }
 
-  leave(frame: HeldFrame, verdict: Verdict): void {
-    if (this.searched === frame) this.searched = undefined;
-    if (this.lastToSearch === frame) this.lastToSearch = undefined;
-    for (const key of frame.keys ?? []) if (this.lastByKey.get(key) === frame) this.lastByKey.delete(key);
-    if (frame.bytes.length > 0) this.takeLate(frame.bytes, frame.receivedAt, verdict);
+  /** Whether this upkeep must stay behind new work that waits. A release could grant a wait that is being cancelled. */
+  private mustFollow(kind: number, key: number): boolean {
+    if (this.taken === this.next && requests[Part.work] === 0) return false;
+    return concernsAnyLock(kind) || this.isNamed(key) || (!isRenewal(kind) && this.anyLockIn >= this.taken);
   }
 
-  private takeLate(bytes: Uint8Array, receivedAt: number, verdict: Verdict): void {
-    const now = this.context.clock.now();
-    this.describe(receivedAt, now, verdict, this.restrictionAt(now));
+  private isNamed(key: number): boolean {
+    return (this.newer?.get(key) ?? this.older?.get(key) ?? -1) >= this.taken;
+  }
+
+  private submit(bytes: Uint8Array, part: number, flow: Flow): void {
+    const { receivedAt } = this.arrival;
+    const count = requests[part];
+    const verdict = this.overload.decide(flow, count);
+    if (verdict !== undefined) return this.takePart(bytes, part, receivedAt, verdict);
+    const chunk = Chunk.withRoomFor(bytes.length);
+    const copy = chunk.copy(bytes);
+    const take = (late: Verdict): void => {
+      try {
+        this.arrival.restriction = this.restrictionAt(this.context.clock.now());
+        this.takePart(copy, part, receivedAt, late);
+      } finally {
+        chunk.free();
+      }
+    };
+    const size = copy.length;
+    this.overload.hold(flow, {
+      count,
+      size,
+      receivedAt,
+      hasRenewal: renewals[part] > 0,
+      next: undefined,
+      take,
+    });
+  }
+
+  private takePart(bytes: Uint8Array, part: number, receivedAt: number, verdict: Verdict): void {
+    const { arrival } = this;
+    if (part === Part.work && ++this.taken >= this.newerFrom) {
+      this.older = this.taken < this.next ? this.newer : undefined;
+      this.newer = undefined;
+      this.newerFrom = this.next;
+    }
+    arrival.part = part === PINGS ? undefined : part;
+    arrival.receivedAt = receivedAt;
+    arrival.verdict = verdict;
     this.take(bytes);
   }
 
   private restrictionAt(now: number): Restriction | undefined {
     return this.context.gate.restrictionOf(this.freshness.mayBeStale(now));
-  }
-
-  private describe(
-    receivedAt: number,
-    now: number,
-    verdict: Verdict,
-    restriction: Restriction | undefined,
-  ): void {
-    const { arrival } = this;
-    arrival.receivedAt = receivedAt;
-    arrival.takenAt = now;
-    arrival.verdict = verdict;
-    arrival.restriction = restriction;
-  }
-
-  private advanceRenewals(receivedBefore: number, opsMax: number): number {
-    let ops = 0;
-    let frame = this.searched === undefined ? (this.flow.first as HeldFrame | undefined) : this.searched.next;
-    for (; frame !== undefined && this.lastToSearch !== undefined; frame = frame.next) {
-      if (frame.receivedAt >= receivedBefore || ops >= opsMax) break;
-      ops += frame.count;
-      this.search(frame);
-    }
-    return ops;
-  }
-
-  private search(frame: HeldFrame): void {
-    const keys: string[] = (frame.keys = []);
-    this.searched = frame;
-    if (this.lastToSearch === frame) this.lastToSearch = undefined;
-    this.advance(frame, ({ kind, key }) => {
-      if (isRenewal(kind) && key !== '' && !this.lastByKey.has(key)) return true;
-      this.lastByKey.set(key, frame);
-      keys.push(key);
-      return false;
-    });
-  }
-
-  /** Executes the selected requests now, and removes them from the frame. */
-  private advance(frame: HeldFrame, isSelected: (request: RequestBytes) => boolean): void {
-    const selected: RequestBytes[] = [];
-    const rest: RequestBytes[] = [];
-    for (const request of this.format.split(frame.bytes))
-      (isSelected(request) ? selected : rest).push(request);
-    if (selected.length === 0) return;
-    const { bytes } = frame;
-    const early = rest.length === 0 ? bytes : this.format.join(selected);
-    const late = rest.length === 0 ? bytes.subarray(0, 0) : this.format.join(rest);
-    bytes.set(late);
-    frame.bytes = bytes.subarray(0, late.length);
-    this.takeLate(early, frame.receivedAt, 'admit');
   }
 }

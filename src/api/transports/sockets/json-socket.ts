@@ -40,7 +40,7 @@ import {
   type RequestHost,
   WatchRequest,
 } from './json-requests.ts';
-import type { Flow } from '../../admission/overload/flows.ts';
+import type { WorkFlow } from '../../admission/overload/flows.ts';
 import { OpenSpans } from './open-spans.ts';
 import { mayHoldLock } from '../../multi-step/orphans.ts';
 import { RequestTable } from './request-table.ts';
@@ -49,7 +49,7 @@ import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';
 import type { OpenRequest, Responder } from '../../connections/open-request.ts';
 import type { SocketContext } from './socket-context.ts';
-import { Arrival } from '../../admission/gate.ts';
+import { Arrival, Part } from '../../admission/gate.ts';
 
 const CLIENT_ID_MAX = 64;
 const CLIENT_ID_ALLOWED = `id must be an integer from 0 to 2^53 - 1 or a string of 1–${CLIENT_ID_MAX} characters`;
@@ -96,7 +96,7 @@ export class JsonSocket implements Connection, RequestHost {
     address: Uint8Array,
     requestId: string,
     { hasSentOnce, namesCluster, canMove }: Subprotocol,
-    flow: Flow,
+    flow: WorkFlow,
   ) {
     this.context = context;
     this.writer = writer;
@@ -162,6 +162,7 @@ export class JsonSocket implements Connection, RequestHost {
         inArray,
       );
     this.spans?.end(clientId, response.status);
+    this.arrival.flow.misses.responded(response.status);
     open.writeFrequent(this.outbox.begin(FREQUENT_BYTES_MAX, inArray), response);
   }
 
@@ -230,7 +231,9 @@ export class JsonSocket implements Connection, RequestHost {
       return this.rejectFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`);
     }
     this.held.arrive();
-    if (this.held.admit(frame, Math.max(1, Math.round(frame.length / REQUEST_BYTES)))) this.take(frame);
+    if (!this.held.admit(frame, Math.max(1, Math.round(frame.length / REQUEST_BYTES)))) return;
+    this.take(frame);
+    this.held.countDemand();
   }
 
   private take(frame: Uint8Array): void {
@@ -308,8 +311,7 @@ export class JsonSocket implements Connection, RequestHost {
       this.rejected(null, detail, [{ pointer: '/id', detail }], inArray);
       return false;
     }
-    const { identity, takenAt } = this.arrival;
-    if (isExempt || !this.context.gate.isOverRate(identity, kind, takenAt)) return true;
+    if (isExempt || this.context.gate.classify(kind ?? 0, this.arrival) !== Part.excess) return true;
     this.rateLimited(clientId, inArray);
     return false;
   }
@@ -341,7 +343,8 @@ export class JsonSocket implements Connection, RequestHost {
     op.connection = this.number;
     connections.open++;
     if (op.waitMs === 0) routing.submit(op);
-    else if (this.isFullOfWaits || !this.untracked.begin(op)) this.reject(request.id, 'overloaded');
+    else if (this.isFullOfWaits || !this.untracked.begin(op))
+      this.reject(request.id, connections.overloaded());
   }
 
   private coordinate(
@@ -356,7 +359,8 @@ export class JsonSocket implements Connection, RequestHost {
     const one = new Request(this, clientId, request, inArray);
     one.mayLeaveOrphan = request.madeToken && op.sessionLength > 0;
     if (!this.isFullOfWaits) one.handle = coordinator.submit(op, one);
-    if (one.handle === undefined) return this.fault(clientId, 'overloaded', inArray, request);
+    if (one.handle === undefined)
+      return this.fault(clientId, this.context.connections.overloaded(), inArray, request);
     this.coordinated.set(clientId, one);
     if (!isWatch) return;
     // Keep one watch for each name. The new one begins with the current state, so nothing is missed.
@@ -429,6 +433,7 @@ export class JsonSocket implements Connection, RequestHost {
   /** Renders a response, which is sent with the next flush. */
   respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void {
     this.spans?.end(clientId, status, CODE_IN_MEMBERS.exec(members)?.[1]);
+    this.arrival.flow.misses.responded(status);
     const separator = members === '' ? '' : ',';
     this.outbox.add(`{"id":${quoted(clientId)},"status":${status}${separator}${members}}`, inArray);
     this.flushLater();

@@ -70,7 +70,7 @@ export interface PeerRouting {
 }
 
 export interface PeerContext {
-  readonly connections: Pick<Connections, 'open' | 'add' | 'remove' | 'full' | 'flushLater'>;
+  readonly connections: Pick<Connections, 'open' | 'add' | 'remove' | 'full' | 'flushLater' | 'overloaded'>;
   readonly routing: PeerRouting;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
@@ -326,7 +326,7 @@ export class PeerSocket implements Connection {
     const transitMs = isTooOld ? 0 : Math.max(0, Math.ceil(ageMs)) + 1;
     while (reader.next(op)) {
       if (isFull && (isFullForUpkeep || !isUpkeep(op.kind))) {
-        this.reject(op.id, 'overloaded');
+        this.reject(op.id, connections.overloaded());
         continue;
       }
       const waitedMs = op.receivedAt;
@@ -347,7 +347,7 @@ export class PeerSocket implements Connection {
       }
       if (isRelayedCall(op)) void this.serveRelayed(op.id, readRelayedCall(op));
       else if (overload?.admitsForward(op, this.name, this.open) === false) this.reject(op.id, 'overloaded');
-      else if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, 'overloaded');
+      else if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, connections.overloaded());
       else if (!routing.submitForwarded(op, reader.term)) this.notOwner(op);
     }
   }

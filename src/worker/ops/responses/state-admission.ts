@@ -9,7 +9,7 @@ import { latin1 } from '../../../lock/latin1.ts';
 import { findLock } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
-import { type Count, FadingCounts } from '../../../platform/tables/fading-counts.ts';
+import { type Demand, newReadDemand, RecentCallers } from '../../../platform/tables/demand.ts';
 import { Debt, isLargeState, stateCostMs } from './state-cost.ts';
 
 /** The share of the time for these reads. */
@@ -22,7 +22,7 @@ const FLOOD_READS = 256;
 export class StateAdmission {
   private readonly debt = new Debt(SHARE);
   /** Large reads by caller, including rejected ones. */
-  private readonly demand = new FadingCounts();
+  private readonly demand = new RecentCallers<Demand>();
 
   /** Returns false if `op` must be rejected. Otherwise the op is charged. */
   admits(slot: Slot, op: Op, now: number): boolean {
@@ -36,15 +36,16 @@ export class StateAdmission {
 
   /** Counts the read. Returns 1 for a caller's first one, and 0 if its principal and connection flood. */
   private lightness(op: Op, now: number): number {
-    const ofConnection = lightnessOf(this.demand.add(connectionOf(op), 1, now));
+    const ofConnection = this.lightnessOf(connectionOf(op), now);
     if (op.principalLength === 0) return ofConnection;
     const principal = `principal ${latin1(op.bytes, op.principalAt, op.principalLength)}`;
-    return (ofConnection + lightnessOf(this.demand.add(principal, 1, now))) / 2;
+    return (ofConnection + this.lightnessOf(principal, now)) / 2;
   }
-}
 
-function lightnessOf(reads: Count): number {
-  return Math.max(0, 1 - Math.log(reads.value) / Math.log(FLOOD_READS));
+  private lightnessOf(caller: string, now: number): number {
+    const reads = this.demand.get(caller, newReadDemand).add(1, now);
+    return Math.max(0, 1 - Math.log(reads) / Math.log(FLOOD_READS));
+  }
 }
 
 /** `connection` alone would merge the clients behind a link, and tell the requests of an HTTP connection apart. */

@@ -12,7 +12,7 @@
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
-import { isUpkeep, Kind, type Op } from '../../../../platform/op.ts';
+import { isRenewal, Kind, type Op } from '../../../../platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../../../protocol/caller.ts';
 import { detailOf, renderFault, renderOutcome, renderUnknown } from '../../../../protocol/json/response.ts';
@@ -28,7 +28,7 @@ import type { Verdict } from '../../../admission/overload/flows.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import type { Responder } from '../../../connections/open-request.ts';
-import { Arrival, countsTowardRate } from '../../../admission/gate.ts';
+import { Arrival } from '../../../admission/gate.ts';
 
 const BATCH_FIELDS = ['ops', 'atomic'];
 const ITEM_SKIPPED = ['op'];
@@ -42,10 +42,14 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   }
   const { ops, atomic } = fields;
   const { identity } = exchange;
-  // Each item counts toward the rate limit. An empty batch counts as one request.
-  const all: readonly unknown[] = Array.isArray(ops) && ops.length > 0 ? ops : [undefined];
-  const counted = all.filter((item) => countsTowardRate(kindOf(item))).length;
-  const isWithinRate = counted === 0 || !context.gate.isOverRate(identity, undefined, context.clock.now());
+  const arrival = new Arrival(identity, flowOf(context, exchange), 0);
+  const now = (arrival.receivedAt = context.clock.now());
+  // Each item of new work counts toward the rate limit. An empty batch counts as one request.
+  const all = (Array.isArray(ops) && ops.length > 0 ? ops : [undefined]).map((item) => kindOf(item) ?? 0);
+  const isUpkeep = all.map((kind) => arrival.flow.misses.received(kind, now));
+  const isCounted = all.map((kind, i) => !isUpkeep[i] || kind === Kind.downgrade);
+  const counted = isCounted.filter(Boolean).length;
+  const isWithinRate = counted === 0 || identity.admit(now);
   if (!isWithinRate && counted === all.length) return exchange.rateLimited(identity.rate.waitMs);
   if (atomic !== undefined && typeof atomic !== 'boolean')
     exchange.problem('/atomic', 'must be true or false');
@@ -69,12 +73,12 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   }
   if (builder.problems.length > 0) return exchange.malformed(builder.problems);
   if (items.length === 0) return exchange.json(200, '{"results":[]}');
-  // The gate has already charged the first item.
+  // The first item has already been charged.
   if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
-  const arrival = new Arrival(identity, flowOf(context, exchange), 0);
-  arrival.receivedAt = context.clock.now();
-  const sender = { arrival, origin: originOf(exchange), address: exchange.recordedAddress, isWithinRate };
-  admit(context, exchange, items, arrival, (verdict) => {
+  const isOverRate = isWithinRate ? [] : isCounted;
+  const sender = { arrival, origin: originOf(exchange), address: exchange.recordedAddress, isOverRate };
+  const upkeep = all.filter((_, i) => isUpkeep[i]);
+  admit(context, exchange, items.length, upkeep, arrival, (verdict) => {
     arrival.verdict = verdict;
     if (atomic === true) submitAtomic(context, exchange, items, arrival);
     else new Batch(context, exchange, items, sender).submit();
@@ -86,30 +90,30 @@ interface Sender {
   readonly arrival: Arrival;
   readonly origin: number;
   readonly address: Uint8Array;
-  /** If false, only renewals and releases are executed. */
-  readonly isWithinRate: boolean;
+  /** By item. */
+  readonly isOverRate: readonly boolean[];
 }
 
-/** Calls `take` now or after a wait. */
+/** Calls `take` now or after a wait. `upkeep` has the kinds of the items that are upkeep. */
 function admit(
-  { gate }: HttpContext,
+  { gate, connections }: HttpContext,
   exchange: Exchange,
-  items: readonly unknown[],
+  count: number,
+  upkeep: readonly number[],
   { flow, receivedAt }: Arrival,
   take: (verdict: Verdict) => void,
 ): void {
-  const count = items.length;
-  const upkeep = items.filter((item) => isUpkeep(kindOf(item)!)).length;
-  const verdict = gate.verdictOfBatch(flow, count, upkeep, receivedAt);
-  if (verdict === 'full') return exchange.fault('overloaded');
+  const verdict = gate.verdictOfBatch(flow, count, upkeep.length, receivedAt);
+  if (verdict === 'full') return exchange.fault(connections.overloaded());
   if (verdict !== undefined) return take(verdict);
   gate.overload.hold(flow, {
     count,
     // The items have been validated, so their number bounds their size.
     size: 0,
     receivedAt,
+    hasRenewal: upkeep.some(isRenewal),
     next: undefined,
-    take: (late) => exchange.guard(() => take(exchange.waiting ? late : 'shed')),
+    take: (late) => exchange.guard(() => take(exchange.waiting ? late : 'closing')),
   });
 }
 
@@ -142,7 +146,7 @@ function submitAtomic(
   const { identity } = exchange;
   const responder = new AtomicExchange(exchange, context.coordinators.orphans);
   const batch = context.coordinators.atomic.begin(responder);
-  if (batch === undefined) return exchange.fault('overloaded');
+  if (batch === undefined) return exchange.fault(context.connections.overloaded());
   for (const [i, item] of items.entries()) {
     buildItem(context, item, i, identity.caller);
     const { op } = builder;
@@ -239,8 +243,8 @@ class Batch implements Connection {
   /** Sends the item that was built last. */
   private send(i: number): void {
     const { op } = builder;
-    const { arrival, isWithinRate, address, origin } = this.sender;
-    if (!isWithinRate && countsTowardRate(op.kind)) return this.reject(i, 'rate_limited');
+    const { arrival, isOverRate, address, origin } = this.sender;
+    if (isOverRate[i]) return this.reject(i, 'rate_limited');
     op.receivedAt = arrival.receivedAt;
     const rejection = this.context.gate.rejectionOf(op, arrival);
     if (rejection !== undefined) return this.reject(i, rejection.code, rejection.detail || undefined);
@@ -255,7 +259,7 @@ class Batch implements Connection {
   private sendInSteps(i: number, op: Op): void {
     const name = builder.quotedName;
     const handle = coordinatorOf(op, this.context.coordinators)!.submit(op, this.responderFor(i, name));
-    if (handle === undefined) return this.reject(i, 'overloaded');
+    if (handle === undefined) return this.reject(i, this.context.connections.overloaded());
     this.inSteps.add(i);
     if (!this.behind.has(name)) this.behind.set(name, []);
   }
@@ -306,7 +310,7 @@ class Batch implements Connection {
     if (connections.largeStateBytes + bytes > LIMITS.processLargeStatesBytesMax)
       this.limitReached ??= 'overloaded';
     if (this.limitReached === 'too_large') return this.reject(id, this.limitReached, TOO_LARGE);
-    if (this.limitReached === 'overloaded') return this.reject(id, this.limitReached);
+    if (this.limitReached === 'overloaded') return this.reject(id, connections.overloaded('expensive_read'));
     this.largeBytes += bytes;
     connections.largeStateBytes += bytes;
     this.result(id, response.status, members);
@@ -315,6 +319,7 @@ class Batch implements Connection {
   private responded(id: number, source: ResponseBytes): void {
     if (this.results[id] !== '') return;
     const { status } = response;
+    this.sender.arrival.flow.misses.responded(status);
     if (mayHoldLock(response)) this.acquires.push(this.requests[id]);
     const members = renderOutcome(source, response, this.requests[id]);
     this.result(id, status, members, codeOfWire(response.code));

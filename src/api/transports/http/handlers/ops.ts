@@ -22,11 +22,11 @@ import type { Connection, Connections } from '../../../connections/connections.t
 import type { Coordinator } from '../../../multi-step/coordination.ts';
 import { type Coordinators, coordinatorOf } from '../../../multi-step/coordinators.ts';
 import type { Exchange } from '../exchange.ts';
-import { mayHoldLock, type Orphans } from '../../../multi-step/orphans.ts';
+import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import { type ExpensiveReadsSettings, originOf } from '../../../admission/expensive-reads.ts';
-import type { Flow } from '../../../admission/overload/flows.ts';
+import type { WorkFlow } from '../../../admission/overload/flows.ts';
 import type { OpenRequest, Responder } from '../../../connections/open-request.ts';
-import type { Gate } from '../../../admission/gate.ts';
+import type { Arrival, Gate } from '../../../admission/gate.ts';
 import type { StaleRequests } from '../../../admission/stale-requests.ts';
 
 export interface HttpContext extends ExpensiveReadsSettings {
@@ -81,23 +81,24 @@ export function submitOne(
   const { op } = builder;
   const { gate, staleRequests, clock } = context;
   const now = (op.receivedAt = clock.now());
-  const arrival = gate.arrivalOfRequest(exchange.identity, staleRequests.mayHaveWaited(now), now, () =>
+  const arrival = gate.arrivalOfRequest(op, exchange.identity, staleRequests.mayHaveWaited(now), () =>
     flowOf(context, exchange),
   );
+  if (arrival === undefined) return exchange.rateLimited(exchange.identity.rate.waitMs);
   const rejection = gate.rejectionOf(op, arrival);
   if (rejection !== undefined) return exchange.reject(rejection);
   op.setAddress(exchange.recordedAddress);
   if (op.kind === Kind.get) op.origin = originOf(exchange);
   const coordinator = coordinatorOf(op, context.coordinators);
   if (coordinator !== undefined) {
-    new Coordinated(exchange, builder.request(), context.coordinators.orphans).submit(op, coordinator);
+    new Coordinated(context, exchange, builder.request(), arrival).submit(op, coordinator);
   } else {
-    new Single(context, exchange, builder.request(), op.receivedAt).submit(op);
+    new Single(context, exchange, builder.request(), arrival).submit(op);
   }
 }
 
 /** The exchange must still be waiting for its response. */
-export function flowOf({ gate }: HttpContext, { identity, remoteEnd }: Exchange): Flow {
+export function flowOf({ gate }: HttpContext, { identity, remoteEnd }: Exchange): WorkFlow {
   return gate.overload.flows.ofHttp(identity.principal, remoteEnd.address, remoteEnd.port);
 }
 
@@ -153,13 +154,15 @@ function laterReply(exchange: Exchange, members: string): () => void {
 
 /** Sends the outcome in source[at, …), or releases the claim if no client can learn its token. */
 function finish(
-  orphans: Orphans,
+  { gate, coordinators: { orphans } }: HttpContext,
+  arrival: Arrival,
   exchange: Exchange,
   request: JsonRequest,
   source: ResponseBytes,
   at: number,
 ): void {
   readResponse(source, at, response);
+  gate.responded(arrival, response.status);
   const members = renderOutcome(source, response, request);
   if (!request.madeToken || !mayHoldLock(response)) reply(exchange, members);
   else orphans.respondOrRelease(exchange, [request], laterReply(exchange, members));
@@ -176,17 +179,17 @@ class Single implements Connection {
   private readonly exchange: Exchange;
   private readonly request: JsonRequest;
   private readonly number: number;
-  private readonly receivedAt: number;
+  private readonly arrival: Arrival;
   /** A wait is timed and shut down by its coordinator. */
   private isWait = false;
   private tracked: Coordinated | undefined;
 
-  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest, receivedAt: number) {
+  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest, arrival: Arrival) {
     this.context = context;
     this.exchange = exchange;
     this.request = request;
     this.number = context.connections.add(this);
-    this.receivedAt = receivedAt;
+    this.arrival = arrival;
     context.connections.open++;
     // A claim with a generated token must be released when the client is gone, so wait for the response.
     if (!request.madeToken) exchange.onAbort = () => this.leave();
@@ -203,7 +206,7 @@ class Single implements Connection {
     const { exchange } = this;
     const { waits } = this.context.coordinators;
     const attempt = waits.begin(op);
-    if (attempt === 0) return this.reject(0, 'overloaded');
+    if (attempt === 0) return this.reject(0, this.context.connections.overloaded());
     this.isWait = true;
     exchange.onAbort = () => {
       waits.track(attempt);
@@ -213,13 +216,13 @@ class Single implements Connection {
 
   trackWait(_op: Op, handle: OpenRequest): Responder {
     this.leave();
-    this.tracked = new Coordinated(this.exchange, this.request, this.context.coordinators.orphans);
+    this.tracked = new Coordinated(this.context, this.exchange, this.request, this.arrival);
     this.tracked.accepted(handle);
     return this.tracked;
   }
 
   responses(source: ResponseBytes, from: number): void {
-    finish(this.context.coordinators.orphans, this.exchange, this.request, source, from);
+    finish(this.context, this.arrival, this.exchange, this.request, source, from);
     this.leave();
   }
 
@@ -234,7 +237,7 @@ class Single implements Connection {
   flush(): void {}
 
   sweep(_now: number, overdue: number): void {
-    if (this.receivedAt < overdue) this.shutDown();
+    if (this.arrival.receivedAt < overdue) this.shutDown();
   }
 
   shutDown(): void {
@@ -256,18 +259,20 @@ class Single implements Connection {
 class Coordinated implements Responder {
   private readonly exchange: Exchange;
   private readonly request: JsonRequest;
-  private readonly orphans: Orphans;
+  private readonly context: HttpContext;
+  private readonly arrival: Arrival;
   private handle: OpenRequest | undefined;
 
-  constructor(exchange: Exchange, request: JsonRequest, orphans: Orphans) {
+  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest, arrival: Arrival) {
     this.exchange = exchange;
     this.request = request;
-    this.orphans = orphans;
+    this.context = context;
+    this.arrival = arrival;
   }
 
   submit(op: Op, coordinator: Coordinator): void {
     const handle: OpenRequest | undefined = coordinator.submit(op, this);
-    if (handle === undefined) return this.exchange.fault('overloaded');
+    if (handle === undefined) return this.exchange.fault(this.context.connections.overloaded());
     this.accepted(handle);
   }
 
@@ -286,13 +291,13 @@ class Coordinated implements Responder {
 
   final(source: ResponseBytes, at: number): void {
     this.exchange.onAbort = undefined;
-    finish(this.orphans, this.exchange, this.request, source, at);
+    finish(this.context, this.arrival, this.exchange, this.request, source, at);
   }
 
   rejected(code: ErrorCode): void {
     const acquires = code === 'outcome_unknown' ? [this.request] : [];
     this.exchange.onAbort = undefined;
-    this.orphans.respondOrRelease(this.exchange, acquires, () =>
+    this.context.coordinators.orphans.respondOrRelease(this.exchange, acquires, () =>
       sendFault(this.exchange, code, this.request),
     );
   }

@@ -70,7 +70,7 @@ export class Survey<Found> implements Connection {
   ask(op: Op): void {
     const { routing, connections } = this.context;
     const { asked } = this.surveyQuery;
-    if (connections.full(asked.length)) return this.fail('overloaded');
+    if (connections.full(asked.length)) return this.fail(connections.overloaded());
     if (asked.length === 0) return this.finish();
     connections.open += asked.length;
     for (const [id, one] of asked.entries()) this.open.set(id, one);

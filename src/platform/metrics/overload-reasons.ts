@@ -1,0 +1,20 @@
+/** Why a request got `overloaded`. The names are label values, which docs/operating/overload.md explains. */
+export const OVERLOAD_REASONS = [
+  'queue_full',
+  'queue_timeout',
+  'worker_busy',
+  'before_renewal',
+  'repeated_renewal',
+  'closing',
+  'stall',
+  'open_requests',
+  'sockets',
+  'expensive_read',
+  'access_token',
+  'routing_full',
+  'worker_full',
+  'store_full',
+  'slot_full',
+  'silent_waiter',
+] as const;
+export type OverloadReason = (typeof OVERLOAD_REASONS)[number];

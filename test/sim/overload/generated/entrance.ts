@@ -1,0 +1,113 @@
+/** Puts the production gate, WebSocket protocols and HTTP handlers in front of a simulated process. */
+import { Gate } from '../../../../src/api/admission/gate.ts';
+import { ALL_GRANTS, Identity } from '../../../../src/api/identity/identity.ts';
+import { Rejections } from '../../../../src/api/identity/rejections.ts';
+import { TokenBucket } from '../../../../src/api/identity/token-bucket.ts';
+import { Failures } from '../../../../src/api/transports/failures.ts';
+import type { Exchange } from '../../../../src/api/transports/http/exchange.ts';
+import { submitBatch } from '../../../../src/api/transports/http/handlers/batch.ts';
+import { type HttpContext, OneRequest, submitOne } from '../../../../src/api/transports/http/handlers/ops.ts';
+import { SendResult, type WebSocket } from '../../../../src/api/transports/listeners/listener.ts';
+import { BinarySocket } from '../../../../src/api/transports/sockets/binary-socket.ts';
+import { JsonSocket } from '../../../../src/api/transports/sockets/json-socket.ts';
+import { SilentWaiters } from '../../../../src/api/transports/sockets/silent-waiters.ts';
+import type { SocketContext } from '../../../../src/api/transports/sockets/socket-context.ts';
+import { Backlog, SocketWriter } from '../../../../src/api/transports/sockets/socket-writer.ts';
+import type { FrontCore } from '../../../../src/api/wiring/front-core.ts';
+import type { Rate } from '../../../../src/platform/config/access/allowances.ts';
+import { SOCKET_OPS } from '../../../../src/protocol/json/fields.ts';
+import { KeyedTokens } from '../../../../src/protocol/keyed-token.ts';
+import { SUBPROTOCOLS } from '../../../../src/protocol/subprotocols.ts';
+import type { Transport } from './kinds.ts';
+import { type Call, fitsBatch, SocketCalls, type Wire } from './wire.ts';
+
+export interface Caller {
+  readonly transport: Transport;
+  /** Empty without keys. */
+  readonly principal: string;
+  readonly address: string;
+  readonly rate: Rate | undefined;
+}
+
+const NO_ADDRESS = new Uint8Array(0);
+
+export class Entrance {
+  private readonly context: SocketContext & HttpContext;
+  private ports = 0;
+
+  constructor(core: FrontCore) {
+    const { connections, routing, coordinators, staleRequests, overload } = core;
+    const { clock, requestTimeoutMs, log } = core.settings;
+    const gate = new Gate({
+      overload,
+      connections,
+      quotas: core.socketQuotas,
+      rejections: new Rejections(),
+      restriction: () => core.restriction ?? core.health.cutOff,
+      isDraining: () => false,
+      unready: () => undefined,
+    });
+    this.context = {
+      ...{ connections, routing, coordinators, staleRequests, clock, requestTimeoutMs, gate },
+      ...{ clusterId: '', storage: () => 'etcd', region: undefined, load: () => 0, traces: undefined },
+      shedReport: overload.report,
+      silentWaiters: new SilentWaiters(log),
+      keyedTokens: new KeyedTokens(new Uint8Array(32)),
+      failures: new Failures(log),
+    };
+  }
+
+  connect({ transport, principal, address, rate }: Caller, onClose: () => void): Wire {
+    const identity = new Identity({ ...ALL_GRANTS, principal }, { rate: new TokenBucket(rate) });
+    if (transport === 'http') return this.overHttp(identity, { address, port: ++this.ports });
+    const calls = new SocketCalls(transport === 'binary');
+    const close = (): void => (socket.closed(), calls.closed(), onClose());
+    const send = (frame: Uint8Array): number => (calls.received(Buffer.from(frame)), SendResult.sent);
+    const ws: Partial<WebSocket<unknown>> = { send, cork: (run) => run(), ping() {}, end: close, close };
+    const socket = new (calls.isBinary ? BinarySocket : JsonSocket)(
+      this.context,
+      new SocketWriter(ws as WebSocket<unknown>, new Backlog()),
+      identity,
+      NO_ADDRESS,
+      '',
+      SUBPROTOCOLS.get(calls.isBinary ? 'holdfast.v1.bin' : 'holdfast.v1.json')!,
+      this.context.gate.overload.flows.ofSocket({ principal, address, connection: '' }),
+    );
+    return (some) => socket.message(calls.frameOf(some).buffer, calls.isBinary);
+  }
+
+  private overHttp(identity: Identity, remoteEnd: Exchange['remoteEnd']): Wire {
+    return (calls) => {
+      const items = calls.filter(fitsBatch);
+      if (items.length > 0)
+        submitBatch(this.context, exchangeOf(identity, remoteEnd, items), { ops: items.map(([one]) => one) });
+      for (const call of calls.filter((one) => !fitsBatch(one))) {
+        const { op, name, ...fields } = call[0];
+        const hasBody = op === 'acquire' || op === 'session.open';
+        const path = { name, session: hasBody ? undefined : fields.sessionId };
+        const request = Object.assign(new OneRequest(SOCKET_OPS.get(op)!), path);
+        submitOne(this.context, exchangeOf(identity, remoteEnd, [call]), request, hasBody ? fields : {});
+      }
+    };
+  }
+}
+
+function exchangeOf(identity: Identity, remoteEnd: Exchange['remoteEnd'], calls: readonly Call[]): Exchange {
+  const respond = (outcome: string): void => calls.forEach(([, onResponse]) => onResponse(outcome));
+  const exchange: Partial<Exchange> = {
+    ...{ identity, remoteEnd, recordedAddress: NO_ADDRESS, problems: [], waiting: true },
+    guard: (step) => step(),
+    failed: () => '',
+    fault: respond,
+    sendProblem: respond,
+    reject: ({ code }) => respond(code),
+    rateLimited: () => respond('rate_limited'),
+    malformed: () => respond('bad_request'),
+    empty: () => respond('ok'),
+    json(_status, body) {
+      const { results } = JSON.parse(body) as { results?: { code?: string }[] };
+      calls.forEach(([, onResponse], i) => onResponse(results?.[i].code ?? 'ok'));
+    },
+  };
+  return exchange as Exchange;
+}

@@ -1,0 +1,89 @@
+/** A flood of one kind, in virtual or real time. */
+import type { FloodKind } from './kinds.ts';
+import { type Call, type OnResponse, type Request, tokenOf, type Wire } from './wire.ts';
+
+const BACKOFF_MS = 250;
+/** A flood that renews has this many locks, so that renewing them when they are due would be no overload. */
+const LOCKS_MAX = 10_000;
+
+interface Connection {
+  readonly wire: Wire;
+  readonly onResponse: OnResponse;
+  open: number;
+  resumesAt: number;
+}
+
+export class Flood {
+  /** How often each outcome has occurred. */
+  readonly outcomes: Record<string, number> = {};
+  private readonly kind: FloodKind;
+  private readonly connections: Connection[];
+  private readonly prefix: string;
+  private now = 0;
+  private credit = 0;
+  private turn = 0;
+  private sent = 0;
+
+  constructor(kind: FloodKind, prefix: string, connect: () => Wire) {
+    this.kind = kind;
+    this.prefix = prefix;
+    this.connections = Array.from({ length: kind.connections }, () => {
+      const onResponse = (outcome: string): void => {
+        connection.open--;
+        this.outcomes[outcome] = (this.outcomes[outcome] ?? 0) + 1;
+        if (outcome === 'closed' || (kind.backsOff && outcome === 'overloaded'))
+          connection.resumesAt = this.now + BACKOFF_MS;
+      };
+      const connection = { wire: connect(), onResponse, open: 0, resumesAt: 0 };
+      return connection;
+    });
+  }
+
+  /** Sends up to `ops` more requests, on the connections that are ready. */
+  step(now: number, ops: number): void {
+    const { connections, kind } = this;
+    this.now = now;
+    this.credit = Math.min(0, this.credit) + ops;
+    for (let busy = 0; this.credit > 0 && busy < connections.length; busy++) {
+      const connection = connections[this.turn++ % connections.length];
+      if (now < connection.resumesAt || (connection.open > 0 && !kind.isOpenLoop)) continue;
+      busy = -1;
+      this.credit -= kind.frameOps;
+      connection.open += kind.frameOps;
+      connection.wire(
+        Array.from({ length: kind.frameOps }, (): Call => [this.next(), connection.onResponse]),
+      );
+    }
+  }
+
+  private next(): Request {
+    const { op, connections, frameOps } = this.kind;
+    const locks = Math.min(LOCKS_MAX, connections * frameOps);
+    const i = this.sent++;
+    const id = `${this.prefix}-${op === 'renew' ? i % locks : op === 'acquire and release' ? i >> 1 : i}`;
+    const [name, lockToken, ttlMs] = [id, tokenOf(id), 1_000];
+    switch (op) {
+      case 'acquire':
+        return { op, name, lockToken, ttlMs };
+      case 'acquire and release':
+        return i % 2 === 0 ? { op: 'acquire', name, lockToken, ttlMs } : { op: 'release', name, lockToken };
+      case 'permit':
+        return { op: 'acquire', name, lockToken, ttlMs, mode: 'semaphore', limit: 2 };
+      case 'wait':
+        return { op: 'acquire', name: `${this.prefix}-${i % LOCKS_MAX}`, lockToken, ttlMs, waitMs: 100 };
+      case 'renew':
+        return { op: i < locks ? 'acquire' : 'renew', name, lockToken, ttlMs: 10_000 };
+      case 'get':
+      case 'watch':
+        return { op, name };
+      case 'force':
+        return { op, name, reason: 'flood' };
+      case 'session.open':
+        return { op, sessionId: lockToken, ttlMs };
+      default: {
+        const plain = op.replace('unknown ', '');
+        return op.includes('session') ? { op: plain, sessionId: lockToken } : { op: plain, name, lockToken };
+      }
+    }
+  }
+}
