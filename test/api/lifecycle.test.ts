@@ -266,6 +266,17 @@ test('shutdown: locks can be renewed and released until the slots are handed ove
   expect([(await json.end()).code, (await binary.end()).code]).toEqual([1012, 1012]);
 });
 
+test('shutdown: a long handover closes only the sockets whose requests it rejects', async () => {
+  rig = await startRig({ requestTimeoutMs: 1_000, handOverSlots: () => new Promise(() => {}) });
+  const [json, binary] = [await open(rig, 'holdfast.v1.json'), await open(rig, 'holdfast.v1.bin')];
+  await open(rig, 'holdfast.v1.json');
+  void rig.front.core.leave(Infinity);
+  json.ws.send('{"id":1,"op":"acquire","name":"a"}');
+  binary.ws.send(frameOf({ id: 1, name: 'b' }));
+  expect([(await json.end()).code, (await binary.end()).code]).toEqual([1012, 1012]);
+  expect(rig.front.sockets).toBe(1);
+});
+
 test('shutdown: a slow request keeps its socket open only briefly', async () => {
   rig = await startRig({ requestTimeoutMs: 20_000 });
   rig.worker.silent = true;

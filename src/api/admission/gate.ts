@@ -60,6 +60,8 @@ export class Arrival {
   work = 0;
   verdict: Verdict = 'admit';
   restriction: Restriction | undefined = undefined;
+  /** Whether any request of their socket has got `draining`. */
+  wasTurnedAway = false;
   /** The open requests of their socket, including the one that is being decided. */
   socketOpen = 0;
   /** 1 if the process doesn't count that request as open yet. */
@@ -107,6 +109,7 @@ export class Gate {
     if (!identity.permits(op)) return { code: 'forbidden', detail: identity.reject(op) };
     if (restriction !== undefined && !restriction.allows(op.kind)) {
       if (restriction === MAYBE_STALE) this.overload.report.count('stall');
+      arrival.wasTurnedAway ||= restriction.code === 'draining';
       return restriction;
     }
     if (!this.overload.admits(op, arrival.flow, arrival.verdict)) return OVERLOADED;

@@ -39,6 +39,8 @@ export interface Connection {
   sweep(now: number, overdue: number): void;
   /** Only for client sockets: closes the socket if no request is open, or if the grace period is over. */
   closeWhenIdle?(isTimeUp: boolean): void;
+  /** Only for client sockets: whether a request has got `draining`. */
+  readonly wasTurnedAway?: boolean;
   /** Called at shutdown: responds to all open requests and closes the connection. */
   shutDown(): void;
 }
@@ -158,6 +160,12 @@ export class Connections implements Rejecter {
   /** Closes the clients' sockets without open requests, or all of them when the time has run out. */
   closeWhenIdle(isTimeUp: boolean): void {
     for (const connection of [...this.byNumber.values()]) connection.closeWhenIdle?.(isTimeUp);
+  }
+
+  /** Some clients look for another process only when their socket closes. Those that just renew can stay. */
+  closeTurnedAway(): void {
+    for (const connection of [...this.byNumber.values()])
+      if (connection.wasTurnedAway) connection.closeWhenIdle?.(false);
   }
 
   shutDown(): void {

@@ -89,6 +89,7 @@ export class FrontCore {
   private readonly demand: SlotDemand;
   private timer: Timer | undefined;
   private sweeps = 0;
+  private leavingSince = Infinity;
   private readonly ownReport = (): Report | undefined =>
     this.settings.identity.isGateway ? undefined : this.health.decision.report;
 
@@ -238,6 +239,7 @@ export class FrontCore {
   async leave(deadline: number): Promise<void> {
     this.rejectClients();
     const { workers, clock, requestTimeoutMs } = this.settings;
+    this.leavingSince = clock.now();
     const isInTime = (await workers?.handOverSlots(deadline)) ?? true;
     if (isInTime) return this.drain(Math.min(requestTimeoutMs + LIMITS.stallMs, deadline - clock.now()));
     // Nobody serves the remaining slots until the terms end, and only that ends the waits for their locks.
@@ -347,6 +349,7 @@ export class FrontCore {
     this.updateHealth(stalls.ranMs);
     if (this.sweeps++ % CONNECTION_SWEEP_EVERY !== 0) return;
     this.connections.sweep(now, now - requestTimeoutMs - WEDGED_MS);
+    if (now - this.leavingSince >= requestTimeoutMs) this.connections.closeTurnedAway();
     outages.remind();
     sweeper.sweepConnections?.();
     const sockets = this.socketQuotas.takeChanges();

@@ -238,6 +238,10 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     }
   }
 
+  get wasTurnedAway(): boolean {
+    return this.arrival.wasTurnedAway;
+  }
+
   closeWhenIdle(isTimeUp: boolean): void {
     if (isTimeUp || (this.open === 0 && this.coordinated.size === 0 && this.held.isEmpty)) this.shutDown();
   }

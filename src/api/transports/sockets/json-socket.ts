@@ -184,6 +184,10 @@ export class JsonSocket implements Connection, RequestHost {
       if (receivedAt < overdue && !this.untracked.has(id)) this.reject(id, 'outcome_unknown');
   }
 
+  get wasTurnedAway(): boolean {
+    return this.arrival.wasTurnedAway;
+  }
+
   closeWhenIdle(isTimeUp: boolean): void {
     if (isTimeUp || (this.requests.size === 0 && this.coordinated.size === 0 && this.held.isEmpty))
       this.shutDown();
