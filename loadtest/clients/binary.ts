@@ -1,6 +1,6 @@
 /** Encodes calls and decodes responses in holdfast.v1.bin. */
 import { codeOfWire } from '../../src/platform/errors.ts';
-import { Kind, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
+import { Kind, KindFlag, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import {
   RESPONSE_HEAD_BYTES,
   RESPONSE_ID_AT,
@@ -48,7 +48,7 @@ export class BinaryCodec implements Codec {
     const op = this.op;
     op.clear();
     op.kind = KINDS[call.kind];
-    if (call.kind === 'cached') op.flags = OpFlag.cached;
+    if (call.kind === 'cached') op.flags = KindFlag.cached.bit;
     if (this.wantsEvents && (call.kind === 'acquire' || call.kind === 'renew')) op.flags = OpFlag.events;
     op.id = id;
     op.bytes = this.bytes;

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { copyWords } from '../../src/platform/byte-ranges.ts';
-import { Kind, MODE_NAMES, Op, OpFlag } from '../../src/platform/op.ts';
+import { Kind, KindFlag, MODE_NAMES, Op, OpFlag } from '../../src/platform/op.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { writeRequest } from './write-request.ts';
 import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../../src/protocol/masked-header.ts';
@@ -145,7 +145,7 @@ export class Frames {
 function fillOp(op: Op, kind: FrameKind, index: number, settings: FrameSettings): void {
   const { nameBytes, nameOf } = settings.names;
   op.kind = kind === 'cached' ? Kind.get : Kind[kind];
-  op.flags = kind === 'cached' ? OpFlag.cached : 0;
+  op.flags = kind === 'cached' ? KindFlag.cached.bit : 0;
   op.id = settings.firstId + index;
   if (settings.events && (kind === 'acquire' || kind === 'renew')) op.flags |= OpFlag.events;
   if (kind === 'acquire') {

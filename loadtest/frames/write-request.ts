@@ -1,5 +1,5 @@
 /** Writes any op as a request in the public binary format, for load drivers and tests. */
-import { Kind, type Op, OpFlag, PING } from '../../src/platform/op.ts';
+import { Kind, KindFlag, type Op, OpFlag, PING } from '../../src/platform/op.ts';
 import {
   REQUEST_HEAD_BYTES,
   writeCheckedRequest,
@@ -27,7 +27,7 @@ export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): 
     let flags = op.flags & OpFlag.full ? Flag.labels : 0;
     if (op.flags & OpFlag.events) flags |= Flag.events;
     if (op.isCachedRead) flags |= Flag.cached;
-    if (kind === Kind.release && op.flags & OpFlag.sentOnce) flags |= Flag.sentOnce;
+    if (kind === Kind.release && op.flags & KindFlag.sentOnce.bit) flags |= Flag.sentOnce;
     out.view.setUint8(at + 3, hasOptional ? flags | Flag.optional : flags);
   }
 }

@@ -9,7 +9,7 @@
  * 5. Otherwise grant, queue or reject it.
  */
 import { LIMITS } from '../platform/limits.ts';
-import { type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
+import { KindFlag, type Op, STUB_KEY } from '../platform/op.ts';
 
 import { findBindings, createBindings, canBind, stubKey } from './session-binding.ts';
 import { delayLeftMs, oldestHolder } from './lock-view.ts';
@@ -108,7 +108,7 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
  * only their owner labels distinguish them.
  */
 function hasOtherOwner({ slot }: Decision, row: number, op: Op): boolean {
-  const isKeyed = (op.flags & OpFlag.keyed) !== 0;
+  const isKeyed = op.has(KindFlag.keyed);
   return isKeyed && !slot.claims.hasOwner(row, op.bytes, op.ownerAt, op.ownerLength);
 }
 
@@ -192,10 +192,10 @@ function addNewRow(decision: Decision, op: Op, kind: typeof RowKind.claim | type
   const ownMs = op.ttlMs === 0 ? LIMITS.ttlMsDefault : op.ttlMs;
   const { stub, batch } = createBindings(decision, op, ownMs);
   const ttlMs = stub === 0 ? ownMs : claims.ttlMs(stub);
-  const keyed = (op.flags & OpFlag.keyed) !== 0;
+  const keyed = op.has(KindFlag.keyed);
   const row = addRow(slot, op, { kind, number: decision.nextNumber(), ttlMs }, { keyed, stub, batch });
   // The front retries the steps of an atomic batch without flagging them.
-  if (op.flags & OpFlag.resumed || batch !== 0) markResent(decision, row);
+  if (op.has(KindFlag.resumed) || batch !== 0) markResent(decision, row);
   return row;
 }
 

@@ -3,7 +3,7 @@
  * cancel and force. A token is valid only together with its principal.
  */
 import { LIMITS } from '../platform/limits.ts';
-import { Mode, type Op, OpFlag } from '../platform/op.ts';
+import { KindFlag, Mode, type Op } from '../platform/op.ts';
 import { reportLock } from './acquire.ts';
 import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
 import { OWN_BYTES_MAX } from './journal/effects.ts';
@@ -105,7 +105,7 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
  * @param pending the token's claim in an unconfirmed atomic batch, 0 = none. Without it the batch fails
  */
 function releaseUnknown(decision: Decision, pending: number, op: Op): void {
-  if (op.flags & OpFlag.sentOnce) return;
+  if (op.has(KindFlag.sentOnce)) return;
   const { slot } = decision;
   const contendedLock = slot.contendedLockOf(pending);
   if (pending !== 0) endOneClaim(decision, pending, EndReason.released);
@@ -152,7 +152,7 @@ export function verify(decision: Decision, found: number, op: Op, out: Outcome):
   const { slot } = decision;
   const { claims } = slot;
   const row =
-    op.fencingToken > 0 ? findByFencingToken(decision, found, op) : findByToken(decision, found, op);
+    op.wantedFencingToken > 0 ? findByFencingToken(decision, found, op) : findByToken(decision, found, op);
   out.status = 200;
   if (row === 0 || claims.kind(row) !== RowKind.claim || claims.isPending(row)) return;
   out.current = true;
@@ -172,7 +172,7 @@ export function cancel(decision: Decision, found: number, op: Op, out: Outcome):
     return out.reject('not_held');
   const contendedLock = slot.extras.contendedLocks.get(row)!;
   const keptUntil = positionKeptUntil(decision, row, op);
-  if (op.flags & OpFlag.silent) markSilent(slot, row, decision.now);
+  if (op.has(KindFlag.silent)) markSilent(slot, row, decision.now);
   else if (keptUntil <= decision.now) leaveQueue(decision, row, WithdrawReason.cancelled, 'cancelled');
   else if (waiter !== undefined) {
     decision.observer.rejected(slot, waiter, 'cancelled', row);
@@ -187,8 +187,8 @@ export function cancel(decision: Decision, found: number, op: Op, out: Outcome):
  * of the connections that its client has left arrive in any order, so another copy may still be on its way.
  */
 function positionKeptUntil({ slot: { claims, extras }, now }: Decision, row: number, op: Op): number {
-  if (op.flags & OpFlag.detach) return now + LIMITS.reattachMs;
-  if ((op.flags & OpFlag.disconnected) === 0) return 0;
+  if (op.has(KindFlag.detach)) return now + LIMITS.reattachMs;
+  if (!op.has(KindFlag.disconnected)) return 0;
   if (extras.silent.has(row)) return now + LIMITS.reattachMs;
   return extras.attached.get(row)?.graceUntil ?? claims.freeAt(row);
 }
@@ -199,7 +199,7 @@ function positionKeptUntil({ slot: { claims, extras }, now }: Decision, row: num
  */
 export function force(decision: Decision, found: number, op: Op, out: Outcome): void {
   const { slot, effects } = decision;
-  const onlyOne = op.fencingToken > 0;
+  const onlyOne = op.wantedFencingToken > 0;
   const row = onlyOne ? findByFencingToken(decision, found, op) : endExpired(decision, found, op);
   const rows = onlyOne ? visibleHolder(slot, row) : [...holdersOf(slot, row)];
   if (rows.length === 0 && onlyOne) return out.reject('not_held');
@@ -235,7 +235,7 @@ function findByToken(decision: Decision, found: number, op: Op): number {
 function findByFencingToken(decision: Decision, found: number, op: Op): number {
   const { claims } = decision.slot;
   endExpired(decision, found, op);
-  const row = claims.findFenced(op.hash | 0, op.fencingToken);
+  const row = claims.findFenced(op.hash | 0, op.wantedFencingToken);
   if (row === 0 || !claims.hasKey(row, op.bytes, op.keyAt, op.keyLength)) return 0;
   return endIfExpired(decision, row);
 }

@@ -44,7 +44,7 @@ export class Outcome {
   retryAfterMs = 0;
   /** sessionRenew, sessionGet, sessionEnd, widening: the session's slots. Valid until the next op. */
   sessionSlots: SessionSlots | undefined;
-  /** Ops with the flag `wide` on a wide session: the time since `SessionSlots.intactAt`. Otherwise -1. */
+  /** For a wide session, if the sender knows those: the time since `SessionSlots.intactAt`. Otherwise -1. */
   sinceIntactMs = -1;
   /** sessionJoin: the former state of the slot; `pending` also for a new one. */
   slotState: SessionSlot = SessionSlot.pending;

@@ -6,7 +6,7 @@
  */
 import { copyWords, viewOf } from '../platform/byte-ranges.ts';
 import { LIMITS } from '../platform/limits.ts';
-import { BATCH_KEY, type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
+import { BATCH_KEY, KindFlag, type Op, STUB_KEY } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
 import type { EffectWriter } from './journal/effects.ts';
 import type { Outcome } from './outcome.ts';
@@ -80,8 +80,7 @@ export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
 function mayCreateStub(decision: Decision, op: Op): boolean {
   if (wasClosed(decision, op, STUB_KEY)) return false;
   return (
-    (op.flags & OpFlag.newStub) !== 0 ||
-    (deadlineOf(decision.slot)?.isOpen(decision.slot, decision.now) ?? false)
+    op.has(KindFlag.newStub) || (deadlineOf(decision.slot)?.isOpen(decision.slot, decision.now) ?? false)
   );
 }
 
@@ -114,7 +113,7 @@ export function createBindings(
 function createSessionStub(decision: Decision, op: Op, ttlMs: number): number {
   const { slot, effects } = decision;
   const deadline = deadlineOf(slot);
-  if ((op.flags & OpFlag.newStub) === 0)
+  if (!op.has(KindFlag.newStub))
     return createLinkedStub(slot, source, decision.nextNumber(), deadline!, effects);
   const row = createStub(decision, RowKind.stub, ttlMs);
   if (deadline !== undefined) linkStub(slot.arena, row, slot.number, deadline);

@@ -11,7 +11,7 @@
  * docs/internals/sessions.md explains narrow and wide sessions.
  */
 import { LIMITS } from '../platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../platform/op.ts';
+import { Kind, KindFlag, type Op } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
 import { renewRow } from './claim-ops.ts';
 import { hasLostPrincipal } from './journal/session-labels.ts';
@@ -33,14 +33,14 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   out.setClaim(slot.claims, row);
   const slots = slot.extras.sessionSlots.get(row)!;
   slots.serve(slot.servedFrom);
-  const knowsWide = (op.flags & OpFlag.wide) !== 0;
+  const knowsWide = op.has(op.kind === Kind.sessionJoin ? KindFlag.widens : KindFlag.knowsWide);
   if (op.kind === Kind.sessionActivate) {
     const state = knowsWide && slots.isWide ? SessionSlot.pending : SessionSlot.active;
-    return joinSlot(decision, row, op.fencingToken, state);
+    return joinSlot(decision, row, op.joinedSlot, state);
   }
   if (op.kind === Kind.sessionJoin && !knowsWide) {
-    out.slotState = slots.get(op.fencingToken) ?? SessionSlot.pending;
-    return joinSlot(decision, row, op.fencingToken, SessionSlot.pending);
+    out.slotState = slots.get(op.joinedSlot) ?? SessionSlot.pending;
+    return joinSlot(decision, row, op.joinedSlot, SessionSlot.pending);
   }
   if (op.kind === Kind.sessionJoin) widen(decision, row, op);
   const isWide = knowsWide && slots.isWide;
@@ -49,7 +49,7 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   if (op.kind === Kind.sessionEnd) closeWithClaims(decision, row, EndReason.released);
   if (op.kind !== Kind.sessionRenew) return;
   // A wide session must not outlive its stubs, because it can't tell later that some are missing.
-  if (isWide && (op.flags & OpFlag.afterStubs) === 0) return;
+  if (isWide && !op.has(KindFlag.afterStubs)) return;
   if (isWide) slots.intactAt = Math.max(slots.intactAt!, op.earliestReceivedAt);
   slot.claims.disarm(row);
   out.armable = true;
@@ -60,7 +60,7 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
  * sender has found their stubs. Stops when the entry is full; the response shows how far it got.
  */
 function widen(decision: Decision, row: number, op: Op): void {
-  const last = op.fencingToken;
+  const last = op.joinedSlot;
   const { slot, effects } = decision;
   const slots = slot.extras.sessionSlots.get(row)!;
   const wanted: number[] = [];
@@ -135,7 +135,7 @@ function confirm(decision: Decision, row: number, op: Op, out: Outcome): void {
   const { slot, effects, observer } = decision;
   const { claims } = slot;
   if (row === 0) return out.reject('not_held');
-  if (boundCount(slot.arena, row) !== op.fencingToken) {
+  if (boundCount(slot.arena, row) !== op.claimCount) {
     closeWithClaims(decision, row, EndReason.released);
     return out.reject('not_held');
   }

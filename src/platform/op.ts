@@ -11,15 +11,12 @@ export const Kind = {
   release: 3,
   get: 4,
   verify: 5,
-  /** One page of a listing. Each worker returns a page for each of its shards. Not public. */
+  /** A query to a worker or a peer, such as a page of a listing (protocol/binary/queries.ts). Not public. */
   list: 6,
   /** Ends the wait or watch with the same `connection` and `attempt`. */
   cancel: 8,
   watch: 9,
-  /**
-   * Force-releases the claim with this `fencingToken`, or all holders if it is 0. `metadata` is the
-   * reason.
-   */
+  /** Force-releases one claim or all holders. `metadata` is the reason. */
   force: 10,
 
   // ---- sent to the session's own slot (key: SESSION_KEY and the session's id)
@@ -28,7 +25,7 @@ export const Kind = {
   sessionRenew: 12,
   sessionEnd: 13,
   sessionGet: 14,
-  /** Registers a slot that is about to hold locks of the session. `fencingToken` is the slot. Not public. */
+  /** Registers a slot that is about to hold locks of the session. Not public. */
   sessionJoin: 15,
   /**
    * Confirms that a registered slot holds locks of the session. From then on, the session ends if that
@@ -40,7 +37,7 @@ export const Kind = {
   stubRenew: 17,
   /** Ends the stub and every claim that is bound to it. */
   stubEnd: 18,
-  /** Grants the claims of an atomic batch in one step. `fencingToken` is the number of claims. */
+  /** Grants the claims of an atomic batch in one step. */
   confirm: 19,
 
   /** Turns an exclusive claim into a shared one. Public; it is last because kinds are never renumbered. */
@@ -52,7 +49,11 @@ export type Kind = (typeof Kind)[keyof typeof Kind];
 export const PING = 7;
 export const KIND_MAX = Kind.downgrade;
 
-const UPKEEP_KINDS = [
+function setOf(...kinds: Kind[]): number {
+  return kinds.reduce<number>((bits, kind) => bits | (1 << kind), 0);
+}
+
+const UPKEEP_KINDS = setOf(
   Kind.renew,
   Kind.release,
   Kind.downgrade,
@@ -61,7 +62,7 @@ const UPKEEP_KINDS = [
   Kind.sessionEnd,
   Kind.stubRenew,
   Kind.stubEnd,
-].reduce((bits, kind) => bits | (1 << kind), 0);
+);
 
 /** Whether ops of this kind keep or free what a client already has. All others are new work. */
 export function isUpkeep(kind: number): boolean {
@@ -117,7 +118,7 @@ export const STUB_KEY = 0x02;
 /** The record of an atomic batch in a slot that has claims of the batch. */
 export const BATCH_KEY = 0x03;
 
-/** Flags of an op record. */
+/** The flags that mean the same on every kind of op. */
 export const OpFlag = {
   /** The response includes every field of the claim, not only the new ones. JSON responses need them. */
   full: 1,
@@ -125,65 +126,76 @@ export const OpFlag = {
   madeToken: 2,
   /** Another process forwarded the op here. It is not forwarded again. */
   forwarded: 4,
-  /**
-   * The token was derived from an Idempotency-Key: the claim's end is remembered for
-   * LIMITS.idempotencyWindowMs.
-   */
-  keyed: 8,
-  /** Only on a get, which reuses the bit of `keyed`: the response also lists the waiters. */
-  waiters: 8,
-  /** A wait or watch that a previous owner of the slot had accepted. A wait keeps its queue position. */
-  resumed: 16,
-  /**
-   * Only on a cancel, which reuses the bit of `resumed`: the client will return through another process, so
-   * its waiter is only detached. Versions that don't know the flag cancel the wait.
-   */
-  detach: 16,
-  /**
-   * Only on a cancel, which reuses the bit of `keyed`: the client's connection has closed, and it may have
-   * sent the wait again on another one. Versions that don't know the flag cancel the wait.
-   */
-  disconnected: 8,
-  /**
-   * Only on a cancel, which reuses the bit of `newStub`: the client has stopped responding, so its waiter is
-   * passed over until the wait is sent again. Versions that don't know the flag cancel the wait.
-   */
-  silent: 64,
   /** The socket `origin` gets an event when the claim is lost or contended. */
   events: 32,
+} as const;
+
+/** The bits of `Op.flags` whose meaning depends on the kind. Forwards carry them, so no flag may change its bit. */
+export const KIND_FLAG_BITS = 8 | 16 | 64;
+
+export interface KindFlag {
+  /** For code that reads or writes bytes instead of an `Op`, and has checked the kind. */
+  readonly bit: number;
+  /** A bit set. */
+  readonly kinds: number;
+}
+
+function flagOf(bit: 8 | 16 | 64, ...kinds: Kind[]): KindFlag {
+  return { bit, kinds: setOf(...kinds) };
+}
+
+/** The flags that only some kinds have. `Op.has` and `Op.set` throw for any other kind. */
+export const KindFlag = {
+  /** The token was derived from an Idempotency-Key: the claim's end is remembered for LIMITS.idempotencyWindowMs. */
+  keyed: flagOf(8, Kind.acquire),
+  /** A wait or watch that a previous owner of the slot had accepted. A wait keeps its queue position. */
+  resumed: flagOf(16, Kind.acquire, Kind.watch),
   /**
    * The session has no locks in this slot yet, so a stub may be created. Without this flag a missing
    * stub means that the session ended.
    */
-  newStub: 64,
+  newStub: flagOf(64, Kind.acquire),
+
   /**
-   * Only on a get, which reuses the bit of `newStub`: the response may be slightly stale. If another
-   * process forwarded the get, that process will cache the response.
+   * The client sent the claim's acquire exactly once, so no copy of it can arrive later. Versions that don't know
+   * the flag ignore it in a forward.
    */
-  cached: 64,
+  sentOnce: flagOf(64, Kind.release),
+
+  /** The response also lists the waiters. */
+  waiters: flagOf(8, Kind.get),
+  /** The response may be slightly stale. If another process forwarded the get, that process will cache it. */
+  cached: flagOf(64, Kind.get),
+
+  // ---- versions that don't know one of these three cancel the wait
+  /** The client's connection has closed, and it may have sent the wait again on another one. */
+  disconnected: flagOf(8, Kind.cancel),
+  /** The client will return through another process, so its waiter is only detached. */
+  detach: flagOf(16, Kind.cancel),
+  /** The client has stopped responding, so its waiter is passed over until the wait is sent again. */
+  silent: flagOf(64, Kind.cancel),
+
+  // ---- versions that don't know these treat every session as narrow (docs/internals/sessions.md)
   /**
-   * Only on a release, which reuses the bit of `newStub`: the client sent the claim's acquire exactly once,
-   * so no copy of it can arrive later. Versions that don't know the flag ignore it in a forward.
+   * The sender knows wide sessions. Such a session lists its slots as bits, and is extended only `afterStubs`. On an
+   * activation, the worker sets the flag if all processes know them, and the slot then stays pending.
    */
-  sentOnce: 64,
+  knowsWide: flagOf(64, Kind.sessionRenew, Kind.sessionGet, Kind.sessionEnd, Kind.sessionActivate),
+  /** All stubs of the wide session are renewed. */
+  afterStubs: flagOf(16, Kind.sessionRenew),
+  /** Widens the session: joins the slot and all lower ones of its place. */
+  widens: flagOf(64, Kind.sessionJoin),
+  /** For the stubs in all slots of the term. */
+  wholeTerm: flagOf(64, Kind.stubRenew, Kind.stubEnd),
   /**
-   * Only on ops on sessions and their stubs, which reuse the bit of `newStub`. Versions that don't know the
-   * flag treat every session as narrow (docs/internals/sessions.md).
-   *
-   *   sessionRenew, -Get, -End  a wide session lists its slots as bits, and sessionRenew doesn't extend it
-   *   sessionJoin               widens the session: joins the slot and all lower ones of its place
-   *   sessionActivate           set by the worker: a wide session keeps the slot pending
-   *   stubRenew, stubEnd        for all slots of the term. A renewal's `fencingToken` is the session's age in ms
+   * With `wholeTerm`: the home lists all slots of this place, and none as active. So the worker may create and remove
+   * stubs on its own.
    */
-  wide: 64,
-  /** Only on a wide sessionRenew, which reuses the bit of `resumed`: all stubs are renewed, so extend it. */
-  afterStubs: 16,
-  /**
-   * Only on a wide stubRenew, which reuses the bit of `resumed`: the home lists all slots of this place, and
-   * none as active. So the worker may create and remove stubs on its own.
-   */
-  opensPlace: 16,
+  opensPlace: flagOf(16, Kind.stubRenew),
 } as const;
+
+const VERIFY_OR_FORCE = setOf(Kind.verify, Kind.force);
+const JOIN_OR_ACTIVATE = setOf(Kind.sessionJoin, Kind.sessionActivate);
 
 /** The acquire options among the fields of `Op`. protocol/acquire-options.ts declares their rules. */
 export type OptionName = 'mode' | 'limit' | 'waitMs' | 'lockDelayMs' | 'permits';
@@ -195,6 +207,7 @@ export class Op {
   /** The buffer that holds the op's strings. Every `…At` field is an offset into it. */
   bytes: Uint8Array = EMPTY;
   kind = 0;
+  /** The bits of `OpFlag` and `KindFlag`. */
   flags = 0;
   /** The requester's id for this op, unique among the open ops of its connection. */
   id = 0;
@@ -222,11 +235,8 @@ export class Op {
   /** JSON text of an object. A renew with length 0 keeps the claim's metadata. */
   metadataAt = 0;
   metadataLength = 0;
-  /**
-   * For a verify, 0 means that the lock token is checked instead. For a forced release, 0 means all
-   * holders. `Kind` describes the other uses.
-   */
-  fencingToken = 0;
+  /** A number whose meaning depends on the kind. Only codecs use it directly; the accessors below name it. */
+  argument = 0;
 
   // ---- optional fields: the acquire options, which are 0 if they were not given
   mode = 0;
@@ -259,6 +269,71 @@ export class Op {
   addressAt = 0;
   addressLength = 0;
 
+  has({ bit, kinds }: KindFlag): boolean {
+    this.requireKind(kinds);
+    return (this.flags & bit) !== 0;
+  }
+
+  set({ bit, kinds }: KindFlag, isSet = true): void {
+    this.requireKind(kinds);
+    this.flags = isSet ? this.flags | bit : this.flags & ~bit;
+  }
+
+  /** The claim that is meant. With 0, a verify checks the lock token instead, and a force ends all holders. */
+  get wantedFencingToken(): number {
+    this.requireKind(VERIFY_OR_FORCE);
+    return this.argument;
+  }
+  set wantedFencingToken(value: number) {
+    this.requireKind(VERIFY_OR_FORCE);
+    this.argument = value;
+  }
+
+  /** The slot in which the session has locks. `slot` is the session's home. */
+  get joinedSlot(): number {
+    this.requireKind(JOIN_OR_ACTIVATE);
+    return this.argument;
+  }
+  set joinedSlot(value: number) {
+    this.requireKind(JOIN_OR_ACTIVATE);
+    this.argument = value;
+  }
+
+  /** How many pending claims the atomic batch must have in the slot. */
+  get claimCount(): number {
+    this.requireKind(1 << Kind.confirm);
+    return this.argument;
+  }
+  set claimCount(value: number) {
+    this.requireKind(1 << Kind.confirm);
+    this.argument = value;
+  }
+
+  /** With `wholeTerm`: the session had lost no lock this long before `receivedAt`. */
+  get sinceIntactMs(): number {
+    this.requireKind(1 << Kind.stubRenew);
+    return this.argument;
+  }
+  set sinceIntactMs(value: number) {
+    this.requireKind(1 << Kind.stubRenew);
+    this.argument = value;
+  }
+
+  /** The index of the shard whose term is asked. A query has no key to hash, so this is kept in `hash`. */
+  get queriedShard(): number {
+    this.requireKind(1 << Kind.list);
+    return this.hash;
+  }
+  set queriedShard(value: number) {
+    this.requireKind(1 << Kind.list);
+    this.hash = value;
+  }
+
+  private requireKind(kinds: number): void {
+    if ((kinds & (1 << this.kind)) === 0)
+      throw new TypeError(`an op of kind "${KIND_NAMES[this.kind]}" has no such flag or field`);
+  }
+
   /** No server had read the request before this time. */
   get earliestReceivedAt(): number {
     return this.receivedAt - this.transitMs;
@@ -266,7 +341,7 @@ export class Op {
 
   /** Whether this is a get that accepts a slightly stale response. */
   get isCachedRead(): boolean {
-    return this.kind === Kind.get && (this.flags & OpFlag.cached) !== 0;
+    return this.kind === Kind.get && this.has(KindFlag.cached);
   }
 
   /**
@@ -318,13 +393,13 @@ export class Op {
     this.addressLength = address.length;
   }
 
-  /** Resets kind, flags, TTL, fencing token, strings and optional fields. */
+  /** Resets kind, flags, TTL, argument, strings and optional fields. */
   clear(): void {
     this.makePlain();
     this.kind = 0;
     this.flags = 0;
     this.ttlMs = 0;
-    this.fencingToken = 0;
+    this.argument = 0;
     this.keyLength = 0;
     this.tokenLength = 0;
     this.ownerLength = 0;

@@ -84,7 +84,7 @@ function expectUnderstood(op: ServerOp, call: Call): void {
     expect(textOf(op, op.ownerAt, op.ownerLength)).toBe(call.terms.owner);
   }
   if (call.op === Op.force) expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.terms.reason);
-  if (call.op === Op.force) expect(op.fencingToken).toBe(call.terms.fencingToken);
+  if (call.op === Op.force) expect(op.argument).toBe(call.terms.fencingToken);
 }
 
 test('the server decodes every request that the client encodes', () => {

@@ -248,7 +248,7 @@ function opOf(request: BinaryRequest, id: number): Op {
   op.id = id;
   op.flags = request.flags ?? 0;
   op.ttlMs = request.ttlMs ?? 0;
-  op.fencingToken = request.fencingToken ?? 0;
+  op.argument = request.fencingToken ?? 0;
   op.bytes = Buffer.concat([name, token, owner]);
   op.keyLength = name.length;
   op.tokenAt = name.length;

@@ -2,6 +2,7 @@
 import {
   BATCH_KEY,
   Kind,
+  KindFlag,
   Mode,
   type MODE_NAMES,
   Op,
@@ -34,7 +35,7 @@ export interface OpWords {
   readonly session?: string;
   readonly batch?: string;
   readonly principal?: string;
-  readonly flags?: readonly (keyof typeof OpFlag)[];
+  readonly flags?: readonly (keyof typeof OpFlag | keyof typeof KindFlag)[];
   readonly connection?: number;
   readonly attempt?: number;
   readonly id?: number;
@@ -82,6 +83,7 @@ export function keyOf(words: OpWords): Uint8Array {
   return Uint8Array.from([...encoder.encode(namespaceOf(words.name)), mark, ...tokenBytes(id)]);
 }
 
+const FLAGS = { ...OpFlag, ...KindFlag };
 const NOTHING = new Uint8Array(0);
 const OTHER_BYTES = Uint8Array.of(1, 2, 3, 4, 5);
 
@@ -118,7 +120,7 @@ export function opOf(words: OpWords): Op {
 
 function setNumbers(op: Op, words: OpWords): void {
   op.ttlMs = words.ttlMs ?? 0;
-  op.fencingToken = words.fencingToken ?? 0;
+  op.argument = words.fencingToken ?? 0;
   op.mode = Mode[words.mode ?? 'exclusive'];
   op.limit = words.limit ?? 0;
   op.permits = words.permits ?? 0;
@@ -131,5 +133,8 @@ function setNumbers(op: Op, words: OpWords): void {
   op.setAddress(Buffer.from(words.address ?? '', 'hex'));
   op.receivedAt = words.receivedAt ?? 0;
   op.transitMs = words.transitMs ?? 0;
-  for (const flag of words.flags ?? []) op.flags |= OpFlag[flag];
+  for (const flag of words.flags ?? []) {
+    const meaning = FLAGS[flag];
+    op.flags |= typeof meaning === 'number' ? meaning : meaning.bit;
+  }
 }

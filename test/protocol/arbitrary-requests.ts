@@ -118,7 +118,7 @@ export function write(out: GrowingBytes, given: Partial<RequestFields>): void {
   op.id = given.id ?? 1;
   op.flags = given.flags ?? 0;
   op.ttlMs = given.ttlMs ?? 0;
-  op.fencingToken = given.fencingToken ?? 0;
+  op.argument = given.fencingToken ?? 0;
   op.mode = given.mode ?? 0;
   op.limit = given.limit ?? 0;
   op.waitMs = given.waitMs ?? 0;

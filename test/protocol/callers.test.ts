@@ -1,6 +1,6 @@
 /** JSON requests with callers, sessions and Idempotency-Keys, and forced releases. */
 import { describe, expect, test } from 'vitest';
-import { Kind, OpFlag } from '../../src/platform/op.ts';
+import { Kind, KindFlag, OpFlag } from '../../src/platform/op.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { type Fields, Place } from '../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../src/protocol/json/request.ts';
@@ -35,7 +35,7 @@ test('an op retains nothing from the previous request', () => {
     idempotencyKey: 'k',
   };
   const builder = build(Kind.acquire, fields, Place.socket, SOMEBODY);
-  expect(builder.op.flags).toBe(OpFlag.full | OpFlag.keyed);
+  expect(builder.op.flags).toBe(OpFlag.full | KindFlag.keyed.bit);
   builder.begin(Kind.acquire, '', ANONYMOUS);
   builder.fields({ name: 'a' }, Place.socket, []);
   builder.end(KEYED_TOKENS);
@@ -109,7 +109,7 @@ describe('Idempotency-Key', () => {
     ]) {
       const { op } = built;
       expect(built.problems).toEqual([]);
-      expect(op.flags).toBe(OpFlag.full | OpFlag.keyed);
+      expect(op.flags).toBe(OpFlag.full | KindFlag.keyed.bit);
       expect(op.bytes.subarray(op.tokenAt, op.tokenAt + op.tokenLength)).toEqual(expected);
       expect(built.lockToken.replaceAll('-', '')).toBe(expected.toString('hex'));
     }
@@ -166,9 +166,9 @@ describe('a forced release', () => {
 
   test('of all holders, or of one', () => {
     const all = force({ force: 'true', reason: 'the größe is stuck' });
-    expect([all.problems, all.op.fencingToken]).toEqual([[], 0]);
+    expect([all.problems, all.op.wantedFencingToken]).toEqual([[], 0]);
     expect(textOf(all, all.op.metadataAt, all.op.metadataLength)).toBe('the größe is stuck');
-    expect(force({ force: 'true', reason: 'r', fencingToken: '42' }).op.fencingToken).toBe(42);
+    expect(force({ force: 'true', reason: 'r', fencingToken: '42' }).op.wantedFencingToken).toBe(42);
   });
 
   test.each<[string, Record<string, string>]>([

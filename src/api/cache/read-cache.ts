@@ -20,7 +20,7 @@ import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { type Op, OpFlag } from '../../platform/op.ts';
+import { KindFlag, type Op } from '../../platform/op.ts';
 import type { Log } from '../../platform/log.ts';
 import { ResponseGroups, type Deliver } from '../../cluster/peers/response-groups.ts';
 import { appendAged, readAge } from '../../protocol/binary/aged-response.ts';
@@ -161,7 +161,7 @@ export class RedisReadCache implements Reader {
     const key = this.keyOfOp(op);
     if (this.respondFromRecent(key, op) || this.partOf(op.hash).read(key, op)) return true;
     this.unavailable++;
-    op.flags &= ~OpFlag.cached;
+    op.set(KindFlag.cached, false);
     return false;
   }
 
@@ -204,7 +204,7 @@ export class RedisReadCache implements Reader {
 
   failed(op: Op): void {
     this.unavailable++;
-    op.flags &= ~OpFlag.cached;
+    op.set(KindFlag.cached, false);
     this.dependencies.askOwner(op);
   }
 

@@ -3,7 +3,7 @@
  * the ops that its steps send.
  */
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
-import { BATCH_KEY, type Op, OpFlag } from '../../platform/op.ts';
+import { BATCH_KEY, KindFlag, type Op } from '../../platform/op.ts';
 import { makeToken } from '../../protocol/token.ts';
 import { clearOp, principalOf, SessionName } from './sessions/session-name.ts';
 
@@ -116,9 +116,9 @@ export class BatchItems {
     op.namespaceLength = namespaceLength;
     op.batchAt = record.length;
     op.batchLength = BATCH_ID_BYTES;
-    op.flags &= ~OpFlag.newStub;
+    op.set(KindFlag.newStub, false);
     if (membership === undefined) return;
-    if (membership.isNew) op.flags |= OpFlag.newStub;
+    if (membership.isNew) op.set(KindFlag.newStub);
     op.ttlMs = membership.ttlMs;
   }
 

@@ -30,7 +30,7 @@
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op, OpFlag } from '../../platform/op.ts';
+import { Kind, KindFlag, Op } from '../../platform/op.ts';
 import { type OpResponse, ResponseBytes } from '../../protocol/binary/response.ts';
 import { copyOf } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
@@ -214,7 +214,7 @@ class Batch implements AtomicBatch {
       send: (part, done) => {
         part.confirmedFrom = calls.clock.now();
         batch.ofStub(op, Kind.confirm, batch.receivedAt);
-        op.fencingToken = part.taken;
+        op.claimCount = part.taken;
         calls.callAt(part.slot, op, RetryOn.shed, done);
       },
       responded: (part, reply) => this.confirmed(part, reply),
@@ -334,7 +334,7 @@ class Batch implements AtomicBatch {
         else {
           batch.ofClaim(op, Kind.release, item);
           // The end of the stub stops late acquires. A token that was never confirmed stays usable for a retry.
-          op.flags |= OpFlag.sentOnce;
+          op.set(KindFlag.sentOnce);
         }
         calls.callAt(slot, op, RetryOn.shed, done);
       },

@@ -15,7 +15,7 @@
 import { type BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op, OpFlag } from '../../platform/op.ts';
+import { Kind, KindFlag, Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
 import type { OpResponse } from '../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../protocol/caller.ts';
@@ -83,7 +83,7 @@ export class Orphans {
   private send(record: BatchBytes, slot: number, delayMs: number, hasEnded: boolean): void {
     const { calls } = this;
     readRecord(record, 0, op);
-    if (hasEnded) op.flags |= OpFlag.sentOnce;
+    if (hasEnded) op.set(KindFlag.sentOnce);
     op.receivedAt = calls.clock.now();
     calls.callAt(slot, op, RetryOn.never, ({ response }) => {
       if (response.code === 0 || delayMs >= ORPHAN_RETRY_MS_MAX || calls.isClosed) return;

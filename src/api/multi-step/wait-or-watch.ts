@@ -4,7 +4,7 @@
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import { Kind, KindFlag, type Op, OpFlag } from '../../platform/op.ts';
 import { KeptOps } from './kept-ops.ts';
 import type { OpenRequest, Responder } from '../connections/open-request.ts';
 
@@ -82,7 +82,8 @@ export class WaitOrWatch implements OpenRequest {
     this.isInSession = op.sessionLength > 0;
     this.until = op.receivedAt + (op.kind === Kind.watch ? requestTimeoutMs : op.waitMs);
     // A token derived from an Idempotency-Key can be found again by retrying the request.
-    this.madeToken = (op.flags & (OpFlag.madeToken | OpFlag.keyed)) === OpFlag.madeToken;
+    this.madeToken =
+      op.kind === Kind.acquire && (op.flags & OpFlag.madeToken) !== 0 && !op.has(KindFlag.keyed);
   }
 
   get isEnding(): boolean {
@@ -95,10 +96,10 @@ export class WaitOrWatch implements OpenRequest {
   }
 
   /** Tells the worker whether the client may continue this wait, at its position in the queue. */
-  get cancelFlags(): number {
-    if (this.isSilent) return OpFlag.silent;
-    if (this.kind !== Kind.acquire || this.madeToken || this.ending === 'cancelled') return 0;
-    return this.ending === 'draining' ? OpFlag.detach : OpFlag.disconnected;
+  get cancelFlag(): KindFlag | undefined {
+    if (this.isSilent) return KindFlag.silent;
+    if (this.kind !== Kind.acquire || this.madeToken || this.ending === 'cancelled') return undefined;
+    return this.ending === 'draining' ? KindFlag.detach : KindFlag.disconnected;
   }
 
   setSilent(isSilent: boolean): void {

@@ -31,7 +31,7 @@ import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op, OpFlag } from '../../platform/op.ts';
+import { Kind, KindFlag, Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
 import {
   RESPONSE_ID_AT,
@@ -318,7 +318,7 @@ export class WaitsAndWatches implements Connection, Waits {
     const { op } = this;
     request.read(op);
     request.isResumed = true;
-    op.flags |= OpFlag.resumed;
+    op.set(KindFlag.resumed);
     op.receivedAt = now;
     if (op.kind === Kind.acquire) op.waitMs = Math.max(1, Math.ceil(request.until - now));
     this.beginAttempt(request, op, now);
@@ -349,7 +349,8 @@ export class WaitsAndWatches implements Connection, Waits {
     const { op } = this;
     request.read(op);
     op.kind = kind;
-    op.flags = kind === Kind.cancel ? request.cancelFlags : 0;
+    op.flags = 0;
+    if (kind === Kind.cancel && request.cancelFlag !== undefined) op.set(request.cancelFlag);
     op.id = id;
     op.connection = this.number;
     op.attempt = kind === Kind.cancel ? request.lastAttempt : 0;

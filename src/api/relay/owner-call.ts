@@ -1,7 +1,7 @@
-/** Sends one call over the link to an owner (protocol/binary/relay.ts). */
+/** Sends one call over the link to an owner (protocol/binary/queries.ts). */
 import { codeOfWire } from '../../platform/errors.ts';
 import { readActivity } from '../../protocol/binary/activity.ts';
-import { relayedCall } from '../../protocol/binary/relay.ts';
+import { queryOp } from '../../protocol/binary/queries.ts';
 import { OpResponse, readResponse } from '../../protocol/binary/response.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
@@ -28,7 +28,7 @@ export function callOwner(
   errorOf: (cause: string | undefined) => Error,
 ): Promise<object> {
   const { connections, routing } = core;
-  const op = relayedCall(call);
+  const op = queryOp({ type: 'relay', call: JSON.stringify(call) });
   connections.open++;
   const result = new Promise<object>((resolve, reject) => {
     const fail = (cause: string | undefined): void => reject(errorOf(cause));

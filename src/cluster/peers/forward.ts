@@ -12,7 +12,7 @@
  * it (storage/slots/formats.ts).
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import { Kind, KIND_FLAG_BITS, type Op, OpFlag } from '../../platform/op.ts';
 import { checkOptionRanges } from '../../protocol/acquire-options.ts';
 import { copyBytes, type GrowingBytes } from '../../protocol/bytes.ts';
 import {
@@ -29,7 +29,7 @@ import {
 import { readOptions, writeOptions } from '../../protocol/binary/options.ts';
 
 const FORWARD_HEAD_BYTES = 11;
-const FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.keyed | OpFlag.resumed | OpFlag.events | OpFlag.newStub;
+const FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.events | KIND_FLAG_BITS;
 const HAS_OPTIONAL = 0x80;
 const HAS_ADDRESS = OpFlag.forwarded;
 const WAITED_MS_MAX = 0xffff_ffff;

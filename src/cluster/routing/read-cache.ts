@@ -1,4 +1,4 @@
-import { type Op, OpFlag } from '../../platform/op.ts';
+import { KindFlag, type Op } from '../../platform/op.ts';
 
 /** Serves cached reads. */
 export interface ReadCache {
@@ -20,7 +20,7 @@ export interface ReadChecker {
 /** Without a cache, a cached read is served as a strong read. */
 export const NO_READ_CACHE: ReadCache = {
   take(op) {
-    op.flags &= ~OpFlag.cached;
+    op.set(KindFlag.cached, false);
     return false;
   },
   takeOwn: () => false,

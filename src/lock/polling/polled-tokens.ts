@@ -13,7 +13,7 @@
  *
  * Nothing here is stored. Without an entry the token is simply ended, so forgetting one costs the caller one try.
  */
-import { type Op, OpFlag } from '../../platform/op.ts';
+import { KindFlag, type Op } from '../../platform/op.ts';
 import { latin1 } from '../latin1.ts';
 
 /** Per arena, which keeps two generations: under 1 MiB. */
@@ -46,7 +46,7 @@ export class PolledToken {
   /** Counts the acquire, and returns whether it may get the lock. */
   accepts(op: Op): boolean {
     // A resumed wait doesn't show when it was first read.
-    if (op.flags & OpFlag.resumed || op.earliestReceivedAt <= this.releasedAt) return false;
+    if (op.has(KindFlag.resumed) || op.earliestReceivedAt <= this.releasedAt) return false;
     if (this.releases === 0) return this.isAccepted;
     this.isAccepted = this.releases <= this.releasesBeforeLastTry;
     this.releasesBeforeLastTry = this.releases;
@@ -87,7 +87,7 @@ export class PolledTokens {
 
   /** The op's token, if a release that found no claim has ended it. An Idempotency-Key is never used again. */
   find(slot: ServedSlot, op: Op, now: number): PolledToken | undefined {
-    return op.flags & OpFlag.keyed ? undefined : this.get(keyOf(slot, op), now);
+    return op.has(KindFlag.keyed) ? undefined : this.get(keyOf(slot, op), now);
   }
 
   private get(key: string, now: number): PolledToken | undefined {

@@ -6,7 +6,7 @@
  * units of 8 bytes. `table` is the index of a slot's table in the arena.
  */
 import { copyWords, equalWords } from '../../platform/byte-ranges.ts';
-import { OpFlag } from '../../platform/op.ts';
+import { KindFlag } from '../../platform/op.ts';
 import { GRANTED_UNIT_MS } from '../held-time.ts';
 import type { Arena } from './arena.ts';
 import { BLOCK_CLASSES } from './block-classes.ts';
@@ -160,7 +160,7 @@ export function hasOwnTime(arena: Arena, at: number): boolean {
  * acquire, and this worker doesn't either if the claim is older than `servedFrom` (see Slot).
  */
 export function mustRememberToken(arena: Arena, at: number, opFlags: number, servedFrom: number): boolean {
-  if ((opFlags & OpFlag.sentOnce) === 0) return true;
+  if ((opFlags & KindFlag.sentOnce.bit) === 0) return true;
   return (arena.u32[2 * at + MORE] & MAY_HAVE_COPY) !== 0 || arena.f64[at] <= servedFrom;
 }
 

@@ -1,40 +1,8 @@
-/**
- * The query for another process's activity, used to compute cluster totals. That process's front
- * responds directly, with the JSON of its `GET /v1/activity`.
- *
- * The query is an Op of kind list with a one-byte token; ordinary listings have no token. Versions that
- * don't support the query return an empty listing page (page.ts).
- */
+/** The response of another process's front to a query (queries.ts): the JSON of its activity, or of a relayed call. */
 import { Buffer } from 'node:buffer';
-import { Kind, Op } from '../../platform/op.ts';
 import { OpResponse, Section, writeResponse, type ResponseBytes } from './response.ts';
 
 const response = new OpResponse();
-
-export function activityQuery(): Op {
-  const op = new Op();
-  op.kind = Kind.list;
-  op.bytes = new Uint8Array(1);
-  op.tokenLength = 1;
-  return op;
-}
-
-/**
- * Also requests the samples of at least the last `historyMs`. The token's byte holds the base-2 logarithm,
- * because 0.1.0 would read other fields as parameters of a listing. 0.2.0 ignores the byte.
- */
-export function requestHistory(op: Op, historyMs: number): void {
-  op.bytes[op.tokenAt] = Math.min(255, Math.ceil(Math.log2(historyMs)));
-}
-
-/** Returns 0 if the query requests no samples. */
-export function requestedHistoryMs({ bytes, tokenAt }: Op): number {
-  return bytes[tokenAt] === 0 ? 0 : 2 ** bytes[tokenAt];
-}
-
-export function isActivityQuery({ kind, tokenLength }: Op): boolean {
-  return kind === Kind.list && tokenLength === 1;
-}
 
 export function writeActivity(target: ResponseBytes, id: number, activity: string): void {
   response.id = id;

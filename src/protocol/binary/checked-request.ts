@@ -4,7 +4,7 @@
  * covers every kind of op, including the kinds that clients cannot send.
  *
  *   request := size:u16 kind:u8 0:u8 id:u32 field* key string*      little-endian
- *     field  := ttlMs:u32? fencingToken:u64? keyLength:u16 tokenLength:u8? ownerLength:u16? metadataLength:u16?
+ *     field  := ttlMs:u32? argument:u64? keyLength:u16 tokenLength:u8? ownerLength:u16? metadataLength:u16?
  *     string := token? owner? metadata?
  *
  * FIELDS says which fields a kind has. For most kinds they are the same as in the public
@@ -15,13 +15,13 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Kind, KIND_MAX, type Op, PING } from '../../platform/op.ts';
 import { type GrowingBytes, readU64, writeU64 } from '../bytes.ts';
 import { checkTtl, UUID_BYTES } from '../field-checks.ts';
-import { isRelayedCall } from './relay.ts';
+import { queryTypeOf } from './queries.ts';
 
 export const REQUEST_HEAD_BYTES = 8;
 const KEY_BYTES_MAX = LIMITS.namespaceBytesMax + 1 + LIMITS.nameBytesMax;
 
-const Field = { ttl: 1, fencing: 2, token: 4, owner: 8, metadata: 16 } as const;
-const ALL = Field.ttl | Field.fencing | Field.token | Field.owner | Field.metadata;
+const Field = { ttl: 1, argument: 2, token: 4, owner: 8, metadata: 16 } as const;
+const ALL = Field.ttl | Field.argument | Field.token | Field.owner | Field.metadata;
 
 /**
  * Optional fields by kind; every kind has a key. Rare kinds carry all fields, so that a
@@ -33,9 +33,9 @@ FIELDS[Kind.renew] = Field.ttl | Field.token | Field.metadata;
 FIELDS[Kind.release] = Field.token;
 FIELDS[Kind.downgrade] = Field.token;
 FIELDS[Kind.get] = 0;
-FIELDS[Kind.verify] = Field.fencing | Field.token;
+FIELDS[Kind.verify] = Field.argument | Field.token;
 FIELDS[Kind.watch] = 0;
-FIELDS[Kind.force] = Field.fencing | Field.metadata;
+FIELDS[Kind.force] = Field.argument | Field.metadata;
 
 /** Size of the head and the fixed fields, by kind. */
 const FIXED_BYTES = FIELDS.map(
@@ -43,7 +43,7 @@ const FIXED_BYTES = FIELDS.map(
     REQUEST_HEAD_BYTES +
     2 +
     (fields & Field.ttl ? 4 : 0) +
-    (fields & Field.fencing ? 8 : 0) +
+    (fields & Field.argument ? 8 : 0) +
     (fields & Field.token ? 1 : 0) +
     (fields & Field.owner ? 2 : 0) +
     (fields & Field.metadata ? 2 : 0),
@@ -67,8 +67,8 @@ export function writeCheckedRequest(out: GrowingBytes, op: Op): number {
     view.setUint32(field, op.ttlMs, true);
     field += 4;
   }
-  if (fields & Field.fencing) {
-    writeU64(view, field, op.fencingToken);
+  if (fields & Field.argument) {
+    writeU64(view, field, op.argument);
     field += 8;
   }
   view.setUint16(field, op.keyLength, true);
@@ -126,8 +126,8 @@ export function readCheckedRequest(
   let field = at + REQUEST_HEAD_BYTES;
   op.ttlMs = fields & Field.ttl ? view.getUint32(field, true) : 0;
   if (fields & Field.ttl) field += 4;
-  op.fencingToken = fields & Field.fencing ? readU64(view, field) : 0;
-  if (fields & Field.fencing) field += 8;
+  op.argument = fields & Field.argument ? readU64(view, field) : 0;
+  if (fields & Field.argument) field += 8;
   op.keyLength = view.getUint16(field, true);
   field += 2;
   op.tokenLength = fields & Field.token ? view.getUint8(field++) : 0;
@@ -144,15 +144,16 @@ export function readCheckedRequest(
 /** Whether the sizes are within the limits that tables and buffers are dimensioned for. */
 function isPlausible(op: Op): boolean {
   if (op.keyLength > KEY_BYTES_MAX || op.ownerLength > LIMITS.ownerBytesMax) return false;
-  if (op.fencingToken > Number.MAX_SAFE_INTEGER) return false;
+  if (op.argument > Number.MAX_SAFE_INTEGER) return false;
   // A relayed call stays in the front.
-  if (op.metadataLength > LIMITS.metadataBytesMax) return isRelayedCall(op);
+  if (op.metadataLength > LIMITS.metadataBytesMax)
+    return op.kind === Kind.list && queryTypeOf(op) === 'relay';
   if (op.kind === Kind.list) return op.tokenLength <= LIMITS.tokenBytesMax;
   if (op.keyLength === 0 || (op.ttlMs !== 0 && checkTtl(op.ttlMs) !== '')) return false;
   if (!isTokenLength(op.tokenLength)) return false;
   if (op.kind > Kind.list) return true;
-  if (op.tokenLength === 0) return op.kind === Kind.get || (op.kind === Kind.verify && op.fencingToken !== 0);
-  return op.fencingToken === 0;
+  if (op.tokenLength === 0) return op.kind === Kind.get || (op.kind === Kind.verify && op.argument !== 0);
+  return op.argument === 0;
 }
 
 /** Whether a token or session id can have this length in its stored form. 0 (absent) is allowed. */

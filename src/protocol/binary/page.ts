@@ -17,7 +17,7 @@
  * collected. The covers show whether all pages together have a gap, or whether two pages
  * include the same slot.
  *
- * The request is a list query (list-query.ts), whose `hash` is the index of the shard in the shards file.
+ * The request is a list query (queries.ts), whose `queriedShard` is the index of the shard in the shards file.
  */
 import { copyBytes, type GrowingBytes, need, ProtocolError, type ByteSource } from '../bytes.ts';
 import {

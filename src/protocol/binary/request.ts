@@ -21,7 +21,7 @@
  * If the sizes in a frame do not add up, the whole frame is rejected before any request is parsed. An
  * invalid request in a valid frame is rejected individually.
  */
-import { Kind, type Op, OpFlag, PING } from '../../platform/op.ts';
+import { Kind, KindFlag, type Op, OpFlag, PING } from '../../platform/op.ts';
 import { checkOptionRanges, dropDefaultPermits, findOptionConflict } from '../acquire-options.ts';
 import { readU64 } from '../bytes.ts';
 import type { CallerBytes } from '../caller.ts';
@@ -135,8 +135,8 @@ export function parseRequest(
   if (flags !== 0) {
     if ((flags & ~flagsOf(kind, hasSentOnce)) !== 0) return 'this op does not support these flags';
     if (flags & Flag.events) op.flags |= OpFlag.events;
-    if (flags & Flag.cached) op.flags |= OpFlag.cached;
-    if (flags & Flag.sentOnce) op.flags |= OpFlag.sentOnce;
+    if (flags & Flag.cached) op.set(KindFlag.cached);
+    if (flags & Flag.sentOnce) op.set(KindFlag.sentOnce);
   }
   op.keyAt = at + fixed;
   const error = parseBody(view, at, size, flags, op, caller, keyedTokens);
@@ -270,7 +270,7 @@ function checkKeyed(
   copyStrings(view, op, caller);
   const lockKey = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
   addToken(op, keyedTokens.token(caller.principal, lockKey, idempotencyKey));
-  op.flags |= OpFlag.keyed;
+  op.set(KindFlag.keyed);
   return '';
 }
 
@@ -289,27 +289,27 @@ function parseRenew(view: DataView, at: number, size: number, op: Op): string {
 }
 
 function parseVerify(view: DataView, at: number, size: number, op: Op): string {
-  op.fencingToken = readU64(view, at + 8);
+  op.wantedFencingToken = readU64(view, at + 8);
   op.keyLength = view.getUint16(at + 16, true);
   op.tokenLength = view.getUint8(at + 18);
   const error = checkStrings(view, op, at + size);
   if (error !== '') return error;
-  if (op.fencingToken > Number.MAX_SAFE_INTEGER) return FENCING;
-  if (op.fencingToken !== 0 && op.tokenLength !== 0)
+  if (op.wantedFencingToken > Number.MAX_SAFE_INTEGER) return FENCING;
+  if (op.wantedFencingToken !== 0 && op.tokenLength !== 0)
     return 'give either a fencing token or a lock token, not both';
-  return op.fencingToken !== 0 ? '' : checkLockToken(op);
+  return op.wantedFencingToken !== 0 ? '' : checkLockToken(op);
 }
 
 const FENCING = 'a fencing token must be at most 2^53 - 1';
 
 function parseForce(view: DataView, at: number, size: number, op: Op): string {
-  op.fencingToken = readU64(view, at + 8);
+  op.wantedFencingToken = readU64(view, at + 8);
   op.keyLength = view.getUint16(at + 16, true);
   const reasonLength = view.getUint16(at + 18, true);
   const reasonAt = op.keyAt + op.keyLength;
   const error = checkStrings(view, op, at + size - reasonLength);
   if (error !== '') return error;
-  if (op.fencingToken > Number.MAX_SAFE_INTEGER) return FENCING;
+  if (op.wantedFencingToken > Number.MAX_SAFE_INTEGER) return FENCING;
   op.metadataAt = reasonAt;
   op.metadataLength = reasonLength;
   return checkReason(op.bytes, reasonAt, reasonLength);

@@ -5,7 +5,7 @@
  */
 import type { Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
+import { Kind, KindFlag, Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
 import {
   type AcquireOption,
   dropDefaultPermits,
@@ -210,14 +210,14 @@ export class OpBuilder {
     if (op.keyLength === 0) this.problem(this.at('name'), 'missing: the name of the lock');
     else if (op.kind === Kind.acquire) this.endAcquire(keyedTokens);
     else if (op.kind === Kind.verify) {
-      if ((op.fencingToken !== 0) === (op.tokenLength !== 0)) {
+      if ((op.wantedFencingToken !== 0) === (op.tokenLength !== 0)) {
         this.problem(this.at('fencingToken'), 'give either fencingToken or lockToken, not both');
       }
     } else if (op.kind === Kind.force && op.metadataLength === 0) {
       this.problem(this.at('reason'), 'missing: why the lock is released by force');
-    } else if (op.isCachedRead && (op.flags & OpFlag.waiters) !== 0) {
+    } else if (op.isCachedRead && op.has(KindFlag.waiters)) {
       // The cache does not store waiters, and a strong read always satisfies a cached one.
-      op.flags &= ~OpFlag.cached;
+      op.set(KindFlag.cached, false);
     } else if (needsLockToken(op.kind) && op.tokenLength === 0) {
       this.problem(this.at('lockToken'), 'missing: the lock token of the claim');
     }
@@ -272,7 +272,7 @@ export class OpBuilder {
     const from = this.idempotencyKeyAt;
     const idempotencyKey = bytes.subarray(from, from + this.idempotencyKeyLength);
     this.addToken(keyedTokens.token(this.caller.principal, key, idempotencyKey));
-    op.flags |= OpFlag.keyed;
+    op.set(KindFlag.keyed);
   }
 
   private endSession(): void {
@@ -315,12 +315,12 @@ export class OpBuilder {
       case 'fencingToken':
         return this.fencingToken(value, pointer);
       case 'consistency':
-        if (value === 'cached') this.op.flags |= OpFlag.cached;
+        if (value === 'cached') this.op.set(KindFlag.cached);
         else if (value !== 'strong') this.problem(pointer, 'must be strong or cached');
         return;
       case 'waiters':
       case 'sentOnce':
-        if (value === true) this.op.flags |= OpFlag[field];
+        if (value === true) this.op.set(KindFlag[field]);
         else if (value !== false) this.problem(pointer, 'must be true or false');
         return;
       default:
@@ -407,7 +407,7 @@ export class OpBuilder {
   private fencingToken(value: unknown, pointer: string): void {
     if (!Number.isSafeInteger(value) || (value as number) < 1) {
       this.problem(pointer, 'must be an integer from 1 to 2^53 - 1');
-    } else this.op.fencingToken = value as number;
+    } else this.op.wantedFencingToken = value as number;
   }
 
   private addGeneratedToken(): void {

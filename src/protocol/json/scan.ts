@@ -9,7 +9,7 @@
  * function takes an offset, and returns the offset after what it has read, or FAILED.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Mode, MODE_NAMES, type Op, OpFlag } from '../../platform/op.ts';
+import { Kind, KindFlag, Mode, MODE_NAMES, type Op } from '../../platform/op.ts';
 import { hasByte, hasUnprintableByte } from '../../platform/byte-ranges.ts';
 import { checkPrintableName, checkToken, packUuid, UUID_BYTES, UUID_TEXT_BYTES } from '../field-checks.ts';
 import { JSON_OPS } from './fields.ts';
@@ -106,7 +106,7 @@ const OPS = [...JSON_OPS]
   .filter(([, kind]) => kind !== Kind.verify && kind !== Kind.downgrade)
   .map(([name, kind]) => ({ name: new Literal(`"${name}"`), value: kind }));
 const MODES = MODE_NAMES.map((name, mode) => ({ name: new Literal(`"${name}"`), value: mode + 1 }));
-const TRUE = [{ name: new Literal('true'), value: OpFlag.sentOnce }];
+const TRUE = [{ name: new Literal('true'), value: KindFlag.sentOnce.bit }];
 
 class JsonScan {
   readonly view = view;

@@ -29,7 +29,7 @@ export const RecordField = {
   CONNECTION: 8, // u32
   HASH: 12, // u32
   RECEIVED_AT: 16, // f64
-  FENCING_TOKEN: 24, // f64
+  ARGUMENT: 24, // f64
   TTL: 32, // u32
   ORIGIN: 36, // u32
   SLOT: 40, // u16
@@ -45,8 +45,7 @@ export const RecordField = {
 /** Bits of the kind byte. */
 export const RecordBits = { HAS_MORE: 0x80, HAS_ADDRESS: 0x40, KIND_BITS: 0x3f } as const;
 
-const { SIZE, KIND, FLAGS, ID, CONNECTION, HASH, RECEIVED_AT, FENCING_TOKEN, TTL, ORIGIN, SLOT } =
-  RecordField;
+const { SIZE, KIND, FLAGS, ID, CONNECTION, HASH, RECEIVED_AT, ARGUMENT, TTL, ORIGIN, SLOT } = RecordField;
 const { KEY_LENGTH, OWNER_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, PRINCIPAL_LENGTH, TRANSIT, KEY } =
   RecordField;
 const { HAS_MORE, HAS_ADDRESS, KIND_BITS } = RecordBits;
@@ -93,7 +92,7 @@ export function writeRecord(batch: BatchBytes, op: Op): void {
   view.setUint32(at + CONNECTION, op.connection, true);
   view.setUint32(at + HASH, op.hash, true);
   view.setFloat64(at + RECEIVED_AT, op.receivedAt, true);
-  view.setFloat64(at + FENCING_TOKEN, op.fencingToken, true);
+  view.setFloat64(at + ARGUMENT, op.argument, true);
   view.setUint32(at + TTL, op.ttlMs, true);
   view.setUint16(at + SLOT, op.slot, true);
   view.setUint16(at + KEY_LENGTH, op.keyLength, true);
@@ -172,7 +171,7 @@ export function readRecord(batch: BatchBytes, at: number, op: Op): number {
   op.connection = view.getUint32(at + CONNECTION, true);
   op.hash = view.getUint32(at + HASH, true);
   op.receivedAt = view.getFloat64(at + RECEIVED_AT, true);
-  op.fencingToken = view.getFloat64(at + FENCING_TOKEN, true);
+  op.argument = view.getFloat64(at + ARGUMENT, true);
   op.ttlMs = view.getUint32(at + TTL, true);
   op.slot = view.getUint16(at + SLOT, true);
   op.keyLength = view.getUint16(at + KEY_LENGTH, true);

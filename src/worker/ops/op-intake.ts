@@ -11,7 +11,7 @@
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
-import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import { Kind, KindFlag, type Op, OpFlag } from '../../platform/op.ts';
 import { RESPONSE_CODE_AT, writeResponse } from '../../protocol/binary/response.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { type BatchBytes, sizeAt, slotAt } from '../channel/op-record.ts';
@@ -181,7 +181,7 @@ export class OpIntake {
     this.host.counters.countGeneralPath(this.fastPath.reason);
     if (op.isCachedRead) {
       this.attached.cachedNames.add(owned.slot, op);
-      op.flags &= ~OpFlag.cached;
+      op.set(KindFlag.cached, false);
     }
     if (op.lockDelayMs > 0) this.host.ttls.sawLockDelay();
     if (op.kind >= Kind.sessionActivate && this.decideWide(op, now)) return;
@@ -215,9 +215,9 @@ export class OpIntake {
     const { shard, attached, roundTrips } = this;
     // An older process can only notice lost locks in slots that are active.
     if (op.kind === Kind.sessionActivate && writableFormats(shard.living.values()).sessions > 0)
-      op.flags |= OpFlag.wide;
+      op.set(KindFlag.knowsWide);
     if (op.kind !== Kind.stubRenew && op.kind !== Kind.stubEnd) return false;
-    if ((op.flags & OpFlag.wide) === 0) {
+    if (!op.has(KindFlag.wholeTerm)) {
       this.host.slots.sessions.close(op, shard.index);
       return false;
     }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { CacheChecker } from '../../../src/api/cache/checker.ts';
-import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../src/platform/op.ts';
 import { addAge } from '../../../src/protocol/binary/aged-response.ts';
 import {
   addClaimEntry,
@@ -59,7 +59,7 @@ class Checked {
 function readOf(id: number): Op {
   const op = new Op();
   op.kind = Kind.get;
-  op.flags = OpFlag.cached;
+  op.flags = KindFlag.cached.bit;
   op.bytes = Buffer.from('name');
   op.keyLength = 4;
   op.slot = SLOT;

@@ -5,7 +5,7 @@ import { RedisReadCache } from '../../../src/api/cache/read-cache.ts';
 import type { RedisLink } from '../../../src/api/cache/redis-link.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../src/platform/op.ts';
 import { addAge, readAge } from '../../../src/protocol/binary/aged-response.ts';
 import {
   endResponse,
@@ -99,7 +99,7 @@ class Started {
   take(key: string, hash = 0, isOwn = false): boolean {
     const op = new Op();
     op.kind = Kind.get;
-    op.flags = OpFlag.cached;
+    op.flags = KindFlag.cached.bit;
     op.bytes = Buffer.from(key);
     op.keyLength = op.bytes.length;
     op.hash = hash;

@@ -6,7 +6,7 @@ import type { BatchResponder, Coordinator } from '../../../src/api/multi-step/co
 import { KnownSessions } from '../../../src/api/multi-step/sessions/known-sessions.ts';
 import { Sessions } from '../../../src/api/multi-step/sessions/sessions.ts';
 import { codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
-import { Kind, Op, OpFlag, SESSION_KEY, STUB_KEY } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Op, SESSION_KEY, STUB_KEY } from '../../../src/platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../src/protocol/binary/response.ts';
 import type { SlotGate } from './slot-gate.ts';
 import type { OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
@@ -235,8 +235,8 @@ export function acquireOp(name: string, token: string, session = '', ttlMs = 0):
 
 /** Takes the first steps of another process's acquire in a session: all but the activation of the slot. */
 export function acquirePending(gate: SlotGate, name: string, id: string): void {
-  gate.inject(sessionOp(Kind.sessionJoin, id), { fencingToken: gate.slotOfKey(Buffer.from(lockKey(name))) });
-  gate.inject(acquireOp(name, freshToken(), id, 5_000), { flags: OpFlag.newStub });
+  gate.inject(sessionOp(Kind.sessionJoin, id), { joinedSlot: gate.slotOfKey(Buffer.from(lockKey(name))) });
+  gate.inject(acquireOp(name, freshToken(), id, 5_000), { flags: KindFlag.newStub.bit });
 }
 
 /** Ends a session in its own slot, and leaves its stubs alone. */

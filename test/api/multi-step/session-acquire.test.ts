@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../src/platform/op.ts';
 import { Section } from '../../../src/protocol/binary/response.ts';
 import { acquirePending, endHome, endStub, freshToken, homeKey, sessionOp } from './coordinator-rig.ts';
 import type { Fate } from './slot-gate.ts';
@@ -143,7 +143,7 @@ describe('a wait in a session', () => {
     a.waits = {
       submit(op, target) {
         const { waitMs, flags, ttlMs, namespaceLength } = op;
-        steps.push(`${waitMs} ${(flags & OpFlag.newStub) !== 0} ${ttlMs} ${namespaceLength}`);
+        steps.push(`${waitMs} ${(flags & KindFlag.newStub.bit) !== 0} ${ttlMs} ${namespaceLength}`);
         waits = target;
         waiting = Object.assign(new Op(), op, { bytes: op.bytes.slice(), waitMs: 0 });
         return { cancel: () => steps.push('cancel'), leave: () => steps.push('leave') };

@@ -151,7 +151,7 @@ describe('a keep-alive', () => {
 
   test('ignores a pending slot without a stub', async () => {
     await open();
-    gate.inject(sessionOp(Kind.sessionJoin, S), { fencingToken: slotOf(nameAway()) });
+    gate.inject(sessionOp(Kind.sessionJoin, S), { joinedSlot: slotOf(nameAway()) });
     const renewed = a.session(Kind.sessionRenew, S);
     await clock.run(20);
     expect(renewed.results).toMatchObject([{ status: 200 }]);
@@ -234,7 +234,7 @@ describe('the end of a session', () => {
       // An acquire becomes active right before the end of the session.
       if (op.kind === Kind.sessionEnd) {
         acquirePending(gate, name, S);
-        gate.inject(sessionOp(Kind.sessionActivate, S), { fencingToken: slotOf(name) });
+        gate.inject(sessionOp(Kind.sessionActivate, S), { joinedSlot: slotOf(name) });
         expect(gate.claims).toHaveLength(1);
         return { delayMs: 1 };
       }

@@ -1,7 +1,7 @@
 /** Sessions that use many slots, with the real worker behind a gate. */
 import { beforeEach, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, type Op } from '../../../src/platform/op.ts';
 import { acquireOp, CoordinatorProcess, endStub, freshToken, type Result } from './coordinator-rig.ts';
 import {
   a,
@@ -194,7 +194,7 @@ it('survives a keep-alive that has read its slots before it was widened', async 
 it('joins after all if a term is not open, for a lock and for an atomic batch', async () => {
   await holdAll(20);
   gate.around = (op, decide) => {
-    op.flags &= op.kind === Kind.stubRenew ? ~OpFlag.opensPlace : 0xff;
+    op.flags &= op.kind === Kind.stubRenew ? ~KindFlag.opensPlace.bit : 0xff;
     decide();
   };
   await ask(Kind.sessionRenew);

@@ -180,7 +180,7 @@ function opOf(request: Request): Op {
   op.id = request.id ?? 1;
   op.flags = request.flags ?? 0;
   op.ttlMs = request.ttlMs ?? 0;
-  op.fencingToken = request.fencingToken ?? 0;
+  op.argument = request.fencingToken ?? 0;
   op.waitMs = request.waitMs ?? 0;
   op.bytes = Buffer.concat(texts);
   [op.keyLength, op.tokenLength, op.ownerLength, op.metadataLength, op.sessionLength] = texts.map(

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { Kind, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, OpFlag } from '../../../src/platform/op.ts';
 import { StandingRig, TIMEOUT_MS, RecordingClient } from './waits-rig.ts';
 
 let rig: StandingRig;
@@ -59,7 +59,7 @@ describe('a wait whose owner is lost', () => {
       key: first.key,
       token: first.token,
       principal: 'pal',
-      flags: OpFlag.full | OpFlag.events | OpFlag.resumed,
+      flags: OpFlag.full | OpFlag.events | KindFlag.resumed.bit,
       waitMs: 60_000 - 500 - LIMITS.resumeMs,
       receivedAt: 500 + LIMITS.resumeMs,
       fields: { mode: 2, limit: 5, origin: 12 },
@@ -183,7 +183,7 @@ describe('a wait that gets no response', () => {
     const { length } = rig.sent;
     rig.pass(TIMEOUT_MS + 2_000);
     expect(rig.sent.length).toBe(length + 1);
-    expect(rig.last.flags).toBe(OpFlag.resumed);
+    expect(rig.last.flags).toBe(KindFlag.resumed.bit);
     rig.grants(rig.last);
     expect(client.words).toEqual(['final 201']);
   });
@@ -237,7 +237,7 @@ describe('watches', () => {
       rig.fails(rig.last, 'moving');
     }
     rig.pass(LIMITS.resumeMsMax);
-    expect(rig.last).toMatchObject({ kind: Kind.watch, flags: OpFlag.resumed });
+    expect(rig.last).toMatchObject({ kind: Kind.watch, flags: KindFlag.resumed.bit });
     expect(client.finals).toEqual([]);
     rig.changed(rig.last, 9);
     expect([client.words.length, client.last?.revision]).toEqual([3, 9]);

@@ -1,7 +1,7 @@
 /** Waits and watches that end early: by a cancellation, a disconnect, or the shutdown of the process. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { Kind, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, OpFlag } from '../../../src/platform/op.ts';
 import { type Sent, StandingRig, TIMEOUT_MS, type RecordingClient } from './waits-rig.ts';
 
 let rig: StandingRig;
@@ -204,7 +204,7 @@ describe('a client disconnects', () => {
   });
 
   test('the token of an Idempotency-Key is known to whoever has the key', () => {
-    const client = rig.wait(60_000, { flags: OpFlag.madeToken | OpFlag.keyed });
+    const client = rig.wait(60_000, { flags: OpFlag.madeToken | KindFlag.keyed.bit });
     client.handle!.leave();
     rig.grants(rig.sent[0]);
     expect(rig.sent.some(({ kind }) => kind === Kind.release)).toBe(false);
@@ -289,13 +289,13 @@ describe('the process shuts down', () => {
   });
 
   test('only the waits whose clients can send the same token again keep their positions', () => {
-    for (const flags of [0, OpFlag.madeToken | OpFlag.keyed, OpFlag.madeToken]) {
+    for (const flags of [0, OpFlag.madeToken | KindFlag.keyed.bit, OpFlag.madeToken]) {
       rig.wait(60_000, { flags });
       rig.queued(rig.last);
     }
     rig.waits.drain();
     const cancels = rig.sent.filter(({ kind }) => kind === Kind.cancel);
-    expect(cancels.map(({ flags }) => flags)).toEqual([OpFlag.detach, OpFlag.detach, 0]);
+    expect(cancels.map(({ flags }) => flags)).toEqual([KindFlag.detach.bit, KindFlag.detach.bit, 0]);
   });
 
   test('all remaining requests get a final response', () => {

@@ -2,7 +2,7 @@
  * The worker side of one wait, with changing owners and a connection that breaks now and
  * then. It keeps the true state, which the responses to the client must not contradict.
  */
-import { Kind, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag } from '../../../src/platform/op.ts';
 import type { Sent, StandingRig } from './waits-rig.ts';
 
 type State = 'none' | 'waiting' | 'held';
@@ -111,7 +111,7 @@ export class TruthWorker {
     if (this.state !== 'waiting' || (attached !== undefined && attached.attempt !== op.attempt)) {
       return this.respond(op, () => this.rig.fails(op, 'not_held'));
     }
-    this.isSilent = (op.flags & OpFlag.silent) !== 0;
+    this.isSilent = (op.flags & KindFlag.silent.bit) !== 0;
     if (this.isSilent) return this.respond(op, () => this.rig.says(op, 200));
     this.state = 'none';
     this.attached = undefined;

@@ -1,6 +1,6 @@
 /** Generates arbitrary valid forwards: every kind of op, with all fields that it can have. */
 import fc from 'fast-check';
-import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Op, OpFlag } from '../../../src/platform/op.ts';
 import { NO_FORWARD } from '../../../src/cluster/peers/frame.ts';
 
 export const SLOTS = 4_096;
@@ -38,7 +38,7 @@ const token = fc.oneof(
   fc.uint8Array({ minLength: 22, maxLength: 64 }),
 );
 
-const FLAGS = [OpFlag.full, OpFlag.keyed, OpFlag.resumed, OpFlag.events, OpFlag.newStub];
+const FLAGS = [OpFlag.full, KindFlag.keyed.bit, KindFlag.resumed.bit, OpFlag.events, KindFlag.newStub.bit];
 const PLAIN = {
   mode: 0,
   limit: 0,
@@ -116,7 +116,7 @@ export function opOf(given: ForwardFields): Op {
   const op = new Op();
   const { id, kind, flags, slot, hash, ttlMs, fencingToken, key, token, owner, metadata } = given;
   const { mode, limit, waitMs, lockDelayMs, origin, attempt, session, principal, batch } = given;
-  Object.assign(op, { id, kind, flags: flags | OpFlag.forwarded, slot, hash, ttlMs, fencingToken });
+  Object.assign(op, { id, kind, flags: flags | OpFlag.forwarded, slot, hash, ttlMs, argument: fencingToken });
   Object.assign(op, { mode, limit, waitMs, lockDelayMs, origin, attempt });
   op.bytes = Buffer.concat([metadata, owner, token, key, batch, principal, session]);
   op.metadataLength = metadata.length;
@@ -147,7 +147,7 @@ export function textOf(op: Op): string {
     op.slot,
     op.hash,
     op.ttlMs,
-    op.fencingToken,
+    op.argument,
     hex(op.keyAt, op.keyLength),
     hex(op.tokenAt, op.tokenLength),
     hex(op.ownerAt, op.ownerLength),

@@ -260,7 +260,7 @@ export class ModelProcess implements WorkerGate, Forwarder, Rejecter {
     op.kind = Kind.get;
     op.id = id;
     // This field travels with the op, so it identifies the request everywhere.
-    op.fencingToken = id;
+    op.argument = id;
     op.connection = CLIENT;
     op.receivedAt = this.world.clock.now();
     this.routing.submit(op);

@@ -51,7 +51,7 @@ export class World implements ModelHost {
   }
 
   effect(op: Op): void {
-    this.effects.push(op.fencingToken);
+    this.effects.push(op.argument);
   }
 
   // ---- changes of slots

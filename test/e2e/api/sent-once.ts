@@ -1,6 +1,6 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { OpFlag } from '../../../src/platform/op.ts';
+import { KindFlag } from '../../../src/platform/op.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
 
@@ -28,7 +28,7 @@ export const sentOnce: Suite = (stage) => {
       const acquire = { op: 'acquire', name: randomUUID(), token: randomBytes(16) } as const;
       const responses = await socket.askAll([
         acquire,
-        { ...acquire, op: 'release', flags: isSet ? OpFlag.sentOnce : 0 },
+        { ...acquire, op: 'release', flags: isSet ? KindFlag.sentOnce.bit : 0 },
         acquire,
       ]);
       expect(responses.map(({ status }) => status)).toEqual(statuses);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Kind, Op, OpFlag, PING, SESSION_KEY } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Op, OpFlag, PING, SESSION_KEY } from '../../../src/platform/op.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { ANONYMOUS, CallerBytes } from '../../../src/protocol/caller.ts';
 import { countRequests, parseRequest } from '../../../src/protocol/binary/request.ts';
@@ -42,7 +42,7 @@ const latin1 = (bytes: string | Uint8Array): string => Buffer.from(bytes as stri
 
 function expectSameRequest(op: Op, one: RequestFields, caller: CallerBytes): void {
   const { kind, id, ttlMs, fencingToken, mode, limit, waitMs, lockDelayMs } = one;
-  expect(op).toMatchObject({ kind, id, ttlMs, fencingToken, mode, limit, waitMs, lockDelayMs });
+  expect(op).toMatchObject({ kind, id, ttlMs, argument: fencingToken, mode, limit, waitMs, lockDelayMs });
   expect(op).toMatchObject({ origin: 0, attempt: 0, batchLength: 0 });
   if (kind === Kind.cancel) {
     expect([op.keyLength, op.principalLength]).toEqual([0, 0]);
@@ -53,7 +53,7 @@ function expectSameRequest(op: Op, one: RequestFields, caller: CallerBytes): voi
     (kind === Kind.acquire && one.token.length === 0) ||
     (kind === Kind.sessionOpen && one.session.length === 0);
   expect(op.flags).toBe(
-    one.flags | (made ? OpFlag.madeToken : 0) | (one.idempotencyKey === '' ? 0 : OpFlag.keyed),
+    one.flags | (made ? OpFlag.madeToken : 0) | (one.idempotencyKey === '' ? 0 : KindFlag.keyed.bit),
   );
   const key = text(op, op.keyAt, op.keyLength);
   const token = text(op, op.tokenAt, op.tokenLength);

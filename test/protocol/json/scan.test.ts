@@ -73,7 +73,7 @@ const fieldsOf = (op: Op) => {
     Buffer.from(op.bytes.subarray(at, at + length)).toString('latin1');
   const { kind, flags, ttlMs, namespaceLength, isPlain } = op;
   return [
-    ...[kind, flags & ~OpFlag.madeToken, ttlMs, namespaceLength, isPlain, op.metadataLength, op.fencingToken],
+    ...[kind, flags & ~OpFlag.madeToken, ttlMs, namespaceLength, isPlain, op.metadataLength, op.argument],
     ...[text(op.keyAt, op.keyLength), text(op.ownerAt, op.ownerLength)],
     ...[op.waitMs, op.mode, op.limit],
     text(op.principalAt, op.principalLength),

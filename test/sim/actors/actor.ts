@@ -10,7 +10,7 @@
  * clock, without a safety margin. The checker needs the most demanding client that
  * still keeps the contract.
  */
-import { OpFlag } from '../../../src/platform/op.ts';
+import { KindFlag } from '../../../src/platform/op.ts';
 import type { PendingRequest, Client } from './client.ts';
 import { type Claim, PLAIN, type Target } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
@@ -219,7 +219,7 @@ export class Actor {
   }
 
   private releaseFlags(claim: Claim): number {
-    return this.sentOnce.has(claim) ? OpFlag.sentOnce : 0;
+    return this.sentOnce.has(claim) ? KindFlag.sentOnce.bit : 0;
   }
 
   private tooLate(): void {

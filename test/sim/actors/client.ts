@@ -3,7 +3,7 @@
  * Its actors decide which locks it uses and how.
  */
 import type { Clock } from '../../../src/platform/clock.ts';
-import { OpFlag } from '../../../src/platform/op.ts';
+import { KindFlag, OpFlag } from '../../../src/platform/op.ts';
 import { describe } from '../checks/checker.ts';
 import type { Frame } from './client-connection.ts';
 import {
@@ -341,7 +341,7 @@ export class Client {
     const { name, token, fencingToken, mode, limit, permits, waitMs, lockDelayMs, session } = request;
     const id = this.history.ops.length + 1;
     const key = `${wire} ${name}`;
-    const isCached = op === 'get' && (request.flags & OpFlag.cached) !== 0;
+    const isCached = op === 'get' && (request.flags & KindFlag.cached.bit) !== 0;
     // A copy may take effect in any order relative to other ops, and so may a request that needs several ops.
     const inOrder = wire !== 0 && copies === 0 && waitMs === 0 && session === '' && !isCached;
     const after = inOrder ? (this.lastOn.get(key) ?? 0) : 0;

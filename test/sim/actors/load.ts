@@ -1,5 +1,5 @@
 /** The clients of a run, and what each of them does. */
-import { OpFlag } from '../../../src/platform/op.ts';
+import { KindFlag } from '../../../src/platform/op.ts';
 import type { History } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Profile } from '../profiles.ts';
@@ -91,7 +91,7 @@ export function load(cluster: Cluster, random: Random, profile: Profile, history
   }
   for (let i = 0; i < (profile.largeSlots ?? 0); i++) keepLarge(clients[i], `large${i}`);
   if (profile.hasHerd) sendHerd(join('herd'));
-  if (profile.hasSideLoad) read(clients[1], HOT, 2 * READ_EVERY_MS, OpFlag.cached);
+  if (profile.hasSideLoad) read(clients[1], HOT, 2 * READ_EVERY_MS, KindFlag.cached.bit);
   if (profile.hasSideLoad) list(cluster, clients[2]);
   if (profile.hasSideLoad) new SideLoad(cluster, clients[0]);
   return [...clients, ...loadOfFeatures(cluster, random, profile, history)];

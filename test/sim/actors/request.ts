@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { CODES, codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
-import { Kind, Mode, type Op, OpFlag, SESSION_KEY } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Mode, type Op, OpFlag, SESSION_KEY } from '../../../src/platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
@@ -96,9 +96,9 @@ export function fillOp(op: Op, request: Request, bytesOf = tokenBytes): Op {
   // Only for tokens that a server could have created, and only in ops in which servers create them.
   if (request.op === 'acquire' && token.length === 16) op.flags |= request.flags & OpFlag.madeToken;
   // One UUID in eight stands for a token that was derived from an idempotency key.
-  if (request.op === 'acquire' && token.length === 16 && token[0] < 32) op.flags |= OpFlag.keyed;
-  if (request.op === 'release') op.flags |= request.flags & OpFlag.sentOnce;
-  if (request.op === 'get') op.flags |= request.flags & OpFlag.cached;
+  if (request.op === 'acquire' && token.length === 16 && token[0] < 32) op.flags |= KindFlag.keyed.bit;
+  if (request.op === 'release') op.flags |= request.flags & KindFlag.sentOnce.bit;
+  if (request.op === 'get') op.flags |= request.flags & KindFlag.cached.bit;
   op.keyAt = 0;
   op.keyLength = key.length;
   op.tokenAt = key.length;
@@ -108,7 +108,7 @@ export function fillOp(op: Op, request: Request, bytesOf = tokenBytes): Op {
   op.metadataAt = op.ownerAt + owner.length;
   op.metadataLength = metadata.length;
   op.ttlMs = request.ttlMs;
-  op.fencingToken = request.fencingToken;
+  op.argument = request.fencingToken;
   op.mode = Mode[request.mode];
   op.limit = request.limit;
   op.permits = request.permits === 1 ? 0 : request.permits;

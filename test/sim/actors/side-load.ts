@@ -3,7 +3,7 @@
  * Only their claims are in the history, so exclusion, promised times and the journals are still checked.
  */
 import type { BatchResponder } from '../../../src/api/multi-step/coordination.ts';
-import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../src/platform/op.ts';
 import { type Claim, PLAIN, SIDE_PREFIX } from '../checks/history.ts';
 import { checkQuotas } from './quota-probe.ts';
 import type { Cluster } from '../cluster.ts';
@@ -108,7 +108,7 @@ export class SideLoad {
       belief.until = Math.min(belief.until, client.now);
       claim.releaseSentAt = client.now;
       client.sendUnrecorded(
-        { op: 'release', name: claim.name, claim, flags: OpFlag.sentOnce },
+        { op: 'release', name: claim.name, claim, flags: KindFlag.sentOnce.bit },
         ({ status }) => {
           if (status === 204 && client.random.chance(0.4)) afterRelease?.();
         },

@@ -1,5 +1,5 @@
 /** Short-lived clients that send one op at a time. Each has a new key, connection, lock name and session. */
-import { OpFlag } from '../../../src/platform/op.ts';
+import { KindFlag } from '../../../src/platform/op.ts';
 import type { Request } from '../actors/request.ts';
 import { PLAIN } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
@@ -19,7 +19,7 @@ const SCRIPTS: readonly ((token: string, other: string) => Step[])[] = [
   ],
   (token) => [
     { op: 'acquire', token, lockDelayMs: 1_000 },
-    { op: 'get', flags: OpFlag.cached, ttlMs: 0 },
+    { op: 'get', flags: KindFlag.cached.bit, ttlMs: 0 },
   ],
   (token, other) => [
     { op: 'acquire', token },

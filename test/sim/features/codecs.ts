@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Identity } from '../../../src/api/identity/identity.ts';
-import { Op, OpFlag } from '../../../src/platform/op.ts';
+import { KindFlag, Op, OpFlag } from '../../../src/platform/op.ts';
 import { parseRequest } from '../../../src/protocol/binary/request.ts';
 import { writeRequest } from '../../../loadtest/frames/write-request.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
@@ -61,7 +61,7 @@ function fieldsOf(request: Request, flags: number): Fields {
   const { op, token, metadata } = request;
   return {
     name: request.name || undefined,
-    [flags & OpFlag.keyed ? 'idempotencyKey' : 'lockToken']: token || undefined,
+    [flags & KindFlag.keyed.bit ? 'idempotencyKey' : 'lockToken']: token || undefined,
     sessionId: request.session || undefined,
     owner: op === 'acquire' || op === 'open' ? request.owner : undefined,
     ttlMs: request.ttlMs || undefined,
@@ -73,13 +73,13 @@ function fieldsOf(request: Request, flags: number): Fields {
     waitMs: request.waitMs || undefined,
     lockDelayMs: request.lockDelayMs || undefined,
     reason: op === 'force' ? REASON : undefined,
-    sentOnce: op === 'release' ? (flags & OpFlag.sentOnce) !== 0 : undefined,
-    consistency: op === 'get' && flags & OpFlag.cached ? 'cached' : undefined,
+    sentOnce: op === 'release' ? (flags & KindFlag.sentOnce.bit) !== 0 : undefined,
+    consistency: op === 'get' && flags & KindFlag.cached.bit ? 'cached' : undefined,
   };
 }
 
 function parseBinary(op: Op, request: Request, flags: number, { caller }: Identity): Op {
-  const isKeyed = (flags & OpFlag.keyed) !== 0;
+  const isKeyed = (flags & KindFlag.keyed.bit) !== 0;
   const isGenerated = !isKeyed && (flags & OpFlag.madeToken) !== 0;
   const token = isKeyed || isGenerated ? '' : request.token;
   const metadata = request.op === 'force' ? REASON : request.metadata;

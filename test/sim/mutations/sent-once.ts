@@ -5,7 +5,7 @@ export const SENT_ONCE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'every release counts as sent once',
     file: 'src/lock/table/rows.ts',
-    find: 'if ((opFlags & OpFlag.sentOnce) === 0) return true;',
+    find: 'if ((opFlags & KindFlag.sentOnce.bit) === 0) return true;',
     replace: '',
     profile: 'kills',
     seeds: 60,
@@ -21,7 +21,7 @@ export const SENT_ONCE_MUTATIONS: readonly Mutation[] = [
   {
     name: '"sent once" is ignored',
     file: 'src/lock/table/rows.ts',
-    find: '(opFlags & OpFlag.sentOnce) === 0',
+    find: '(opFlags & KindFlag.sentOnce.bit) === 0',
     replace: 'true',
     tests: 'test/lock/sent-once.test.ts',
   },

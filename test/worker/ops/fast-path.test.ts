@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Reason } from '../../../src/platform/metrics/general-path.ts';
-import { KIND_NAMES, MODE_NAMES, Op, OpFlag } from '../../../src/platform/op.ts';
+import { KIND_NAMES, KindFlag, MODE_NAMES, Op } from '../../../src/platform/op.ts';
 import type { Quota } from '../../../src/platform/config/access/allowances.ts';
 import { BatchBytes, readRecord } from '../../../src/worker/channel/op-record.ts';
 import { EFFECT_BYTES_MAX } from '../../../src/lock/journal/effects.ts';
@@ -168,7 +168,7 @@ function observeFastPath({ worker }: RigWorker, decided: Map<string, number> | u
     if (op.sessionLength > 0) cases.push(`${cases[0]} in a session`);
     if (op.waitMs > 0) cases.push('waitMs');
     if (op.lockDelayMs > 0) cases.push('lockDelayMs');
-    if (op.flags & OpFlag.sentOnce) cases.push('sentOnce');
+    if (op.flags & KindFlag.sentOnce.bit) cases.push('sentOnce');
     for (const one of cases) decided!.set(one, (decided!.get(one) ?? 0) + 1);
     return true;
   };

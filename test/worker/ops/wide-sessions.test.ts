@@ -24,7 +24,11 @@ async function renew(
   ageMs = UNKNOWN_AGE_MS,
   more: Partial<WorkerOp> = {},
 ): Promise<number[] | 'lost'> {
-  const op = stubOp('stubRenew', worker, { flags: ['wide', 'opensPlace'], fencingToken: ageMs, ...more });
+  const op = stubOp('stubRenew', worker, {
+    flags: ['wholeTerm', 'opensPlace'],
+    fencingToken: ageMs,
+    ...more,
+  });
   const bytes = Buffer.from((await worker.ask(op)).detail, 'latin1');
   return bytes[0] === 1 ? 'lost' : [...new SlotSet(bytes.subarray(1))];
 }
@@ -77,7 +81,7 @@ it("reports locks that have expired under the slot's previous owner", async () =
 it("rejects a renewal that the session's end has overtaken, but not one of a later session", async () => {
   const { rig, a } = await alone();
   await renew(a);
-  await a.ask(stubOp('stubEnd', a, { flags: ['wide'] }));
+  await a.ask(stubOp('stubEnd', a, { flags: ['wholeTerm'] }));
   await rig.run(100);
   expect(await renew(a, UNKNOWN_AGE_MS, { transitMs: 500 })).toBe('lost');
   expect(await renew(a)).not.toBe('lost');
@@ -94,7 +98,7 @@ it.each([
     const { rig, a } = await alone();
     await renew(a);
     await a.ask(bound(3));
-    if (isEnded) await a.ask(stubOp('stubEnd', a, { flags: ['wide'] }));
+    if (isEnded) await a.ask(stubOp('stubEnd', a, { flags: ['wholeTerm'] }));
     await rig.run(TTL_MS + 3 * REQUEST_TIMEOUT_MS);
     if (hasNewStub) await a.ask({ ...bound(3), ttlMs: TTL_MS, flags: ['newStub'] });
     a.killWithLease();

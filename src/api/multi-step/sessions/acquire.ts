@@ -36,7 +36,7 @@
  *                                             TTL of its stub, which nobody renews
  */
 import { CODES, type ErrorCode } from '../../../platform/errors.ts';
-import { Kind, Op, OpFlag } from '../../../platform/op.ts';
+import { Kind, KindFlag, Op, OpFlag } from '../../../platform/op.ts';
 import { OpResponse, ResponseBytes, readResponse } from '../../../protocol/binary/response.ts';
 import { copyBytes, copyOf } from '../../../protocol/bytes.ts';
 import { writeRejection } from '../../../protocol/binary/rejection.ts';
@@ -185,8 +185,7 @@ export class SessionAcquire implements AdoptedAcquire {
   private acquire(): boolean {
     kept.read(this.record, op);
     op.namespaceLength = this.namespaceLength;
-    op.flags &= ~OpFlag.newStub;
-    if (this.isNew) op.flags |= OpFlag.newStub;
+    op.set(KindFlag.newStub, this.isNew);
     op.ttlMs = this.ttlMs;
     this.state = 'acquiring';
     if (this.waitMs === 0) {

@@ -8,7 +8,7 @@
  *
  * An older version responds for one slot only. The other slots of its term then get one op each.
  */
-import { Op, OpFlag } from '../../../platform/op.ts';
+import { KindFlag, Op } from '../../../platform/op.ts';
 import { SlotSet } from '../../../platform/slot-set.ts';
 import type { OpResponse } from '../../../protocol/binary/response.ts';
 import { readCoverage } from '../../../protocol/binary/session-slots.ts';
@@ -70,7 +70,7 @@ class Cover {
       items,
       send: ({ slot, group }, done) => {
         fill(op, slot, group !== undefined);
-        if (group !== undefined) op.flags |= OpFlag.wide;
+        if (group !== undefined) op.set(KindFlag.wholeTerm);
         calls.callAt(slot, op, RetryOn.shed, done);
       },
       responded: (target, { response }) => {

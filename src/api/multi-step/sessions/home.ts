@@ -1,6 +1,6 @@
 /** Calls to the home of a session, and the list of slots in its responses. */
 import { LIMITS } from '../../../platform/limits.ts';
-import { Kind, Op, OpFlag } from '../../../platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../platform/op.ts';
 import { SlotSet } from '../../../platform/slot-set.ts';
 import type { OpResponse } from '../../../protocol/binary/response.ts';
 import {
@@ -30,20 +30,21 @@ export function callHome(session: SessionContext, kind: number, retryOn: RetryOn
 /** Extends a wide session, all of whose stubs are renewed. */
 export function extendHome(session: SessionContext, done: Done): void {
   fill(session, Kind.sessionRenew);
-  op.flags |= OpFlag.afterStubs;
+  op.set(KindFlag.afterStubs);
   session.calls.call(op, RetryOn.shed, done);
 }
 
 /** Joins all slots of the place around `slot`, or as many as fit into the journal entry. */
 export function joinPlace(session: SessionContext, slot: number, done: Done): void {
-  fill(session, Kind.sessionJoin);
-  op.fencingToken = session.calls.slots.placeAround(slot).last;
+  session.name.atHome(op, Kind.sessionJoin, session.receivedAt);
+  op.set(KindFlag.widens);
+  op.joinedSlot = session.calls.slots.placeAround(slot).last;
   session.calls.call(op, RetryOn.unknown, done);
 }
 
 function fill({ name, receivedAt }: SessionContext, kind: number): void {
   name.atHome(op, kind, receivedAt);
-  op.flags |= OpFlag.wide;
+  op.set(KindFlag.knowsWide);
 }
 
 /** Reads a successful response, and records whether this process's acquires may skip the join. */

@@ -62,9 +62,9 @@ export class SessionName {
    * Fills `op` with an op for the home of the session. `slot`: the slot that a sessionJoin
    * or sessionActivate is about.
    */
-  atHome(op: Op, kind: number, receivedAt: number, slot = 0): void {
+  atHome(op: Op, kind: number, receivedAt: number, slot?: number): void {
     this.fill(op, kind, receivedAt, SESSION_KEY);
-    op.fencingToken = slot;
+    if (slot !== undefined) op.joinedSlot = slot;
   }
 
   /** Fills `op` with an op for the stub in some slot. */

@@ -1,6 +1,6 @@
 /** Renews the stubs in the slots that a session's home has listed. Keep-alives and widenings take these steps. */
 import { CODES } from '../../../platform/errors.ts';
-import { Kind, Op, OpFlag } from '../../../platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../platform/op.ts';
 import { readWideSlots, SlotState } from '../../../protocol/binary/session-slots.ts';
 import { fanOut } from '../fan-out.ts';
 import { RetryOn } from '../internal-calls.ts';
@@ -59,8 +59,8 @@ export function renewTerms(session: SessionContext, slots: SlotList, done: (rene
     fill: (op, slot, isWide) => {
       fillRenewal(op, session, slots);
       if (!isWide) return;
-      op.fencingToken = sinceIntactMs;
-      if (mayOpen && hasWholePlace(session, slots, slot)) op.flags |= OpFlag.opensPlace;
+      op.sinceIntactMs = sinceIntactMs;
+      if (mayOpen && hasWholePlace(session, slots, slot)) op.set(KindFlag.opensPlace);
     },
     finished: done,
   });

@@ -36,7 +36,7 @@ import {
   writeReport,
 } from '../../../cluster/peers/frame.ts';
 import { Acceptor, type PeerIdentity, type RandomBytes } from '../../../cluster/peers/handshake.ts';
-import { isActivityQuery, requestedHistoryMs, writeActivity } from '../../../protocol/binary/activity.ts';
+import { writeActivity } from '../../../protocol/binary/activity.ts';
 import {
   RESPONSE_ID_AT,
   RESPONSE_STATUS_AT,
@@ -44,7 +44,7 @@ import {
   FINAL_STATUS_MIN,
 } from '../../../protocol/binary/response.ts';
 import { writeRejection } from '../../../protocol/binary/rejection.ts';
-import { isRelayedCall, readRelayedCall } from '../../../protocol/binary/relay.ts';
+import { readQuery } from '../../../protocol/binary/queries.ts';
 import type { Connection, Connections } from '../../connections/connections.ts';
 import type { FlowName } from '../../admission/overload/flows.ts';
 import type { Overload } from '../../admission/overload/overload.ts';
@@ -340,12 +340,13 @@ export class PeerSocket implements Connection {
         this.notOwner(op);
         continue;
       }
-      if (isActivityQuery(op)) {
+      const query = op.kind === Kind.list ? readQuery(op) : undefined;
+      if (query?.type === 'activity') {
         this.countResponded(1);
-        writeActivity(this.own, op.id, this.context.activity(requestedHistoryMs(op)));
+        writeActivity(this.own, op.id, this.context.activity(query.historyMs));
         continue;
       }
-      if (isRelayedCall(op)) void this.serveRelayed(op.id, readRelayedCall(op));
+      if (query?.type === 'relay') void this.serveRelayed(op.id, query.call);
       else if (overload?.admitsForward(op, this.name, this.open) === false) this.reject(op.id, 'overloaded');
       else if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, connections.overloaded());
       else if (!routing.submitForwarded(op, reader.term)) this.notOwner(op);

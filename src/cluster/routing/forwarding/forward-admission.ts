@@ -117,7 +117,7 @@ export class ForwardAdmission {
   private submitList(op: Op, term: string): boolean {
     const own = this.ownership.map.own(term);
     if (own?.info === undefined) return false;
-    op.hash = own.shard;
+    op.queriedShard = own.shard;
     this.collector.add(own.info.worker, op);
     return true;
   }

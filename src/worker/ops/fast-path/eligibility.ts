@@ -3,7 +3,7 @@ import type { Arena } from '../../../lock/table/arena.ts';
 import { NOT_SIMPLE_FLAGS, RowFlag } from '../../../lock/table/row-kinds.ts';
 import { permitsAt, timesAt } from '../../../lock/table/row-options.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../../platform/metrics/general-path.ts';
-import { Kind, OpFlag } from '../../../platform/op.ts';
+import { Kind, KindFlag, OpFlag } from '../../../platform/op.ts';
 import { ContextField } from '../../../protocol/binary/optional-fields.ts';
 import { hasExtension, OPTIONS_BYTES_MAX } from '../../../protocol/binary/options.ts';
 import { optionalFieldsAt, RecordField } from '../../channel/op-record.ts';
@@ -14,7 +14,7 @@ const { options: HAS_LIMIT, bound: BOUND } = RowFlag;
 const { BATCH_LENGTH } = ContextField;
 const { release: RELEASE, verify: VERIFY } = Kind;
 const PLAIN_FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.forwarded | OpFlag.events;
-const RELEASE_FLAGS = PLAIN_FLAGS | OpFlag.sentOnce;
+const RELEASE_FLAGS = PLAIN_FLAGS | KindFlag.sentOnce.bit;
 
 /** `record` is the op's offset in its batch. */
 export function reasonOfOp(view: DataView, record: number, kind: number): MaybeReason {
@@ -44,8 +44,8 @@ function reasonOfKind(kind: number): Reason {
 
 function reasonOfFlags(kind: number, flags: number): Reason {
   if (kind !== Kind.acquire) return Reason.other_op;
-  if (flags & OpFlag.newStub) return Reason.session;
-  return flags & OpFlag.keyed ? Reason.idempotency_key : Reason.retry;
+  if (flags & KindFlag.newStub.bit) return Reason.session;
+  return flags & KindFlag.keyed.bit ? Reason.idempotency_key : Reason.retry;
 }
 
 function reasonOfRowFlags(flags: number): Reason {

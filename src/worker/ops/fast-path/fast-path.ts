@@ -74,8 +74,7 @@ export interface FastPathHost extends WorkerWith<'requestTimeoutMs'> {
   readonly ttls: { sawLockDelay(): void };
 }
 
-const { SIZE, KIND, FLAGS, ID, CONNECTION, HASH, RECEIVED_AT, FENCING_TOKEN, TTL, ORIGIN, SLOT } =
-  RecordField;
+const { SIZE, KIND, FLAGS, ID, CONNECTION, HASH, RECEIVED_AT, ARGUMENT, TTL, ORIGIN, SLOT } = RecordField;
 const { KEY_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, KEY } = RecordField;
 const { HAS_MORE, HAS_ADDRESS, KIND_BITS } = RecordBits;
 const { COUNTER, CHANGED_IN, SERVED_FROM, TEXT_BYTES, COUNT, HELD, TABLE, UNCOUNTED_UP_TO, SUMMARY_BYTES } =
@@ -336,7 +335,7 @@ export class FastPath {
 
   private verify(record: number, slot: number, arena: Arena, at: number): true {
     const { view, round } = this;
-    const wanted = view.getFloat64(record + FENCING_TOKEN, true);
+    const wanted = view.getFloat64(record + ARGUMENT, true);
     const isCurrent =
       wanted > 0 ? at !== 0 && arena.fencingToken(at) === wanted : isHolder(view, record, arena, at);
     const start = writeVerdict(

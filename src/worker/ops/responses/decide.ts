@@ -9,7 +9,7 @@ import { apply } from '../../../lock/machine.ts';
 import { Outcome } from '../../../lock/outcome.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { boundCount } from '../../../lock/table/stubs.ts';
-import { Kind, Mode, type Op, OpFlag } from '../../../platform/op.ts';
+import { Kind, KindFlag, Mode, type Op } from '../../../platform/op.ts';
 import {
   OpResponse,
   CLAIM_EXPIRES_AT,
@@ -68,10 +68,11 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
   response.code = outcome.code;
   response.sections = 0;
   timeAt = 0;
-  const isWhole = (op.flags & OpFlag.waiters) !== 0 || outcome.holders > 1 || outcome.retryAfterMs > 0;
+  const withWaiters = op.kind === Kind.get && op.has(KindFlag.waiters);
+  const isWhole = withWaiters || outcome.holders > 1 || outcome.retryAfterMs > 0;
   if (op.kind === Kind.get && outcome.code === 0 && isWhole) {
     const row = findLock(slot, op.bytes, op.keyAt, op.keyLength, op.hash);
-    round.add(op, 0, 0, writeLock(round, response, slot, row, now, (op.flags & OpFlag.waiters) !== 0));
+    round.add(op, 0, 0, writeLock(round, response, slot, row, now, withWaiters));
     return outcome.changed;
   }
   let flags: number;
@@ -94,7 +95,7 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
 function count(op: Op, activity: Activity): void {
   if (outcome.status === 201) activity.granted(op);
   else if (outcome.queued !== 0) {
-    if ((op.flags & OpFlag.resumed) === 0) activity.waited(op);
+    if (!op.has(KindFlag.resumed)) activity.waited(op);
   } else if (CONTENTION.has(outcome.code)) activity.waited(op);
 }
 
@@ -104,7 +105,7 @@ function count(op: Op, activity: Activity): void {
  */
 export function isShed(slot: Slot, op: Op): boolean {
   if (op.kind !== Kind.acquire) return false;
-  return (op.flags & OpFlag.resumed) === 0 || !isRetry(slot, op);
+  return !op.has(KindFlag.resumed) || !isRetry(slot, op);
 }
 
 /** Responds to `op` with the error `code`; the op has no effect. `why` is an optional detail message. */

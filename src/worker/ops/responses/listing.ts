@@ -16,7 +16,7 @@ import {
   writeResponse,
 } from '../../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../../protocol/bytes.ts';
-import { type ListQuery, readListQuery } from '../../../protocol/binary/list-query.ts';
+import type { ListQuery } from '../../../protocol/binary/queries.ts';
 import { beginListEntry, beginListPage, endListPage } from '../../../protocol/binary/page.ts';
 import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
 import { costMsOf } from './state-cost.ts';
@@ -43,9 +43,9 @@ export class ListingPage {
   private hasEndedEarly = false;
 
   /** @param slots how many slots the cluster has */
-  constructor(op: Op, slots: number) {
+  constructor(op: Op, query: ListQuery, slots: number) {
     this.op = op;
-    this.query = readListQuery(op);
+    this.query = query;
     this.slots = slots;
     this.nextSlot = this.query.cursor.slot;
     beginListPage(this.bytes);

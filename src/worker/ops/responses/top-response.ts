@@ -11,6 +11,7 @@ import { latin1 } from '../../../lock/latin1.ts';
 import { MODE_NAMES, type Op } from '../../../platform/op.ts';
 import { OpResponse, Section, writeResponse } from '../../../protocol/binary/response.ts';
 import { decodeText } from '../../../protocol/field-checks.ts';
+import type { BusiestQuery } from '../../../protocol/binary/queries.ts';
 import type { TopResponse, TopLock, TopQuery, TopState } from '../../../protocol/binary/top.ts';
 import type { Holder } from '../../../protocol/claim-fields.ts';
 import type { Round } from './round.ts';
@@ -39,10 +40,10 @@ const response = new OpResponse();
 export function* respondWithTop(
   round: Round,
   op: Op,
-  query: TopQuery,
+  query: BusiestQuery,
   worker: BusyWorker,
 ): Generator<void, number> {
-  const prefix = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
+  const { prefix } = query;
   const minute = Math.floor(worker.activity.minutesAt(worker.clock.now()));
   const locks = yield* query.by === 'held'
     ? heldLocks(worker, prefix, query.limit)

@@ -1,7 +1,7 @@
 /** Starts the scan that an op of kind `list` asks for, and sends its response. */
 import { CODES } from '../../../platform/errors.ts';
 import type { Op } from '../../../platform/op.ts';
-import { readTopQuery } from '../../../protocol/binary/top.ts';
+import type { ListQuery, ScanQuery } from '../../../protocol/binary/queries.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
 import type { Activity } from '../activity/activity.ts';
@@ -33,9 +33,8 @@ export class SlotScanner implements Scanner {
     this.host = host;
   }
 
-  begin(op: Op): Scan {
-    const query = readTopQuery(op);
-    if (query === undefined) return this.list(op);
+  begin(op: Op, query: ScanQuery): Scan {
+    if (query.type === 'list') return this.list(op, query);
     const { activity, clock, slots } = this.host;
     const armedSlot = (number: number) => slots.restarts.complete(slots.served.owned[number]?.slot);
     const worker = {
@@ -60,11 +59,11 @@ export class SlotScanner implements Scanner {
    * The page may show effects that are not committed yet. Its round trip confirms them, but only if the term is still
    * the one that decided them.
    */
-  private *list(op: Op): Scan {
+  private *list(op: Op, query: ListQuery): Scan {
     const { clock, shards, slots } = this.host;
-    const shard = shards[op.hash];
+    const shard = shards[op.queriedShard];
     const { currentTerm: term, intake } = shard;
-    const page = new ListingPage(op, slots.served.owned.length);
+    const page = new ListingPage(op, query, slots.served.owned.length);
     const mayBegin = intake.roundForListing(clock.now()) !== undefined;
     const isValid = (): boolean => mayBegin && shard.currentTerm === term;
     while (isValid() && !page.isComplete) {
@@ -79,8 +78,8 @@ export class SlotScanner implements Scanner {
     return 0;
   }
 
-  /** For responses that need no round trip. The `hash` of such an op is the index of its shard. */
+  /** For responses that need no round trip. */
   private rejectionsOf(op: Op): Round {
-    return this.host.shards[op.hash].intake.rejections;
+    return this.host.shards[op.queriedShard].intake.rejections;
   }
 }

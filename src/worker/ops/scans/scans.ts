@@ -11,7 +11,7 @@
 import type { Clock, Timer } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { Op, OpFlag } from '../../../platform/op.ts';
-import { readTopQuery } from '../../../protocol/binary/top.ts';
+import { readQuery, type ScanQuery } from '../../../protocol/binary/queries.ts';
 import { readRecord, recordOf } from '../../channel/op-record.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 
@@ -19,7 +19,7 @@ import type { WorkerWith } from '../../shard/dependencies.ts';
 export type Scan = Generator<void, number>;
 
 export interface Scanner {
-  begin(op: Op): Scan;
+  begin(op: Op, query: ScanQuery): Scan;
   rejectAsOverloaded(op: Op): void;
   /** Sends the responses of a step. */
   flush(): void;
@@ -27,6 +27,7 @@ export interface Scanner {
 
 interface Request {
   readonly op: Op;
+  readonly query: ScanQuery;
   scan?: Scan;
 }
 
@@ -58,13 +59,16 @@ export class Scans {
 
   /** Queues a copy of the op. Call `proceed` afterwards. */
   add(received: Op): void {
-    const sender = received.flags & OpFlag.forwarded ? received.connection : 0;
-    const key = `${sender} ${readTopQuery(received) === undefined ? 'list' : 'top'}`;
-    const queue = this.queues.get(key) ?? [];
-    if (queue.length >= QUEUED_MAX) return this.scanner.rejectAsOverloaded(received);
     const op = new Op();
     readRecord(recordOf(received), 0, op);
-    queue.push({ op });
+    const query = readQuery(op);
+    if (query.type !== 'list' && query.type !== 'top')
+      throw new TypeError(`a query of type ${query.type} is not for a worker`);
+    const sender = received.flags & OpFlag.forwarded ? received.connection : 0;
+    const key = `${sender} ${query.type}`;
+    const queue = this.queues.get(key) ?? [];
+    if (queue.length >= QUEUED_MAX) return this.scanner.rejectAsOverloaded(received);
+    queue.push({ op, query });
     this.queues.set(key, queue);
   }
 
@@ -110,7 +114,9 @@ export class Scans {
     const [[key, queue]] = this.queues;
     const [request] = queue;
     const isOverdue = request.scan === undefined && now - request.op.receivedAt > this.waitMsMax;
-    const result = isOverdue ? undefined : (request.scan ??= this.scanner.begin(request.op)).next();
+    const result = isOverdue
+      ? undefined
+      : (request.scan ??= this.scanner.begin(request.op, request.query)).next();
     if (isOverdue) this.scanner.rejectAsOverloaded(request.op);
     if (isOverdue || result?.done) queue.shift();
     if (queue.length === 0 || this.queues.size > 1) this.queues.delete(key);

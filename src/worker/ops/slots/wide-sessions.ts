@@ -26,7 +26,7 @@ import {
 import { boundCount, findStub, linkStub, unlinkStub } from '../../../lock/table/stubs.ts';
 import { viewOf } from '../../../platform/byte-ranges.ts';
 import { LIMITS, ttlPadMs } from '../../../platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
+import { Kind, KindFlag, type Op } from '../../../platform/op.ts';
 import { SlotSet } from '../../../platform/slot-set.ts';
 import { OpResponse } from '../../../protocol/binary/response.ts';
 import { describeCoverage } from '../../../protocol/binary/session-slots.ts';
@@ -85,7 +85,7 @@ export class WideSessions {
     expiry.onDeadline = (id, now) => this.timerFired(id, now);
   }
 
-  /** Decides a stubRenew or stubEnd that has the flag `wide`. The response is valid until the next call. */
+  /** Decides a stubRenew or stubEnd that has the flag `wholeTerm`. The response is valid until the next call. */
   decide(op: Op, shard: DecidingShard, now: number): OpResponse {
     shard.observer.now = now;
     this.registry.restarts.dropOldTimes();
@@ -142,7 +142,7 @@ export class WideSessions {
     deadline.armings++;
     shard.observer.round.renewedDeadlines.push(deadline);
     const covered = this.linkStubs(deadline, op, shard, now);
-    const isOpen = covered !== undefined && (op.flags & OpFlag.opensPlace) !== 0;
+    const isOpen = covered !== undefined && op.has(KindFlag.opensPlace);
     deadline.openFrom = isOpen ? op.slot - (op.slot % LIMITS.slots) : -1;
     if (isOpen) this.endEmptyStubs(deadline, now);
     if (covered === undefined) deadlines.losses.record(name, now);
@@ -304,7 +304,7 @@ function nameOf({ bytes, keyAt, keyLength, principalLength }: Op): StubName {
 
 /** Until this time the session had lost no lock, and its stubs were renewed after it. */
 function intactAtOf(renewal: Op): number {
-  return renewal.earliestReceivedAt - renewal.fencingToken;
+  return renewal.earliestReceivedAt - renewal.sinceIntactMs;
 }
 
 function slotsBelow(numbers: readonly number[], end: number): SlotSet {

@@ -6,7 +6,7 @@ import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { systemClock } from '../../../../src/platform/clock.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
-import { Kind, Op, OpFlag } from '../../../../src/platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../../src/platform/op.ts';
 import { readAge } from '../../../../src/protocol/binary/aged-response.ts';
 import {
   OpResponse,
@@ -80,7 +80,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
   function read(name: string): void {
     const op = new Op();
     op.kind = Kind.get;
-    op.flags = OpFlag.cached;
+    op.flags = KindFlag.cached.bit;
     op.bytes = Buffer.from(name);
     op.keyLength = op.bytes.length;
     op.connection = CLIENT;

@@ -6,7 +6,7 @@ import { RedisReadCache } from '../../../../src/api/cache/read-cache.ts';
 import { connectRedis } from '../../../../src/api/cache/redis-link.ts';
 import { systemClock } from '../../../../src/platform/clock.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
-import { Kind, Op, OpFlag } from '../../../../src/platform/op.ts';
+import { Kind, KindFlag, Op } from '../../../../src/platform/op.ts';
 import { readAge } from '../../../../src/protocol/binary/aged-response.ts';
 import {
   OpResponse,
@@ -130,7 +130,7 @@ export class World {
         const name = Math.floor(Math.random() * NAMES);
         op.clear();
         op.kind = Kind.get;
-        op.flags = OpFlag.cached;
+        op.flags = KindFlag.cached.bit;
         op.bytes = Buffer.from(`name-${name}`);
         op.keyLength = op.bytes.length;
         op.hash = name;

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { Kind } from '../../../../src/platform/op.ts';
-import { readListQuery } from '../../../../src/protocol/binary/list-query.ts';
+import { readQuery } from '../../../../src/protocol/binary/queries.ts';
 import { SLOTS, startRig } from '../../rig/rig.ts';
 
 const LIMIT = 20;
@@ -32,7 +32,8 @@ it.each([
     const listed: string[] = [];
     let [pages, queries, allowed] = [0, 0, 0];
     rig.worker.onOp = (op) => {
-      if (op.kind === Kind.list) [queries, allowed] = [queries + 1, allowed + readListQuery(op).limit];
+      const query = op.kind === Kind.list ? readQuery(op) : undefined;
+      if (query?.type === 'list') [queries, allowed] = [queries + 1, allowed + query.limit];
     };
     for (let cursor: string | undefined = ''; cursor !== undefined; pages++) {
       const response = await fetch(`${rig.url}/v1/locks?limit=${LIMIT}${cursor}`);

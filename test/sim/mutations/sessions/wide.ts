@@ -83,7 +83,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a wide session is extended although its stubs were not',
     file: 'src/lock/sessions.ts',
-    find: '  if (isWide && (op.flags & OpFlag.afterStubs) === 0) return;',
+    find: '  if (isWide && !op.has(KindFlag.afterStubs)) return;',
     replace: '',
     tests: UNIT_TESTS,
   },

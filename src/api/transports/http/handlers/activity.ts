@@ -4,7 +4,8 @@
  */
 import { LIMITS } from '../../../../platform/limits.ts';
 import type { Op } from '../../../../platform/op.ts';
-import { activityQuery, readActivity, requestHistory } from '../../../../protocol/binary/activity.ts';
+import { readActivity } from '../../../../protocol/binary/activity.ts';
+import { queryOp } from '../../../../protocol/binary/queries.ts';
 import type { ActivityReport, ClusterHistory } from '../cluster-history.ts';
 import type { Exchange } from '../exchange.ts';
 import type { HttpContext } from './ops.ts';
@@ -26,7 +27,9 @@ export function submitActivity(context: ActivityContext, exchange: Exchange): vo
   const own = JSON.parse(context.activity()) as object;
   const asked = otherProcesses(context);
   const result = (found: readonly object[]): object => ({ processes: [own, ...found] });
-  new Survey(context, exchange, { asked, read: readActivity, result }).ask(activityQuery());
+  new Survey(context, exchange, { asked, read: readActivity, result }).ask(
+    queryOp({ type: 'activity', historyMs: 0 }),
+  );
 }
 
 export function submitActivityHistory(
@@ -40,13 +43,16 @@ export function submitActivityHistory(
   const at = { now: clock.now(), wallMs: clock.wallMs() };
   const own = JSON.parse(context.activity(history.unknownMs(process, at.now))) as object;
   const asked = otherProcesses(context);
-  const prepare = (op: Op, one: Asked): void => requestHistory(op, history.unknownMs(one.process, at.now));
+  const prepare = (op: Op, one: Asked): Op =>
+    queryOp({ type: 'activity', historyMs: history.unknownMs(one.process, at.now) }, op);
   const result = (found: readonly object[]): object => {
     const living = new Set([process, ...asked.map((one) => one.process)]);
     history.update([own, ...found] as ActivityReport[], at.now, living);
     return history.report(rangeMs, at);
   };
-  new Survey(context, exchange, { asked, prepare, read: readActivity, result }).ask(activityQuery());
+  new Survey(context, exchange, { asked, prepare, read: readActivity, result }).ask(
+    queryOp({ type: 'activity', historyMs: 0 }),
+  );
 }
 
 function readRange(exchange: Exchange): number {

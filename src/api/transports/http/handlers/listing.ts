@@ -20,7 +20,7 @@ import type { OwnerShare } from '../../../../cluster/routing/owner-shares.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
 import { nextBackoffMs } from '../../../../platform/backoff.ts';
-import { listQueryOp } from '../../../../protocol/binary/list-query.ts';
+import { queryOp } from '../../../../protocol/binary/queries.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../../protocol/binary/response.ts';
 import { renderState } from '../../../../protocol/json/response.ts';
 import { ListPage, readListCover, readListEntry, readListPage } from '../../../../protocol/binary/page.ts';
@@ -181,12 +181,18 @@ class Listing implements Connection {
   private submit(shares: readonly OwnerShare[]): void {
     const { owner } = this.query;
     const { routing } = this.context;
-    const op = listQueryOp({ prefix: this.scope.keyPrefix, owner, cursor: this.from, limit: this.termLimit });
+    const op = queryOp({
+      type: 'list',
+      prefix: this.scope.keyPrefix,
+      owner,
+      cursor: this.from,
+      limit: this.termLimit,
+    });
     op.connection = this.number;
     op.receivedAt = this.receivedAt;
     for (const [i, { here, worker, shard, term }] of shares.entries()) {
       op.id = i;
-      op.hash = shard;
+      op.queriedShard = shard;
       if (this.left === 0) return;
       const outcome = here || term === undefined ? 'here' : routing.forwardList(term, op);
       if (outcome === 'here') routing.submitTo(worker, op);

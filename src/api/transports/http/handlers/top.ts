@@ -4,14 +4,13 @@
  * two if its slot has moved.
  */
 import { LIMITS } from '../../../../platform/limits.ts';
-import { Op } from '../../../../platform/op.ts';
+import { queryOp } from '../../../../protocol/binary/queries.ts';
 import {
   readTopResponse,
   TOP_ORDERS,
   type TopResponse,
   type TopOrder,
   type TopQuery,
-  writeTopQuery,
 } from '../../../../protocol/binary/top.ts';
 import { busiestOf, historyOf, STEP_MS } from './busiest.ts';
 import type { Exchange } from '../exchange.ts';
@@ -45,11 +44,9 @@ export function submitTop(context: TopContext, exchange: Exchange, isHistory: bo
         ? historyOf(query, scope, found, Math.floor(clock.wallMs() / STEP_MS))
         : busiestOf(query, scope, found, clock.now() - askedAt),
   });
-  const op = new Op();
   // With several prefixes the filtering happens here, so the workers must return all their locks.
   const limit = scope.isOnePrefix ? query.limit : LIMITS.topNamesMax;
-  writeTopQuery(op, scope.keyPrefix, { ...query, limit });
-  survey.ask(op);
+  survey.ask(queryOp({ type: 'top', ...query, prefix: scope.keyPrefix, limit }));
 }
 
 function parseQuery(

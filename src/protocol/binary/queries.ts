@@ -1,0 +1,119 @@
+/**
+ * The queries that a front sends to a worker or to another process. Each travels as an Op of kind list, possibly to
+ * another version, so its place in the op's fields is fixed. Only this file knows that place.
+ *
+ *   type      token                             other fields                               response
+ *   list      none                              key, owner, metadata, argument and ttlMs   page.ts
+ *   activity  log2(historyMs):u8, or 0                                                     activity.ts
+ *   relay     0:u16                             metadata: the call                         activity.ts
+ *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
+ *
+ * A version that doesn't know a query takes it for a listing with a limit of 0, and returns an empty page. It closes
+ * the link if a relayed call is longer than the metadata of a lock. Version 0.2.0 ignores `historyMs`.
+ */
+import { Buffer } from 'node:buffer';
+import { Kind, Op } from '../../platform/op.ts';
+import { TOP_ORDERS, type TopQuery } from './top.ts';
+
+export interface ListCursor {
+  readonly slot: number;
+  /** The last key of that slot that was listed; empty at the slot's start. */
+  readonly key: Uint8Array;
+}
+
+/** One page of a listing. */
+export interface ListQuery {
+  readonly type: 'list';
+  readonly prefix: Uint8Array;
+  /** Empty for any owner. */
+  readonly owner: Uint8Array;
+  readonly cursor: ListCursor;
+  /** The most locks that the page may have. */
+  readonly limit: number;
+}
+
+/** The busiest of the locks whose keys begin with `prefix`. */
+export interface BusiestQuery extends TopQuery {
+  readonly type: 'top';
+  readonly prefix: Uint8Array;
+}
+
+/** A worker scans its slots for these. */
+export type ScanQuery = ListQuery | BusiestQuery;
+
+/** The front of the other process responds to the last two. */
+export type Query =
+  | ScanQuery
+  // Its counters, with the samples of at least the last `historyMs`.
+  | { readonly type: 'activity'; readonly historyMs: number }
+  // A gateway's call to an owner, as JSON.
+  | { readonly type: 'relay'; readonly call: string };
+
+const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Query['type']>> = { 1: 'activity', 2: 'relay', 4: 'top' };
+const NONE: Uint8Array = new Uint8Array(0);
+
+export function queryTypeOf(op: Op): Query['type'] {
+  return TYPES_BY_TOKEN_LENGTH[op.tokenLength] ?? 'list';
+}
+
+/** Decodes an op of kind list. The query's bytes are views of the op's buffer. */
+export function readQuery(op: Op): Query {
+  const string = (at: number, length: number): Uint8Array => op.bytes.subarray(at, at + length);
+  const prefix = string(op.keyAt, op.keyLength);
+  const token = string(op.tokenAt, op.tokenLength);
+  const metadata = string(op.metadataAt, op.metadataLength);
+  const type = queryTypeOf(op);
+  switch (type) {
+    case 'list': {
+      const owner = string(op.ownerAt, op.ownerLength);
+      return { type, prefix, owner, cursor: { slot: op.argument, key: metadata }, limit: op.ttlMs };
+    }
+    case 'activity':
+      return { type, historyMs: token[0] === 0 ? 0 : 2 ** token[0] };
+    case 'relay':
+      return { type, call: Buffer.from(metadata).toString() };
+    case 'top': {
+      const by = TOP_ORDERS[token[0]] ?? 'contention';
+      return { type, prefix, by, isHistory: token[1] === 1, limit: token[2] | (token[3] << 8) };
+    }
+  }
+}
+
+/** Makes `op` carry the query. Its id, connection and time stay. */
+export function queryOp(query: Query, op = new Op()): Op {
+  op.clear();
+  op.kind = Kind.list;
+  switch (query.type) {
+    case 'list':
+      op.ttlMs = query.limit;
+      op.argument = query.cursor.slot;
+      op.slot = query.cursor.slot;
+      return withStrings(op, { key: query.prefix, owner: query.owner, metadata: query.cursor.key });
+    case 'activity': {
+      const exponent = Math.ceil(Math.log2(Math.max(1, query.historyMs)));
+      return withStrings(op, { token: Uint8Array.of(Math.min(255, exponent)) });
+    }
+    case 'relay':
+      return withStrings(op, { token: new Uint8Array(2), metadata: Buffer.from(query.call) });
+    case 'top': {
+      const { by, isHistory, limit, prefix } = query;
+      const token = Uint8Array.of(TOP_ORDERS.indexOf(by), Number(isHistory), limit & 0xff, limit >> 8);
+      return withStrings(op, { key: prefix, token });
+    }
+  }
+}
+
+type Strings = Partial<Record<'key' | 'token' | 'owner' | 'metadata', Uint8Array>>;
+
+function withStrings(op: Op, { key = NONE, token = NONE, owner = NONE, metadata = NONE }: Strings): Op {
+  op.bytes = Buffer.concat([key, token, owner, metadata]);
+  op.keyAt = 0;
+  op.keyLength = key.length;
+  op.tokenAt = key.length;
+  op.tokenLength = token.length;
+  op.ownerAt = op.tokenAt + token.length;
+  op.ownerLength = owner.length;
+  op.metadataAt = op.ownerAt + owner.length;
+  op.metadataLength = metadata.length;
+  return op;
+}
