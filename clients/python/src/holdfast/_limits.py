@@ -28,6 +28,8 @@ PAGE_SIZE: Final = 100
 # How long a closing client waits for the holders of its locks.
 GRACE: Final = 2.0
 GRACE_MAX: Final = 86_400
+# Levels of tuples, lists and dataclasses in a value that becomes part of a lock's name.
+NAME_DEPTH_MAX: Final = 32
 
 # ---- how long a lock is trusted
 
@@ -119,6 +121,8 @@ KEY_WAIT: Final = 0.1
 KEY_FUNCTION_MAX: Final = 60.0
 # So many requests of the greatest length fit into the service's frame of 1 MiB.
 FRAME_REQUESTS: Final = 64
+# New work in one write to a socket. The rest stays where renewals can pass it, if the socket is full.
+WRITE_REQUESTS: Final = 256
 # One read from a socket. It holds a few thousand responses, which is more than a turn of the loop
 # sends requests, so that no backlog of responses grows ahead of a renewal's.
 READ_BYTES: Final = 512 * 1024

@@ -10,6 +10,7 @@ from string import Formatter
 from typing import Any
 
 from ._errors import BadRequestError
+from ._stable_text import check_field, check_format, unstable
 
 # A template for `str.format` whose fields are parameters, or a function with the same parameters.
 Naming = str | Callable[..., str]
@@ -22,17 +23,13 @@ class _NameFormatter(Formatter):
 
     def convert_field(self, value: Any, conversion: str | None) -> Any:
         if inspect.isroutine(value):
-            raise _unstable(f"{value.__name__} is a function, which a template does not call")
-        if isinstance(value, set | frozenset) and not all(isinstance(item, int) for item in value):
-            raise _unstable("the order of a set differs between processes")
-        converted = super().convert_field(value, conversion)
-        if not isinstance(value, str | bytes) and _ADDRESS.search(str(converted)):
-            raise _unstable(f"the text of a {type(value).__name__} contains a memory address")
-        return converted
+            raise unstable(f"{value.__name__} is a function, which a template does not call")
+        check_field(value, conversion)
+        return super().convert_field(value, conversion)
 
-
-def _unstable(reason: str) -> BadRequestError:
-    return BadRequestError(f"{reason}: for the name of a lock, use an attribute such as an id")
+    def format_field(self, value: Any, format_spec: str) -> Any:
+        check_format(value, format_spec)
+        return super().format_field(value, format_spec)
 
 
 _formatter = _NameFormatter()
@@ -53,7 +50,7 @@ def namer_of(naming: Naming, function: Callable[..., object]) -> Callable[..., s
             return _formatter.vformat(naming, (), bound.arguments)
         name = naming(*bound.args, **bound.kwargs)
         if isinstance(name, str) and _ADDRESS.search(name):
-            raise _unstable(f"{name!r} contains a memory address")
+            raise unstable(f"{name!r} contains a memory address")
         return name
 
     return name_for

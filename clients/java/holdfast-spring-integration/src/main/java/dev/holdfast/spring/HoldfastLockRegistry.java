@@ -67,12 +67,25 @@ public class HoldfastLockRegistry
 
   private LockRequest<HeldLock> requestOf(Object key) {
     requireNonNull(key, "lockKey");
-    // The toString of another type may differ between JVMs, which would then not exclude each
-    // other.
-    if (!(key instanceof CharSequence || key instanceof Number || key instanceof UUID)) {
+    if (!hasStableText(key)) {
       throw new IllegalArgumentException(
-          "A lock key must be a string, a number or a UUID, not a " + key.getClass().getName());
+          "A lock key must be a string, a UUID, or a number with the same text in every JVM, not the "
+              + key.getClass().getName()
+              + " "
+              + key
+              + ": pass a string such as an id");
     }
     return options.apply(client.lock(prefix + key));
+  }
+
+  /** JVMs that wrote a key differently would not exclude each other. */
+  private static boolean hasStableText(Object key) {
+    if (key instanceof Double || key instanceof Float) {
+      // Java 17 writes 2.0E23 as 1.9999999999999998E23, which later versions have corrected.
+      return !key.toString().contains("E");
+    }
+    return key instanceof CharSequence
+        || key instanceof UUID
+        || (key instanceof Number && !key.toString().contains("@"));
   }
 }
