@@ -21,11 +21,12 @@ func TestAReleasePassesABacklogOfAcquires(t *testing.T) {
 		client.conn.submit(acquire, 0)
 	}
 	client.conn.mu.Unlock()
-	is(t, lock.Release(background), nil)
-	equal(t, len(s.requests["acquire"]), unreadMax-1)
-
-	s.next("ping").grant(nil)
-	for range unreadMax {
+	for range unreadMax - 1 {
 		s.next("acquire")
 	}
+	is(t, lock.Release(background), nil)
+	equal(t, len(s.requests["acquire"]), 0)
+
+	s.next("ping").grant(nil)
+	s.next("acquire")
 }

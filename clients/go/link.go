@@ -27,7 +27,7 @@ type link struct {
 	close context.CancelFunc
 
 	mu        sync.Mutex
-	unsent    []request
+	unsent    outbox
 	hasUnsent chan struct{}
 }
 
@@ -62,12 +62,12 @@ func (l *link) greet(ctx context.Context) error {
 	return nil
 }
 
-// send queues a request. Requests that queue up while a frame is written share the next one.
+// send queues a request. Requests that queue up while a frame is written share the next ones.
 func (l *link) send(r request) {
 	protocol := l.socket.Subprotocol()
 	r.SentOnce = r.SentOnce && (protocol == protocolV13 || protocol == protocolV12 || protocol == protocolV11)
 	l.mu.Lock()
-	l.unsent = append(l.unsent, r)
+	l.unsent.add(r)
 	l.mu.Unlock()
 	select {
 	case l.hasUnsent <- struct{}{}:
@@ -78,19 +78,21 @@ func (l *link) send(r request) {
 // write runs until the link is closed. Its end closes the socket, and so ends the reader.
 func (l *link) write(ctx context.Context) {
 	defer l.socket.CloseNow()
-	var requests []request
+	var requests, frame []request
 	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-l.hasUnsent:
-		}
 		l.mu.Lock()
-		requests, l.unsent = l.unsent, requests[:0]
+		requests = l.unsent.take(requests)
 		l.mu.Unlock()
-		for frame := range slices.Chunk(requests, frameRequests) {
-			if l.writeFrame(ctx, frame) != nil {
+		for rest := requests; len(rest) > 0; {
+			if frame, rest = cutFrame(rest); l.writeFrame(ctx, frame) != nil {
 				return
+			}
+		}
+		if len(requests) == 0 {
+			select {
+			case <-ctx.Done():
+				return
+			case <-l.hasUnsent:
 			}
 		}
 	}

@@ -20,6 +20,7 @@ from websockets.uri import parse_uri
 from . import _limits as limits
 from ._errors import HoldfastError, problem_of, unavailable_error
 from ._loop import now
+from ._outbox import Outbox
 from ._runtime import Runtime
 from ._socket import Socket
 from ._values import Message
@@ -53,7 +54,8 @@ class Link:
         self.address = address
         self._runtime = runtime
         self._socket = socket
-        self._unsent: list[Message] = []
+        self._outbox = Outbox()
+        self._is_flush_due = False
 
     @classmethod
     async def open(
@@ -101,22 +103,26 @@ class Link:
             for message in frame if isinstance(frame, list) else (frame,):
                 received(self, message)
 
-        self._socket.listen(read, lambda error: closed(self, _broken(self.url, error)))
+        self._socket.listen(read, lambda error: closed(self, _broken(self.url, error)), self._flush_soon)
 
     def send(self, request: Message) -> None:
         """The requests of one turn of the loop share frames."""
-        if not self._unsent:
-            self._runtime.defer(self._flush)
-        self._unsent.append(request)
+        self._outbox.add(request)
+        self._flush_soon()
 
     def close(self) -> None:
         self._socket.close()
 
+    def _flush_soon(self) -> None:
+        if not self._is_flush_due:
+            self._runtime.defer(self._flush)
+            self._is_flush_due = True
+
     def _flush(self) -> None:
-        requests, self._unsent = self._unsent, []
+        self._is_flush_due = False
         try:
-            starts = range(0, len(requests), limits.FRAME_REQUESTS)
-            self._socket.send(*[_encode(requests[at : at + limits.FRAME_REQUESTS]) for at in starts])
+            while not self._socket.is_full and (frames := self._outbox.take()):
+                self._socket.send(*map(_encode, frames))
         except Exception as error:
             # The next link sends the requests again.
             self._socket.fail(error)

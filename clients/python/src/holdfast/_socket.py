@@ -32,14 +32,22 @@ class Socket(asyncio.BufferedProtocol):
         self._greeting = greeting
         self._received: Callable[[str], None] = partial(settle, self.welcome)
         self._broken: Callable[[Exception], None] = partial(settle, self.welcome)
+        self._drained: Callable[[], None] = lambda: None
+        # Whether further writes would only wait in the transport's buffer.
+        self.is_full = False
         # None unless the socket is connected.
         self._transport: asyncio.Transport | None = None
         self._failure: Exception | None = None
         self._buffer = memoryview(bytearray(limits.READ_BYTES))
         self._message = bytearray()
 
-    def listen(self, received: Callable[[str], None], broken: Callable[[Exception], None]) -> None:
-        self._received, self._broken = received, broken
+    def listen(
+        self,
+        received: Callable[[str], None],
+        broken: Callable[[Exception], None],
+        drained: Callable[[], None],
+    ) -> None:
+        self._received, self._broken, self._drained = received, broken, drained
         if self._failure is not None:
             asyncio.get_running_loop().call_soon(broken, self._failure)
 
@@ -70,6 +78,13 @@ class Socket(asyncio.BufferedProtocol):
         request.headers.update({"User-Agent": USER_AGENT, **self._headers})
         self._protocol.send_request(request)
         self._write()
+
+    def pause_writing(self) -> None:
+        self.is_full = True
+
+    def resume_writing(self) -> None:
+        self.is_full = False
+        self._drained()
 
     def get_buffer(self, sizehint: int) -> memoryview:
         return self._buffer

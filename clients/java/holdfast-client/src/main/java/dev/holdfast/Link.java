@@ -36,10 +36,11 @@ final class Link {
   private final EventLoop loop;
   private final Socket tcp = new Socket(Proxy.NO_PROXY);
 
-  /** An empty frame ends the writer. */
-  private final BlockingQueue<List<Object>> frames = new LinkedTransferQueue<>();
+  /** An empty batch ends the writer. */
+  private final BlockingQueue<List<Map<String, Object>>> batches = new LinkedTransferQueue<>();
 
-  private List<Object> unsent = new ArrayList<>();
+  private final Outbox outbox = new Outbox();
+  private List<Map<String, Object>> unsent = new ArrayList<>();
   private WebSocket socket;
   boolean knowsSentOnce;
   long openedAt;
@@ -88,19 +89,10 @@ final class Link {
           loop.post(() -> received.accept(messages));
           return true;
         });
-    repeat(
-        "writer",
-        broken,
-        () -> {
-          List<Object> frame = frames.take();
-          if (!frame.isEmpty()) {
-            socket.write(Json.write(frame));
-          }
-          return !frame.isEmpty();
-        });
+    repeat("writer", broken, this::write);
   }
 
-  /** Requests of tasks that are already queued on the event loop share a frame. */
+  /** Requests of tasks that are already queued on the event loop share frames. */
   void send(Map<String, Object> request) {
     unsent.add(request);
     if (unsent.size() == 1) {
@@ -111,15 +103,28 @@ final class Link {
   }
 
   void close() {
-    frames.add(List.of());
+    batches.add(List.of());
     Endpoint.abort(tcp);
   }
 
   private void flush() {
     if (!unsent.isEmpty()) {
-      frames.add(unsent);
+      batches.add(unsent);
       unsent = new ArrayList<>();
     }
+  }
+
+  /** Writes one frame. Returns false once the link is closed. */
+  private boolean write() throws IOException, InterruptedException {
+    var batch = outbox.isEmpty() ? batches.take() : batches.poll();
+    for (; batch != null; batch = batches.poll()) {
+      if (batch.isEmpty()) {
+        return false;
+      }
+      batch.forEach(outbox::add);
+    }
+    socket.write(Json.write(outbox.takeFrame()));
+    return true;
   }
 
   private List<Message> read() throws IOException {
