@@ -47,8 +47,14 @@ func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 // sendChange sends the oldest change. Like the methods below, it needs the mutex.
 func (l *Lock) sendChange() {
 	now := time.Now()
-	for len(l.changes) > 0 && !l.canLastFor(millis(l.changes[0].TTLMs), now) {
-		l.changes[0].finish(ttlPending(l.name, l.pendingTTL))
+	for len(l.changes) > 0 {
+		if c := l.changes[0]; !now.Before(c.giveUpAt) {
+			c.finish(l.client.conn.timeoutOf(&c.call))
+		} else if !l.canLastFor(millis(c.TTLMs), now) {
+			c.finish(ttlPending(l.name, l.pendingTTL))
+		} else {
+			break
+		}
 		l.changes = slices.Delete(l.changes, 0, 1)
 	}
 	if len(l.changes) == 0 {

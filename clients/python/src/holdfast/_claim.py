@@ -234,11 +234,15 @@ class Claim:
 
     async def renew(self, change: Message, is_extension: bool) -> None:
         """Renews now, with a new TTL or metadata if `change` has them. It must not be cancelled."""
-        while self._own_renewal is not None:
+        give_up_at = now() + self._connection.timeout
+        # The renewals ahead of this one began earlier, so they also time out earlier.
+        while (ahead := self._own_renewal) is not None:
             self._queued_renewals += (Pending(),)
             await self._queued_renewals[-1]
+            if now() >= give_up_at:
+                raise self.error() or self._connection.timeout_of(ahead)
         try:
-            outcome = await self._change(change, is_extension)
+            outcome = await self._change(change, is_extension, give_up_at)
         finally:
             queued, self._queued_renewals = self._queued_renewals, ()
             for turn in queued:
@@ -326,7 +330,7 @@ class Claim:
         elif "code" in response:
             raise error_of(response)
 
-    async def _change(self, change: Message, is_extension: bool) -> Outcome:
+    async def _change(self, change: Message, is_extension: bool, give_up_at: float) -> Outcome:
         earlier_ms, ttl_ms = self.pending_ttl_ms, change.get("ttlMs", math.inf)
         # Set before the check, so that a `detach` on another thread either sees it or prevents the request.
         self.pending_ttl_ms = min(earlier_ms, ttl_ms)
@@ -339,7 +343,7 @@ class Claim:
         # The service may apply a shorter TTL at once, and its response may never come.
         self._deadline = (min(moment + self._time_left(), _deadline_of(moment, ttl_ms / 1000)), wall - moment)
         self._renew_at = min(self._renew_at, moment + ttl_ms / 1000 / 3)
-        give_up_at = now() + min(self._time_left(), self._connection.timeout)
+        give_up_at = min(now() + self._time_left(), give_up_at)
         call = self._own_renewal = Call(self._request("renew") | change, give_up_at)
         call.is_explicit = True
         self.schedule()

@@ -137,8 +137,15 @@ final class Renewals {
 
   /** Sends the oldest change, if there is one. */
   private void sendChange() {
-    while (!changes.isEmpty() && !canLastFor(changes.element())) {
-      var error = HoldfastException.ttlPending(claim.grant.name, pendingTtlMs);
+    while (!changes.isEmpty()) {
+      HoldfastException error;
+      if (EventLoop.now() >= changes.element().giveUpAt()) {
+        error = new UnavailableException("Earlier renewals of the lock used up the time", failure);
+      } else if (!canLastFor(changes.element())) {
+        error = HoldfastException.ttlPending(claim.grant.name, pendingTtlMs);
+      } else {
+        break;
+      }
       changes.remove().outcome().settle(null, error);
     }
     Change first = changes.peek();
