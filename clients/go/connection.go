@@ -91,6 +91,7 @@ type connection struct {
 
 	isTicking    bool
 	idleAt       time.Time
+	hangUp       *time.Timer // set while the ticks rest
 	lockTimeLeft time.Duration
 	isClosing    bool
 }
@@ -119,6 +120,7 @@ func (c *connection) submit(k *call, pause time.Duration) {
 	}
 	if !c.isTicking {
 		c.isTicking, c.idleAt = true, time.Now().Add(linger)
+		c.stopHangUp()
 		c.spawn(c.runTicks)
 	}
 }
@@ -343,11 +345,15 @@ func (c *connection) clusterMissed(ctx context.Context) {
 	if ctx.Err() != nil || !c.cluster.missed() {
 		return
 	}
+	c.dropLink()
+	c.listener.startedOver()
+}
+
+func (c *connection) dropLink() {
 	if c.link != nil {
 		c.link.close()
 	}
 	c.link, c.tries = nil, 0
-	c.listener.startedOver()
 }
 
 // nextRound returns the pause before a round of attempts, and how long the round may take.
@@ -480,9 +486,32 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 	} else if now.After(c.idleAt) || c.ctx.Err() != nil {
 		c.stopDialing()
 		c.isTicking, c.tries = false, 0
+		c.hangUpLater()
 		return 0, false
 	}
 	return max(0, min(tick, c.lockTimeLeft-time.Since(now))), true
+}
+
+// hangUpLater exists because the goroutines of a link keep alive a client that the program has dropped.
+func (c *connection) hangUpLater() {
+	if c.link == nil {
+		return
+	}
+	c.hangUp = time.AfterFunc(hangUpAfter, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !c.isTicking {
+			c.stopDialing()
+			c.dropLink()
+		}
+	})
+}
+
+func (c *connection) stopHangUp() {
+	if c.hangUp != nil {
+		c.hangUp.Stop()
+		c.hangUp = nil
+	}
 }
 
 // ---- the end
@@ -509,6 +538,7 @@ func (c *connection) close() {
 		c.finish(k, nil, closedError())
 	}
 	c.link = nil
+	c.stopHangUp()
 	c.stop()
 	c.mu.Unlock()
 	c.goroutines.Wait()

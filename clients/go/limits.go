@@ -50,6 +50,8 @@ const (
 	// The ticks go on for linger after the last call, so a caller's retry can use a slow connect.
 	linger    = time.Second
 	pingAfter = time.Second
+	// A client without locks and calls closes its socket after hangUpAfter.
+	hangUpAfter = 30 * time.Second
 	// After this much silence, of a link or of an attempt to open one, the client tries another link too.
 	silence = 2 * time.Second
 	// A silent link or attempt is closed after patienceMin, or after the timeout if that is longer.

@@ -1,5 +1,6 @@
 """Held locks are not visited between their renewals, and their losses are signalled all the same."""
 
+import gc
 import math
 import random
 import threading
@@ -73,3 +74,10 @@ def test_a_schedule_agrees_with_a_dict_and_stays_small(seed: int) -> None:
             schedule.remove(key)
         assert schedule.first() == min((at, key) for key, at in model.items())
         assert len(schedule._heap) <= 41 + _limits.OBSOLETE_TIMES
+
+
+def test_a_dropped_client_closes_its_socket_after_its_last_lock(service: Service) -> None:
+    lock = Holdfast(service.url, timeout=PATIENCE).acquire("a")
+    gc.collect()
+    lock.release()
+    until(lambda: not service.sockets)

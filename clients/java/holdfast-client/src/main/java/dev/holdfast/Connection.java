@@ -74,6 +74,7 @@ final class Connection implements Dialer.Listener {
 
   private long warnAt = Call.NEVER;
   private EventLoop.Timer nextTick;
+  private EventLoop.Timer hangUp;
   private long idleAt;
   private long lockMsLeft = Limits.FOREVER_MS;
   private boolean isClosed;
@@ -422,6 +423,7 @@ final class Connection implements Dialer.Listener {
   }
 
   private void scheduleTick(long delayMs) {
+    loop.cancel(hangUp);
     loop.cancel(nextTick);
     nextTick = loop.after(delayMs, () -> tick(delayMs));
   }
@@ -470,9 +472,17 @@ final class Connection implements Dialer.Listener {
     loop.cancel(nextTick);
     nextTick = null;
     if (isClosed) {
-      replaced.forEach(Link::close);
-      dropLink();
+      hangUp();
+    } else if (link != null) {
+      // The threads of a link keep alive a client that the program has dropped.
+      hangUp = loop.after(Limits.HANG_UP_AFTER_MS, this::hangUp);
     }
+  }
+
+  private void hangUp() {
+    leaving.stop();
+    replaced.forEach(Link::close);
+    dropLink();
   }
 
   boolean hasCalls() {

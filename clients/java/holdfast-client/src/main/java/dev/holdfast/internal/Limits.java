@@ -47,6 +47,9 @@ public final class Limits {
   /** How long connecting goes on after the last call, so that a caller's retry can use it. */
   public static final long LINGER_MS = 1_000;
 
+  /** When a client without locks and calls closes its socket. */
+  public static final long HANG_UP_AFTER_MS = 30_000;
+
   /** A link that is silent for this long gets a ping. */
   public static final long PING_AFTER_MS = 1_000;
 
