@@ -12,8 +12,10 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 )
 
 const (
@@ -36,7 +38,7 @@ func (c *Client) List(ctx context.Context, filter Filter) iter.Seq2[State, error
 			query.Set("limit", strconv.Itoa(filter.PageSize))
 		}
 		for {
-			page, err := c.callHTTP(ctx, http.MethodGet, "/v1/locks?"+query.Encode())
+			page, err := c.callHTTP(ctx, &httpCall{query: query})
 			if err != nil {
 				yield(State{}, err)
 				return
@@ -76,27 +78,38 @@ func (c *Client) force(ctx context.Context, name string, query url.Values) (int,
 		return 0, badRequest("the name of a lock must not be %q", name)
 	}
 	query.Set("force", "true")
-	result, err := c.callHTTP(ctx, http.MethodDelete, "/v1/locks/"+url.PathEscape(name)+"?"+query.Encode())
+	result, err := c.callHTTP(ctx, &httpCall{forced: name, query: query})
 	if err != nil {
 		return 0, err
 	}
 	return *result.Released, nil
 }
 
+// httpCall is a listing or a forced release, with its retries.
+type httpCall struct {
+	forced       string // the name of the lock; empty for a listing
+	query        url.Values
+	probed       string // the URL and address at which the path is known to arrive unchanged
+	giveUpAt     time.Time
+	readPatience time.Duration
+}
+
 type httpResult struct {
+	Name       string    `json:"name"`
 	Locks      []message `json:"locks"`
 	NextCursor string    `json:"nextCursor"`
 	Released   *int      `json:"released"`
 }
 
 // callHTTP tries the servers in turn until the timeout, beginning with the one that has the WebSocket.
-func (c *Client) callHTTP(ctx context.Context, method, path string) (*httpResult, error) {
+func (c *Client) callHTTP(ctx context.Context, k *httpCall) (*httpResult, error) {
 	if c.closing.Err() != nil {
 		return nil, closedError()
 	}
 	limited, cancel := context.WithTimeout(ctx, c.conn.timeout)
 	defer cancel()
 	defer context.AfterFunc(c.closing, cancel)()
+	k.giveUpAt, k.readPatience = time.Now().Add(c.conn.timeout), silence
 	urls, first := c.conn.urls, 0
 	if c.conn.knownCluster() == "" && len(urls) > 1 {
 		c.connect(limited, min(c.conn.timeout, silence)/2)
@@ -109,7 +122,7 @@ func (c *Client) callHTTP(ctx context.Context, method, path string) (*httpResult
 	failure := unavailable("no response came in time")
 	for tries := 0; limited.Err() == nil; tries++ {
 		var result *httpResult
-		if result, failure = c.conn.sendHTTP(limited, method, urls[(first+tries)%len(urls)], path); failure == nil {
+		if result, failure = c.conn.sendHTTP(limited, k, urls[(first+tries)%len(urls)]); failure == nil {
 			return result, nil
 		}
 		if failure.Code == "wrong_cluster" {
@@ -165,7 +178,7 @@ func (c *connection) checkCluster(socketURL string, response *http.Response) *Er
 	return err
 }
 
-func (c *connection) sendHTTP(ctx context.Context, method, socketURL, path string) (*httpResult, *Error) {
+func (c *connection) sendHTTP(ctx context.Context, k *httpCall, socketURL string) (*httpResult, *Error) {
 	server := httpURLOf(socketURL)
 	// A silent server must leave time for the others.
 	ctx, cancel := context.WithTimeout(ctx, c.timeout/time.Duration(len(c.urls)))
@@ -178,42 +191,95 @@ func (c *connection) sendHTTP(ctx context.Context, method, socketURL, path strin
 	if err != nil {
 		return nil, brokenError(server, err)
 	}
-	var mayBeSent atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { mayBeSent.Store(true) }}
-	request, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), method, server+path, nil)
-	if err != nil {
-		return nil, badRequest("%v", err)
-	}
-	request.Header = header
 	if id := c.knownCluster(); id != "" {
 		header.Set(clusterHeader, id)
 	}
-	result, failure := c.exchange(c.httpClient(dialerOf(ip)), socketURL, request)
-	if failure != nil && failure.Code == "unavailable" && method != http.MethodGet && mayBeSent.Load() {
+	a := &httpAttempt{httpCall: k, conn: c, client: c.httpClient(dialerOf(ip)), socketURL: socketURL, header: header}
+	if k.forced == "" {
+		return a.read(ctx, "/v1/locks?"+k.query.Encode(), func(r *httpResult) bool { return r.Locks != nil })
+	}
+	path := "/v1/locks/" + url.PathEscape(k.forced)
+	if route := socketURL + " " + ip.String(); k.probed != route {
+		if failure := a.probe(ctx, path); failure != nil {
+			return nil, failure
+		}
+		k.probed = route
+	}
+	return a.force(ctx, path)
+}
+
+// httpAttempt is one try of a call, at one address.
+type httpAttempt struct {
+	*httpCall
+	conn      *connection
+	client    *http.Client
+	socketURL string
+	header    http.Header
+	status    int // of the last complete response
+}
+
+// probe finds out whether a proxy changes the lock's path. A GET has no effect, and its response names the
+// lock that the server has understood.
+func (a *httpAttempt) probe(ctx context.Context, path string) *Error {
+	_, failure := a.read(ctx, path, func(r *httpResult) bool { return r.Name == a.forced })
+	isInvalid := strings.ContainsFunc(a.forced, unicode.IsControl)
+	isAboutPath := (a.status > 0 && a.status <= 400) || a.status == 404 || a.status == 405
+	if failure == nil || !isAboutPath || (failure.Code == "bad_request" && isInvalid) {
+		return failure
+	}
+	return badRequest("a proxy at %s changes the path of the lock %q (status %d). Nothing was done. "+
+		"Make it pass paths on unchanged, as deploy/nginx/nginx.conf does", httpURLOf(a.socketURL), a.forced, a.status)
+}
+
+// read gives up a silent request early, but leaves the second half of the call's time to one attempt.
+func (a *httpAttempt) read(ctx context.Context, path string, isExpected func(*httpResult) bool) (*httpResult, *Error) {
+	if time.Until(a.giveUpAt)-a.readPatience >= a.conn.timeout/2 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, a.readPatience)
+		defer cancel()
+	}
+	result, failure := a.exchange(ctx, http.MethodGet, path, isExpected)
+	if ctx.Err() != nil {
+		a.readPatience *= 2
+	}
+	return result, failure
+}
+
+func (a *httpAttempt) force(ctx context.Context, path string) (*httpResult, *Error) {
+	var mayBeSent atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { mayBeSent.Store(true) }})
+	result, failure := a.exchange(ctx, http.MethodDelete, path+"?"+a.query.Encode(), func(r *httpResult) bool { return r.Released != nil })
+	if failure != nil && failure.Code == "unavailable" && mayBeSent.Load() {
 		failure = &Error{Code: "outcome_unknown", Message: failure.Message + "; it may have taken effect", cause: failure}
 	}
 	return result, failure
 }
 
-func (c *connection) exchange(client *http.Client, socketURL string, request *http.Request) (*httpResult, *Error) {
-	server := httpURLOf(socketURL)
-	defer client.CloseIdleConnections()
-	response, err := client.Do(request)
+func (a *httpAttempt) exchange(ctx context.Context, method, path string, isExpected func(*httpResult) bool) (*httpResult, *Error) {
+	server := httpURLOf(a.socketURL)
+	request, err := http.NewRequestWithContext(ctx, method, server+path, nil)
+	if err != nil {
+		return nil, badRequest("%v", err)
+	}
+	request.Header = a.header
+	defer a.client.CloseIdleConnections()
+	response, err := a.client.Do(request)
 	if err != nil {
 		return nil, brokenError(server, err)
 	}
 	defer response.Body.Close()
-	if err := c.checkCluster(socketURL, response); err != nil {
+	if err := a.conn.checkCluster(a.socketURL, response); err != nil {
 		return nil, err
 	}
-	if response.StatusCode != http.StatusOK {
-		return nil, rejectionOf(server, response)
+	var body []byte
+	if response.StatusCode == http.StatusOK {
+		if body, err = io.ReadAll(io.LimitReader(response.Body, receivedBytesMax)); err != nil {
+			return nil, brokenError(server, err)
+		}
 	}
+	a.status = response.StatusCode
 	var result httpResult
-	if err := json.NewDecoder(io.LimitReader(response.Body, receivedBytesMax)).Decode(&result); err != nil {
-		return nil, brokenError(server, err)
-	}
-	if isList := request.Method == http.MethodGet; (isList && result.Locks == nil) || (!isList && result.Released == nil) {
+	if json.Unmarshal(body, &result) != nil || !isExpected(&result) {
 		return nil, rejectionOf(server, response)
 	}
 	return &result, nil

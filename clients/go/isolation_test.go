@@ -95,7 +95,7 @@ func TestAnAddressThatAcceptsButNeverRespondsIsSkipped(t *testing.T) {
 
 	client.conn.lastAddress.Store("")
 	s.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
-		io.WriteString(w, `{"released":1}`)
+		io.WriteString(w, `{"name":"a","released":1}`)
 		return true
 	})
 	_, err = client.ForceRelease(background, "a", "test")
@@ -141,7 +141,7 @@ func TestAListIsRetriedAfterAProxyErrorButAForcedReleaseIsNot(t *testing.T) {
 	s := newService(t)
 	var requests atomic.Int32
 	s.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
-		io.WriteString(w, []string{"{}", "<html>", `{"locks":[{"name":"a"}]}`}[requests.Add(1)-1])
+		io.WriteString(w, []string{`{"name":"a"}`, "{}", "<html>", `{"locks":[{"name":"a"}]}`}[requests.Add(1)-1])
 		return true
 	})
 	client := s.client()
@@ -154,5 +154,5 @@ func TestAListIsRetriedAfterAProxyErrorButAForcedReleaseIsNot(t *testing.T) {
 	client.Close()
 	_, err = client.ForceRelease(background, "a", "test")
 	is(t, err, ErrClosed)
-	equal(t, requests.Load(), 3)
+	equal(t, requests.Load(), 4)
 }

@@ -165,6 +165,15 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     },
   );
 
+  test('without jackson-core, creating a client fails with that cause', async () => {
+    const paths = java
+      .at(-1)!
+      .split(delimiter)
+      .filter((path) => !path.includes('jackson-core'));
+    const running = run(folder.path, [...java.slice(0, -1), paths.join(delimiter), 'Orders']);
+    await expect(running).rejects.toThrow(/IllegalStateException: Holdfast needs \S+jackson-core/);
+  });
+
   test('the client outlives a full heap, and forgets loss futures that nobody keeps', async () => {
     const command = [...java, '-Xmx24m', 'dev.holdfast.StarvedApplication', server.url];
     expect(await run(folder.path, command)).toBe('held true\nlost true\n');

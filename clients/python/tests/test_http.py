@@ -50,9 +50,11 @@ def test_a_list_outlasts_a_proxy_and_follows_an_empty_page(client: Holdfast, ser
 
 
 def test_a_forced_release_is_retried_if_it_had_no_effect(client: Holdfast, service: Service) -> None:
-    paths = script(service, (503, problem("moving")), (200, {"released": 2}))
+    paths = script(
+        service, (502, ""), (200, {"name": "../a?"}), (503, problem("moving")), (200, {"released": 2})
+    )
     assert client.force_release("../a?", reason="x&y") == 2
-    assert paths == ["/v1/locks/..%2Fa%3F?force=true&reason=x%26y"] * 2
+    assert paths == ["/v1/locks/..%2Fa%3F"] * 2 + ["/v1/locks/..%2Fa%3F?force=true&reason=x%26y"] * 2
     with pytest.raises(BadRequestError):
         client.force_release("..", reason="x")
 
@@ -61,7 +63,7 @@ def test_a_forced_release_is_retried_if_it_had_no_effect(client: Holdfast, servi
 def test_a_forced_release_is_not_retried_otherwise(
     client: Holdfast, service: Service, response: tuple[int, object]
 ) -> None:
-    paths = script(service, response, (200, {"released": 1}))
+    paths = script(service, (200, {"name": "a"}), response, (200, {"released": 1}))
     with pytest.raises(HoldfastError) as caught:
         client.force_release("a", reason="test")
-    assert (caught.value.code, caught.value.retryable, len(paths)) == ("outcome_unknown", False, 1)
+    assert (caught.value.code, caught.value.retryable, len(paths)) == ("outcome_unknown", False, 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import ssl
 import weakref
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, NamedTuple, cast
 from urllib.parse import quote, urlencode
@@ -19,6 +19,7 @@ from ._dialer import Settings
 from ._errors import BadRequestError, ClosedError
 from ._job import Work, in_task
 from ._key import Key, KeyFunction
+from ._mailbox import NO_TOPIC, Topic
 from ._options import (
     LockOptions,
     Seconds,
@@ -49,12 +50,13 @@ class Operation(NamedTuple):
     work: Work[Any]
     # Gets the result if the caller was interrupted. None: the work can't be cancelled.
     undo: Callable[[Any], object] | None
+    topic: Topic = NO_TOPIC
 
     def run(self) -> Any:
-        return self.runtime.run(self.work, self.undo)
+        return self.runtime.run(self.work, self.undo, self.topic)
 
     def run_async(self) -> Awaitable[Any]:
-        return self.runtime.run_async(self.work, self.undo)
+        return self.runtime.run_async(self.work, self.undo, self.topic)
 
 
 def nothing_to_undo(_result: object) -> None:
@@ -71,6 +73,7 @@ def _holding(
     wrap: Wrap,
     undo: Callable[[Claim], object] = Claim.discard,
     entry: Entry | None = None,
+    names: Sequence[str] = (),
 ) -> Operation:
     """Wraps the result on the runtime's thread, where no signal handler can make the caller lose it."""
     is_call_scoped = entry is None and returns_to_with()
@@ -83,7 +86,9 @@ def _holding(
                 claim.is_scoped = True
         return held
 
-    return Operation(core.runtime, wrapped, lambda held: [undo(claim) for claim in held._claims])
+    return Operation(
+        core.runtime, wrapped, lambda held: [undo(claim) for claim in held._claims], Topic(names)
+    )
 
 
 class Acquirer:
@@ -98,14 +103,16 @@ class Acquirer:
     def _acquire(self, wrap: Wrap, name: str, options: LockOptions) -> Operation:
         arguments = name_of(name), *self._arguments_of(options)
         core = self._core()
-        return _holding(core, partial(core.acquire, *arguments), wrap, entry=arguments[-1])
+        return _holding(
+            core, partial(core.acquire, *arguments), wrap, entry=arguments[-1], names=arguments[:1]
+        )
 
     def _acquire_all(self, wrap: Wrap, names: Iterable[str], options: LockOptions) -> Operation:
         arguments = names_of(names), *self._arguments_of(options)
         if not arguments[0]:
             raise BadRequestError("names is empty")
         core = self._core()
-        return _holding(core, partial(core.acquire_all, *arguments), wrap)
+        return _holding(core, partial(core.acquire_all, *arguments), wrap, names=arguments[0])
 
     def _arguments_of(self, options: LockOptions) -> tuple[Terms, SessionClaim | None, Entry | None]:
         # A block passes its entry as an option, because a subclass may override `acquire`.
@@ -198,7 +205,7 @@ class BaseClient(Acquirer):
     def _query(self, op: str, name: str, fields: Message) -> Operation:
         request = {"op": op, "name": name_of(name), **fields}
         core = self._core()
-        return Operation(core.runtime, partial(core.query, request), nothing_to_undo)
+        return Operation(core.runtime, partial(core.query, request), nothing_to_undo, Topic([name]))
 
     def _verify(self, name: str, fencing_token: int) -> Operation:
         return self._query("verify", name, {"fencingToken": fencing_token_of(fencing_token)})
@@ -210,7 +217,7 @@ class BaseClient(Acquirer):
             "limit": integer_of("page_size", page_size, limits.PAGE_SIZE_MAX),
             "cursor": cursor,
         }
-        return self._http("GET", "locks", query)
+        return self._http(None, query)
 
     def _force_release(self, name: str, reason: str, fencing_token: int | None) -> Operation:
         # In a path, these would name another route.
@@ -221,12 +228,12 @@ class BaseClient(Acquirer):
             "reason": string_of("reason", reason, limits.REASON_BYTES_MAX),
             "fencingToken": None if fencing_token is None else fencing_token_of(fencing_token),
         }
-        return self._http("DELETE", f"locks/{quote(name, safe='')}", query)
+        return self._http(name, query)
 
-    def _http(self, method: str, path: str, query: Message) -> Operation:
+    def _http(self, forced: str | None, query: Message) -> Operation:
         given = urlencode({key: value for key, value in query.items() if value is not None}, quote_via=quote)
         core = self._core()
-        return Operation(core.runtime, partial(core.http, method, f"{path}?{given}"), nothing_to_undo)
+        return Operation(core.runtime, partial(core.http, forced, given), nothing_to_undo)
 
     def _close(self, release: bool, grace: Seconds | None) -> list[Operation]:
         seconds = None if grace is None else seconds_of("grace", grace, 0, limits.GRACE_MAX)

@@ -192,8 +192,8 @@ class Core:
             raise error_of(response)
         return response
 
-    async def http(self, method: str, path: str) -> Message:
-        return await in_task(HttpCall(self.connection, self._settings, method, path).run)
+    async def http(self, forced: str | None, query: str) -> Message:
+        return await in_task(HttpCall(self.connection, self._settings, forced, query).run)
 
     def start_watch(self, watch: Watch) -> None:
         self._watches.setdefault(watch.name, []).append(watch)

@@ -14,6 +14,7 @@ from ._blocks import Entry
 from ._claim import Claim
 from ._core import Core, release_all
 from ._errors import HoldfastError, LockLostError, contexts_of, session_bound
+from ._mailbox import Topic
 from ._options import Seconds, boolean_of, change_of, keep_ms_of, seconds_of
 from ._scopes import is_entered_by_with
 from ._session import BoundClaim, SessionClaim
@@ -110,7 +111,10 @@ class Held:
         self._abandon()
         runtime = self._claims[0].runtime
         work = self._claims[0].release if len(self._claims) == 1 else partial(release_all, self._claims)
-        return [] if runtime.is_inherited else [Operation(runtime, work, None)]
+        return [] if runtime.is_inherited else [Operation(runtime, work, None, self._upkeep())]
+
+    def _upkeep(self) -> Topic:
+        return Topic([claim.name for claim in self._claims], is_upkeep=True)
 
     def _enter(self) -> None:
         self._polled.update(self._claims)
@@ -175,7 +179,7 @@ class OneLock(Held):
             raise error
         if isinstance(claim, BoundClaim):
             raise session_bound("renewed alone")
-        return Operation(claim.runtime, partial(claim.renew, change, is_extension), None)
+        return Operation(claim.runtime, partial(claim.renew, change, is_extension), None, self._upkeep())
 
     def _extend(self, additional_time: Seconds, replace_ttl: bool) -> Operation:
         ttl = seconds_of("additional_time", additional_time, 0, limits.TTL_MAX)
@@ -201,7 +205,7 @@ class OneLock(Held):
         claim = self._claims[0]
         if error := claim.error():
             raise error
-        return Operation(claim.runtime, claim.downgrade, nothing_to_undo)
+        return Operation(claim.runtime, claim.downgrade, nothing_to_undo, self._upkeep())
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name!r} fencing_token={self.fencing_token}>"

@@ -24,7 +24,7 @@ from ._errors import UnavailableError
 from ._job import Job, Work, in_task
 from ._log import Log
 from ._loop import Loop, now, settle
-from ._mailbox import RuntimeMailbox, callers_mailbox
+from ._mailbox import NO_TOPIC, RuntimeMailbox, Topic, callers_mailbox
 from ._threads import new_waiter, start_thread, starter_for_user_code, unpatched
 
 T = TypeVar("T")
@@ -74,7 +74,7 @@ class Runtime:
         task.add_done_callback(lambda _task: task.cancelled() or task.result())
         return task
 
-    def run(self, work: Work[T], undo: Callable[[T], object] | None = None) -> T:
+    def run(self, work: Work[T], undo: Callable[[T], object] | None = None, topic: Topic = NO_TOPIC) -> T:
         """Blocks until the work is done. If the caller is interrupted, `undo` gets any result."""
         # A finalizer may call at these times, and would wait forever.
         if sys.is_finalizing() or asyncio._get_running_loop() is self.loop:
@@ -84,7 +84,7 @@ class Runtime:
         done = new_waiter()
         job = Job(work, undo, done.wake)
         try:
-            self._mailbox.post(job.start)
+            self._mailbox.post(job.start, topic)
             while not done.wait():
                 pass
             if self._is_in_uwsgi and _uwsgi.is_master():
@@ -94,13 +94,15 @@ class Runtime:
             self.post(job.abandon)
             raise
 
-    async def run_async(self, work: Work[T], undo: Callable[[T], object] | None = None) -> T:
+    async def run_async(
+        self, work: Work[T], undo: Callable[[T], object] | None = None, topic: Topic = NO_TOPIC
+    ) -> T:
         """Like `run`, for a caller on an event loop."""
         mailbox = callers_mailbox()
         done: asyncio.Future[None] = mailbox.loop.create_future()
         job = Job(work, undo, partial(mailbox.post, partial(settle, done, None)))
         try:
-            self._mailbox.post(job.start)
+            self._mailbox.post(job.start, topic)
             await done
             if self._is_in_uwsgi and _uwsgi.is_master():
                 self._come_to_rest()

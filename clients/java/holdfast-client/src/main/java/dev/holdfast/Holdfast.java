@@ -3,6 +3,7 @@ package dev.holdfast;
 import static java.util.Objects.requireNonNull;
 
 import dev.holdfast.internal.Endpoint;
+import dev.holdfast.internal.Json;
 import dev.holdfast.internal.Limits;
 import java.time.Duration;
 import java.util.Collection;
@@ -115,7 +116,7 @@ public final class Holdfast implements AutoCloseable {
         cursor -> {
           Map<String, Object> query =
               Map.of("prefix", prefix, "owner", owner, "limit", pageSize, "cursor", cursor);
-          return new HttpCall(connection, "GET", "/v1/locks", query).await();
+          return new HttpCall(connection, "", query).await();
         };
     return Stream.iterate(
             pageAt.apply(""),
@@ -181,11 +182,11 @@ public final class Holdfast implements AutoCloseable {
   }
 
   private int force(String name, String reason, String fencingToken) {
-    String route = "/v1/locks/" + HttpCall.encode(Checks.name(name));
+    Checks.name(name);
     Checks.string("reason", reason, Limits.LABEL_BYTES_MAX);
     Map<String, Object> query =
         Map.of("force", true, "reason", reason, "fencingToken", fencingToken);
-    return (int) new HttpCall(connection, "DELETE", route, query).await().number("released");
+    return (int) new HttpCall(connection, name, query).await().number("released");
   }
 
   /** The options of a client. */
@@ -266,9 +267,20 @@ public final class Holdfast implements AutoCloseable {
 
     /** See {@link Holdfast#connect}. */
     public Holdfast connect() {
+      requireJson();
       return new Holdfast(
           new Settings(
               endpoints, credentials, tls, timeoutMs, ttlMs, owner, clusterId, continueAfterMs));
+    }
+
+    /** On the client's own threads, a missing library would look like a silent server. */
+    private static void requireJson() {
+      try {
+        var unused = Json.write(Link.PING);
+      } catch (LinkageError e) {
+        throw new IllegalStateException(
+            "Holdfast needs com.fasterxml.jackson.core:jackson-core 2 on the class path: " + e, e);
+      }
     }
   }
 }

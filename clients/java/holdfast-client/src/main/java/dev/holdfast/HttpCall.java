@@ -23,29 +23,49 @@ import java.util.stream.Collectors;
 /**
  * A request that the JSON protocol lacks. It goes to the address at which the WebSocket has just
  * responded, so it shares the client's failover and choice of address.
+ *
+ * <p>A forced release has the lock's name in its path, which a proxy may change. So a GET of the
+ * same path comes first. It has no effect, and its response names the lock that the server has
+ * understood.
  */
 final class HttpCall {
+  private enum Step {
+    LIST,
+    PROBE,
+    FORCE
+  }
+
   private final Connection connection;
-  private final String method;
+  private final String forced;
   private final String path;
+  private final String query;
   private final long giveUpAt;
 
-  /** Whether the service may have acted on the last try. */
+  private long readPatienceMs = Limits.SILENCE_MS;
+
+  /** The link at whose address the path is known to arrive unchanged. */
+  private Link probed;
+
+  /** Whether the service may have acted on the forced release. */
   private volatile boolean isUnaccountedFor;
 
-  /** Parameters that are empty strings are left out. */
-  HttpCall(Connection connection, String method, String route, Map<String, Object> parameters) {
+  /**
+   * Releases the lock {@code forced}, or lists locks if that is empty. Parameters that are empty
+   * strings are left out.
+   */
+  HttpCall(Connection connection, String forced, Map<String, Object> parameters) {
     this.connection = connection;
-    this.method = method;
-    path =
+    this.forced = forced;
+    path = forced.isEmpty() ? "/v1/locks" : "/v1/locks/" + encode(forced);
+    query =
         parameters.entrySet().stream()
             .filter(entry -> !entry.getValue().equals(""))
             .map(entry -> entry.getKey() + "=" + encode(entry.getValue().toString()))
-            .collect(Collectors.joining("&", route + "?", ""));
+            .collect(Collectors.joining("&", "?", ""));
     giveUpAt = now() + connection.settings.timeoutMs();
   }
 
-  static String encode(String value) {
+  private static String encode(String value) {
     return URLEncoder.encode(value, UTF_8).replace("+", "%20");
   }
 
@@ -70,7 +90,7 @@ final class HttpCall {
 
   private void pauseOrThrow(HoldfastException error, int tries) throws InterruptedException {
     // A second copy of a forced release could end the claim of the next holder.
-    if (isUnaccountedFor && !method.equals("GET")) {
+    if (isUnaccountedFor) {
       throw new HoldfastException(
           "outcome_unknown",
           "The request may have taken effect: " + error.getMessage(),
@@ -86,13 +106,29 @@ final class HttpCall {
   }
 
   private Message tryAt(Link link) throws InterruptedException {
+    if (forced.isEmpty()) {
+      return send(link, Step.LIST);
+    }
+    if (link != probed) {
+      send(link, Step.PROBE);
+      probed = link;
+    }
+    return send(link, Step.FORCE);
+  }
+
+  private Message send(Link link, Step step) throws InterruptedException {
+    // A silent read is sent again, but the second half of the time is left to one attempt.
+    long leftMs = giveUpAt - now();
+    boolean mayResend =
+        step != Step.FORCE && leftMs - readPatienceMs >= connection.settings.timeoutMs() / 2;
     var tcp = new Socket(Proxy.NO_PROXY);
     // The pool's lock is left to the client's own threads, for the reason that EventLoop gives.
-    var exchange = new FutureTask<>(() -> exchange(link, tcp));
+    var exchange = new FutureTask<>(() -> exchange(link, tcp, step));
     Daemons.newThread("http", exchange).start();
     try {
-      return exchange.get(giveUpAt - now(), MILLISECONDS);
+      return exchange.get(mayResend ? readPatienceMs : leftMs, MILLISECONDS);
     } catch (TimeoutException e) {
+      readPatienceMs *= 2;
       throw UnavailableException.silent(link.endpoint);
     } catch (ExecutionException e) {
       throw e.getCause() instanceof HoldfastException own
@@ -104,26 +140,41 @@ final class HttpCall {
     }
   }
 
-  private Message exchange(Link link, Socket tcp) throws IOException, InterruptedException {
+  private Message exchange(Link link, Socket tcp, Step step)
+      throws IOException, InterruptedException {
     String key = connection.settings.credentials().key();
     Socket socket = link.endpoint.connect(tcp, link.address, connection.settings.tls());
-    isUnaccountedFor = true;
+    if (step == Step.FORCE) {
+      isUnaccountedFor = true;
+    }
     // A balancer may take this request to another cluster than the WebSocket, which rejects it.
     String cluster = connection.cluster().id;
     String[] headers =
         cluster.isEmpty()
             ? new String[] {"Connection: close"}
             : new String[] {"Connection: close", "Holdfast-Cluster: " + cluster};
-    HttpResponse response = link.endpoint.request(socket, method, path, key, headers);
+    String method = step == Step.FORCE ? "DELETE" : "GET";
+    String target = step == Step.PROBE ? path : path + query;
+    HttpResponse response = link.endpoint.request(socket, method, target, key, headers);
     if (response.status() == 200) {
       Message body = Message.of(Json.read(response.readBody()));
-      if (!body.has(method.equals("GET") ? "locks" : "released")) {
+      if (step == Step.PROBE && !body.string("name").equals(forced)) {
+        throw changedPath(link, response);
+      } else if (step != Step.PROBE && !body.has(step == Step.LIST ? "locks" : "released")) {
         throw new ProtocolException("that is not Holdfast's response");
       }
       return body;
     }
     HoldfastException rejection = Message.rejectionOf(link.endpoint, response);
-    isUnaccountedFor = rejection instanceof UnavailableException || response.status() == 504;
+    int status = response.status();
+    boolean isInvalid =
+        rejection.code().equals("bad_request") && forced.chars().anyMatch(Character::isISOControl);
+    boolean isAboutPath = status <= 400 || status == 404 || status == 405;
+    if (step == Step.FORCE) {
+      isUnaccountedFor = rejection instanceof UnavailableException || status == 504;
+    } else if (step == Step.PROBE && isAboutPath && !isInvalid) {
+      throw changedPath(link, response);
+    }
     if (rejection.code().equals("wrong_cluster")) {
       var reported =
           new ClusterReport(
@@ -132,5 +183,17 @@ final class HttpCall {
       throw new UnavailableException(link.endpoint + ": " + rejection.getMessage(), rejection);
     }
     throw rejection;
+  }
+
+  private HoldfastException changedPath(Link link, HttpResponse response) {
+    return HoldfastException.badRequest(
+        "A proxy at "
+            + link.endpoint
+            + " changes the path of the lock "
+            + Json.write(forced)
+            + " (status "
+            + response.status()
+            + "). Nothing was done."
+            + " Make it pass paths on unchanged, as deploy/nginx/nginx.conf does");
   }
 }

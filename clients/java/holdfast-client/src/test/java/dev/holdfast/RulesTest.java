@@ -168,9 +168,9 @@ class RulesTest extends Scripted {
   }
 
   @Test
-  void aForcedReleaseWithAnUnknownOutcomeIsNotRetried() {
+  void aForcedReleaseIsNotSentOnAPathThatDoesNotArrive() {
     // The scripted server responds to HTTP as a proxy without a route would.
-    assertEquals("outcome_unknown", call(() -> client.forceRelease("a", "stuck")).error().code());
+    assertEquals("bad_request", call(() -> client.forceRelease("a", "stuck")).error().code());
   }
 
   @Test
