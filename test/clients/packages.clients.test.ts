@@ -33,7 +33,7 @@ async function codeBlocks(page: string, language: string): Promise<string[]> {
 function goProgramOf(fragments: readonly string[]): string {
   const steps = fragments.map((code) => `func() error {\n${code}return nil\n},`).join('\n');
   return `package main
-    import ("context"; "errors"; "fmt"; "time"; "holdfast.example/holdfast")
+    import ("context"; "errors"; "fmt"; "os/signal"; "syscall"; "time"; "holdfast.example/holdfast")
     func main() {
       var ctx context.Context
       var cancel func()
@@ -47,7 +47,7 @@ function goProgramOf(fragments: readonly string[]): string {
       }
       for _, step := range []func() error{\n${steps}\n} {
         ctx, cancel = context.WithCancel(context.Background())
-        if err := step(); err != ctx.Err() { panic(err) }
+        if err := step(); err != nil { panic(err) }
       }
     }`;
 }
