@@ -196,9 +196,17 @@ export const STAGES: readonly Stage[] = [
     name: 'client-builds',
     level: 'full',
     purpose: 'the unit tests and guides of the Python, Go and Java clients, and the oldest and newest Python',
-    paths: ['java.clients', 'packages.clients', 'python-versions.clients'],
+    paths: ['java.clients', 'packages.clients', 'python-versions.clients', 'recipes.clients'],
     workers: 1,
   },
+  ...['uws', 'node'].map((front): Stage => ({
+    name: `nginx-${front}`,
+    level: 'full',
+    purpose: `the conformance of all clients through the supplied nginx, with --front ${front}`,
+    repeats: ({ path }) => path.includes('conformance.clients'),
+    workers: 1,
+    env: () => ({ HOLDFAST_TEST_BEHIND_NGINX: front }),
+  })),
   {
     name: 'tools',
     level: 'full',

@@ -2,8 +2,13 @@
  * One suite for the clients of all languages, against real servers. Most scenarios wait for TTLs, so all run
  * concurrently, the longest first.
  */
-await import('./scenarios/addresses.ts');
+import { FRONT_BEHIND_NGINX } from './stage.ts';
+
+// These choose among the addresses of servers, which a balancer hides.
+if (!FRONT_BEHIND_NGINX) await import('./scenarios/addresses.ts');
+await import('./scenarios/upkeep.ts');
 await import('./scenarios/servers.ts');
+await import('./scenarios/proxies.ts');
 await import('./scenarios/moves.ts');
 await import('./scenarios/faults.ts');
 await import('./scenarios/holding.ts');

@@ -41,6 +41,8 @@ export interface ClientOptions {
   /** Node ignores it, and reads `NODE_EXTRA_CA_CERTS` at its start. */
   readonly caFile?: string;
   readonly timeoutMs?: number;
+  /** Only for TypeScript. */
+  readonly transport?: 'http' | undefined;
 }
 
 export interface LockOptions {

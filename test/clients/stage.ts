@@ -6,9 +6,22 @@ import { type Authority, createAuthority } from '../../src/cli/dev/local-authori
 import { Holdfast } from '../../src/client/index.ts';
 import { Relay } from '../client/live/relay.ts';
 import { type HoldfastServer, temporaryFolder } from '../servers/holdfast.ts';
-import { buildDrivers, type Client, Driver, type Held, type Language, LANGUAGES } from './driver.ts';
+import { type Nginx, NGINX_PREFIX, startNginx } from '../servers/nginx.ts';
+import {
+  buildDrivers,
+  type Client,
+  type ClientOptions,
+  Driver,
+  type Held,
+  type Language,
+  LANGUAGES,
+} from './driver.ts';
 import { until } from '../patience.ts';
 import { startRestored } from './restored-server.ts';
+import { Tap } from './tap.ts';
+
+/** If it is set, clients reach the server through the supplied nginx, and the server has this front end. */
+export const FRONT_BEHIND_NGINX = process.env['HOLDFAST_TEST_BEHIND_NGINX'];
 
 /** A wait that ends only with its grant. */
 export const WAIT = { waitMs: 3_600_000 };
@@ -18,6 +31,9 @@ class Stage {
   authority!: Authority;
   caFile = '';
   server!: HoldfastServer;
+  /** Where relays and taps lead. */
+  entry = { port: 0, prefix: '' };
+  private nginx: Nginx | undefined;
   /** Connects directly, and tells what the server believes. */
   witness!: Holdfast;
   drivers: Driver[] = [];
@@ -27,7 +43,11 @@ class Stage {
     this.authority = await createAuthority(Date.now());
     this.caFile = join(this.folder.path, 'ca.pem');
     await writeFile(this.caFile, this.authority.cert);
-    [this.server] = await Promise.all([startRestored(this.folder.path), buildDrivers()]);
+    const args = FRONT_BEHIND_NGINX ? ['--front', FRONT_BEHIND_NGINX] : [];
+    [this.server] = await Promise.all([startRestored(this.folder.path, args), buildDrivers()]);
+    if (FRONT_BEHIND_NGINX)
+      this.nginx = await startNginx({ folder: this.folder.path, ports: [this.server.port] });
+    this.entry = { port: (this.nginx ?? this.server).port, prefix: this.nginx ? NGINX_PREFIX : '' };
     this.witness = new Holdfast({ url: this.server.url, ttlMs: 600_000, timeoutMs: 120_000 });
     const present = LANGUAGES.filter(({ isMissing }) => !isMissing);
     this.drivers = present.map(({ language }) => new Driver(language, this.caFile));
@@ -38,12 +58,13 @@ class Stage {
   }
 
   /** One client per language. */
-  clients(urls = [this.server.url]): Promise<Client[]> {
+  clients(urls = [(this.nginx ?? this.server).url]): Promise<Client[]> {
     return Promise.all(this.drivers.map((driver) => driver.client({ urls })));
   }
 
   async stop(): Promise<void> {
     await Promise.all([this.witness?.close(), ...this.drivers.map((driver) => driver.stop())]);
+    await this.nginx?.stop();
     await this.server?.kill();
     await this.folder?.remove();
   }
@@ -65,18 +86,40 @@ export interface Scene {
 }
 
 /** Declares one test per language. */
-export function scenario(title: string, play: (scene: Scene) => Promise<void>, isSkipped = false): void {
+export function scenario(
+  title: string,
+  play: (scene: Scene) => Promise<void>,
+  isSkipped = false,
+  only?: readonly Language[],
+): void {
   describe.concurrent(title, () => {
     for (const { language, isMissing } of LANGUAGES) {
+      if (only?.includes(language) === false) continue;
       test.skipIf(isMissing || isSkipped)(language, async ({ task, onTestFinished }) => {
         const driver = stage.driverOf(language);
-        const relay = await Relay.start(stage.server.port);
+        const relay = await Relay.start(stage.entry.port, stage.entry.prefix);
         const client = await driver.client({ urls: [relay.url] });
         onTestFinished(() => client.close().finally(() => relay.stop()));
         await play({ driver, client, relay, witness: stage.witness, name: task.id, onTestFinished });
       });
     }
   });
+}
+
+/** Opens another client for the scene. */
+export async function open(
+  { driver, onTestFinished }: Pick<Scene, 'driver' | 'onTestFinished'>,
+  options: ClientOptions,
+): Promise<Client> {
+  const client = await driver.client(options);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+export async function tapped(scene: Scene, timeoutMs?: number): Promise<{ tap: Tap; client: Client }> {
+  const tap = await Tap.start(stage.entry.port, stage.entry.prefix);
+  scene.onTestFinished(() => tap.stop());
+  return { tap, client: await open(scene, { urls: [tap.url], ...(timeoutMs && { timeoutMs }) }) };
 }
 
 export const EVENTUALLY = { timeout: 120_000, interval: 50, failFast: true };

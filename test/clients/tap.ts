@@ -26,6 +26,7 @@ const SENT_ONCE = 16;
 
 export class Tap {
   readonly requests: TappedRequest[] = [];
+  readonly frames: TappedRequest[][] = [];
   /** Makes new connections select the protocols that 0.3.0 knows. */
   isOldServer = false;
   /** Acts as a process that responds to pings, but holds renewals or rejects them. */
@@ -48,9 +49,10 @@ export class Tap {
   private readonly sockets: WebSocket[] = [];
   private trap: { matches(request: TappedRequest): boolean; caught(deliver: () => void): void } | undefined;
 
-  static async start(toPort: number): Promise<Tap> {
+  static async start(toPort: number, prefix = ''): Promise<Tap> {
     const tap = new Tap();
-    tap.server.on('upgrade', (request, socket, head) => tap.connect(toPort, request, socket, head));
+    const to = `ws://127.0.0.1:${toPort}${prefix}/v1/ws`;
+    tap.server.on('upgrade', (request, socket, head) => tap.connect(to, request, socket, head));
     await once(tap.server.listen(0, '127.0.0.1'), 'listening');
     return tap;
   }
@@ -77,12 +79,12 @@ export class Tap {
     for (const socket of this.sockets) socket.terminate();
   }
 
-  private connect(toPort: number, request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  private connect(to: string, request: IncomingMessage, socket: Duplex, head: Buffer): void {
     this.handshakes++;
     if (this.isDown) return void socket.destroy();
     const offered = request.headers['sec-websocket-protocol']!.split(/,\s*/);
     const known = offered.filter((name) => !this.isOldServer || !/v1\.\d/.test(name));
-    const far = new WebSocket(`ws://127.0.0.1:${toPort}/v1/ws`, known);
+    const far = new WebSocket(to, known);
     this.sockets.push(far);
     socket.on('error', () => undefined);
     far.on('error', () => socket.destroy());
@@ -111,6 +113,7 @@ export class Tap {
       const requests: TappedRequest[] = binary ? decode(frame) : [JSON.parse(String(frame))].flat();
       const deliver = (): void => far.send(frame, { binary });
       this.requests.push(...requests);
+      this.frames.push(requests);
       if (!this.used.includes(near) && requests.some(({ op }) => op !== 'ping')) this.used.push(near);
       if (this.callsToHold > 0 && requests.some(({ op }) => op !== 'ping')) {
         this.callsToHold--;

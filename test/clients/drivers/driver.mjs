@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { Holdfast } from 'holdfast/client';
+import { http } from 'holdfast/client/http';
 
 const objects = new Map();
 const aborters = new Map();
@@ -19,9 +20,18 @@ function keep({ id }, held) {
 }
 
 const OPS = {
-  open(_, { id, urls, clusterId, apiKey, tokenFile, timeoutMs }) {
+  open(_, { id, urls, clusterId, apiKey, tokenFile, timeoutMs, transport }) {
     const token = tokenFile && (() => readFile(tokenFile, 'utf8'));
-    objects.set(id, new Holdfast({ url: urls, clusterId, apiKey: token ?? apiKey, timeoutMs }));
+    objects.set(
+      id,
+      new Holdfast({
+        url: urls,
+        clusterId,
+        apiKey: token ?? apiKey,
+        timeoutMs,
+        transport: transport && http,
+      }),
+    );
   },
   acquire: async (client, c) => keep(c, await client.acquire(c.name, optionsOf(c))),
   try: async (client, c) => keep(c, await client.tryAcquire(c.name, optionsOf(c))),

@@ -10,8 +10,7 @@ import { until } from '../../patience.ts';
 import { type EtcdCluster, startTestEtcd } from '../../servers/etcd.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import type { Client, ClientOptions } from '../driver.ts';
-import { EVENTUALLY, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
+import { EVENTUALLY, open, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';
 
 const BAD_GATEWAY = 'HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\nConnection: close\r\n\r\n';
@@ -42,12 +41,6 @@ afterAll(async () => {
 
 async function clusterOf({ url }: HoldfastServer): Promise<string> {
   return (await fetch(`${url}/healthz`)).headers.get('holdfast-cluster')!;
-}
-
-async function open({ driver, onTestFinished }: Scene, options: ClientOptions): Promise<Client> {
-  const client = await driver.client(options);
-  onTestFinished(() => client.close());
-  return client;
 }
 
 /** Starts proxies in front of the shared server. */

@@ -129,6 +129,7 @@ scenario('a forced release ends one claim or all', async ({ client, witness, nam
   const [{ fencingToken }] = await Promise.all([1, 2, 3].map(() => witness.acquire(odd, { mode: 'shared' })));
   await expect(client.forceRelease(odd, '')).rejects.toMatchObject({ code: 'bad_request' });
   await expect(client.forceRelease('..', reason)).rejects.toMatchObject({ code: 'bad_request' });
+  await expect(client.forceRelease('a\nb', reason)).rejects.toThrow(/control/);
   expect(await client.forceRelease(odd, reason, fencingToken)).toBe(1);
   await expect(client.forceRelease(odd, reason, fencingToken)).rejects.toMatchObject({ code: 'not_held' });
   expect(await client.forceRelease(odd, reason)).toBe(2);

@@ -1,19 +1,11 @@
 /** Requests that are sent twice, and whose first copy arrives late. */
 import { expect } from 'vitest';
-import type { Client, Held } from '../driver.ts';
-import { expectEndsFirst, scenario, type Scene, stage, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
-import { Tap } from '../tap.ts';
+import type { Held } from '../driver.ts';
+import { expectEndsFirst, scenario, tapped, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
 import { until } from '../../patience.ts';
 
 const SHORT_MS = 300_000;
 const LONG_MS = 3_600_000;
-
-async function tapped({ driver, onTestFinished }: Scene): Promise<{ tap: Tap; client: Client }> {
-  const tap = await Tap.start(stage.server.port);
-  const client = await driver.client({ urls: [tap.url] });
-  onTestFinished(() => client.close().finally(() => tap.stop()));
-  return { tap, client };
-}
 
 scenario("a late renewal can't shorten a lock unnoticed, even after handovers", async (scene) => {
   const { witness, name } = scene;

@@ -30,7 +30,7 @@ scenario('a silent cut ends the lock at the client first', async ({ client, rela
 
 scenario('after a silent cut, locks and waits go on at another URL', async (scene) => {
   const { driver, relay, witness, name, onTestFinished } = scene;
-  const spare = await Relay.start(stage.server.port);
+  const spare = await Relay.start(stage.entry.port, stage.entry.prefix);
   spare.ownResponse = proxyResponse('503 Service Unavailable');
   const client = await driver.client({ urls: [spare.url, relay.url] });
   onTestFinished(() => client.close().finally(() => spare.stop()));

@@ -9,7 +9,9 @@ import { Tap } from '../tap.ts';
 
 /** With one tap, the client is behind a balancer: each connection may lead to another process. */
 async function behindTaps({ driver, onTestFinished }: Scene, count = 1): Promise<[Client, ...Tap[]]> {
-  const taps = await Promise.all(Array.from({ length: count }, () => Tap.start(stage.server.port)));
+  const taps = await Promise.all(
+    Array.from({ length: count }, () => Tap.start(stage.entry.port, stage.entry.prefix)),
+  );
   for (const tap of taps) tap.process = { load: 100, region: 'eu' };
   const client = await driver.client({ urls: taps.map(({ url }) => url) });
   onTestFinished(() => client.close().finally(() => taps.forEach((tap) => tap.stop())));

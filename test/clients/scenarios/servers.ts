@@ -8,9 +8,10 @@ import { Relay } from '../../client/live/relay.ts';
 import { startTestEtcd } from '../../servers/etcd.ts';
 import { spawnHoldfast, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { startNginx } from '../../servers/nginx.ts';
 import { Processes } from '../../servers/processes.ts';
 import type { Client, Held } from '../driver.ts';
-import { stage, EVENTUALLY, WAIT } from '../stage.ts';
+import { stage, EVENTUALLY, FRONT_BEHIND_NGINX, WAIT } from '../stage.ts';
 import { until } from '../../patience.ts';
 
 async function folderFor({ onTestFinished }: TestContext): Promise<string> {
@@ -20,11 +21,13 @@ async function folderFor({ onTestFinished }: TestContext): Promise<string> {
 }
 
 async function clientsBehindRelays(ports: readonly number[], context: TestContext): Promise<Client[]> {
-  const relays = await Promise.all(ports.map((port) => Relay.start(port)));
+  const relays = FRONT_BEHIND_NGINX
+    ? [await startNginx({ folder: stage.folder.path, ports })]
+    : await Promise.all(ports.map((port) => Relay.start(port)));
   const clients = await stage.clients(relays.map(({ url }) => url));
   context.onTestFinished(async () => {
     await Promise.all(clients.map((client) => client.close()));
-    for (const relay of relays) relay.stop();
+    for (const relay of relays) await relay.stop();
   });
   return clients;
 }
