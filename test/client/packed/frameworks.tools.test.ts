@@ -30,6 +30,10 @@ const FILES = {
     }).listen(process.env.PORT, process.env.HOST);`,
   // It runs first and has its own copy of the package, so the route gets the errors of that copy.
   'instrumentation.js': "export const register = () => import('./lib/holdfast.js');",
+  'app/layout.js': 'export default ({ children }) => <html><body>{children}</body></html>;',
+  'app/page.js': `import { holdfast } from '../lib/holdfast.js';
+    export const dynamic = 'force-dynamic';
+    export default async () => holdfast.using('server-component', {}, ({ name }) => <p>{name}</p>);`,
   'app/all/route.js': `import { useEverything } from '../../bundled.mjs';
     export const GET = async () => new Response(await useEverything());`,
   'app/edge/route.js': `import { holdfast } from '../../lib/holdfast.js';
@@ -86,11 +90,15 @@ test.for([
   const bin = await required(provideNext(version), context);
   const project = await projectIn(join(bin, '../..'), context);
   const next = join(bin, 'next');
+  // With webpack, Next.js 16.5 does not write a manifest that it needs for the edge route.
+  const hasEdge = !line.includes('--webpack');
+  if (!hasEdge) await rm(join(project, 'app/edge'), { recursive: true });
   expect(await runIn(project, [next, ...line.split(' ')], variables())).not.toContain('holdfast-client');
   const app = await startApp(project, [next, 'start', '--hostname', '127.0.0.1'], variables(), context);
   await expectExclusion(app, live);
+  expect(await (await fetch(app.url)).text()).toContain('<p>server-component</p>');
   expect(await (await fetch(`${app.url}/all`)).text()).toBe(ALL_WORKED);
-  expect(await (await fetch(`${app.url}/edge`)).text()).toBe('granted');
+  if (hasEdge) expect(await (await fetch(`${app.url}/edge`)).text()).toBe('granted');
 });
 
 describe('with a request that holds its lock', () => {
