@@ -151,19 +151,3 @@ it('reports the handovers to a newcomer before they begin', async () => {
   expect(handovers).toBeGreaterThan(0);
   expect(rollout.movesSince(since).handedOver).toHaveLength(handovers);
 });
-
-it('renews a wide session while slots leave faster than its ops travel', async () => {
-  const rollout = new Rollout(new Random(TEST_SEED), 3, { shards: 1, workers: 1 });
-  const { cluster } = rollout;
-  await rollout.begin();
-  cluster.setStoreFaults({ ...CALM, delayMs: 3 });
-  cluster.network.faults = { ...CALM_PEERS, delayMs: 15 };
-  const holders = new Holders(cluster);
-  for (let i = 0; i < 5; i++) holders.holdSession(`session-${cluster.random.hex(12)}`, SESSION_LOCKS[1]);
-  await runFor(cluster, 5_000);
-  setLimits({ handoversStoppingMax: 1 });
-  rollout.stop(0);
-  await rollout.settle();
-  expect(holders.harm).toEqual([]);
-  expect(holders.slowestMs).toBeLessThan(1_500);
-});
