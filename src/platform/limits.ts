@@ -127,14 +127,14 @@ export const LIMITS = {
   backlogOpsMax: 8_192,
   /** Ops that the main thread admits in one event-loop turn: about 3 ms. */
   turnOpsMax: 4_096,
-  /** A process that forwards has this share of both bounds. A forward costs more, and waits for several turns. */
-  forwardingShare: 1,
+  /** A process that forwards admits fewer. A forward costs more, and waits for several turns. */
+  forwardingTurnOpsMax: 1_024,
   /** A shard or link that has not responded for this long is down, and its ops no longer count as a backlog. */
   outageAfterMs: 1_000,
   /** Open ops of a process, from which on frames wait while no destination works. */
   stalledOpsMax: 2_048,
   /** Forwards that may be on their way to a nearby owner: from all senders together, and at least from each. */
-  unreadForwardsMax: 2_048,
+  unreadForwardsMax: 1_024,
   unreadForwardsMin: 32,
   /** More may be on their way for each further millisecond of a link's round trip. */
   forwardsPerMs: 256,

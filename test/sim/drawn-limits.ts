@@ -105,7 +105,7 @@ export function setOverloadLimits(random: Random): void {
   limits.backlogOpsMax = limits.turnOpsMax = random.pick([1, 3]);
   limits.unreadForwardsMin = limits.unreadForwardsMax = 4;
   limits.forwardsPerMs = 0;
-  limits.forwardingShare = 1;
+  limits.forwardingTurnOpsMax = limits.turnOpsMax;
   limits.lightOpsMax = random.pick([0, 2]);
   limits.queuedOpsMax = random.pick([8, 100]);
   validateLimits(limits);
@@ -140,6 +140,7 @@ export function widenLimits(): void {
   limits.waitingOpsMax = DEFAULTS.waitingOpsMax;
   const { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax } = DEFAULTS;
   Object.assign(limits, { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax });
+  limits.forwardingTurnOpsMax = DEFAULTS.forwardingTurnOpsMax;
   limits.waitersMax = DEFAULTS.waitersMax;
   limits.slotBytesMax = DEFAULTS.slotBytesMax;
   limits.peerBacklogBytesMax = 16 * 1024 * 1024;

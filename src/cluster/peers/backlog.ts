@@ -77,7 +77,7 @@ export class LinkBacklog {
     const underWay = Math.max(0, this.distanceMs - NEARBY_MS) * LIMITS.forwardsPerMs;
     if (report === undefined) return open / (LIMITS.olderPeerOpsMax + underWay);
     const unread = Math.min(open, (this.sent - report.read) >>> 0);
-    const share = (open * report.senders) / Math.ceil(LIMITS.backlogOpsMax * LIMITS.forwardingShare);
+    const share = (open * report.senders) / LIMITS.backlogOpsMax;
     return Math.max(unread / (windowOf(report.senders) + underWay), Math.min(report.fill, share));
   }
 

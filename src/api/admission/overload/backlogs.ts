@@ -62,9 +62,8 @@ export class Backlogs {
     };
   }
 
-  /** Returns the value of a bound for this process. */
-  scaled(opsMax: number): number {
-    return this.sources.peers.backlogs.size > 0 ? Math.ceil(opsMax * LIMITS.forwardingShare) : opsMax;
+  get turnOpsMax(): number {
+    return this.sources.peers.backlogs.size > 0 ? LIMITS.forwardingTurnOpsMax : LIMITS.turnOpsMax;
   }
 
   fillAt(slot: number): number {
@@ -107,7 +106,7 @@ export class Backlogs {
 
   private fillOf(worker: number): number {
     const { added, workers } = this.sources;
-    return (added[worker] - (workers?.progressOf(worker)?.taken ?? 0)) / this.scaled(LIMITS.backlogOpsMax);
+    return (added[worker] - (workers?.progressOf(worker)?.taken ?? 0)) / LIMITS.backlogOpsMax;
   }
 
   private stateOf(worker: number): number {

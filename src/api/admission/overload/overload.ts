@@ -67,10 +67,7 @@ export class Overload {
     this.isPolling = false;
     this.drain();
     if (!this.isShedding) return;
-    const opsMax = Math.max(
-      LIMITS.shedQueuedOpsMax,
-      this.work.ops - this.settings.backlogs.scaled(LIMITS.turnOpsMax),
-    );
+    const opsMax = Math.max(LIMITS.shedQueuedOpsMax, this.work.ops - this.settings.backlogs.turnOpsMax);
     if (this.work.ops > opsMax) this.shed(this.work, 'queue_full', () => this.work.ops > opsMax);
   };
 
@@ -185,9 +182,7 @@ export class Overload {
   /** If the main thread is the bottleneck, no worker has a backlog. Short turns let it read all sockets anyway. */
   private fullShare(headroom: number): number {
     const { backlogs } = this.settings;
-    return this.turnOps >= headroom * backlogs.scaled(LIMITS.turnOpsMax)
-      ? 1
-      : backlogs.shareFilledTo(headroom);
+    return this.turnOps >= headroom * backlogs.turnOpsMax ? 1 : backlogs.shareFilledTo(headroom);
   }
 
   private addToTurn(count: number): void {
