@@ -261,6 +261,7 @@ export const STAGES: readonly Stage[] = [
       'model.long',
       'quint.long',
       'age/levelling.long',
+      'generated/generated.long',
     ],
     workers: 2,
   },

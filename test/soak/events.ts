@@ -5,6 +5,7 @@ import { pause } from '../servers/holdfast.ts';
 import type { ManagedProcess } from '../servers/processes.ts';
 import type { Random } from '../sim/world/random.ts';
 import type { Deployment } from './deployment.ts';
+import { type FloodSize, runFlood } from './floods.ts';
 import type { History } from './history.ts';
 import { newKeys } from './secrets.ts';
 
@@ -15,6 +16,8 @@ interface Event {
   run(deployment: Deployment, random: Random): Promise<void>;
 }
 
+/** Shorter runs have one small flood per round. */
+const FULL_FLOODS_FROM_MS = 300_000;
 const CALM_MS = 2_000;
 const AWAY_MS_MAX = 2 * failureTimes().leaseMs;
 
@@ -42,6 +45,16 @@ const EVENTS: readonly Event[] = [
   },
 ];
 
+const DURING_FLOODS: Record<string, Event['run']> = {
+  'a flood': async () => {},
+  'a flood and a pause of etcd': ({ cluster }) => pauseShards(cluster.shards, 2_500),
+  async 'a flood and a slow shard'({ cluster }) {
+    for (let i = 0; i < 25; i++, await pause(50)) await pauseShards(cluster.shards.slice(0, 1), 150);
+  },
+  'a flood, a stop and a join': (deployment, random) =>
+    restart(deployment, random.pick(deployment.owners.places)),
+};
+
 /** None is the first plan, so that the first change moves slots. */
 const WEIGHTS = [
   [1, 2],
@@ -58,9 +71,13 @@ export async function runEvents(
   ms: number,
 ): Promise<void> {
   const endsAt = performance.now() + ms;
+  const events = [
+    ...EVENTS,
+    ...(ms < FULL_FLOODS_FROM_MS ? floods('small', history).slice(0, 1) : floods('full', history)),
+  ];
   let round: Event[] = [];
-  for (let done = 0; done < EVENTS.length || performance.now() < endsAt; done++) {
-    if (round.length === 0) round = [...EVENTS];
+  for (let done = 0; done < events.length || performance.now() < endsAt; done++) {
+    if (round.length === 0) round = [...events];
     const [{ name, isFailure, run }] = round.splice(random.below(round.length), 1);
     await pause(CALM_MS);
     const event = { name, isFailure, from: performance.now(), to: Infinity };
@@ -69,6 +86,24 @@ export async function runEvents(
     await run(deployment, random.fork(`event ${done}`));
     event.to = performance.now();
   }
+}
+
+function floods(size: FloodSize, { floodProblems }: History): Event[] {
+  return Object.entries(DURING_FLOODS).map(([name, meanwhile]) => ({
+    name,
+    isFailure: false,
+    async run(deployment, random) {
+      floodProblems.push(...(await runFlood(deployment, random, size, () => meanwhile(deployment, random))));
+      await deployment.settled();
+    },
+  }));
+}
+
+async function pauseShards(shards: Deployment['cluster']['shards'], ms: number): Promise<void> {
+  const members = shards.flatMap((shard) => shard.members);
+  for (const member of members) member.pause();
+  await pause(ms);
+  for (const member of members) member.resume();
 }
 
 function faultsOf(victim: string, pick: (deployment: Deployment, random: Random) => ManagedProcess): Event[] {
@@ -98,11 +133,13 @@ function faultsOf(victim: string, pick: (deployment: Deployment, random: Random)
 }
 
 async function rollingRestart(deployment: Deployment): Promise<void> {
-  for (const place of deployment.processes) {
-    const { code, signal } = await place.stop();
-    if (code !== 0) throw new Error(`${place.name} ended with ${signal ?? code} after SIGTERM`);
-    await deployment.startAgain(place);
-  }
+  for (const place of deployment.processes) await restart(deployment, place);
+}
+
+async function restart(deployment: Deployment, place: ManagedProcess): Promise<void> {
+  const { code, signal } = await place.stop();
+  if (code !== 0) throw new Error(`${place.name} ended with ${signal ?? code} after SIGTERM`);
+  await deployment.startAgain(place);
 }
 
 /** Follows docs/operating/access.md: add the new keys, switch the clients, then revoke the old keys. */

@@ -35,6 +35,8 @@ export class History {
   /** A name is the namespace, a space, and the lock's name. */
   readonly claims: (Held & { readonly kind: Kind })[] = [];
   readonly failures: Failure[] = [];
+  /** What went wrong for the applications beside floods. */
+  readonly floodProblems: string[] = [];
   readonly samples: Sample[] = [];
   cachedReads = 0;
 
@@ -63,6 +65,7 @@ export function checkHistory(history: History): string[] {
   };
   const unexplained = history.failures.filter((failure) => !isExplained(failure));
   return [
+    ...history.floodProblems,
     ...checkClaims(history.claims),
     ...unexplained.map(({ client, what, code, message, to }) => {
       return `${new Date(history.timeOrigin + to).toISOString()} ${client}, ${what}: ${code}: ${message}`;

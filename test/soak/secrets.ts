@@ -21,6 +21,9 @@ const QUOTAS = { locks: 1_000, waiters: 200, sessions: 100, sockets: 50 };
 
 export class Secrets {
   readonly operator = makeKey();
+  /** The keys of floods, and of the applications beside them. */
+  readonly flood = makeKey();
+  readonly holder = makeKey();
   /** The keys that the clients use. */
   keys = newKeys();
   private readonly folder: string;
@@ -51,10 +54,16 @@ export class Secrets {
       }),
     );
     const { id, hash } = this.operator;
-    const keys = [{ id, hash, principal: 'operator', rights: ['admin', 'operate'] }, ...ofClients];
+    const keys = [
+      { id, hash, principal: 'operator', rights: ['admin', 'operate'] },
+      { id: this.flood.id, hash: this.flood.hash, principal: 'flood', rights: ['admin'] },
+      { id: this.holder.id, hash: this.holder.hash, principal: 'holder', rights: ['lock'] },
+      ...ofClients,
+    ];
     const limits = [
       ...PRINCIPALS.map((principal) => ({ principal, ...QUOTAS })),
       { namespace: NAMESPACES.shop, locks: QUOTAS.locks },
+      { principal: 'holder', requestsPerSecond: 2_000, burst: 25_000 },
     ];
     this.replace('keys', JSON.stringify({ keys, limits }));
   }

@@ -14,7 +14,7 @@ const HOLDER: ApplicationKind = {
 const FLOOD: FloodKind = {
   transport: 'binary',
   op: 'get',
-  connections: 400,
+  connections: 300,
   frameOps: 64,
   isOpenLoop: false,
   backsOff: false,
@@ -29,10 +29,11 @@ const USUAL: Scenario = {
   floodAtMs: 2_000,
   event: 'none',
   eventAtMs: 3_000,
+  opsPerMs: 30,
 };
 
 test.each<[string, Partial<Scenario>]>([
-  ['many locks are renewed beside many small connections', {}],
+  ['many locks are renewed beside many small connections', { opsPerMs: 50 }],
   [
     'a caller within its rate limit waits through a pause of etcd',
     {

@@ -28,11 +28,10 @@ export interface Scenario {
   readonly floodAtMs: number;
   readonly event: 'none' | 'pause' | 'slow shard' | 'join' | 'stop';
   readonly eventAtMs: number;
+  /** The speed of one worker, or of two together. Real ones are up to ten times as fast. A flood is twice as fast. */
+  readonly opsPerMs: number;
 }
 
-/** Of all workers together. Real ones are ten times as fast, so here each backlog lasts ten times as long. */
-const OPS_PER_MS = 30;
-const FLOOD_OPS_PER_MS = 2 * OPS_PER_MS;
 const FLOOD_MS = 14_000;
 const STEP_MS = 10;
 const PAUSE_MS = 2_500;
@@ -53,6 +52,7 @@ export function drawScenario(seed: number): Scenario {
     floodAtMs,
     event,
     eventAtMs: floodAtMs + 100 * random.below(70),
+    opsPerMs: random.pick([30, 50]),
   };
 }
 
@@ -69,7 +69,7 @@ export async function runScenario(scenario: Scenario): Promise<Record<string, nu
   const flood = new Flood(scenario.flood, 'flood', () => connect('flood', scenario.flood));
   for (let now = 0; now < floodAtMs + FLOOD_MS; now += STEP_MS) {
     if (now === scenario.eventAtMs) world.cause(scenario.event);
-    if (now >= floodAtMs) flood.step(now, FLOOD_OPS_PER_MS * STEP_MS);
+    if (now >= floodAtMs) flood.step(now, 2 * scenario.opsPerMs * STEP_MS);
     for (const application of applications) application.step(now, STEP_MS);
     await runFor(world.cluster, STEP_MS);
   }
@@ -105,12 +105,14 @@ function isPromised(
 class World {
   readonly cluster: Cluster;
   private readonly owners: number;
+  private readonly opMs: number;
   private readonly entrances = new Map<SimProcess, Entrance>();
   private connections = 0;
 
-  private constructor({ seed, owners, hasGateways }: Scenario) {
+  private constructor({ seed, owners, hasGateways, opsPerMs }: Scenario) {
     const random = new Random(seed).fork('cluster');
     this.owners = owners;
+    this.opMs = Math.min(2, owners) / opsPerMs;
     this.cluster = new Cluster(new Scheduler(random.fork('scheduler')), random, {
       ...{ machines: owners + 1, machinesAtFirst: owners, workers: 1, shards: 2, slots: 64 },
       ...{ storeFaults: { ...CALM, delayMs: 2 }, clientNetwork: CALM_CLIENTS, peerFaults: CALM_PEERS },
@@ -173,8 +175,7 @@ class World {
     workers.send = (...batch) => {
       const ops = core.collector.added[0] - sent;
       sent += ops;
-      worker.inboxAt =
-        Math.max(worker.inboxAt, this.cluster.scheduler.now) + (ops * Math.min(2, this.owners)) / OPS_PER_MS;
+      worker.inboxAt = Math.max(worker.inboxAt, this.cluster.scheduler.now) + ops * this.opMs;
       send(...batch);
     };
   }
