@@ -14,7 +14,7 @@ import { apiKeyOption, withApiKey } from './api-key.ts';
 import { LockRequests } from './autocannon-locks.ts';
 import { CpuSampler } from './cpu.ts';
 import { freePorts } from '../src/cli/dev/servers/ports.ts';
-import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
+import { runWithCluster, type Cluster } from '../harness/servers/cluster.ts';
 import { aligned } from './report/text.ts';
 
 interface Options {

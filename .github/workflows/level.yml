@@ -41,7 +41,7 @@ jobs:
             !~/.cache/holdfast/images
             ~/.cache/go-build
             ~/go/pkg/mod
-          key: ${{ inputs.script }}-${{ hashFiles('src/cli/dev/programs/**', 'test/servers/programs/**', 'test/servers/release.ts') }}
+          key: ${{ inputs.script }}-${{ hashFiles('src/cli/dev/programs/**', 'harness/servers/programs/**', 'test/servers/needs.ts', 'harness/servers/release.ts') }}
           restore-keys: ${{ inputs.script }}-
       # Root installs the missing system packages, and builds the image.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT"

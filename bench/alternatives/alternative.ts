@@ -10,7 +10,7 @@
  * that can batch, it is one frame, pipeline or transaction.
  */
 import type { Protocol } from '../../loadtest/results/result.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
 import type { Members } from '../system/etcd-members.ts';
 
 /** An alternative cannot be measured on this machine. The table shows the reason, and CI fails. */

@@ -9,7 +9,7 @@
 import { chmodSync } from 'node:fs';
 import { machine } from '../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { serverRuntime } from '../../test/servers/runtime.ts';
+import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { printed, writeReport } from '../report/report.ts';
 import { interleave } from '../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../runner/scenario.ts';

@@ -2,8 +2,8 @@
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Cluster } from '../../test/servers/cluster.ts';
-import { aptInstall } from '../../test/servers/programs/apt.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import { aptInstall } from '../../harness/servers/programs/apt.ts';
 import { oneAtATime, printToStderr, works } from '../../src/cli/dev/programs/provide.ts';
 import { Unavailable } from './alternative.ts';
 import { startServer, type Supervisor } from '../../src/cli/dev/servers/supervisor.ts';

@@ -4,7 +4,7 @@
  *   (first time: the sweep) ─► saturation, closed loop ─► the common rate, open model ─► stopped, data removed
  */
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
 import type { Members } from '../system/etcd-members.ts';
 import { NAMES, Unavailable, type Alternative } from './alternative.ts';
 import { type Measured, type Order, runLoad } from './child.ts';

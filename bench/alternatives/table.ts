@@ -4,7 +4,7 @@ import type { Measured } from './child.ts';
 import type { Alternative } from './alternative.ts';
 import type { AlternativeRuns } from './session.ts';
 import type { Table } from '../report/report.ts';
-import { median, sum } from '../report/statistics.ts';
+import { median, sum } from '../../harness/statistics.ts';
 
 /** One row of the table. Each number is the median over the runs. */
 export interface Figures {

@@ -7,10 +7,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isSafe, type LoadResult } from '../../loadtest/results/result.ts';
 import { mergeSeconds } from '../../loadtest/results/timeline.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
 import { runLoadDriver } from '../load/driver.ts';
 import { SmallApplication } from '../load/small-application.ts';
-import { sum } from '../report/statistics.ts';
+import { sum } from '../../harness/statistics.ts';
 import { valuesOf } from '../system/scrape.ts';
 import { type RunningSystem, startSystem } from '../system/system.ts';
 import { coresOf, Threads } from '../system/threads.ts';

@@ -2,8 +2,8 @@
 import { InvalidArgumentError } from 'commander';
 import { aligned, digits, whole } from '../../loadtest/report/text.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
-import { LATEST_RELEASE } from '../../test/servers/release.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import { LATEST_RELEASE } from '../../harness/servers/release.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { runDuet } from './duet.ts';
 import type { Observation } from './figures.ts';

@@ -1,6 +1,6 @@
 /** `npm run bench -- settings`: one load on different settings, each time on a new system, relative to the first. */
-import type { Cluster } from '../../test/servers/cluster.ts';
-import { TestKafka } from '../../test/servers/kafka.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import { TestKafka } from '../../harness/servers/kafka.ts';
 import { completedRate } from '../load/completed-rate.ts';
 import { holdfastCores, measureLoad } from '../load/load.ts';
 import { compareVersions, type Metrics } from '../runner/interleave.ts';

@@ -6,7 +6,7 @@
 import { digits, mebibytes } from '../../loadtest/report/text.ts';
 import type { LoadResult } from '../../loadtest/results/result.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
 import type { CeilingResult } from '../load/ceiling/main.ts';
 import { type Measured, runCeilingProgram } from '../load/driver.ts';
 import { coresByPart, measureLoad } from '../load/load.ts';

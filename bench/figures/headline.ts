@@ -1,6 +1,6 @@
 /** The README's table of the objectives, each with its set-up and what was measured. */
 import { digits, whole } from '../../loadtest/report/text.ts';
-import { median } from '../report/statistics.ts';
+import { median } from '../../harness/statistics.ts';
 import { type PartName, readResult } from './parts.ts';
 import { type Pause, readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';

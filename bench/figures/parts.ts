@@ -2,13 +2,13 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { processors } from '../../loadtest/report/machine.ts';
-import { ROOT } from '../../test/servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 import type { Figures } from '../alternatives/table.ts';
 import type { Figure } from '../costs/cluster/failover.ts';
 import type { FloodFigures } from '../costs/overload/flood.ts';
 import type { Report } from '../costs/regions/report.ts';
 import type { Compared } from '../runner/interleave.ts';
-import { median, mediansOf } from '../report/statistics.ts';
+import { median, mediansOf } from '../../harness/statistics.ts';
 import { medians } from '../costs/scale/medians.ts';
 import type { Measured } from '../costs/scale/report.ts';
 import { coresOf } from '../slo/cores.ts';

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import type { Browser } from 'playwright-core';
 import { Holdfast } from '../../src/client/index.ts';
-import { pause, ROOT } from '../../test/servers/holdfast.ts';
-import { openChromium } from '../../test/servers/programs/chromium.ts';
+import { pause, ROOT } from '../../harness/servers/holdfast.ts';
+import { openChromium } from '../../harness/servers/programs/chromium.ts';
 import { applyLoad } from '../load/load.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { applyWeights } from '../system/shards.ts';

@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ProcessCpu } from '../../loadtest/cpu.ts';
 import { failuresOf, isSafe, type LoadResult, mergeResults } from '../../loadtest/results/result.ts';
-import { Owners } from '../../test/servers/owners.ts';
+import { Owners } from '../../harness/servers/owners.ts';
 import { type LoadRun, type Measured, runLoadDriver } from './driver.ts';
-import { sum } from '../report/statistics.ts';
+import { sum } from '../../harness/statistics.ts';
 import type { Target } from '../system/security.ts';
 import { entriesOf, growthFromNow, type Memory, memoryOf, type RunningSystem } from '../system/system.ts';
 

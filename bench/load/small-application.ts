@@ -5,7 +5,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import type { Stoppable } from '../../test/servers/cluster.ts';
+import type { Stoppable } from '../../harness/servers/cluster.ts';
 import type { ApplicationFigures, ApplicationSettings } from './small-application-main.ts';
 
 export class SmallApplication implements Stoppable {

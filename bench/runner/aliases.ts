@@ -1,6 +1,6 @@
 /** Translates the scenario names and flags of earlier releases into today's. Pure. */
 import { join } from 'node:path';
-import { LATEST_RELEASE } from '../../test/servers/release.ts';
+import { LATEST_RELEASE } from '../../harness/servers/release.ts';
 import { THIS } from './versions.ts';
 
 /** Gets the arguments of a scenario, and returns a whole command. Of two equal flags, the later one counts. */

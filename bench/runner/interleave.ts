@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { aligned, digits } from '../../loadtest/report/text.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { recordText } from '../report/report.ts';
-import { mediansOf } from '../report/statistics.ts';
+import { mediansOf } from '../../harness/statistics.ts';
 import { stealFromNow } from '../report/steal.ts';
 import { variantsOf } from './versions.ts';
 

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { type Cluster, runWithCluster } from '../../test/servers/cluster.ts';
+import { type Cluster, runWithCluster } from '../../harness/servers/cluster.ts';
 import { type ScenarioName, SCENARIOS } from './scenarios.ts';
 import { stealFromNow } from '../report/steal.ts';
 

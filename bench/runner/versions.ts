@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Option } from 'commander';
 import { mustRun } from '../../src/cli/dev/programs/provide.ts';
-import { ROOT } from '../../test/servers/holdfast.ts';
-import { provideRelease, RELEASES } from '../../test/servers/release.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { provideRelease, RELEASES } from '../../harness/servers/release.ts';
 
 /** The name of this checkout. */
 export const THIS = 'this';

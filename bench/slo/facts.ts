@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { serverRuntime } from '../../test/servers/runtime.ts';
+import { serverRuntime } from '../../harness/servers/runtime.ts';
 
 export interface Versions {
   readonly holdfast: string;

@@ -22,7 +22,7 @@ import {
 } from './records.ts';
 import { targetText } from './words.ts';
 import type { Chart } from '../report/report.ts';
-import { median } from '../report/statistics.ts';
+import { median } from '../../harness/statistics.ts';
 import { whole } from '../../loadtest/report/text.ts';
 
 /** Points of a percentile plot per nine (90 %, 99 %, 99.9 %, ...). */

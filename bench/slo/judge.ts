@@ -13,7 +13,7 @@ import {
 import type { TargetName, Targets } from './config.ts';
 import { saturationOf, type Saturation } from './cores.ts';
 import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
-import { median, sum } from '../report/statistics.ts';
+import { median, sum } from '../../harness/statistics.ts';
 
 /** Medians over the runs of a profile or of its ceiling. */
 export interface Figures {

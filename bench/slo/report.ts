@@ -23,7 +23,7 @@ import {
   verdictText,
 } from './words.ts';
 import { type Section, type Table, tableHtml, writeReport } from '../report/report.ts';
-import { median, sum } from '../report/statistics.ts';
+import { median, sum } from '../../harness/statistics.ts';
 
 const TIMES = { p50Ms: 'P50 ms', p95Ms: 'P95 ms', p99Ms: 'P99 ms', p999Ms: 'P99.9 ms', maxMs: 'max ms' };
 

@@ -5,9 +5,9 @@
  *   calm ─► SIGTERM ─► exited ─► started ─► owns its share ─► calm ─► the next one
  */
 import { LIMITS } from '../../src/platform/limits.ts';
-import { until } from '../../test/patience.ts';
-import { pause } from '../../test/servers/holdfast.ts';
-import type { ManagedProcess, Processes } from '../../test/servers/processes.ts';
+import { until } from '../../harness/patience.ts';
+import { pause } from '../../harness/servers/holdfast.ts';
+import type { ManagedProcess, Processes } from '../../harness/servers/processes.ts';
 import { scrapeSum } from '../system/scrape.ts';
 
 const CALM_MS = 2_000;

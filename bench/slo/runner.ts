@@ -3,8 +3,8 @@
  * that dies is recorded as failed, and the remaining runs continue.
  */
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
-import type { TestKafka } from '../../test/servers/kafka.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import type { TestKafka } from '../../harness/servers/kafka.ts';
 import { interleave } from '../runner/interleave.ts';
 import { startKafka } from '../system/audit-lag.ts';
 import { type RunningSystem, type Setup, startSystem } from '../system/system.ts';

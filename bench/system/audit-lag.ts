@@ -1,9 +1,9 @@
 /** Measures how far the audit trail is behind when a run's load has ended. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { AUDIT_TOPIC } from '../../src/audit/kafka/event-batch.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
-import { TestKafka } from '../../test/servers/kafka.ts';
-import { sum } from '../report/statistics.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import { TestKafka } from '../../harness/servers/kafka.ts';
+import { sum } from '../../harness/statistics.ts';
 import { valuesOf } from './scrape.ts';
 import { getWhenReady, type Target } from './security.ts';
 import type { RunningSystem } from './system.ts';

@@ -1,10 +1,10 @@
 /** Adds network delay. It needs neither root nor netem, which not every kernel has. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
 import { interleave } from '../runner/interleave.ts';
 import type { RelaySettings } from './relay.ts';
-import { median } from '../report/statistics.ts';
+import { median } from '../../harness/statistics.ts';
 
 const PROBES = 21;
 

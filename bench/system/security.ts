@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { Agent, request } from 'undici';
 import { localTls } from '../../src/cli/dev/local-authority.ts';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
-import { type HoldfastServer, type ServerOptions, spawnHoldfast } from '../../test/servers/holdfast.ts';
-import { until } from '../../test/patience.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import { type HoldfastServer, type ServerOptions, spawnHoldfast } from '../../harness/servers/holdfast.ts';
+import { until } from '../../harness/patience.ts';
 
 const PRINCIPAL = 'load';
 const LIMITS = [

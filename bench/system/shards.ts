@@ -1,5 +1,5 @@
 /** Changes the shards of a running system. */
-import { until } from '../../test/patience.ts';
+import { until } from '../../harness/patience.ts';
 import type { RunningSystem } from './system.ts';
 
 const MOVE_POLL = { timeout: 180_000, interval: 250 };

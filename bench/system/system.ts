@@ -2,12 +2,12 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { residentBytes } from '../../loadtest/cpu.ts';
-import type { Cluster } from '../../test/servers/cluster.ts';
-import type { ServerOptions } from '../../test/servers/holdfast.ts';
-import type { TestKafka } from '../../test/servers/kafka.ts';
-import type { Processes } from '../../test/servers/processes.ts';
-import { startRedis } from '../../test/servers/redis.ts';
-import { sum } from '../report/statistics.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import type { ServerOptions } from '../../harness/servers/holdfast.ts';
+import type { TestKafka } from '../../harness/servers/kafka.ts';
+import type { Processes } from '../../harness/servers/processes.ts';
+import { startRedis } from '../../harness/servers/redis.ts';
+import { sum } from '../../harness/statistics.ts';
 import { type Delayed, delayEtcd } from './delay.ts';
 import { memberPids, type Members } from './etcd-members.ts';
 import { sumOf } from './scrape.ts';

@@ -23,7 +23,7 @@ import { writeRequest } from '../../loadtest/frames/write-request.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { acquireBody, batchItem } from '../../src/protocol/openapi/schemas.ts';
 import { opOf, SlotRig } from '../lock/slot-rig.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 import { call } from './rig/calls.ts';
 import { give, introduce, type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, Client, jsonResponses } from './rig/sockets.ts';

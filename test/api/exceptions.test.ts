@@ -7,7 +7,7 @@ import { ResponseBytes } from '../../src/protocol/binary/response.ts';
 import { call, expectProblem, fresh } from './rig/calls.ts';
 import { type Rig, startRig } from './rig/rig.ts';
 import { Client } from './rig/sockets.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 function fail(): never {
   throw new Error('broken');

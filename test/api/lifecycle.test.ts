@@ -7,7 +7,7 @@ import { Kind } from '../../src/platform/op.ts';
 import { problem } from '../../src/protocol/openapi/schemas.ts';
 import { raw, type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open, terminateClients } from './rig/sockets.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 import { TOKEN } from './rig/calls.ts';
 import { sleep, turnClock } from './rig/turn-clock.ts';
 

@@ -5,7 +5,7 @@ import { Kind } from '../../src/platform/op.ts';
 import { call, expectProblem, TOKEN, withToken } from './rig/calls.ts';
 import { give, introduce, raw, type Rig, type RigOptions, SLOTS, slotsOf, startRig } from './rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open } from './rig/sockets.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 import { setLimits } from '../worker/rig.ts';
 import { linksOf, mayLog, rigs, start, stopProcesses } from './rig/processes.ts';
 import { sleep } from './rig/turn-clock.ts';

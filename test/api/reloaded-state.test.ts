@@ -19,12 +19,12 @@ import {
   writeRecord,
 } from '../../src/worker/channel/op-record.ts';
 import { durableState, rowsOf } from '../lock/slot-state.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 import { allSlots, type RigWorker, setLimits, SLOTS, WorkerRig } from '../worker/rig.ts';
 import { call } from './rig/calls.ts';
 import { type ApiRequest, type Protocol, PROTOCOLS, send } from './rig/protocols.ts';
 import { type Rig, startRig } from './rig/rig.ts';
-import { TEST_SEED } from '../seed.ts';
+import { TEST_SEED } from '../../harness/seed.ts';
 
 const RUNS = Number(process.env['HOLDFAST_RELOAD_RUNS'] ?? 2);
 const SEED = Number(process.env['HOLDFAST_RELOAD_SEED'] ?? TEST_SEED);

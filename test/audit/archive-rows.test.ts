@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { readArchived } from '../../src/audit/archive/postgres/rows.ts';
-import { CopyingChain } from './copying-chain.ts';
-import { textOf } from '../servers/audit-events.ts';
+import { CopyingChain } from '../../harness/copying-chain.ts';
+import { textOf } from '../../harness/servers/audit-events.ts';
 import { WALL } from './entries.ts';
 import { randomTrail } from './random-trail.ts';
 

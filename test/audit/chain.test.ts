@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CopyingChain } from './copying-chain.ts';
+import { CopyingChain } from '../../harness/copying-chain.ts';
 import type { Head } from '../../src/audit/heads.ts';
 import { type AuditEvent, parseEvent } from '../../src/audit/event.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
 import { heldLocks, holdersOf } from '../../src/lock/lock-view.ts';
 import { richHistory } from '../lock/reference/histories.ts';
 import { SLOT } from '../lock/op-words.ts';
-import { eventOf, textOf } from '../servers/audit-events.ts';
+import { eventOf, textOf } from '../../harness/servers/audit-events.ts';
 import { Entries } from './entries.ts';
 
 const IDENTITY = { cluster: 'c', secret: '00ff' };

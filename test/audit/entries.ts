@@ -1,5 +1,5 @@
 /** Makes trail entries of one slot from ops, as a worker would. */
-import type { ChainedEvent } from './copying-chain.ts';
+import type { ChainedEvent } from '../../harness/copying-chain.ts';
 import { EventBatch } from '../../src/audit/kafka/event-batch.ts';
 import { readTrail } from '../../src/lock/journal/trail.ts';
 import { TrailWriter } from '../../src/lock/journal/trail-writer.ts';

@@ -13,7 +13,7 @@ import { openEmbeddedStore } from '../../src/storage/embedded/store.ts';
 import { ShardError, type ShardStore } from '../../src/storage/store.ts';
 import { encodeRecord, NEW_SLOT, slotKey, trailKey } from '../../src/storage/slots/records.ts';
 import { Entries, numbersIn } from './entries.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 let folder: string;
 let stores: ShardStore[];

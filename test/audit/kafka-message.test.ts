@@ -1,7 +1,7 @@
 import { createRecordsBatch } from '@platformatic/kafka';
 import { expect, it } from 'vitest';
 import { encodeRecordBatch } from '../../src/audit/kafka/record-batch.ts';
-import { chained, textOf } from '../servers/audit-events.ts';
+import { chained, textOf } from '../../harness/servers/audit-events.ts';
 import { batchOf } from './entries.ts';
 
 const LOCKS = [

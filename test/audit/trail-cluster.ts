@@ -20,7 +20,7 @@ import { type Change, type KeyValue, prefixEnd } from '../../src/storage/store.t
 import { KAFKA_READER } from '../../src/storage/trail/readers.ts';
 import { CALM, ModelConnection, type NetworkFaults } from '../sim/world/model-connection.ts';
 import { ModelStore } from '../sim/world/model-store.ts';
-import { Random } from '../sim/world/random.ts';
+import { Random } from '../../harness/random.ts';
 import { Domain, Scheduler } from '../sim/world/scheduler.ts';
 import { SimClock } from '../sim/world/sim-clock.ts';
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { currentCommand } from '../../bench/runner/aliases.ts';
 import { QUESTIONS, SCENARIOS } from '../../bench/runner/scenarios.ts';
-import { LATEST_RELEASE } from '../servers/release.ts';
+import { LATEST_RELEASE } from '../../harness/servers/release.ts';
 import { RELEASED_FLAGS, RELEASED_SCRIPTS } from './released.ts';
 
 function translate(line: string): string {

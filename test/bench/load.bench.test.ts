@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { LoadResult } from '../../loadtest/results/result.ts';
-import { ROOT, startHoldfast, type HoldfastServer } from '../servers/holdfast.ts';
+import { ROOT, startHoldfast, type HoldfastServer } from '../../harness/servers/holdfast.ts';
 import { useFolder } from '../folder.ts';
 
 const run = promisify(execFile);

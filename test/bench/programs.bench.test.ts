@@ -9,8 +9,8 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { currentCommand } from '../../bench/runner/aliases.ts';
 import { RELEASED_FLAGS } from './released.ts';
-import { openChromium } from '../servers/programs/chromium.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { openChromium } from '../../harness/servers/programs/chromium.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { redisMissing } from '../servers/missing/redis.ts';
 

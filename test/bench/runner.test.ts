@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { comparisonText, interleave, summarize } from '../../bench/runner/interleave.ts';
-import { median, medianRatio, quantile } from '../../bench/report/statistics.ts';
+import { median, medianRatio, quantile } from '../../harness/statistics.ts';
 import { stealFromNow } from '../../bench/report/steal.ts';
 
 test.each([

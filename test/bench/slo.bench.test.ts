@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { EXIT_CONFIG } from '../../src/platform/config/error.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
-import { serverRuntime } from '../servers/runtime.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { serverRuntime } from '../../harness/servers/runtime.ts';
 
 const GATE = join(ROOT, 'build', 'bench', 'slo', 'main.js');
 const QUICK = 'quick: { rate: 2000, seconds: 1, warmupSeconds: 0.2, sockets: 4, names: 4096, clients: 64 }';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkClaims, type Held } from './checker.ts';
+import { checkClaims, type Held } from '../../harness/chaos/checker.ts';
 
 function held(
   fencingToken: number,

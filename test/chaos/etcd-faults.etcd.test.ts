@@ -6,14 +6,14 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
-import { BinarySocket, type BinaryResponse } from '../e2e/sockets.ts';
+import { BinarySocket, type BinaryResponse } from '../../harness/sockets.ts';
 import { Stage } from '../e2e/stores.ts';
-import { until } from '../patience.ts';
-import { pause } from '../servers/holdfast.ts';
-import { PROVISION_MS } from '../servers/etcd.ts';
-import { checkLinearizable } from '../proofs/porcupine.ts';
-import { checkClaims } from './checker.ts';
-import { Contenders } from './contenders.ts';
+import { until } from '../../harness/patience.ts';
+import { pause } from '../../harness/servers/holdfast.ts';
+import { PROVISION_MS } from '../../harness/servers/etcd.ts';
+import { checkLinearizable } from '../../harness/proofs/porcupine.ts';
+import { checkClaims } from '../../harness/chaos/checker.ts';
+import { Contenders } from '../../harness/chaos/contenders.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 
 const REQUEST_TIMEOUT_MS = 2_000;

@@ -7,17 +7,17 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { TERM_PREFIX } from '../../src/storage/slots/records.ts';
 import { type Change, eachEntry } from '../../src/storage/store.ts';
-import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../servers/etcd.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../harness/servers/etcd.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { releaseMissing } from '../servers/missing/release.ts';
-import { Owners } from '../servers/owners.ts';
-import { type ManagedProcess, Processes } from '../servers/processes.ts';
-import { provideRelease, RELEASES_TO_RUN } from '../servers/release.ts';
-import { checkClaims } from './checker.ts';
-import { Contenders } from './contenders.ts';
-import { HeldLocks } from './held-locks.ts';
-import { until } from '../patience.ts';
+import { Owners } from '../../harness/servers/owners.ts';
+import { type ManagedProcess, Processes } from '../../harness/servers/processes.ts';
+import { provideRelease, RELEASES_TO_RUN } from '../../harness/servers/release.ts';
+import { checkClaims } from '../../harness/chaos/checker.ts';
+import { Contenders } from '../../harness/chaos/contenders.ts';
+import { HeldLocks } from '../../harness/chaos/held-locks.ts';
+import { until } from '../../harness/patience.ts';
 
 const SOON = { timeout: 30_000, interval: 50 };
 /** etcd extends leases to 1.5 election timeouts: 12 s, so that an eviction does not race the lease. */

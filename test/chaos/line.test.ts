@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocketServer } from 'ws';
-import { Line } from './line.ts';
+import { Line } from '../../harness/chaos/line.ts';
 
 test('a line that is left while it connects still sends its open request', async () => {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });

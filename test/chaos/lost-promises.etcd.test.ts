@@ -6,10 +6,10 @@ import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
-import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
+import { PROVISION_MS, type EtcdCluster } from '../../harness/servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
-import { Processes } from '../servers/processes.ts';
+import { temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { Processes } from '../../harness/servers/processes.ts';
 
 /** Enough names that each shard has some. */
 const NAMES = Array.from({ length: 16 }, (_, i) => `lock-${i}`);

@@ -16,14 +16,14 @@ import {
 import { prefixEnd } from '../../src/storage/store.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
-import { PROVISION_MS, shardOn, type EtcdCluster } from '../servers/etcd.ts';
+import { PROVISION_MS, shardOn, type EtcdCluster } from '../../harness/servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
-import { Processes } from '../servers/processes.ts';
-import { checkLinearizable } from '../proofs/porcupine.ts';
-import { checkClaims } from './checker.ts';
-import { Contenders } from './contenders.ts';
-import { until } from '../patience.ts';
+import { temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { Processes } from '../../harness/servers/processes.ts';
+import { checkLinearizable } from '../../harness/proofs/porcupine.ts';
+import { checkClaims } from '../../harness/chaos/checker.ts';
+import { Contenders } from '../../harness/chaos/contenders.ts';
+import { until } from '../../harness/patience.ts';
 
 const LOCKS = 16;
 /** The clients' TTL. After this time every lost lock has expired. */

@@ -6,11 +6,11 @@ import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
 import { openStore } from '../../src/storage/open.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
-import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
+import { PROVISION_MS, type EtcdCluster } from '../../harness/servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
-import { Processes } from '../servers/processes.ts';
-import { until } from '../patience.ts';
+import { temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { Processes } from '../../harness/servers/processes.ts';
+import { until } from '../../harness/patience.ts';
 
 const LOCKS = 12;
 const TTL = { ttlMs: 600_000 };

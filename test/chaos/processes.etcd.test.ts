@@ -5,14 +5,14 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { failureTimes } from '../../src/platform/failure-times.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { checkLinearizable } from '../proofs/porcupine.ts';
-import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
+import { checkLinearizable } from '../../harness/proofs/porcupine.ts';
+import { PROVISION_MS, startTestShards, type EtcdCluster } from '../../harness/servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
-import { LONG_FAILURE_TIMEOUT, LONG_FAILURE_TIMEOUT_MS } from '../servers/failure-timeout.ts';
-import { Processes } from '../servers/processes.ts';
-import { Faults, faultTable, type EventReport } from './faults.ts';
-import { ResponseLog } from './pauses.ts';
+import { temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { LONG_FAILURE_TIMEOUT, LONG_FAILURE_TIMEOUT_MS } from '../../harness/servers/failure-timeout.ts';
+import { Processes } from '../../harness/servers/processes.ts';
+import { Faults, faultTable, type EventReport } from '../../harness/chaos/faults.ts';
+import { ResponseLog } from '../../harness/chaos/pauses.ts';
 
 /** No request times out, however slow the machine is. The benchmark reports pauses that are too long. */
 const REQUEST_TIMEOUT_MS = 30_000;

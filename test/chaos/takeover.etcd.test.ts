@@ -8,15 +8,15 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { BinarySocket } from '../e2e/sockets.ts';
+import { BinarySocket } from '../../harness/sockets.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { Stage } from '../e2e/stores.ts';
-import { until } from '../patience.ts';
-import { pause, ROOT, type HoldfastServer } from '../servers/holdfast.ts';
-import { checkLinearizable } from '../proofs/porcupine.ts';
-import { checkClaims } from './checker.ts';
-import { Contenders } from './contenders.ts';
-import { LONG_FAILURE_TIMEOUT } from '../servers/failure-timeout.ts';
+import { until } from '../../harness/patience.ts';
+import { pause, ROOT, type HoldfastServer } from '../../harness/servers/holdfast.ts';
+import { checkLinearizable } from '../../harness/proofs/porcupine.ts';
+import { checkClaims } from '../../harness/chaos/checker.ts';
+import { Contenders } from '../../harness/chaos/contenders.ts';
+import { LONG_FAILURE_TIMEOUT } from '../../harness/servers/failure-timeout.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 
 /**

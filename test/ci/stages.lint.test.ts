@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { filesOf } from '../layout/tree.ts';
-import { ROOT } from '../servers/holdfast.ts';
-import { NEEDS } from '../servers/programs/needs.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { NEEDS } from '../servers/needs.ts';
 import { filesOfStage, stageOf, STAGES } from './stages.ts';
 import { listTestFiles } from './test-files.ts';
 

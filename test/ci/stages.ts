@@ -7,7 +7,7 @@
 import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 
 export type Level = 'ci' | 'full';
 

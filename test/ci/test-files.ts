@@ -1,7 +1,7 @@
 /** Asks vitest for its test files, so that vitest.config.ts remains the only definition of the groups. */
 import { execFileSync } from 'node:child_process';
 import { join, relative } from 'node:path';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 import type { TestFile } from './stages.ts';
 
 export const VITEST = join(ROOT, 'node_modules/vitest/vitest.mjs');

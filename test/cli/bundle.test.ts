@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
 import { FAILED_CHECK } from '../lock/table/arena-checks.ts';
-import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 
 const FILES_MAX = 80;
 

@@ -1,8 +1,8 @@
 /** Runs the command line from dist/, as users do. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import { ROOT } from '../servers/holdfast.ts';
-import { serverRuntime } from '../servers/runtime.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { serverRuntime } from '../../harness/servers/runtime.ts';
 
 /** Ends a command that hangs. Moving all slots can take minutes on a busy machine. */
 const HANG_MS = 240_000;

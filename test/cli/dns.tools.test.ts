@@ -8,11 +8,17 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Supervisor } from '../../src/cli/dev/servers/supervisor.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
-import { dig, DNS_ADDRESS, provideDns, startGdnsd, type DnsPrograms } from '../servers/programs/gdnsd.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
-import { providePython } from '../servers/programs/python.ts';
+import {
+  dig,
+  DNS_ADDRESS,
+  provideDns,
+  startGdnsd,
+  type DnsPrograms,
+} from '../../harness/servers/programs/gdnsd.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { providePython } from '../../harness/servers/programs/python.ts';
 import { holdfast } from './command.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 const EXAMPLE = join(ROOT, 'deploy/dns');
 const SHARDS = join(EXAMPLE, 'shards.yaml');

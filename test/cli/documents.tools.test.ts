@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 
 const USUAL_URL = 'http://127.0.0.1:7420';
 

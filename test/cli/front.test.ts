@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { HttpClient } from '../e2e/http.ts';
-import { startHoldfast } from '../servers/holdfast.ts';
+import { startHoldfast } from '../../harness/servers/holdfast.ts';
 import { holdfast } from './command.ts';
 import { useFolder } from '../folder.ts';
 

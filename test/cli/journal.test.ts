@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openEmbeddedStore } from '../../src/storage/embedded/store.ts';
 import { checkpointKey, journalKey } from '../../src/storage/slots/records.ts';
-import { startHoldfast, type HoldfastServer } from '../servers/holdfast.ts';
+import { startHoldfast, type HoldfastServer } from '../../harness/servers/holdfast.ts';
 import { holdfast } from './command.ts';
 import { useFolder } from '../folder.ts';
 import { usePatientDisk } from '../storage/patient-disk.ts';

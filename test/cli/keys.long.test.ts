@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readKeysFile } from '../../src/platform/config/access/keys.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
+import { temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from './command.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;

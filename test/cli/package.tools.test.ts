@@ -13,10 +13,10 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { HttpClient } from '../e2e/http.ts';
-import { until } from '../patience.ts';
-import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
-import { provideNode } from '../servers/programs/node.ts';
-import { provideNpm } from '../servers/programs/npm.ts';
+import { until } from '../../harness/patience.ts';
+import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { provideNode } from '../../harness/servers/programs/node.ts';
+import { provideNpm } from '../../harness/servers/programs/npm.ts';
 
 const run = promisify(execFile);
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund'];

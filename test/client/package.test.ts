@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { recipeSources } from '../cli/client/recipe-sources.ts';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 
 const run = promisify(execFile);
 const MINIFIED_BYTES_MAX = 55_000;

@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import type { LockHandle } from '../../src/client/index.ts';
-import { ROOT } from '../servers/holdfast.ts';
-import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../servers/programs/java.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../../harness/servers/programs/java.ts';
 import {
   DRIVERS,
   ENV,

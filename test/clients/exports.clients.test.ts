@@ -1,8 +1,8 @@
 /** The clients still export what the last release did. That release had no Java client. */
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { ROOT } from '../servers/holdfast.ts';
-import { provideRelease, RELEASES } from '../servers/release.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { provideRelease, RELEASES } from '../../harness/servers/release.ts';
 import { goMissing, PYTHON, pythonMissing, run } from './toolchains.ts';
 
 const LIST_JAVASCRIPT = `

@@ -8,11 +8,22 @@ import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { Holdfast } from '../../src/client/index.ts';
-import { type HoldfastServer, pause, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
-import { classPathOf, copyJavaSources, MAVEN_FLAGS, QUICK_JAVA } from '../servers/programs/java.ts';
+import {
+  type HoldfastServer,
+  pause,
+  ROOT,
+  startHoldfast,
+  temporaryFolder,
+} from '../../harness/servers/holdfast.ts';
+import {
+  classPathOf,
+  copyJavaSources,
+  MAVEN_FLAGS,
+  QUICK_JAVA,
+} from '../../harness/servers/programs/java.ts';
 import { startRestored } from './restored-server.ts';
 import { javaMissing, run } from './toolchains.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 const GUIDE_IMPORTS = [
   'static org.junit.jupiter.api.Assertions',

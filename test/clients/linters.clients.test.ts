@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { cacheFolder } from '../../src/cli/dev/programs/provide.ts';
-import { ROOT } from '../servers/holdfast.ts';
-import { lintJava } from '../servers/programs/java.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { lintJava } from '../../harness/servers/programs/java.ts';
 import {
   DRIVERS,
   GO_CLIENT,

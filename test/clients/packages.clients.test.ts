@@ -3,8 +3,8 @@ import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
-import { type HoldfastServer, ROOT, temporaryFolder } from '../servers/holdfast.ts';
-import { startPostgres } from '../servers/postgres.ts';
+import { type HoldfastServer, ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { startPostgres } from '../../harness/servers/postgres.ts';
 import { startRestored } from './restored-server.ts';
 import { GO_CLIENT, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
 

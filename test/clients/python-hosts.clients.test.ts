@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'v
 import { Child } from '../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { Holdfast } from '../../src/client/index.ts';
-import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { ENV, PYTHON_CLIENT } from './toolchains.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 const BIN = dirname(process.env['HOLDFAST_PYTHON_HOSTS'] ?? '');
 const APPS = join(ROOT, 'test/clients/python-hosts');

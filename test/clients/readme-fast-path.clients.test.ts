@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Holdfast } from '../../src/client/index.ts';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
-import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { DRIVERS, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
 
 const README_URL = 'http://127.0.0.1:7420';

@@ -7,9 +7,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { useFolder } from '../folder.ts';
-import { until } from '../patience.ts';
-import { ROOT, startHoldfast } from '../servers/holdfast.ts';
-import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../servers/programs/java.ts';
+import { until } from '../../harness/patience.ts';
+import { ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
+import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../../harness/servers/programs/java.ts';
 import {
   DRIVERS,
   ENV,

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { holdfast } from '../cli/command.ts';
-import { type HoldfastServer, startHoldfast } from '../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast } from '../../harness/servers/holdfast.ts';
 
 export async function startRestored(folder: string, args: readonly string[] = []): Promise<HoldfastServer> {
   await (await startHoldfast({ folder })).kill();

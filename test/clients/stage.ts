@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'v
 import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { Relay } from '../client/live/relay.ts';
-import { type HoldfastServer, temporaryFolder } from '../servers/holdfast.ts';
-import { type Nginx, NGINX_PREFIX, startNginx } from '../servers/nginx.ts';
+import { type HoldfastServer, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { type Nginx, NGINX_PREFIX, startNginx } from '../../harness/servers/nginx.ts';
 import {
   buildDrivers,
   type Client,
@@ -16,7 +16,7 @@ import {
   type Language,
   LANGUAGES,
 } from './driver.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 import { startRestored } from './restored-server.ts';
 import { Tap } from './tap.ts';
 

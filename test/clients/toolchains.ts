@@ -1,7 +1,7 @@
 /** Runs Python, Go and Java for the tests of the clients. test/servers/setup.ts has provided them. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 
 export const isMissing = (name: string): boolean => (process.env[`HOLDFAST_${name}_MISSING`] ?? '') !== '';
 

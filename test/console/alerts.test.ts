@@ -14,7 +14,7 @@ import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import type { CacheCounts } from '../../src/platform/metrics/registry.ts';
 import { FAULT_CODES, HELD_CODES } from '../../src/platform/metrics/samples.ts';
 import { Kind, KIND_NAMES } from '../../src/platform/op.ts';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 
 interface Rule {
   readonly alert?: string;

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Child } from '../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
-import { startTestEtcd } from '../servers/etcd.ts';
+import { startTestEtcd } from '../../harness/servers/etcd.ts';
 
 export interface ApiServer {
   /** The path of a kubeconfig that knows only this server. */

@@ -9,7 +9,7 @@ import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { type Rig, startRig } from '../api/rig/rig.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { useFolder } from '../folder.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 import { haproxyMissing } from '../servers/missing/haproxy.ts';
 
 describe.skipIf(haproxyMissing)('HAProxy', () => {

@@ -7,7 +7,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:f
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 
 const run = promisify(execFile);
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');

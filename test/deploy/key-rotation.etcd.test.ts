@@ -9,11 +9,11 @@ import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { Stage } from '../e2e/stores.ts';
-import { until } from '../patience.ts';
-import { LONG_FAILURE_TIMEOUT } from '../servers/failure-timeout.ts';
-import type { HoldfastServer } from '../servers/holdfast.ts';
+import { until } from '../../harness/patience.ts';
+import { LONG_FAILURE_TIMEOUT } from '../../harness/servers/failure-timeout.ts';
+import type { HoldfastServer } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { slotsOwnedIn } from '../servers/processes.ts';
+import { slotsOwnedIn } from '../../harness/servers/processes.ts';
 
 const [OLD_KEY, NEW_KEY] = ['the old key of the cluster', 'the new key of the cluster'];
 

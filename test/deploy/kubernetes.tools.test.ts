@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readSettings } from '../../src/platform/config/settings.ts';
 import { readShardsFile } from '../../src/platform/config/shards.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { type Kustomize, provideKustomize } from './kustomize.ts';
 import { environmentOf, find, matches, podsAdmittedBy, podsOf } from './manifests.ts';
 import { provideSchemas, type Validate } from './schemas.ts';

@@ -4,8 +4,8 @@ import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
 import { works } from '../../src/cli/dev/programs/provide.ts';
-import { ROOT } from '../servers/holdfast.ts';
-import { provideTool } from '../servers/programs/table.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { provideTool } from '../../harness/servers/programs/table.ts';
 
 const run = promisify(execFile);
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readSettings } from '../../src/platform/config/settings.ts';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 import { STOP_SECONDS_MAX } from './stop-time.ts';
 
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');

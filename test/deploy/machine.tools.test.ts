@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { works } from '../../src/cli/dev/programs/provide.ts';
 import { haproxyMissing } from '../servers/missing/haproxy.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 
 const run = promisify(execFile);
 

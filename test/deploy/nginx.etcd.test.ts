@@ -7,9 +7,9 @@ import { WebSocket } from 'ws';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { type Rig, startRig } from '../api/rig/rig.ts';
 import { useFolder } from '../folder.ts';
-import { until } from '../patience.ts';
-import { startHoldfast } from '../servers/holdfast.ts';
-import { nginxMissing, startNginx } from '../servers/nginx.ts';
+import { until } from '../../harness/patience.ts';
+import { startHoldfast } from '../../harness/servers/holdfast.ts';
+import { nginxMissing, startNginx } from '../../harness/servers/nginx.ts';
 
 const METHODS = ['GET', 'POST', 'PUT', 'DELETE'];
 const folder = useFolder();

@@ -20,10 +20,10 @@ import { expect, onTestFinished } from 'vitest';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { HttpClient } from '../e2e/http.ts';
-import { ROOT, startHoldfast } from '../servers/holdfast.ts';
-import { provideTool } from '../servers/programs/table.ts';
+import { ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
+import { provideTool } from '../../harness/servers/programs/table.ts';
 import { environmentOf, find } from './manifests.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 const SHARD = 'holdfast-etcd-s0';
 const MEMBERS = [0, 1, 2].map((i) => `${SHARD}-${i}`);

@@ -1,7 +1,7 @@
 /** Validates manifests against the Kubernetes JSON schemas in the Python package kubernetes-validate. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { providePython } from '../servers/programs/python.ts';
+import { providePython } from '../../harness/servers/programs/python.ts';
 
 export type Validate = (files: readonly string[]) => Promise<void>;
 

@@ -11,10 +11,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { useFolder } from '../folder.ts';
-import { until } from '../patience.ts';
-import { startHoldfast } from '../servers/holdfast.ts';
+import { until } from '../../harness/patience.ts';
+import { startHoldfast } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { configureMachines, inFolder, MACHINES, START_ETCD } from './guide.ts';
+import { configureMachines, inFolder, MACHINES, START_ETCD } from '../../harness/guide.ts';
 
 const folder = useFolder();
 

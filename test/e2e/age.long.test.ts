@@ -5,8 +5,8 @@ import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
-import { BinarySocket } from './sockets.ts';
+import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { BinarySocket } from '../../harness/sockets.ts';
 
 async function trickle({ wsUrl }: HoldfastServer, ops: number): Promise<void> {
   const socket = await BinarySocket.open(wsUrl);

@@ -3,14 +3,14 @@ import { request } from 'node:http';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { type HoldfastServer, startHoldfast } from '../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast } from '../../harness/servers/holdfast.ts';
 import { type Operation, OPERATIONS, violation } from './api-document.ts';
 import { type Call, callsOf, encode, type Encoded } from './arbitrary-calls.ts';
 import { HttpClient } from './http.ts';
-import { BinarySocket, JsonSocket } from './sockets.ts';
+import { BinarySocket, JsonSocket } from '../../harness/sockets.ts';
 import { useFolder } from '../folder.ts';
-import { TEST_SEED } from '../seed.ts';
-import { until } from '../patience.ts';
+import { TEST_SEED } from '../../harness/seed.ts';
+import { until } from '../../harness/patience.ts';
 
 const SEED = Number(process.env['HOLDFAST_FUZZ_SEED'] ?? TEST_SEED);
 const RUNS = Number(process.env['HOLDFAST_FUZZ_RUNS'] ?? 60);

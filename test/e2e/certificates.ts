@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll } from 'vitest';
 import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
-import { temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
+import { temporaryFolder, type HoldfastServer } from '../../harness/servers/holdfast.ts';
 
 export let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 export let authority: Authority;

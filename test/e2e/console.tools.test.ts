@@ -8,9 +8,9 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
 import type { Activity, ClusterActivity } from '../../src/console/state/responses.ts';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
-import { openChromium } from '../servers/programs/chromium.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
-import { until } from '../patience.ts';
+import { openChromium } from '../../harness/servers/programs/chromium.ts';
+import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { until } from '../../harness/patience.ts';
 
 /** The size limit of all files together, compressed. */
 const BYTES_MAX = 150_000;

@@ -5,8 +5,8 @@ import { openSync, closeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
-import { until } from '../patience.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { until } from '../../harness/patience.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { HttpClient } from './http.ts';
 
 test('a server without secrets survives SIGHUP, and outputs that reject every write', async () => {

@@ -9,9 +9,9 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
-import { provideRsyslog, type Rsyslog, startRsyslog } from '../servers/programs/rsyslog.ts';
-import { until } from '../patience.ts';
+import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { provideRsyslog, type Rsyslog, startRsyslog } from '../../harness/servers/programs/rsyslog.ts';
+import { until } from '../../harness/patience.ts';
 
 const SOON = { timeout: 60_000, interval: 20 };
 

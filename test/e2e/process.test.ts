@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { PROVISION_MS } from '../servers/etcd.ts';
+import { PROVISION_MS } from '../../harness/servers/etcd.ts';
 import { HttpClient } from './http.ts';
 import { Stage } from './stores.ts';
 

@@ -7,11 +7,16 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { leaderOf, PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
+import { leaderOf, PROVISION_MS, startTestShards, type EtcdCluster } from '../../harness/servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { spawnHoldfast, startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
+import {
+  spawnHoldfast,
+  startHoldfast,
+  temporaryFolder,
+  type HoldfastServer,
+} from '../../harness/servers/holdfast.ts';
 import { HttpClient } from './http.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 type Region = (typeof REGIONS)[number];

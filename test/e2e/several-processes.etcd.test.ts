@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { PROVISION_MS } from '../servers/etcd.ts';
+import { PROVISION_MS } from '../../harness/servers/etcd.ts';
 import { anyProcess } from './several/any.ts';
 import { goneProcesses } from './several/gone.ts';
 import { Several } from './several/several.ts';

@@ -1,11 +1,16 @@
 /** Runs a suite on the embedded store or on two real etcd shards. Each test file has its own servers. */
 import { afterAll, beforeAll, describe, expect } from 'vitest';
-import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
-import { startHoldfast, spawnHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
+import { PROVISION_MS, startTestShards, type EtcdCluster } from '../../harness/servers/etcd.ts';
+import {
+  startHoldfast,
+  spawnHoldfast,
+  temporaryFolder,
+  type HoldfastServer,
+} from '../../harness/servers/holdfast.ts';
 import { HttpClient } from './http.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { slotsOwnedIn } from '../servers/processes.ts';
-import { until } from '../patience.ts';
+import { slotsOwnedIn } from '../../harness/servers/processes.ts';
+import { until } from '../../harness/patience.ts';
 
 export type StoreName = 'embedded' | 'etcd';
 /** Number of members of each etcd shard. */

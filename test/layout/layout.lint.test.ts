@@ -28,6 +28,7 @@ const SOURCES = new Map(
 /** The Markdown pages. */
 const PAGES = FILES.filter((path) => path.endsWith('.md'));
 const OURS = [...SOURCES.values()].filter((source) => source.path.startsWith('src/'));
+const HARNESS = [...SOURCES.values()].filter((source) => source.path.startsWith('harness/'));
 const PROGRAMS = [...SOURCES.values()].filter((source) => /^(bench|loadtest)\//.test(source.path));
 
 /** `src/worker/a/b.ts` → the rows that could name it: `worker/a/b`, `worker/a`, `worker`. */
@@ -62,7 +63,7 @@ function wrongImports(sources: readonly Source[]): string[] {
   });
 }
 
-/** Like `wrongImports`, for bench/ and loadtest/, whose rules name whole folders. */
+/** Like `wrongImports`, for bench/, harness/ and loadtest/, whose rules name whole folders. */
 function wrongProgramImports(sources: readonly Source[]): string[] {
   return sources.flatMap(({ path, imports }) => {
     const [folder] = path.split('/');
@@ -248,7 +249,7 @@ describe('the tree', () => {
   });
 
   it('lets benchmarks import the load driver, and never the reverse', () => {
-    expect(wrongProgramImports(PROGRAMS)).toEqual([]);
+    expect(wrongProgramImports([...PROGRAMS, ...HARNESS])).toEqual([]);
   });
 
   it('has no benchmark file that is unreachable from npm scripts, documented commands and tests', () => {
@@ -392,7 +393,10 @@ describe('its rules can fail', () => {
 
   it('direction between benchmarks and the load driver', () => {
     const wrong = [
-      source('loadtest/a.ts', "import { b } from '../bench/b.ts'; import { c } from '../test/servers/c.ts';"),
+      source(
+        'loadtest/a.ts',
+        "import { b } from '../bench/b.ts'; import { c } from '../harness/servers/c.ts';",
+      ),
       source('bench/b.ts', "import { a } from '../loadtest/a.ts'; import { d } from '../test/lock/d.ts';"),
     ];
     expect(wrongProgramImports(wrong)).toEqual(['loadtest/a.ts → bench/b.ts', 'bench/b.ts → test/lock/d.ts']);

@@ -157,8 +157,10 @@ export const FOLDER_FILES_MAX = 18;
  * and src/. Benchmarks run the load driver, so the driver must not import them.
  */
 export const PROGRAMS_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
-  loadtest: ['test/servers'],
-  bench: ['loadtest', 'test/servers', 'test/chaos', 'test/network', 'test/sim', 'test/patience.ts'],
+  harness: ['loadtest/frames'],
+  loadtest: ['harness/servers'],
+  // One scenario counts the traffic of the simulation.
+  bench: ['loadtest', 'harness', 'test/sim/growth'],
 };
 
 /**
@@ -232,6 +234,6 @@ export const FORBIDDEN_TEXT: readonly (readonly [RegExp, string])[] = [
     new RegExp(word('\\b(describe|it|test|suite|bench)\\.(on', 'ly|sk', 'ip|to', 'do)\\b')),
     'a test that is left out',
   ],
-  [/\b(vi\s*\.wait(For|Until)|expect\s*\.poll)\(/, 'poll with `until` from test/patience.ts'],
+  [/\b(vi\s*\.wait(For|Until)|expect\s*\.poll)\(/, 'poll with `until` from harness/patience.ts'],
   [new RegExp(word('^<{7} |^>{7} ', '|^={7}$'), 'm'), 'an unresolved merge'],
 ];

@@ -1,8 +1,8 @@
 /** Short runs of the k6 scripts against a real server. The latency is not judged. */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { ROOT } from '../servers/holdfast.ts';
-import { provideTool } from '../servers/programs/table.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { provideTool } from '../../harness/servers/programs/table.ts';
 import { type Ended, runTool, useKeyedServer } from './keyed-server.ts';
 
 const k6 = await provideTool('k6').catch((error: Error) => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
 import { useFolder } from '../folder.ts';
-import { type HoldfastServer, startHoldfast } from '../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast } from '../../harness/servers/holdfast.ts';
 
 export interface KeyedServer {
   readonly url: string;

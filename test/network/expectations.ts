@@ -2,11 +2,11 @@
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { type FaultName, RANDOM_FAULTS, type Role } from './faults.ts';
-import { type FaultReport, NORMAL_MS } from './machine-fault.ts';
-import { canUnshare, type CaseName, runInSandbox } from './sandbox.ts';
+import { type FaultName, RANDOM_FAULTS, type Role } from '../../harness/network/faults.ts';
+import { type FaultReport, NORMAL_MS } from '../../harness/network/machine-fault.ts';
+import { canUnshare, type CaseName, runInSandbox } from '../../harness/network/sandbox.ts';
 
 /** The promise of docs/reference/guarantees.md. */
 const RECOVERY_MS = 5_000;

@@ -1,6 +1,6 @@
 /** The faults of one machine that the first level of CI leaves out. */
 import { expect, test } from 'vitest';
-import { COMMON, type FaultName, FAULTS, LEADER, type Role } from './faults.ts';
+import { COMMON, type FaultName, FAULTS, LEADER, type Role } from '../../harness/network/faults.ts';
 import { expectToSurvive, runCase, sandboxMissing } from './expectations.ts';
 
 const CASES = Object.keys(FAULTS)

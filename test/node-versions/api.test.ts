@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'vitest';
-import { ROOT } from '../servers/holdfast.ts';
-import { OTHER_NODES, provideNode } from '../servers/programs/node.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { OTHER_NODES, provideNode } from '../../harness/servers/programs/node.ts';
 
 const VITEST = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--maxWorkers=1'];
 

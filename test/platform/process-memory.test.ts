@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../src/platform/clock.ts';
 import { SystemMemory } from '../../src/platform/resources/process-memory.ts';
-import { until } from '../patience.ts';
+import { until } from '../../harness/patience.ts';
 
 const BYTES = 128 * 2 ** 20;
 

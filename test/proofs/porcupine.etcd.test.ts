@@ -1,10 +1,10 @@
 /** The checker must accept what a correct lock can do, and reject histories that were tampered with. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Contenders } from '../chaos/contenders.ts';
+import { Contenders } from '../../harness/chaos/contenders.ts';
 import { Stage } from '../e2e/stores.ts';
-import { until } from '../patience.ts';
-import { STATUS_UNKNOWN, type Attempt } from './history.ts';
-import { checkLinearizable, porcupineMissing } from './porcupine.ts';
+import { until } from '../../harness/patience.ts';
+import { STATUS_UNKNOWN, type Attempt } from '../../harness/proofs/history.ts';
+import { checkLinearizable, porcupineMissing } from '../../harness/proofs/porcupine.ts';
 
 const TTL_MS = 100;
 

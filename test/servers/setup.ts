@@ -5,8 +5,8 @@
  */
 import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
-import { ROOT } from './holdfast.ts';
-import { ANNOUNCED, type Announced, needsOf } from './programs/needs.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { ANNOUNCED, type Announced, needsOf } from './needs.ts';
 
 export default async function setup({ vitest }: TestProject): Promise<void> {
   if (isFirstTime('DIST')) build('dist/', 'tools/build.js', '--if-changed', '--no-check');

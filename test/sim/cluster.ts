@@ -30,7 +30,7 @@ import { CALM, ModelConnection, type NetworkFaults } from './world/model-connect
 import { INVALID, ModelStore } from './world/model-store.ts';
 import { CALM_PEERS, type PeerFaults, PeerNetwork } from './world/peer-network.ts';
 import { SimProcess } from './process.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../../harness/random.ts';
 import { isReleasedIfAbandoned, rejection, type Reply } from './actors/request.ts';
 import { Domain, Scheduler } from './world/scheduler.ts';
 import { SimClock } from './world/sim-clock.ts';

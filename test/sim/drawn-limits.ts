@@ -3,7 +3,7 @@ import { validateLimits } from '../../src/platform/config/limit-relations.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { PIPED_TTL_MS_MAX } from './actors/piper.ts';
 import type { Evictions, LimitChoices, Profile } from './profiles.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../../harness/random.ts';
 
 const DEFAULTS = { ...LIMITS };
 const { peerPingMs, evictionMsMax, goneGraceMs, silentGraceMs } = LIMITS;

@@ -6,7 +6,7 @@ import { prefixEnd } from '../../src/storage/store.ts';
 import type { Cluster } from './cluster.ts';
 import type { SimProcess } from './process.ts';
 import type { ModelStore } from './world/model-store.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../../harness/random.ts';
 
 /** Within this time the terms of a dead or frozen process must have ended. Its leases last at least 3 s. */
 const EVICTED_MS = 2_000;

@@ -13,7 +13,7 @@ import type { Callers } from './features/callers.ts';
 import { ClientConnection, type ConnectionHost, type OnEvent } from './actors/client-connection.ts';
 import { ForwardAudit } from './checks/forward-audit.ts';
 import type { Called, CalledWire } from './world/peer-network.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../../harness/random.ts';
 
 export interface FrontSettings extends Omit<FrontCoreSettings, 'transport' | 'outages' | 'log'> {
   readonly cluster: string;

@@ -11,7 +11,7 @@ import { declareStoreLost } from './actors/operator.ts';
 import { beginPartialFault, PARTIAL_FAULT_NAMES } from './partial-faults.ts';
 import { type Faults, type Profile, STORM } from './profiles.ts';
 import { restoreOlderCopy } from './restore-fault.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../../harness/random.ts';
 
 /**
  * The time from the cut until a process has no slots, in addition to `isolatedAfterMs`. The other processes

@@ -18,7 +18,7 @@ import { beginPartialFault, PARTIAL_FAULT_NAMES } from './partial-faults.ts';
 import type { SimProcess } from './process.ts';
 import { CALM } from './world/model-connection.ts';
 import type { ModelStore } from './world/model-store.ts';
-import { Random } from './world/random.ts';
+import { Random } from '../../harness/random.ts';
 
 const SEEDS = Array.from({ length: Number(env.HOLDFAST_SIM_SEEDS ?? 1) }, (_, i) => i);
 const NORMAL_AGAIN_MS = 5_000;

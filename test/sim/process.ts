@@ -37,7 +37,7 @@ import {
   type PeerNetwork,
   type Station,
 } from './world/peer-network.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../../harness/random.ts';
 import { Domain, type Scheduler } from './world/scheduler.ts';
 import { SimClock } from './world/sim-clock.ts';
 import type { ShardFollower, SlotOwner } from '../../src/worker/channel/ports.ts';

@@ -11,7 +11,7 @@ import { decodeHalted, HALTED_KEY, journalKey } from '../../src/storage/slots/re
 import { acceptStore } from './actors/operator.ts';
 import type { Cluster, RestoredStore } from './cluster.ts';
 import type { ModelStore } from './world/model-store.ts';
-import type { Random } from './world/random.ts';
+import type { Random } from '../../harness/random.ts';
 
 /** As with `etcdutl snapshot restore --bump-revision`. */
 const BUMP = 1_000_000;

@@ -34,7 +34,7 @@ import { watchEvictions } from './checks/eviction-check.ts';
 import { checkGateways } from './features/gateway-check.ts';
 import { checkAtRest } from './checks/placement-check.ts';
 import { type Evictions, type Faults, PROFILES, type Profile, type ProfileName } from './profiles.ts';
-import { Random } from './world/random.ts';
+import { Random } from '../../harness/random.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { checkStores } from './checks/store-audit.ts';
 import { checkFormats } from './checks/format-audit.ts';

@@ -2,8 +2,8 @@
 import { setMaxListeners } from 'node:events';
 import { http } from '../../src/client/http-link.ts';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
-import { pause } from '../servers/holdfast.ts';
-import type { Random } from '../sim/world/random.ts';
+import { pause } from '../../harness/servers/holdfast.ts';
+import type { Random } from '../../harness/random.ts';
 import type { Deployment } from './deployment.ts';
 import { type History, type Kind, TTL_MS } from './history.ts';
 import { NAMESPACES, type Principal, PRINCIPALS } from './secrets.ts';

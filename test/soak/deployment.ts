@@ -10,14 +10,14 @@ import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import type { PostgresServer } from '../../src/cli/dev/servers/postgres.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { holdfast } from '../cli/command.ts';
-import { until } from '../patience.ts';
-import type { Cluster } from '../servers/cluster.ts';
-import { HoldfastServer, ROOT } from '../servers/holdfast.ts';
-import { TestKafka } from '../servers/kafka.ts';
-import { startPostgres } from '../servers/postgres.ts';
-import { ManagedProcess, type Processes } from '../servers/processes.ts';
-import { startRedis } from '../servers/redis.ts';
-import { serverRuntime } from '../servers/runtime.ts';
+import { until } from '../../harness/patience.ts';
+import type { Cluster } from '../../harness/servers/cluster.ts';
+import { HoldfastServer, ROOT } from '../../harness/servers/holdfast.ts';
+import { TestKafka } from '../../harness/servers/kafka.ts';
+import { startPostgres } from '../../harness/servers/postgres.ts';
+import { ManagedProcess, type Processes } from '../../harness/servers/processes.ts';
+import { startRedis } from '../../harness/servers/redis.ts';
+import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { type Certificate, Secrets } from './secrets.ts';
 
 export class Deployment {

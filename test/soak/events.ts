@@ -1,9 +1,9 @@
 /** What happens to the soak test's deployment. Each round has every event once, in an order that the seed chooses. */
 import { failureTimes } from '../../src/platform/failure-times.ts';
-import { until } from '../patience.ts';
-import { pause } from '../servers/holdfast.ts';
-import type { ManagedProcess } from '../servers/processes.ts';
-import type { Random } from '../sim/world/random.ts';
+import { until } from '../../harness/patience.ts';
+import { pause } from '../../harness/servers/holdfast.ts';
+import type { ManagedProcess } from '../../harness/servers/processes.ts';
+import type { Random } from '../../harness/random.ts';
 import type { Deployment } from './deployment.ts';
 import { type FloodSize, runFlood } from './floods.ts';
 import type { History } from './history.ts';

@@ -1,5 +1,5 @@
 /** What the soak test saw, and the checks that need nothing else. All times are from `performance.now()`. */
-import { checkClaims, type Held } from '../chaos/checker.ts';
+import { checkClaims, type Held } from '../../harness/chaos/checker.ts';
 
 /** The TTL of all locks and sessions. */
 export const TTL_MS = 30_000;

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { integer } from '../../src/cli/flag-values.ts';
-import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import type { SoakOptions } from './run.ts';
 
 const SEED_MAX = 2 ** 32 - 1;

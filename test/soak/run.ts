@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runWithCluster } from '../servers/cluster.ts';
-import { Random } from '../sim/world/random.ts';
+import { runWithCluster } from '../../harness/servers/cluster.ts';
+import { Random } from '../../harness/random.ts';
 import { Clients } from './clients.ts';
 import { Deployment } from './deployment.ts';
 import { runEvents } from './events.ts';

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { kafkaMissing } from '../servers/missing/kafka.ts';
 import { postgresMissing } from '../servers/missing/postgres.ts';

@@ -4,9 +4,9 @@ import { EVENTS } from '../../src/audit/archive/postgres/schema.ts';
 import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { USAGE_PREFIX } from '../../src/storage/slots/records.ts';
 import { eachEntry } from '../../src/storage/store.ts';
-import { until } from '../patience.ts';
-import type { EtcdCluster } from '../servers/etcd.ts';
-import { pause } from '../servers/holdfast.ts';
+import { until } from '../../harness/patience.ts';
+import type { EtcdCluster } from '../../harness/servers/etcd.ts';
+import { pause } from '../../harness/servers/holdfast.ts';
 import type { Deployment } from './deployment.ts';
 import { type History, TTL_MS } from './history.ts';
 

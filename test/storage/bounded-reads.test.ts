@@ -23,7 +23,7 @@ import { TermFinder } from '../../src/storage/term-finder.ts';
 import { passEntries } from '../../src/storage/trail/entries.ts';
 import { eachEntryInPages } from '../../src/worker/ownership/takeover/journal-reads.ts';
 import { ModelStore } from '../sim/world/model-store.ts';
-import { Random } from '../sim/world/random.ts';
+import { Random } from '../../harness/random.ts';
 import { Scheduler } from '../sim/world/scheduler.ts';
 
 const RUNS = { numRuns: 200 };

@@ -4,7 +4,7 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { FolderLockError, lockFolder } from '../../src/storage/embedded/folder-lock.ts';
 import { DataFolderLock, sizeThreadPool } from '../../src/storage/local-shards.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
+import { temporaryFolder } from '../../harness/servers/holdfast.ts';
 
 const local: ShardSettings = { name: 's0', engine: 'embedded', endpoints: [], weight: 1 };
 const shared: ShardSettings = { name: 's1', engine: 'etcd', endpoints: [], weight: 1 };

@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { useFolder } from '../folder.ts';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 
 const folder = useFolder();
 let cwd: string;

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { VERSION } from '../../src/platform/version.ts';
 import { textOf } from '../layout/tree.ts';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
 
 it('the chart, the image, the clients and the guides have the version of package.json', () => {
   const args = ['tools/sync-version.js', '--check'];

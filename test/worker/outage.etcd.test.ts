@@ -5,16 +5,16 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Relay } from '../client/live/relay.ts';
-import { until } from '../patience.ts';
-import { Cluster } from '../servers/cluster.ts';
-import { PROVISION_MS } from '../servers/etcd.ts';
-import { pause } from '../servers/holdfast.ts';
+import { until } from '../../harness/patience.ts';
+import { Cluster } from '../../harness/servers/cluster.ts';
+import { PROVISION_MS } from '../../harness/servers/etcd.ts';
+import { pause } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
-import { Owners } from '../servers/owners.ts';
-import type { Processes } from '../servers/processes.ts';
-import { checkClaims } from '../chaos/checker.ts';
-import { Contenders } from '../chaos/contenders.ts';
-import { HeldLocks } from '../chaos/held-locks.ts';
+import { Owners } from '../../harness/servers/owners.ts';
+import type { Processes } from '../../harness/servers/processes.ts';
+import { checkClaims } from '../../harness/chaos/checker.ts';
+import { Contenders } from '../../harness/chaos/contenders.ts';
+import { HeldLocks } from '../../harness/chaos/held-locks.ts';
 
 const OUTAGE_MS = LIMITS.leaseTtlMs + 1_500;
 /** Nearly every slot is then large enough to have its effects undone. */

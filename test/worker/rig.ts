@@ -28,7 +28,7 @@ import { prefixEnd, type ShardStore } from '../../src/storage/store.ts';
 import { History } from '../sim/checks/history.ts';
 import { CALM, ModelConnection } from '../sim/world/model-connection.ts';
 import { ModelStore } from '../sim/world/model-store.ts';
-import { Random } from '../sim/world/random.ts';
+import { Random } from '../../harness/random.ts';
 import { Domain, Scheduler } from '../sim/world/scheduler.ts';
 import { SimClock } from '../sim/world/sim-clock.ts';
 import { checkStores } from '../sim/checks/store-audit.ts';

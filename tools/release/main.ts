@@ -5,10 +5,10 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { program } from 'commander';
-import { ROOT } from '../../test/servers/holdfast.ts';
-import { provideJdk } from '../../test/servers/programs/java.ts';
-import { provideVirtualEnvironment } from '../../test/servers/programs/languages.ts';
-import { provideTool } from '../../test/servers/programs/table.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { provideJdk } from '../../harness/servers/programs/java.ts';
+import { provideVirtualEnvironment } from '../../harness/servers/programs/languages.ts';
+import { provideTool } from '../../harness/servers/programs/table.ts';
 import {
   checksumsOf,
   FILES,

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { ROOT } from '../../test/servers/holdfast.ts';
-import { copyJavaSources } from '../../test/servers/programs/java.ts';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { copyJavaSources } from '../../harness/servers/programs/java.ts';
 import { maven, run } from './run.ts';
 
 export const VERSION: string = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).version;

@@ -2,7 +2,7 @@
 import { deepStrictEqual, match, ok } from 'node:assert';
 import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type HoldfastServer, ROOT, startHoldfast } from '../../test/servers/holdfast.ts';
+import { type HoldfastServer, ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
 import { FILES, JARS, VERSION } from './pack.ts';
 import { maven, run } from './run.ts';
 

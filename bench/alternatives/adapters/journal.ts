@@ -3,8 +3,8 @@
  * locks or decisions.
  */
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { leaderOf } from '../../../test/servers/etcd.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { leaderOf } from '../../../harness/servers/etcd.ts';
 import type { Members } from '../../system/etcd-members.ts';
 import { startSystem } from '../../system/system.ts';
 import { Chain, type Arrivals } from '../../load/ceiling/chain.ts';

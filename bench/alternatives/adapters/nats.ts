@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { connect as connectTo } from '@nats-io/transport-node';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { provideTool } from '../../../test/servers/programs/table.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { provideTool } from '../../../harness/servers/programs/table.ts';
 import {
   Unavailable,
   type LockClient,

@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto';
 import { Client } from 'pg';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { startPostgres } from '../../../test/servers/postgres.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { startPostgres } from '../../../harness/servers/postgres.ts';
 
 const USER = 'postgres';
 /** The minimum number of connections, which matters in the open model. */

@@ -1,7 +1,7 @@
 /** The Redis servers of the redlock and pipeline rows. */
 import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { startDurableRedis } from '../../../test/servers/redis.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { startDurableRedis } from '../../../harness/servers/redis.ts';
 import { Unavailable, type RunningAlternative } from '../alternative.ts';
 
 export type Appendfsync = 'always' | 'everysec';

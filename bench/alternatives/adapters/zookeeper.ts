@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import zookeeper, { type Client } from 'node-zookeeper-client';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 import { providePackage, startProgram } from '../program.ts';
 

@@ -10,15 +10,15 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Option } from 'commander';
 import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
-import { ROOT } from '../../../test/servers/holdfast.ts';
-import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../../test/servers/programs/java.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
+import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../../harness/servers/programs/java.ts';
 import {
   provideGo,
   provideVirtualEnvironment,
   WEBSOCKETS,
-} from '../../../test/servers/programs/languages.ts';
-import { startDurableRedis } from '../../../test/servers/redis.ts';
-import { serverRuntime } from '../../../test/servers/runtime.ts';
+} from '../../../harness/servers/programs/languages.ts';
+import { startDurableRedis } from '../../../harness/servers/redis.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { compare, type Compared, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { startSystem } from '../../system/system.ts';

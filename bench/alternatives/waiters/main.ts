@@ -5,7 +5,7 @@
  */
 import { processors } from '../../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { judge, type LockService, type ServiceResult } from './turns.ts';
 import { EtcdLockService } from './etcd.ts';
 import { HoldfastService } from './holdfast.ts';
@@ -14,7 +14,7 @@ import { interleave } from '../../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { recordsText } from '../../report/report.ts';
 import { startSystem } from '../../system/system.ts';
-import { sum } from '../../report/statistics.ts';
+import { sum } from '../../../harness/statistics.ts';
 
 interface Options {
   readonly clients: number;

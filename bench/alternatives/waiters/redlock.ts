@@ -6,7 +6,7 @@
 import { Redis } from 'ioredis';
 import Redlock from 'redlock';
 import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
-import { startDurableRedis } from '../../../test/servers/redis.ts';
+import { startDurableRedis } from '../../../harness/servers/redis.ts';
 import { hold, type LockService, type Turn } from './turns.ts';
 
 const NAME = 'the-one-lock';

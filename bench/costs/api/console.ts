@@ -3,9 +3,9 @@
  * watch a console page, and without viewers before and after.
  */
 import type { Browser, BrowserContext } from 'playwright-core';
-import { openChromium } from '../../../test/servers/programs/chromium.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { type HoldfastServer, pause } from '../../../test/servers/holdfast.ts';
+import { openChromium } from '../../../harness/servers/programs/chromium.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { type HoldfastServer, pause } from '../../../harness/servers/holdfast.ts';
 import { fill } from '../../load/load.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { startSystem } from '../../system/system.ts';

@@ -5,12 +5,12 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ticksOf } from '../../../loadtest/cpu.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import type { TestKafka } from '../../../test/servers/kafka.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import type { TestKafka } from '../../../harness/servers/kafka.ts';
 import { applyLoad } from '../../load/load.ts';
 import { compare, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { sum } from '../../report/statistics.ts';
+import { sum } from '../../../harness/statistics.ts';
 import { startSystem, totalsOf } from '../../system/system.ts';
 import { auditLagFromNow, startKafka } from '../../system/audit-lag.ts';
 

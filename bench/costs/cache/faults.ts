@@ -8,8 +8,8 @@ import {
   startClusterNodes,
   startRedises,
   startSentinel,
-} from '../../../test/servers/redis.ts';
-import { until } from '../../../test/patience.ts';
+} from '../../../harness/servers/redis.ts';
+import { until } from '../../../harness/patience.ts';
 
 export interface Fault {
   readonly name: string;

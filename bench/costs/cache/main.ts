@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Option } from 'commander';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { ROOT } from '../../../test/servers/holdfast.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { valuesOf } from '../../system/scrape.ts';
 import { FAULTY, type FaultyRedis } from './faults.ts';
 import { locks, type LocksOptions } from './locks.ts';
@@ -20,7 +20,7 @@ import { reads, type ReadsOptions } from './reads.ts';
 import { Releases } from './releases.ts';
 import { measureLoad } from '../../load/load.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { quantile } from '../../report/statistics.ts';
+import { quantile } from '../../../harness/statistics.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
 
 interface CheckOptions {

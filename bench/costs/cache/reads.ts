@@ -1,5 +1,5 @@
 /** Compares strong and cached reads of locks that don't change, on one cluster of three processes. */
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { compare } from '../../runner/interleave.ts';
 import { holdfastCores, measureLoad } from '../../load/load.ts';
 import { growthFromNow, startSystem } from '../../system/system.ts';

@@ -3,10 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { whole } from '../../../loadtest/report/text.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { eachEntry } from '../../../src/storage/store.ts';
-import type { HeldLocks } from '../../../test/chaos/held-locks.ts';
-import { Line } from '../../../test/chaos/line.ts';
+import type { HeldLocks } from '../../../harness/chaos/held-locks.ts';
+import { Line } from '../../../harness/chaos/line.ts';
 import type { RunningSystem } from '../../system/system.ts';
-import { median } from '../../report/statistics.ts';
+import { median } from '../../../harness/statistics.ts';
 import { failover, type Figure } from './failover.ts';
 
 const SLOWDOWN_MAX = 1.5;

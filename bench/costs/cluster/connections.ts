@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { pathToFileURL } from 'node:url';
 import type * as Client from '../../../src/client/index.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
-import type { ManagedProcess } from '../../../test/servers/processes.ts';
-import { TcpBalancer } from '../../../test/servers/tcp-balancer.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
+import type { ManagedProcess } from '../../../harness/servers/processes.ts';
+import { TcpBalancer } from '../../../harness/servers/tcp-balancer.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programOption, versionOf } from '../../runner/versions.ts';
 import { recordText } from '../../report/report.ts';
-import { sum } from '../../report/statistics.ts';
+import { sum } from '../../../harness/statistics.ts';
 import { scrapeSum } from '../../system/scrape.ts';
 import { startSystem } from '../../system/system.ts';
 

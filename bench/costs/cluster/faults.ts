@@ -16,10 +16,10 @@
 import { processors } from '../../../loadtest/report/machine.ts';
 import { printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { type EventReport, Faults, faultTable } from '../../../test/chaos/faults.ts';
-import { HeldLocks } from '../../../test/chaos/held-locks.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import type { Processes } from '../../../test/servers/processes.ts';
+import { type EventReport, Faults, faultTable } from '../../../harness/chaos/faults.ts';
+import { HeldLocks } from '../../../harness/chaos/held-locks.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import type { Processes } from '../../../harness/servers/processes.ts';
 import { aged } from './aged.ts';
 import { failover, type Figure, figureLine, overload, restart } from './failover.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';

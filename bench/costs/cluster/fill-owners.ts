@@ -10,8 +10,8 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { OpResponse, readResponse } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
-import type { Owners } from '../../../test/servers/owners.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
+import type { Owners } from '../../../harness/servers/owners.ts';
 
 const OPS_PER_FRAME = 2_000;
 const FRAMES_AT_ONCE = 4;

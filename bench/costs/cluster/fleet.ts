@@ -5,7 +5,7 @@
 import { isSafe } from '../../../loadtest/results/result.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import type { ManagedProcess } from '../../../test/servers/processes.ts';
+import type { ManagedProcess } from '../../../harness/servers/processes.ts';
 import { applyLoad } from '../../load/load.ts';
 import { type Target, targetOf } from '../../system/security.ts';
 import type { RunningSystem } from '../../system/system.ts';

@@ -4,9 +4,9 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { countGrowth, type Growth } from '../../../test/sim/growth/growth.ts';
 import { movedByJoin } from '../../../test/sim/growth/living-terms.ts';
 import type { Traffic } from '../../../test/sim/growth/traffic.ts';
-import { Random } from '../../../test/sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { number, numbers, scenarioCommand, writeResults } from '../../runner/scenario.ts';
-import { sum } from '../../report/statistics.ts';
+import { sum } from '../../../harness/statistics.ts';
 
 /** The moves of a join depend on the addresses, so this many sets of them are averaged. */
 const JOINS = 20;

@@ -4,9 +4,9 @@
  */
 import { CpuSampler, type ProcessCpu } from '../../../loadtest/cpu.ts';
 import { mebibytes } from '../../../loadtest/report/text.ts';
-import { until } from '../../../test/patience.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { applicationText, SmallApplication } from '../../load/small-application.ts';
 import { memoryOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import { fillProcess } from './fill-owners.ts';

@@ -2,9 +2,9 @@
  * `npm run bench -- idle`: what a cluster without clients costs. Each turn has new servers, because an idle
  * cluster can take a large part of the machine.
  */
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
-import { sum } from '../../report/statistics.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
+import { sum } from '../../../harness/statistics.ts';
 import { compareVersions, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programsOption } from '../../runner/versions.ts';

@@ -3,7 +3,7 @@
  * take meanwhile, and what clients notice. Under constant load, slots move to a third shard and back.
  */
 import { failuresOf } from '../../../loadtest/results/result.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { applyLoad } from '../../load/load.ts';
 import { recordsText } from '../../report/report.ts';
 import { number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';

@@ -3,11 +3,10 @@
  * 15 s. The machines are network namespaces, so it needs root, iproute2 and nftables.
  */
 import { Option } from 'commander';
-import { type FaultName, LEADER, RANDOM_FAULTS, type Role } from '../../../test/network/faults.ts';
-import { type FaultReport, NORMAL_MS } from '../../../test/network/machine-fault.ts';
-import { canUnshare, runInSandbox } from '../../../test/network/sandbox.ts';
-import { temporaryFolder } from '../../../test/servers/holdfast.ts';
-import { provideFor } from '../../../test/servers/programs/needs.ts';
+import { type FaultName, LEADER, RANDOM_FAULTS, type Role } from '../../../harness/network/faults.ts';
+import { type FaultReport, NORMAL_MS } from '../../../harness/network/machine-fault.ts';
+import { canUnshare, provideForSandbox, runInSandbox } from '../../../harness/network/sandbox.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { compare, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 
@@ -38,7 +37,6 @@ async function measure(name: string): Promise<Metrics> {
 }
 
 if (!canUnshare) command.error('This scenario needs Linux and root.');
-// A sandbox has no network to install programs from.
-await provideFor(['test/network/others.network.test.ts']);
+await provideForSandbox();
 const cases = faults.flatMap((fault) => roles.map((role) => `${fault} ${role}`));
 await runScenario(command, async () => ({ rows: await compare(cases, runs, measure) }));

@@ -5,7 +5,7 @@
  * load share this machine.
  */
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
-import { Owners } from '../../../test/servers/owners.ts';
+import { Owners } from '../../../harness/servers/owners.ts';
 import { recordsText } from '../../report/report.ts';
 import { number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { costsPerOp, measureLoad } from '../../load/load.ts';

@@ -4,8 +4,8 @@
  */
 import { CpuSampler } from '../../../loadtest/cpu.ts';
 import { Holdfast } from '../../../src/client/index.ts';
-import { HeldLocks } from '../../../test/chaos/held-locks.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import { HeldLocks } from '../../../harness/chaos/held-locks.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { coresByPart, holdfastCores } from '../../load/load.ts';
 import { compareVersions, type Metrics } from '../../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';

@@ -5,12 +5,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { residentBytes } from '../../../loadtest/cpu.ts';
 import type { LoadResult } from '../../../loadtest/results/result.ts';
 import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { completedRate } from '../../load/completed-rate.ts';
 import type { LoadRun } from '../../load/driver.ts';
 import { applyLoad } from '../../load/load.ts';
 import { SmallApplication } from '../../load/small-application.ts';
-import { sum } from '../../report/statistics.ts';
+import { sum } from '../../../harness/statistics.ts';
 import { entriesOf, pidsOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import type { Case, Traffic } from './cases.ts';
 

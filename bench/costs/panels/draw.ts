@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { barChart, lineChart, type Series } from '../../../loadtest/report/charts.ts';
-import { ROOT } from '../../../test/servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 
 interface Titled {
   readonly title: string;

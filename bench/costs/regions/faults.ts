@@ -1,8 +1,8 @@
 /**
  * Scenarios in which regions and servers fail and recover. Their targets are in docs/operating/regions.md.
  */
-import { checkClaims } from '../../../test/chaos/checker.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
+import { checkClaims } from '../../../harness/chaos/checker.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { Offered } from './offered.ts';
 import { Rivals, Steady } from './measure.ts';
 import { REGIONS } from './network.ts';

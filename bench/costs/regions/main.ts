@@ -6,7 +6,7 @@
  */
 import { machine, processors } from '../../../loadtest/report/machine.ts';
 import { Exit } from '../../../src/cli/exit.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { FAULTS } from './faults.ts';
 import { missing, REGIONS } from './network.ts';
 import { type Report, sectionsOf } from './report.ts';

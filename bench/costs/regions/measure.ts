@@ -1,7 +1,7 @@
 /** Measures what clients in several regions see: latencies, pauses, and claims for the safety check. */
 import { type Holdfast, HoldfastError, LockHeldError } from '../../../src/client/index.ts';
-import type { Held } from '../../../test/chaos/checker.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
+import type { Held } from '../../../harness/chaos/checker.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 
 /** Latencies of acquires of free locks, in ms. Each caller has one lock at a time. */
 export async function acquireTimes(

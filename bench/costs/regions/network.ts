@@ -17,8 +17,8 @@ import { unpackPackage } from '../../../src/cli/dev/programs/debian-package.ts';
 import { cacheFolder, printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { Namespace } from './namespace.ts';
 import { startRelay } from '../../system/delay.ts';
-import { median } from '../../report/statistics.ts';
-import { until } from '../../../test/patience.ts';
+import { median } from '../../../harness/statistics.ts';
+import { until } from '../../../harness/patience.ts';
 
 export const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 export type Region = (typeof REGIONS)[number];

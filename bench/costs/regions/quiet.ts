@@ -2,13 +2,13 @@
  * Short scenarios with few or no faults, mostly latencies. Their targets are in docs/operating/regions.md.
  */
 import { LockHeldError } from '../../../src/client/index.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { acquireTimes, Steady } from './measure.ts';
 import { REGIONS, type Region } from './network.ts';
 import { type Figure, fresh, type Scenario } from './scenario.ts';
 import { HOME, type RegionalService } from './service.ts';
 import { interleave } from '../../runner/interleave.ts';
-import { median, quantile } from '../../report/statistics.ts';
+import { median, quantile } from '../../../harness/statistics.ts';
 
 const AWAY: readonly Region[] = ['us-west', 'eu-west'];
 const SAMPLE_MS = 6_000;

@@ -1,7 +1,7 @@
 /** The report of the regions. */
 import type { Figure } from './scenario.ts';
 import type { Section } from '../../report/report.ts';
-import { median, sum } from '../../report/statistics.ts';
+import { median, sum } from '../../../harness/statistics.ts';
 
 export interface Report {
   readonly at: string;

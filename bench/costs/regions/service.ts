@@ -12,10 +12,10 @@ import { Child } from '../../../src/cli/dev/servers/children.ts';
 import type { Binary } from '../../../src/cli/dev/programs/provisioner.ts';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
-import { pause, ROOT } from '../../../test/servers/holdfast.ts';
-import { serverRuntime } from '../../../test/servers/runtime.ts';
+import { pause, ROOT } from '../../../harness/servers/holdfast.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
-import { until } from '../../../test/patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export const HOME: Region = 'us-east';
 /** The number of slots that `src/storage/slots` gives a multi-region place. */

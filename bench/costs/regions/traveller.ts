@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
-import { pause } from '../../../test/servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 
 const holdfast = new Holdfast(JSON.parse(process.argv[2]) as HoldfastOptions);
 // A traveller that was stopped may have left locks behind.

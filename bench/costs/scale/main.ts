@@ -13,8 +13,8 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { machine } from '../../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { serverRuntime } from '../../../test/servers/runtime.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { DIMENSIONS } from './dimensions.ts';
 import { fit } from './fit.ts';
 import { medians } from './medians.ts';
@@ -32,7 +32,7 @@ import { Runner } from './runner.ts';
 import { coefficientTable, planTable } from './tables.ts';
 import { printed, writeReport } from '../../report/report.ts';
 import { namesAmong, number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { ROOT } from '../../../test/servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 
 interface Options {
   readonly only: readonly string[];

@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { fill, measureLoad } from '../../load/load.ts';
 import type { Dimension, Load, Point, Sample, Settings } from './point.ts';
 import { recordText } from '../../report/report.ts';

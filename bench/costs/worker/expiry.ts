@@ -4,8 +4,8 @@
  * their memory, the longest pauses of the garbage collector, and the latency of
  * other locks before, during and after.
  */
-import type { Cluster } from '../../../test/servers/cluster.ts';
-import { pause, type HoldfastServer } from '../../../test/servers/holdfast.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { pause, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { applyLoad } from '../../load/load.ts';
 import { recordText } from '../../report/report.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';

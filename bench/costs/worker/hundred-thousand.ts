@@ -4,10 +4,10 @@
  * exits with 1 when an op failed or a shard got less than 40 % of the ops.
  */
 import { failuresOf } from '../../../loadtest/results/result.ts';
-import type { Cluster } from '../../../test/servers/cluster.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { applyLoad } from '../../load/load.ts';
 import { recordText } from '../../report/report.ts';
-import { sum } from '../../report/statistics.ts';
+import { sum } from '../../../harness/statistics.ts';
 import { valuesOf } from '../../system/scrape.ts';
 import { startSystem } from '../../system/system.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';

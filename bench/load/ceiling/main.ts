@@ -12,7 +12,7 @@ import type { LoadResult } from '../../../loadtest/results/result.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { Chain, type Arrivals } from './chain.ts';
 import { startRecorder, UNCHECKED } from '../recorder.ts';
-import { until } from '../../../test/patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export interface CeilingSettings {
   /** Endpoints by shard. */

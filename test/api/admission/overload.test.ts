@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Limits } from '../../../src/platform/config/limit-relations.ts';
 import { addOverloadMetrics } from '../../../src/platform/metrics/overload.ts';
 import { Kind, PING } from '../../../src/platform/op.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { call, fresh, TOKEN, withToken } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'v
 import { checkKeysFile, makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Authenticator } from '../../../src/api/identity/auth.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';

@@ -10,7 +10,7 @@ import { Kind } from '../../../src/platform/op.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { stall } from '../rig/turn-clock.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { StallDetector } from '../../../src/platform/stall-detector.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;

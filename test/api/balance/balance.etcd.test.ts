@@ -12,12 +12,12 @@ import { Holdfast } from '../../../src/client/index.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { readProcesses } from '../../../src/storage/slots/processes/running.ts';
-import { until } from '../../patience.ts';
-import { type EtcdCluster, PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { type EtcdCluster, PROVISION_MS, shardOn, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { ManagedProcess } from '../../servers/processes.ts';
-import { TcpBalancer } from '../../servers/tcp-balancer.ts';
+import { ManagedProcess } from '../../../harness/servers/processes.ts';
+import { TcpBalancer } from '../../../harness/servers/tcp-balancer.ts';
 
 const PATIENT = { timeout: 240_000, interval: 100, failFast: true };
 const LONG = { ttlMs: 600_000, timeoutMs: 120_000 };

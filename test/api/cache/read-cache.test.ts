@@ -16,7 +16,7 @@ import {
   Section,
   writeResponse,
 } from '../../../src/protocol/binary/response.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const CLIENT = 7;
 

@@ -9,7 +9,7 @@ import { Authenticator } from '../../../src/api/identity/auth.ts';
 import { call as callRig, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { Client, jsonResponses } from '../rig/sockets.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const ISSUER = 'https://id.example.com';
 const NOW = Date.UTC(2027, 0, 1);

@@ -11,7 +11,7 @@ import { Kind } from '../../../src/platform/op.ts';
 import { call as callRig, expectProblem, expectQuiet, type Reply, TOKEN } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const ENTRIES = {
   team: { principal: 'team', prefixes: ['team/', '{x}'], rights: ['lock'] },

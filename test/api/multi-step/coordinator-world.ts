@@ -7,7 +7,7 @@
 import { latin1 } from '../../../src/lock/latin1.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import {
   acquireOp,
   type SentRequest,

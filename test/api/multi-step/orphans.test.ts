@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { call, expectQuiet, fresh, TOKEN } from '../rig/calls.ts';
 import { raw, type Rig, startRig } from '../rig/rig.ts';
 import { Client } from '../rig/sockets.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 let rig: Rig;
 

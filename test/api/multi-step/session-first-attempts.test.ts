@@ -4,7 +4,7 @@ import { CODES } from '../../../src/platform/errors.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { Event } from '../../../src/protocol/binary/response.ts';
 import { Sessions } from '../../../src/api/multi-step/sessions/sessions.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { call } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, type Client, closeClients, frameOf, open } from '../rig/sockets.ts';

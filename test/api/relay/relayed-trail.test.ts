@@ -10,7 +10,7 @@ import {
 } from '../../../src/audit/query.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { TermInfo } from '../../../src/worker/channel/messages.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const QUERY: Query = { about: { principal: 'me' }, namespace: undefined, limit: 1_000 };
 const LOG = { info() {}, error() {} };

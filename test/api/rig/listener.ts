@@ -2,7 +2,7 @@
 import type { Certificate } from '../../../src/platform/config/certificate.ts';
 import { chooseListener } from '../../../src/api/transports/listeners/choose-listener.ts';
 import type { Listener, RequestHandler } from '../../../src/api/transports/listeners/listener.ts';
-import { TEST_FRONT } from '../../servers/front.ts';
+import { TEST_FRONT } from '../../../harness/servers/front.ts';
 
 export function newListener(
   handler: RequestHandler = (response) => void response.close(),

@@ -4,7 +4,7 @@ import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { encodeRecord, NEW_SLOT, slotKey } from '../../../src/storage/slots/records.ts';
 import type { Change, ShardStore, WatchEvent } from '../../../src/storage/store.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Scheduler } from '../../sim/world/scheduler.ts';
 
 /** Creates a shard that has these slots of a cluster, without owners. */

@@ -1,6 +1,6 @@
 /** Several linked fronts for one test. A file that uses them calls `afterEach(stopProcesses)`. */
 import { expect } from 'vitest';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { give, introduce, type Rig, type RigOptions, startRig } from './rig.ts';
 import { terminateClients } from './sockets.ts';
 import { sleep } from './turn-clock.ts';

@@ -5,7 +5,7 @@ import { OpResponse, ResponseBytes, readResponse, Section } from '../../../src/p
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { writeRequest } from '../../../loadtest/frames/write-request.ts';
 import { decodeText, tokenText } from '../../../src/protocol/field-checks.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** Ends a wait before the test's own time limit does, whose error does not show what the test waited for. */
 const SILENCE_MS = 120_000;

@@ -7,7 +7,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { call } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 let rig: Rig;
 

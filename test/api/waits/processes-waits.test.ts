@@ -5,7 +5,7 @@ import { Event } from '../../../src/protocol/binary/response.ts';
 import { call, PAST_TTL_MS, TOKEN, withToken, TOKEN_BYTES } from '../rig/calls.ts';
 import { give, introduce, slotsOf } from '../rig/rig.ts';
 import { binaryResponses, type Client, frameOf, jsonResponses, open, message } from '../rig/sockets.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { mayLog, rigs, start, stopProcesses } from '../rig/processes.ts';
 import { sleep, turnClock } from '../rig/turn-clock.ts';

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { QueuedWaits, SilentWaiters } from '../../../src/api/transports/sockets/silent-waiters.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { OpResponse, ResponseBytes, Section, writeResponse } from '../../../src/protocol/binary/response.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { call, TOKEN, withToken } from '../rig/calls.ts';
 import { start, stopProcesses } from '../rig/processes.ts';

@@ -6,7 +6,7 @@ import { Event, Section } from '../../../src/protocol/binary/response.ts';
 import { call, expectProblem, expectQuiet, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
 import { type Rig, slotsOf, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses, open, closeClients } from '../rig/sockets.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { sleep, turnClock } from '../rig/turn-clock.ts';
 
 const OTHER = Buffer.from('ffeeddccbbaa49888877665544332211', 'hex');

@@ -6,7 +6,7 @@ import { Event, Section } from '../../../src/protocol/binary/response.ts';
 import { call, expectProblem, expectQuiet, PAST_TTL_MS, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open, message, closeClients } from '../rig/sockets.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { sleep } from '../rig/turn-clock.ts';
 
 const NO_ID = 0xffff_ffff;

@@ -5,8 +5,8 @@ import { expect, it } from 'vitest';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import { until } from '../../patience.ts';
-import { startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 it('shows its lag, and keeps a shard with unpublished events unless the operator accepts the gap', async ({
   onTestFinished,

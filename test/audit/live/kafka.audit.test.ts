@@ -18,13 +18,13 @@ import { type Authority, createAuthority } from '../../../src/cli/dev/local-auth
 import { type KafkaSettings, readKafka } from '../../../src/platform/config/kafka.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { type EtcdCluster, startTestEtcd } from '../../servers/etcd.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { type EtcdCluster, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { kafkaMissing } from '../../servers/missing/kafka.ts';
-import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
-import { type ManagedProcess, Processes } from '../../servers/processes.ts';
-import { provideRelease } from '../../servers/release.ts';
-import { until } from '../../patience.ts';
+import { TestKafka, WITH_ACLS } from '../../../harness/servers/kafka.ts';
+import { type ManagedProcess, Processes } from '../../../harness/servers/processes.ts';
+import { provideRelease } from '../../../harness/servers/release.ts';
+import { until } from '../../../harness/patience.ts';
 
 const PASSWORD = 'only for tests';
 const WAIT = { timeout: 100_000, interval: 200 };

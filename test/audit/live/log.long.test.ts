@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
-import { until } from '../../patience.ts';
+import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
 
 const ARGS = ['--audit', 'audit'];
 

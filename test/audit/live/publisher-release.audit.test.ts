@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import type { ChainedEvent } from '../copying-chain.ts';
+import type { ChainedEvent } from '../../../harness/copying-chain.ts';
 import type { Timer } from '../../../src/platform/clock.ts';
-import { textOf } from '../../servers/audit-events.ts';
-import { provideRelease } from '../../servers/release.ts';
+import { textOf } from '../../../harness/servers/audit-events.ts';
+import { provideRelease } from '../../../harness/servers/release.ts';
 import { bySlot, IDENTITY, TrailCluster, type TrailProcess } from '../trail-cluster.ts';
 import { runWithFaults, SLOTS } from '../trail-faults.ts';
 

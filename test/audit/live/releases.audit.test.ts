@@ -9,19 +9,19 @@ import { eventsOfCluster, spansOfClusters } from '../../../src/audit/archive/pos
 import { SinkHealth } from '../../../src/audit/archive/retries.ts';
 import { Objects } from '../../../src/audit/archive/s3/objects.ts';
 import { restoreDay } from '../../../src/audit/archive/s3/restore.ts';
-import { CopyingChain, type ChainedEvent } from '../copying-chain.ts';
+import { CopyingChain, type ChainedEvent } from '../../../harness/copying-chain.ts';
 import { AuditLog } from '../../../src/audit/log/log.ts';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
-import { eventOf, textOf } from '../../servers/audit-events.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { eventOf, textOf } from '../../../harness/servers/audit-events.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
-import { startPostgres } from '../../servers/postgres.ts';
-import { provideRelease } from '../../servers/release.ts';
-import { type S3Server, startS3 } from '../../servers/s3.ts';
+import { startPostgres } from '../../../harness/servers/postgres.ts';
+import { provideRelease } from '../../../harness/servers/release.ts';
+import { type S3Server, startS3 } from '../../../harness/servers/s3.ts';
 import { randomTrail, TRAIL_SLOTS } from '../random-trail.ts';
 import { useCredentials } from './s3-credentials.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const IDENTITY = { cluster: '0123456789abcdef', secret: '00ff' };
 const RETENTION = { days: 30, bytesMax: 1e9 };

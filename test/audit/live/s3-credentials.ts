@@ -1,5 +1,5 @@
 import { vi } from 'vitest';
-import type { S3Server } from '../../servers/s3.ts';
+import type { S3Server } from '../../../harness/servers/s3.ts';
 
 /** Makes the AWS SDK use this server's keys and no others, until `vi.unstubAllEnvs`. */
 export function useCredentials({ client }: S3Server): void {

@@ -5,20 +5,20 @@ import { join } from 'node:path';
 import { ConfigResourceTypes, deleteRecordsV2 } from '@platformatic/kafka';
 import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ChainedEvent } from '../copying-chain.ts';
+import type { ChainedEvent } from '../../../harness/copying-chain.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
 import type { KafkaSettings } from '../../../src/platform/config/kafka.ts';
-import { pause, ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { pause, ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { kafkaMissing } from '../../servers/missing/kafka.ts';
-import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
+import { TestKafka, WITH_ACLS } from '../../../harness/servers/kafka.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
-import { startPostgres } from '../../servers/postgres.ts';
-import { chained } from '../../servers/audit-events.ts';
-import { serverRuntime } from '../../servers/runtime.ts';
+import { startPostgres } from '../../../harness/servers/postgres.ts';
+import { chained } from '../../../harness/servers/audit-events.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { batchOf } from '../entries.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const { node } = await serverRuntime();
 

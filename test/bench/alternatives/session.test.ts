@@ -7,9 +7,9 @@ import { CoresSampler } from '../../../bench/system/cores.ts';
 import { ALTERNATIVES } from '../../../bench/alternatives/list.ts';
 import { Unavailable, type Alternative } from '../../../bench/alternatives/alternative.ts';
 import { addRun, bestConcurrency, type AlternativeRuns } from '../../../bench/alternatives/session.ts';
-import { Cluster } from '../../servers/cluster.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
-import { until } from '../../patience.ts';
+import { Cluster } from '../../../harness/servers/cluster.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
 
 const TIMES = {
   seconds: 1,

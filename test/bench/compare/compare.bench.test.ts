@@ -3,10 +3,10 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { LATEST_RELEASE } from '../../servers/release.ts';
+import { LATEST_RELEASE } from '../../../harness/servers/release.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 

@@ -3,7 +3,7 @@ import { COMPLETED, CPU, type Observation, P95, REJECTED } from '../../../bench/
 import { ROWS } from '../../../bench/compare/rows.ts';
 import { isSlower, nextToRun, type Series } from '../../../bench/compare/schedule.ts';
 import { judge, type Pair } from '../../../bench/compare/verdict.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 
 const pairs = (...ratios: number[]): Pair<number>[] => ratios.map((ratio) => [100 * ratio, 100]);
 

@@ -6,7 +6,7 @@ import { parseSloConfig, readSloConfig } from '../../../bench/slo/config.ts';
 import { readArguments, type Plan } from '../../../bench/slo/options.ts';
 import { readOutcome } from '../../../bench/slo/outcome.ts';
 import { readWorkload } from '../../../loadtest/workload.ts';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { useFolder } from '../../folder.ts';
 
 const FILE = join(ROOT, 'loadtest', 'slo.yaml');

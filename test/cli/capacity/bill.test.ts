@@ -1,14 +1,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { CopyingChain } from '../../audit/copying-chain.ts';
+import { CopyingChain } from '../../../harness/copying-chain.ts';
 import { auditNeeds, publishedPerSecond } from '../../../src/cli/capacity/audit.ts';
 import { billFor } from '../../../src/cli/capacity/bill.ts';
 import { AUDIT_RATES, COSTS, EVENT_BYTES } from '../../../src/cli/capacity/measured.ts';
 import { readPrices } from '../../../src/cli/capacity/prices.ts';
 import { Entries } from '../../audit/entries.ts';
 import { holdfast } from '../command.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { FITTED } from '../../../src/cli/capacity/fitted.ts';
 import { planFor, reachableLimits } from '../../../src/cli/capacity/plan.ts';
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { useServer } from '../../client/live/server.ts';
 import { useFolder } from '../../folder.ts';
-import { nginxMissing, startNginx } from '../../servers/nginx.ts';
+import { nginxMissing, startNginx } from '../../../harness/servers/nginx.ts';
 import { holdfast, type Ran } from '../command.ts';
 
 const folder = useFolder();

@@ -8,9 +8,9 @@ import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
 import { addClientCommands } from '../../../src/cli/client/program.ts';
 import { useServer } from '../../client/live/server.ts';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 import type { Started } from './started.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { useWorkspaces, type Workspace } from './workspace.ts';
 
 const live = useServer();

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 
 const LINES_MAX = 10;
 const page = readFileSync(join(ROOT, 'docs', 'guides', 'recipes.md'), 'utf8');

@@ -5,10 +5,10 @@ import { transform } from 'esbuild';
 import { beforeAll, expect, it } from 'vitest';
 import { LiveServer, useServer } from '../../client/live/server.ts';
 import { useFolder } from '../../folder.ts';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { recipe, recipeSources } from './recipe-sources.ts';
 import { MAIN, Started } from './started.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const live = useServer();
 const folder = useFolder();

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { findProcess, HAS_PROC, listProcesses } from '../../../src/cli/client/run/process-table.ts';
 import { useServer } from '../../client/live/server.ts';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { testScenarios } from './scenarios.ts';
 import { Started } from './started.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { useWorkspaces } from './workspace.ts';
 import { useFolder } from '../../folder.ts';
 

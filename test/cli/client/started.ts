@@ -1,7 +1,7 @@
 /** Starts a client command, and lets a test watch its output while it runs. */
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { join } from 'node:path';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 
 export const MAIN = join(ROOT, 'dist', 'cli', 'main.js');
 

@@ -4,10 +4,10 @@ import { widthOf } from '../../../src/cli/client/fitting.ts';
 import { readProcFile, sendSignal } from '../../../src/cli/client/run/process-table.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
 import { useServer } from '../../client/live/server.ts';
-import { startIfInstalled } from '../../servers/installed.ts';
+import { startIfInstalled } from '../../../harness/servers/installed.ts';
 import { testScenarios } from './scenarios.ts';
 import type { Started } from './started.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { useWorkspaces, type Workspace } from './workspace.ts';
 
 const live = useServer();

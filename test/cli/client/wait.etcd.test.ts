@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { Cluster } from '../../servers/cluster.ts';
-import { PATIENT_SERVER } from '../../servers/failure-timeout.ts';
+import { Cluster } from '../../../harness/servers/cluster.ts';
+import { PATIENT_SERVER } from '../../../harness/servers/failure-timeout.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import type { ManagedProcess } from '../../servers/processes.ts';
-import { LATEST_RELEASE, provideRelease } from '../../servers/release.ts';
+import type { ManagedProcess } from '../../../harness/servers/processes.ts';
+import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { holdfast } from '../command.ts';
 

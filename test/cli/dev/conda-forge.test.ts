@@ -3,8 +3,8 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { printsVersion, provide, type Binary } from '../../../src/cli/dev/programs/provisioner.ts';
-import { condaForge } from '../../servers/programs/sources.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { condaForge } from '../../../harness/servers/programs/sources.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 const TOOL = {
   title: 'tool',

@@ -7,7 +7,7 @@ import {
 import { generate } from 'selfsigned';
 import { expect, it, onTestFinished } from 'vitest';
 import { createAuthority, localTls } from '../../../src/cli/dev/local-authority.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 function keyIdsOf(pem: string) {
   const certificate = new X509Certificate(pem);

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { freePorts, portOrAnyFree } from '../../../src/cli/dev/servers/ports.ts';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 
 /** Returns the port that another process gets when it prefers `port`. */
 async function portOfAnotherProcess(port: number): Promise<number> {

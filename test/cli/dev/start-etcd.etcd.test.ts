@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { leaderOf, startTestEtcd } from '../../servers/etcd.ts';
+import { leaderOf, startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 
 it.skipIf(etcdMissing)('does not mistake another etcd for the one it starts', async ({ onTestFinished }) => {

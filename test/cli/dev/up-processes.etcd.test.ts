@@ -8,14 +8,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { haproxyConfig } from '../../../src/cli/dev/servers/haproxy.ts';
-import { BinarySocket, JsonSocket } from '../../e2e/sockets.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import { type HttpResponse, HttpClient, lockPath } from '../../e2e/http.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { haproxyMissing } from '../../servers/missing/haproxy.ts';
-import { pause, ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { pause, ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../command.ts';
 import { planPorts, Up } from './up.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const run = promisify(execFile);
 const PROCESSES = 2;

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isFree } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { redisMissing } from '../../servers/missing/redis.ts';
 import { holdfast } from '../command.ts';
 import { planPorts, Up } from './up.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 describe.skipIf(etcdMissing)('holdfast up', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;

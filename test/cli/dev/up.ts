@@ -4,9 +4,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { ROOT } from '../../servers/holdfast.ts';
-import { serverRuntime } from '../../servers/runtime.ts';
-import { until } from '../../patience.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { until } from '../../../harness/patience.ts';
 import { expect } from 'vitest';
 
 const { node, front } = await serverRuntime();

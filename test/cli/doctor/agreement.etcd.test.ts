@@ -24,9 +24,9 @@ import {
 import { replaceMark } from '../../../src/storage/slots/restore-mark.ts';
 import { prefixEnd, type ShardStore } from '../../../src/storage/store.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import { until } from '../../patience.ts';
-import { HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
-import { serverRuntime } from '../../servers/runtime.ts';
+import { until } from '../../../harness/patience.ts';
+import { HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { doctor, matching } from './report.ts';
 

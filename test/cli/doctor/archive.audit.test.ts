@@ -7,14 +7,14 @@ import { ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
-import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { TestKafka, WITH_ACLS } from '../../../harness/servers/kafka.ts';
 import { kafkaMissing } from '../../servers/missing/kafka.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
-import { startPostgres } from '../../servers/postgres.ts';
-import { type S3Server, startS3 } from '../../servers/s3.ts';
+import { startPostgres } from '../../../harness/servers/postgres.ts';
+import { type S3Server, startS3 } from '../../../harness/servers/s3.ts';
 import { doctor, matching, type Report } from './report.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 describe.skipIf(kafkaMissing || postgresMissing)(
   'holdfast doctor with the systems of the audit trail',

@@ -10,7 +10,7 @@ import { cpuQuota } from '../../../src/platform/resources/cgroups.ts';
 import { describeAddress } from '../../../src/cli/doctor/peers.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Check } from '../../../src/platform/finding.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../command.ts';
 import { doctor, matching } from './report.ts';
 

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
 import { redisMissing } from '../../servers/missing/redis.ts';
-import { onRedis, startRedis } from '../../servers/redis.ts';
+import { onRedis, startRedis } from '../../../harness/servers/redis.ts';
 import { doctor, matching } from './report.ts';
 import { useFolder } from '../../folder.ts';
 

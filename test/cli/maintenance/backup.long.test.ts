@@ -2,10 +2,10 @@
 import { cpSync, existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type HoldfastServer, startHoldfast, spawnHoldfast } from '../../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast, spawnHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { useFolder } from '../../folder.ts';
 
 const folder = useFolder();

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type HoldfastServer, pause } from '../../servers/holdfast.ts';
-import { until } from '../../patience.ts';
+import { type HoldfastServer, pause } from '../../../harness/servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
 
 export interface Result {
   readonly status: number;

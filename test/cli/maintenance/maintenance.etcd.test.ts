@@ -18,20 +18,26 @@ import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { readShardsFile } from '../../../src/platform/config/shards.ts';
 import { openStore } from '../../../src/storage/open.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
-import { type EtcdCluster, leaderOf, PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
+import {
+  type EtcdCluster,
+  leaderOf,
+  PROVISION_MS,
+  shardOn,
+  startTestEtcd,
+} from '../../../harness/servers/etcd.ts';
 import {
   type HoldfastServer,
   ROOT,
   spawnHoldfast,
   startHoldfast,
   temporaryFolder,
-} from '../../servers/holdfast.ts';
+} from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { provideTool } from '../../servers/programs/table.ts';
+import { provideTool } from '../../../harness/servers/programs/table.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { doctor, matching } from '../doctor/report.ts';
 import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const MIB = 1024 ** 2;
 const QUOTA_BYTES = 32 * MIB;

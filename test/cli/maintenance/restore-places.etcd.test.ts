@@ -6,10 +6,10 @@ import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { PROVISION_MS, shardOn } from '../../servers/etcd.ts';
-import { startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { PROVISION_MS, shardOn } from '../../../harness/servers/etcd.ts';
+import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { provideTool } from '../../servers/programs/table.ts';
+import { provideTool } from '../../../harness/servers/programs/table.ts';
 import { holdfast } from '../command.ts';
 import { acquireAll, expectRestored } from './locks.ts';
 

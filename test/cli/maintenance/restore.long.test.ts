@@ -14,10 +14,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Holdfast } from '../../../src/client/index.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import { type HoldfastServer, spawnHoldfast, startHoldfast } from '../../servers/holdfast.ts';
+import { type HoldfastServer, spawnHoldfast, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, type Result } from './locks.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { useFolder } from '../../folder.ts';
 
 /** Only root can give files away. */

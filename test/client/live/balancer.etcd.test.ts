@@ -6,11 +6,11 @@ import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Haproxy } from '../../../src/cli/dev/servers/haproxy.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
+import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../../harness/servers/etcd.ts';
 import { haproxyMissing } from '../../servers/missing/haproxy.ts';
-import { startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
-import { Processes } from '../../servers/processes.ts';
-import { until } from '../../patience.ts';
+import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { Processes } from '../../../harness/servers/processes.ts';
+import { until } from '../../../harness/patience.ts';
 import { Pair } from './pair.ts';
 
 async function clusterAt(url: string): Promise<string> {

@@ -8,8 +8,13 @@ import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type * as Client from '../../../src/client/index.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
-import { openChromium } from '../../servers/programs/chromium.ts';
-import { ROOT, startHoldfast, temporaryFolder, type HoldfastServer } from '../../servers/holdfast.ts';
+import { openChromium } from '../../../harness/servers/programs/chromium.ts';
+import {
+  ROOT,
+  startHoldfast,
+  temporaryFolder,
+  type HoldfastServer,
+} from '../../../harness/servers/holdfast.ts';
 
 const { id, hash, key } = makeKey();
 

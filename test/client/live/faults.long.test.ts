@@ -7,7 +7,7 @@ import type { Contender } from './contenders.ts';
 import { Pair, TTL_MS, WAIT } from './pair.ts';
 import { Relay } from './relay.ts';
 import { useServer } from './server.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** The tests mostly wait for TTLs, so they run concurrently, each with its own lock. */
 const TOGETHER = { concurrent: true };

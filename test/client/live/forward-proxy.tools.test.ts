@@ -9,8 +9,8 @@ import tls from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { useFolder } from '../../folder.ts';
-import { ROOT } from '../../servers/holdfast.ts';
-import { OTHER_NODES, provideNode } from '../../servers/programs/node.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
+import { OTHER_NODES, provideNode } from '../../../harness/servers/programs/node.ts';
 import { required, runIn } from '../packed/project.ts';
 import { useServer } from './server.ts';
 

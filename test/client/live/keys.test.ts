@@ -6,8 +6,13 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { http } from '../../../src/client/http-link.ts';
 import { Holdfast } from '../../../src/client/index.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
-import { type HoldfastServer, pause, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
-import { until } from '../../patience.ts';
+import {
+  type HoldfastServer,
+  pause,
+  startHoldfast,
+  temporaryFolder,
+} from '../../../harness/servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
 
 const ISSUER = { issuer: 'https://issuer.example', audience: 'holdfast' };
 const TRANSPORTS = [undefined, http];

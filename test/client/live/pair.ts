@@ -1,7 +1,7 @@
 /** Two programs that contend for one lock, and report on a shared clock when they held it. */
 import { expect } from 'vitest';
 import { Contender, overlapsOf } from './contenders.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export const TTL_MS = 1_000;
 export const WAIT = { timeout: 60_000, interval: 10 };

@@ -8,12 +8,12 @@
  *   HOLDFAST_FAULTS=1000 HOLDFAST_SEED=7 npx vitest run test/client/live/random-faults.long.test.ts
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { Chance } from '../chance.ts';
 import { Contender, overlapsOf } from './contenders.ts';
 import { Relay } from './relay.ts';
 import { useServer } from './server.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const FAULTS = Number(process.env['HOLDFAST_FAULTS'] ?? 5);
 const SEED = Number(process.env['HOLDFAST_SEED'] ?? 1);

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll } from 'vitest';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
 import { FakeService } from '../../../src/client/testing/fake-service.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 export class LiveServer {
   server!: HoldfastServer;

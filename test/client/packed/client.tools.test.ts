@@ -3,9 +3,9 @@ import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
-import { provideNpmTools } from '../../servers/programs/npm.ts';
-import { provideTool } from '../../servers/programs/table.ts';
+import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { provideNpmTools } from '../../../harness/servers/programs/npm.ts';
+import { provideTool } from '../../../harness/servers/programs/table.ts';
 import { useServer } from '../live/server.ts';
 import { installClient, packClient, required, runIn } from './project.ts';
 

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import { expect, type TestContext } from 'vitest';
 import { Child } from '../../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { until } from '../../patience.ts';
-import { ROOT } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 import type { LiveServer } from '../live/server.ts';
 
 export interface App {

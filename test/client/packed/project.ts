@@ -4,7 +4,7 @@ import { cp, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, type TestContext } from 'vitest';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 
 /** Returns all that the program printed. Rejects with that if it fails or does not exit by itself. */
 export async function runIn(

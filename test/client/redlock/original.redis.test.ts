@@ -3,9 +3,9 @@ import { createRequire } from 'node:module';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe } from 'vitest';
 import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { redisMissing } from '../../servers/missing/redis.ts';
-import { startRedis } from '../../servers/redis.ts';
+import { startRedis } from '../../../harness/servers/redis.ts';
 import { describeScenarios } from './scenarios.ts';
 
 // The package does not export its types.

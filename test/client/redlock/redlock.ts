@@ -10,9 +10,9 @@ import Redlock, {
   type Settings,
 } from '../../../src/client/redlock/redlock.ts';
 import { aborted, EVENTUALLY, useServer } from '../live/server.ts';
-import { ROOT } from '../../servers/holdfast.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { describeScenarios } from './scenarios.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const live = useServer();
 const redlockOf = (settings?: Partial<Settings>) => new Redlock(live.client(), settings);

@@ -1,8 +1,8 @@
 /** Behaviour that programs can rely on with both the package redlock on Redis and holdfast/redlock. */
 import { describe, expect, test } from 'vitest';
 import type * as Wrapper from '../../../src/client/redlock/redlock.ts';
-import { pause } from '../../servers/holdfast.ts';
-import { until } from '../../patience.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
 
 export interface Subject {
   readonly module: Pick<typeof Wrapper, 'Lock' | 'ExecutionError' | 'ResourceLockedError'>;

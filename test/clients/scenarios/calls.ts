@@ -1,6 +1,6 @@
 /** What each client offers, on a network that works. */
 import { expect } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { expectEndsFirst, scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 scenario('a lock is acquired, read, verified and released', async ({ client, witness, name }) => {

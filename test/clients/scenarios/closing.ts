@@ -1,6 +1,6 @@
 /** Closing a client must not hand a lock on while its work is still stopping. */
 import { expect } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 const PATIENTLY = { graceMs: 3_600_000 };

@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import type { Held } from '../driver.ts';
 import { expectEndsFirst, scenario, tapped, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const SHORT_MS = 300_000;
 const LONG_MS = 3_600_000;

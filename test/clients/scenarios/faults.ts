@@ -4,10 +4,10 @@ import { closeSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { Relay } from '../../client/live/relay.ts';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { Driver } from '../driver.ts';
 import { expectEndsFirst, scenario, stage, EVENTUALLY, untilFree, untilQueued, WAIT } from '../stage.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** What a proxy responds when it can't, or won't, pass a request on. */
 function proxyResponse(status: string, body = ''): string {

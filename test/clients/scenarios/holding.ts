@@ -1,6 +1,6 @@
 /** How long a lock is held: changes of its TTL, the longest and shortest hold, and repeated elections. */
 import { expect } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { expectEndsFirst, scenario, stage, untilFree, untilQueued } from '../stage.ts';
 
 const HOUR_MS = 3_600_000;

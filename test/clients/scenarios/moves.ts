@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { DELAY_MS, OVERLAP_MS } from '../../../src/client/limits.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import type { Client } from '../driver.ts';
 import { EVENTUALLY, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { nginxMissing, startNginx } from '../../servers/nginx.ts';
+import { nginxMissing, startNginx } from '../../../harness/servers/nginx.ts';
 import type { Client, ClientOptions } from '../driver.ts';
 import { open, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 

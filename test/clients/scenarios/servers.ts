@@ -5,14 +5,14 @@ import { describe, expect, test, type TestContext } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Relay } from '../../client/live/relay.ts';
-import { startTestEtcd } from '../../servers/etcd.ts';
-import { spawnHoldfast, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { spawnHoldfast, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { startNginx } from '../../servers/nginx.ts';
-import { Processes } from '../../servers/processes.ts';
+import { startNginx } from '../../../harness/servers/nginx.ts';
+import { Processes } from '../../../harness/servers/processes.ts';
 import type { Client, Held } from '../driver.ts';
 import { stage, EVENTUALLY, FRONT_BEHIND_NGINX, WAIT } from '../stage.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 async function folderFor({ onTestFinished }: TestContext): Promise<string> {
   const folder = await temporaryFolder();

@@ -1,6 +1,6 @@
 /** Locks that live and end together. */
 import { expect } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { expectEndsFirst, scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 scenario('a session renews its locks, and its end releases them', async ({ client, witness, name }) => {

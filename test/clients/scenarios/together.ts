@@ -1,6 +1,6 @@
 /** Clients of all languages on the same locks. */
 import { describe, expect, test } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { stage, untilQueued, WAIT } from '../stage.ts';
 
 describe.concurrent('between languages', () => {

@@ -1,6 +1,6 @@
 /** How a client sends renewals and releases, and what it keeps open without them. */
 import { expect } from 'vitest';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { EVENTUALLY, scenario, tapped } from '../stage.ts';
 
 scenario('renewals and releases share no frame with new work', async (scene) => {

@@ -7,7 +7,7 @@ import { slotsThatNeed } from '../../../src/cluster/admin/removed-shards.ts';
 import { restartWarnings, ShardList } from '../../../src/cluster/admin/shard-list.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { encodeRecord, movedKey } from '../../../src/storage/slots/records.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { usePatientDisk } from '../../storage/patient-disk.ts';
 
 usePatientDisk();

@@ -7,7 +7,7 @@ import { prefixEnd } from '../../../src/storage/store.ts';
 import { holdfast } from '../../cli/command.ts';
 import { doctor } from '../../cli/doctor/report.ts';
 import { acquireAll } from '../../cli/maintenance/locks.ts';
-import { startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 it('doctor and restore warn of a damaged group checkpoint', async () => {
   const { path, remove } = await temporaryFolder();

@@ -8,7 +8,7 @@ import { ShardList } from '../../../src/cluster/admin/shard-list.ts';
 import { ShardOperator } from '../../../src/cluster/admin/shard-operator.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 const SLOTS = 64;
 

@@ -32,7 +32,7 @@ import { History } from '../../sim/checks/history.ts';
 import type { ModelConnection } from '../../sim/world/model-connection.ts';
 import type { ModelStore } from '../../sim/world/model-store.ts';
 import { declareStoreLost } from '../../sim/actors/operator.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 import { checkStores } from '../../sim/checks/store-audit.ts';

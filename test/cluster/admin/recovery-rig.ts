@@ -12,7 +12,7 @@ import { WorkerLoop } from '../../../src/worker/loop/loop.ts';
 import { ShardPositions } from '../../../src/worker/shard/shard-positions.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 import { acquire, REQUEST_TIMEOUT_MS } from '../../worker/rig.ts';

@@ -12,7 +12,7 @@ import { predecessorProblems } from '../../../src/storage/slots/membership.ts';
 import { encodeRecord, movedKey, PLAN_KEY } from '../../../src/storage/slots/records.ts';
 import { encodePlan, type ShardsPlan, withRemovals } from '../../../src/storage/slots/shards-plan.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { usePatientDisk } from '../../storage/patient-disk.ts';
 
 usePatientDisk();

@@ -20,7 +20,7 @@ import {
 import { acquire, WorkerRig, type RigWorker, SLOTS, SOON_MS } from '../../worker/rig.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 

@@ -11,7 +11,7 @@ import { ALL_WELL, Membership } from '../../../src/cluster/membership/membership
 import type { Report } from '../../../src/cluster/peers/health-report.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { resendDelayMs } from '../../sim/world/packet-loss.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { StallDetector } from '../../../src/platform/stall-detector.ts';
 
 const STEP_MS = LIMITS.healthSampleMs;

@@ -8,7 +8,7 @@ import type { SocketRoute } from '../../../src/api/transports/listeners/listener
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openWebSocket, PEER_PATH, type Wire } from '../../../src/cluster/peers/wire.ts';
 import { newListener } from '../../api/rig/listener.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { Owner, KEY, makeOp, Sender, TERM } from './rig.ts';
 
 interface Data {

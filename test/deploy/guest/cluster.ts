@@ -3,7 +3,7 @@ import { closeSync, cpSync, openSync, readFileSync, writeFileSync } from 'node:f
 import { dirname, join } from 'node:path';
 import { Child } from '../../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { type ApiServer, startApiServer } from '../api-server.ts';
 import { forward, type Guest, SLOWLY } from './guest.ts';
 import { addImages, LOAD_IMAGES } from './images.ts';

@@ -12,7 +12,7 @@ import { dirname, join } from 'node:path';
 import { printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { Child, killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { provideSystem } from './system.ts';
 
 /** The guest also has the next two addresses. */

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
 import { printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { useFolder } from '../../folder.ts';
-import { until } from '../../patience.ts';
-import { ROOT } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { Guest } from './guest.ts';
 
 // The test runner stops its workers with SIGTERM, which alone would leave QEMU running.

@@ -2,12 +2,12 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { aptInstall } from '../../servers/programs/apt.ts';
+import { aptInstall } from '../../../harness/servers/programs/apt.ts';
 import { cacheFolder, mustRun, works } from '../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { cached, goBuild } from '../../../src/cli/dev/programs/sources.ts';
 import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
-import { condaForge } from '../../servers/programs/sources.ts';
+import { condaForge } from '../../../harness/servers/programs/sources.ts';
 import { provideDebian } from '../image/buildah.ts';
 
 export const SCRIPTS = join(import.meta.dirname, 'scripts');

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { cacheFolder, mustRun, printToStderr, works } from '../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
-import { aptInstall } from '../../servers/programs/apt.ts';
+import { aptInstall } from '../../../harness/servers/programs/apt.ts';
 import { cached } from '../../../src/cli/dev/programs/sources.ts';
-import { ROOT } from '../../servers/holdfast.ts';
-import { provideNode } from '../../servers/programs/node.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
+import { provideNode } from '../../../harness/servers/programs/node.ts';
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const [NODE_IMAGE, DEBIAN_IMAGE] = [...read('Dockerfile').matchAll(/^FROM (\S+)/gm)].map(

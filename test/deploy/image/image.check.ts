@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import { HoldfastServer, ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { HoldfastServer, ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { buildah, buildContainer, CHROOT, provideBaseImages, STORE } from './buildah.ts';
 
 const IMAGE = 'localhost/holdfast';

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { exportJWK, generateKeyPair, type JWK } from 'jose';
 import { Provider } from 'oidc-provider';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { PROVISION_MS } from '../../servers/etcd.ts';
-import { spawnHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
+import { spawnHoldfast, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { HttpClient } from '../http.ts';
-import { JsonSocket } from '../sockets.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import { useFolder } from '../../folder.ts';
 
 const AUDIENCE = 'urn:holdfast';

@@ -12,12 +12,12 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import type { Right } from '../../../src/platform/config/access/rights.ts';
-import { PROVISION_MS } from '../../servers/etcd.ts';
-import { startHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
+import { startHoldfast, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { OPERATIONS } from '../api-document.ts';
 import { HttpClient, lockPath } from '../http.ts';
-import { BinarySocket, JsonSocket } from '../sockets.ts';
-import { until } from '../../patience.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
+import { until } from '../../../harness/patience.ts';
 import { useFolder } from '../../folder.ts';
 
 const NAMESPACES = ['default', 'n', 'nn'] as const;

@@ -6,13 +6,13 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
-import { pause, type HoldfastServer } from '../../servers/holdfast.ts';
+import { pause, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { PROVISION_MS } from '../../servers/etcd.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
 import { HttpClient } from '../http.ts';
-import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import { Stage } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const bearer = (key: string) => ({ authorization: `Bearer ${key}` });
 

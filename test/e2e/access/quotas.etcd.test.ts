@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { PROVISION_MS } from '../../servers/etcd.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
 import { HttpClient } from '../http.ts';
-import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import { Stage } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** Polling options for waiting until other workers have learned of a claim. */
 const POLLED = { interval: 100 };

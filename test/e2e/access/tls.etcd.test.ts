@@ -2,10 +2,10 @@
 import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { PROVISION_MS, startTestShards, type EtcdCluster } from '../../servers/etcd.ts';
-import { spawnHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
+import { PROVISION_MS, startTestShards, type EtcdCluster } from '../../../harness/servers/etcd.ts';
+import { spawnHoldfast, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { call, fileOf, flags, folder, saveCertificate, servers } from '../certificates.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 describe.skipIf(etcdMissing)('two processes with certificates', () => {
   let shards: EtcdCluster[] = [];

@@ -7,8 +7,8 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { holdfast } from '../../cli/command.ts';
-import { until } from '../../patience.ts';
-import { spawnHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { spawnHoldfast, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { authority, call, fileOf, flags, folder, saveCertificate, servers } from '../certificates.ts';
 
 describe('a process with a certificate', () => {

@@ -3,8 +3,8 @@
  * contended, queued).
  */
 import { expect, test } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
-import { JsonSocket } from '../sockets.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import type { Suite } from '../stores.ts';
 
 export const events: Suite = (stage) => {

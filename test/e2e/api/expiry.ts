@@ -1,6 +1,6 @@
 /** When a lock becomes free. The checks compare the order of events, so a slow machine can't fail them. */
 import { expect, test } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import type { Suite } from '../stores.ts';
 
 const TTL_MS = 1_000;

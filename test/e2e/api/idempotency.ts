@@ -5,10 +5,10 @@
 import { randomUUID } from 'node:crypto';
 import { request } from 'node:http';
 import { expect, test } from 'vitest';
-import type { HoldfastServer } from '../../servers/holdfast.ts';
+import type { HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { lockPath, type HttpClient } from '../http.ts';
 import type { Suite } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const keyed = (http: HttpClient, name: string, key: string, body: object = {}) =>
   http.call('POST', lockPath(name), { body, headers: { 'idempotency-key': key } });

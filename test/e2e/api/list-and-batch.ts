@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { topHistory, topLocks } from '../../../src/protocol/openapi/schemas.ts';
 import type { Suite } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export const listAndBatch: Suite = (stage) => {
   describe('the busiest locks', () => {

@@ -5,9 +5,9 @@
 import { expect, test } from 'vitest';
 import { Holdfast, type LockHeldError } from '../../../src/client/index.ts';
 import { lockPath } from '../http.ts';
-import { JsonSocket } from '../sockets.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import type { Suite } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const SOON = { interval: 10 };
 

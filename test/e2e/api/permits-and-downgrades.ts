@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { http as overHttp } from '../../../src/client/http-link.ts';
 import { Holdfast } from '../../../src/client/index.ts';
 import { lockPath } from '../http.ts';
-import { JsonSocket } from '../sockets.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import type { Suite } from '../stores.ts';
 
 const OF_FIVE = { mode: 'semaphore', limit: 5 };

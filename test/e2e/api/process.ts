@@ -1,11 +1,11 @@
 /** Tests what a process reports about itself, and what it does after it was frozen. */
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { pause } from '../../servers/holdfast.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { lockPath } from '../http.ts';
-import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import type { Suite } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export const process: Suite = (stage) => {
   test('reports that it is alive and ready, and what it serves', async () => {

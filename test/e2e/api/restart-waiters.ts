@@ -4,9 +4,9 @@
  */
 import { randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { JsonSocket } from '../sockets.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import type { Suite } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const SOON = { interval: 10 };
 

@@ -3,12 +3,12 @@
  * tests run last on a server, because each restart takes a few seconds.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
-import { checkClaims } from '../../chaos/checker.ts';
-import { Contenders } from '../../chaos/contenders.ts';
+import { checkClaims } from '../../../harness/chaos/checker.ts';
+import { Contenders } from '../../../harness/chaos/contenders.ts';
 import type { Claim } from '../http.ts';
-import { JsonSocket } from '../sockets.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import type { Stage, Suite } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const NAMES = 20;
 const LOADED = { timeout: 60_000, interval: 100 };

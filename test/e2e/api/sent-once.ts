@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { KindFlag } from '../../../src/platform/op.ts';
-import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import type { Suite } from '../stores.ts';
 
 export const sentOnce: Suite = (stage) => {

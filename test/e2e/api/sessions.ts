@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
 import type { HttpClient } from '../http.ts';
-import { JsonSocket } from '../sockets.ts';
-import { pause } from '../../servers/holdfast.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import type { Suite } from '../stores.ts';
 
 const open = (http: HttpClient, body: object = {}) => http.call('POST', '/v1/sessions', { body });

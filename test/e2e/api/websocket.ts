@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
-import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import type { Suite } from '../stores.ts';
 
 export const webSockets: Suite = (stage) => {

@@ -1,6 +1,6 @@
 /** The API suites through a gateway. */
 import { afterAll, beforeAll, describe } from 'vitest';
-import { PROVISION_MS } from '../../servers/etcd.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { requests } from '../api/service.ts';
 import { Stage } from '../stores.ts';

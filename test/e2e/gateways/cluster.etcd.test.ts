@@ -10,12 +10,12 @@ import { CLUSTER_KEY, SLOT_PREFIX, TERM_PREFIX, TRAIL_PREFIX } from '../../../sr
 import { eachEntry, prefixEnd, type ShardStore } from '../../../src/storage/store.ts';
 import { holdfast } from '../../cli/command.ts';
 import { doctor, matching } from '../../cli/doctor/report.ts';
-import { until } from '../../patience.ts';
-import { PROVISION_MS, startTestShards } from '../../servers/etcd.ts';
-import type { HoldfastServer } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { PROVISION_MS, startTestShards } from '../../../harness/servers/etcd.ts';
+import type { HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { HttpClient } from '../http.ts';
-import { JsonSocket } from '../sockets.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import { Stage } from '../stores.ts';
 
 const POLLED = { interval: 100 };

@@ -1,11 +1,11 @@
 /** Three owners behind 21 gateways, under the load of competing clients. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Contenders } from '../../chaos/contenders.ts';
-import { until } from '../../patience.ts';
-import { checkLinearizable } from '../../proofs/porcupine.ts';
-import { Cluster } from '../../servers/cluster.ts';
-import { LONG_FAILURE_TIMEOUT } from '../../servers/failure-timeout.ts';
-import type { HoldfastServer } from '../../servers/holdfast.ts';
+import { Contenders } from '../../../harness/chaos/contenders.ts';
+import { until } from '../../../harness/patience.ts';
+import { checkLinearizable } from '../../../harness/proofs/porcupine.ts';
+import { Cluster } from '../../../harness/servers/cluster.ts';
+import { LONG_FAILURE_TIMEOUT } from '../../../harness/servers/failure-timeout.ts';
+import type { HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { HttpClient } from '../http.ts';
 

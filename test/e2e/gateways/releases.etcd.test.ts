@@ -1,10 +1,10 @@
 /** A gateway in front of an owner of a released version, which may know nothing of gateways. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { until } from '../../patience.ts';
-import { PROVISION_MS } from '../../servers/etcd.ts';
+import { until } from '../../../harness/patience.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES_TO_RUN } from '../../servers/release.ts';
+import { provideRelease, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import { Stage } from '../stores.ts';
 
 describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)(

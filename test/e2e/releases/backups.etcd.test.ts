@@ -8,12 +8,12 @@ import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { holdfast } from '../../cli/command.ts';
 import { acquireAll, expectRestored } from '../../cli/maintenance/locks.ts';
-import { PROVISION_MS, shardOn } from '../../servers/etcd.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { PROVISION_MS, shardOn } from '../../../harness/servers/etcd.ts';
+import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideTool } from '../../servers/programs/table.ts';
-import { holdfastOf, provideRelease, RELEASES } from '../../servers/release.ts';
+import { provideTool } from '../../../harness/servers/programs/table.ts';
+import { holdfastOf, provideRelease, RELEASES } from '../../../harness/servers/release.ts';
 
 /** The first two releases have no `shards backup`. */
 const WITH_BACKUPS = RELEASES.slice(2);

@@ -9,13 +9,13 @@ import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { http } from '../../../src/client/http-link.ts';
 import { Holdfast } from '../../../src/client/index.ts';
 import { useFolder } from '../../folder.ts';
-import { until } from '../../patience.ts';
-import { startTestEtcd } from '../../servers/etcd.ts';
-import { startHoldfast } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { haproxyMissing } from '../../servers/missing/haproxy.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../servers/release.ts';
+import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 
 /** The first release has no client. */
 const WITH_CLIENTS = RELEASES_TO_RUN.filter((release) => release !== RELEASES[0]);

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type * as Client from '../../../src/client/index.ts';
-import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../../harness/servers/etcd.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { Owners } from '../../servers/owners.ts';
-import { type ManagedProcess, Processes } from '../../servers/processes.ts';
-import { provideRelease, RELEASES } from '../../servers/release.ts';
+import { Owners } from '../../../harness/servers/owners.ts';
+import { type ManagedProcess, Processes } from '../../../harness/servers/processes.ts';
+import { provideRelease, RELEASES } from '../../../harness/servers/release.ts';
 import { type Claim, HttpClient } from '../http.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** Later releases read both. */
 const OLDER = RELEASES.slice(0, 2);

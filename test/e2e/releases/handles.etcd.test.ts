@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import * as current from '../../../src/client/index.ts';
 import { Relay } from '../../client/live/relay.ts';
 import { useFolder } from '../../folder.ts';
-import { type HoldfastServer, startHoldfast } from '../../servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES } from '../../servers/release.ts';
+import { provideRelease, RELEASES } from '../../../harness/servers/release.ts';
 
 /** The handles of earlier releases have no pending TTL. */
 const WITH_PENDING_TTLS = RELEASES.slice(RELEASES.indexOf('71d64cba'));

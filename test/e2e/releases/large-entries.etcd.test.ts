@@ -4,11 +4,11 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { GROUP_CHECKPOINT_PREFIX, JOURNAL_PREFIX } from '../../../src/storage/slots/records.ts';
 import { eachEntry, prefixEnd } from '../../../src/storage/store.ts';
-import { PROVISION_MS, startTestEtcd } from '../../servers/etcd.ts';
-import { pause, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { PROVISION_MS, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { pause, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES_TO_RUN } from '../../servers/release.ts';
+import { provideRelease, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import { HttpClient } from '../http.ts';
 
 const LARGE = { op: 'acquire', ttlMs: 600_000, metadata: { note: 'x'.repeat(900) } };

@@ -6,15 +6,15 @@ import { eachEntry } from '../../../src/storage/store.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../../../src/storage/slots/records.ts';
 import { changeTtlRecord, keptMsMax, readTtlRecord } from '../../../src/storage/slots/longest-ttl.ts';
-import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
+import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
-import { Owners } from '../../servers/owners.ts';
-import { Processes, type ManagedProcess } from '../../servers/processes.ts';
-import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../servers/release.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { Owners } from '../../../harness/servers/owners.ts';
+import { Processes, type ManagedProcess } from '../../../harness/servers/processes.ts';
+import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { HttpClient } from '../http.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 interface Held {
   readonly name: string;

@@ -1,5 +1,5 @@
 import { describe } from 'vitest';
-import { RELEASES } from '../../servers/release.ts';
+import { RELEASES } from '../../../harness/servers/release.ts';
 import { opensWhole } from './stored/opens-whole.ts';
 
 describe.each(RELEASES)('data of %s in embedded shards', (release) => opensWhole(release));

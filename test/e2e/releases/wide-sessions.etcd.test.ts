@@ -1,12 +1,12 @@
 /** A session with locks in many slots, through a rollback to a released version and the upgrade that follows. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { until } from '../../patience.ts';
-import { type EtcdCluster, PROVISION_MS, startTestEtcd } from '../../servers/etcd.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { type EtcdCluster, PROVISION_MS, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { type ManagedProcess, Processes } from '../../servers/processes.ts';
-import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../servers/release.ts';
+import { type ManagedProcess, Processes } from '../../../harness/servers/processes.ts';
+import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import { HttpClient } from '../http.ts';
 
 const TTL_MS = 600_000;

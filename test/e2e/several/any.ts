@@ -1,8 +1,8 @@
 /** Tests that any of several processes serves any request, whichever process owns the slot. */
 import { expect, test } from 'vitest';
-import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import type { Several } from './several.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export const anyProcess = (several: Several): void => {
   const names = (tag: string, count = 60) => Array.from({ length: count }, (_, i) => `${tag}/${i}`);

@@ -4,12 +4,12 @@
  * set up before it.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { pause } from '../../servers/holdfast.ts';
-import type { ManagedProcess } from '../../servers/processes.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
+import type { ManagedProcess } from '../../../harness/servers/processes.ts';
 import { type Claim, HttpClient, type HttpResponse } from '../http.ts';
-import { JsonSocket } from '../sockets.ts';
+import { JsonSocket } from '../../../harness/sockets.ts';
 import type { Several } from './several.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** Longer than each test takes, also on a busy machine. */
 const TTL_MS = 180_000;

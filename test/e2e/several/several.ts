@@ -1,11 +1,11 @@
 /** Several real processes with a cluster key and both front ends, on two etcd shards. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { startTestShards, type EtcdCluster } from '../../servers/etcd.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
-import { LONG_FAILURE_TIMEOUT } from '../../servers/failure-timeout.ts';
-import { Owners } from '../../servers/owners.ts';
-import { Processes, type ManagedProcess } from '../../servers/processes.ts';
+import { startTestShards, type EtcdCluster } from '../../../harness/servers/etcd.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { LONG_FAILURE_TIMEOUT } from '../../../harness/servers/failure-timeout.ts';
+import { Owners } from '../../../harness/servers/owners.ts';
+import { Processes, type ManagedProcess } from '../../../harness/servers/processes.ts';
 import { HttpClient } from '../http.ts';
 
 export class Several {

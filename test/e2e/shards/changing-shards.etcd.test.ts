@@ -6,10 +6,10 @@ import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { holdfast } from '../../cli/command.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { type EtcdCluster, PROVISION_MS } from '../../servers/etcd.ts';
-import { type HoldfastServer, spawnHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
+import { type EtcdCluster, PROVISION_MS } from '../../../harness/servers/etcd.ts';
+import { type HoldfastServer, spawnHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { HttpClient } from '../http.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const EVENTUALLY = { timeout: 100_000, interval: 100 };
 const EMBEDDED = { name: 's0', engine: 'embedded', weight: 9 };

@@ -11,9 +11,9 @@ import {
   spawnHoldfast,
   startHoldfast,
   temporaryFolder,
-} from '../../servers/holdfast.ts';
+} from '../../../harness/servers/holdfast.ts';
 import { HttpClient } from '../http.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 type Weights = Readonly<Record<string, number>>;
 

@@ -10,7 +10,7 @@ import {
   spawnHoldfast,
   startHoldfast,
   temporaryFolder,
-} from '../../servers/holdfast.ts';
+} from '../../../harness/servers/holdfast.ts';
 
 const NAMES = Array.from({ length: 16 }, (_, i) => `job-${i}`);
 

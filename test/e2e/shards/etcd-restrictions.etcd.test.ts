@@ -3,9 +3,9 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'vitest';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { startGrpcProxy, startTestEtcd } from '../../servers/etcd.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
-import { until } from '../../patience.ts';
+import { startGrpcProxy, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
 
 const PATIENT = { timeout: 60_000, interval: 200 };
 

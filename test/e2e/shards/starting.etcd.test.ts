@@ -6,12 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { PROVISION_MS } from '../../servers/etcd.ts';
-import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
-import { serverRuntime } from '../../servers/runtime.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
+import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { HttpClient } from '../http.ts';
 import { Stage } from '../stores.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 describe.skipIf(etcdMissing)('a start', () => {
   const stage = new Stage('etcd', [1]);

@@ -3,7 +3,7 @@ import { validateLimits } from '../../../src/platform/config/limit-relations.ts'
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { drawLimits, restoreLimits } from '../../sim/drawn-limits.ts';
 import { PROFILES } from '../../sim/profiles.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 
 afterEach(restoreLimits);
 

@@ -11,7 +11,7 @@ import { readShardsFile, readShardsRequest } from '../../../src/platform/config/
 import { parseRedisUrl } from '../../../src/platform/config/urls/redis-url.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
 import { readYaml } from '../../../src/platform/config/yaml.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 const SHARDS = `slots: 4096 # all
 shards:

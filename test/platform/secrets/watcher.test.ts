@@ -18,8 +18,8 @@ import { kafkaSecrets, postgresSecrets, shardSecrets } from '../../../src/platfo
 import { SecretWatcher } from '../../../src/platform/secrets/watcher.ts';
 import { Traces } from '../../../src/platform/traces/traces.ts';
 import { readAccess } from '../../../src/storage/etcd/grpc/credentials.ts';
-import { until } from '../../patience.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { until } from '../../../harness/patience.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
 const now = Date.now();
 const authority = await createAuthority(now);

@@ -11,7 +11,7 @@ import { call } from '../../api/rig/calls.ts';
 import { type Rig, startRig } from '../../api/rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../../api/rig/sockets.ts';
 import { Collector } from './collector.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const SOON = { interval: 10 };
 const TRACE = '0af7651916cd43dd8448eb211c80319c';

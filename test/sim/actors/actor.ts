@@ -13,7 +13,7 @@
 import { KindFlag } from '../../../src/platform/op.ts';
 import type { PendingRequest, Client } from './client.ts';
 import { type Claim, PLAIN, type Target } from '../checks/history.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 import { CROWDS } from './desired-state.ts';
 import type { Reply } from './request.ts';
 

@@ -16,7 +16,7 @@ import {
   type SessionRecord,
   type Target,
 } from '../checks/history.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 import type { Reply, Request } from './request.ts';
 import { Domain, type Scheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';

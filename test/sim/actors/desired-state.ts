@@ -3,7 +3,7 @@
  * without a wait, the mode, the permits, and the lock delay.
  */
 import { PLAIN, type Target } from '../checks/history.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 /** HOT locks are used by many clients. COOL locks are used by few, so most of their acquires succeed. */
 export const HOT = ['alpha', 'order-12345', '{cart}/7', '{cart}/8', 'grüße', 'job:nightly'];

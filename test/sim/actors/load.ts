@@ -3,7 +3,7 @@ import { KindFlag } from '../../../src/platform/op.ts';
 import type { History } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Profile } from '../profiles.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 import { Actor } from './actor.ts';
 import { keepLarge } from './ballast.ts';
 import { Aborter } from '../features/aborter.ts';

@@ -9,7 +9,7 @@ import type { ShardStore } from '../../../src/storage/store.ts';
 import type { Cluster, RestoredStore } from '../cluster.ts';
 import { type Host, ModelConnection, type NetworkFaults } from '../world/model-connection.ts';
 import type { ModelStore } from '../world/model-store.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 import { Domain } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
 import { PIPED_TTL_MS_MAX } from './piper.ts';

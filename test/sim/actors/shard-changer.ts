@@ -9,7 +9,7 @@ import { hasShard, type ShardsPlan, withRemovals } from '../../../src/storage/sl
 import { ShardError, type ShardStore } from '../../../src/storage/store.ts';
 import type { Cluster } from '../cluster.ts';
 import { CALM, type Host, ModelConnection } from '../world/model-connection.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 import { connect } from './operator.ts';
 
 const CHANGE_EVERY_MS = 700;

@@ -7,7 +7,7 @@ import { QUOTAS } from '../actors/quota-probe.ts';
 import { CALM_CLIENTS, Cluster } from '../cluster.ts';
 import { CALM } from '../world/model-connection.ts';
 import { CALM_PEERS } from '../world/peer-network.ts';
-import { Random } from '../world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Scheduler } from '../world/scheduler.ts';
 import { type Census, takeCensus } from './census.ts';
 import { Trickle } from './trickle.ts';

@@ -3,7 +3,7 @@ import { KindFlag } from '../../../src/platform/op.ts';
 import type { Request } from '../actors/request.ts';
 import { PLAIN } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 type Step = Partial<Request> & Pick<Request, 'op'>;
 

@@ -8,7 +8,7 @@ import { DEFAULT_NAMESPACE } from '../../../src/protocol/caller.ts';
 import { SIDE_PREFIX } from '../checks/history.ts';
 import type { Features } from './features.ts';
 import { SECOND_PLACE } from './layout.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 import { encodeAndParse } from './codecs.ts';
 import { fillOp, type Request, SIDE_PRINCIPAL } from '../actors/request.ts';
 

@@ -1,5 +1,5 @@
 /** The product's optional features. Each seed draws them independently of each other and of its faults. */
-import { Random } from '../world/random.ts';
+import { Random } from '../../../harness/random.ts';
 
 /** How likely a seed is to have each feature. */
 const CHANCES = {

@@ -1,7 +1,7 @@
 /** Gives the gateways the kinds of fault that a profile has for owners. */
 import type { Cluster } from '../cluster.ts';
 import type { Profile } from '../profiles.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 const KINDS = ['kill', 'stop', 'pauseProcess', 'cutPeers', 'breakPeers', 'partition'] as const;
 

@@ -9,7 +9,7 @@ import { beginCalm, type Cluster } from '../cluster.ts';
 import type { SimProcess } from '../process.ts';
 import { CALM } from '../world/model-connection.ts';
 import type { ModelStore } from '../world/model-store.ts';
-import { Random } from '../world/random.ts';
+import { Random } from '../../../harness/random.ts';
 
 const SLOTS = 16;
 const EXPIRED_MS = LIMITS.gatewayLeaseMs + 1_000;

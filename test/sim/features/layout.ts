@@ -1,7 +1,7 @@
 /** The stores of a run, and their places. Each machine is its own region. */
 import type { PlaceSettings } from '../../../src/platform/config/places.ts';
 import type { Features } from './features.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 export interface Layout {
   /** The number of stores: s0, s1, …. */

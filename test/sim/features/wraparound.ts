@@ -8,7 +8,7 @@ import type { WaitsAndWatches } from '../../../src/api/multi-step/waits-and-watc
 import { encodeEmptyCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { checkpointKey, encodeRecord, NEW_SLOT, slotKey } from '../../../src/storage/slots/records.ts';
 import type { ModelStore } from '../world/model-store.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 /** The `by` of the writes that raise the counters of slots. */
 export const AGEING = 'ageing';

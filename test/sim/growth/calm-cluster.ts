@@ -3,7 +3,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { CALM_CLIENTS, Cluster } from '../cluster.ts';
 import { CALM } from '../world/model-connection.ts';
 import { CALM_PEERS } from '../world/peer-network.ts';
-import { Random } from '../world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Scheduler } from '../world/scheduler.ts';
 
 export interface Shape {

@@ -5,7 +5,7 @@ import type { TermRecord } from '../../../src/storage/slots/records.ts';
 import type { Candidate } from '../../../src/storage/slots/rendezvous.ts';
 import { newTermId } from '../../../src/storage/slots/placement/successors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import type { Random } from '../world/random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 export type LivingTerm = readonly [id: string, record: TermRecord];
 

@@ -6,13 +6,13 @@ import { env } from 'node:process';
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { decodeSlotRecord, SLOT_PREFIX, type SlotRecord } from '../../../src/storage/slots/records.ts';
-import { TEST_SEED } from '../../seed.ts';
+import { TEST_SEED } from '../../../harness/seed.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { CALM_CLIENTS, Cluster } from '../cluster.ts';
 import { runFor, writersOf } from '../growth/calm-cluster.ts';
 import { CALM } from '../world/model-connection.ts';
 import { CALM_PEERS } from '../world/peer-network.ts';
-import { Random } from '../world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Scheduler } from '../world/scheduler.ts';
 import { Holders } from './holders.ts';
 

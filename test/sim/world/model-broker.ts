@@ -2,7 +2,7 @@
 import type { Prober } from '../../../src/audit/kafka/access.ts';
 import type { EventBatch, EventSender } from '../../../src/audit/kafka/event-batch.ts';
 import type { Domain, Scheduler } from './scheduler.ts';
-import type { Random } from './random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 export interface Message {
   readonly slot: number;

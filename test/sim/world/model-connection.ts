@@ -34,7 +34,7 @@ import {
 } from '../../../src/storage/store.ts';
 import type { ModelStore } from './model-store.ts';
 import { resendDelayMs } from './packet-loss.ts';
-import type { Random } from './random.ts';
+import type { Random } from '../../../harness/random.ts';
 import type { Domain, Scheduler } from './scheduler.ts';
 
 /** Probabilities are per call, times are in ms. */

@@ -10,7 +10,7 @@ import { COMMIT_HEADROOM, ShardError } from '../../../src/storage/store.ts';
 import { describeStore } from '../../storage/conformance/describe-store.ts';
 import { CALM, ModelConnection, type NetworkFaults } from './model-connection.ts';
 import { ModelStore } from './model-store.ts';
-import { Random } from './random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain, Scheduler } from './scheduler.ts';
 import { SimClock } from './sim-clock.ts';
 

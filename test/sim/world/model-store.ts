@@ -16,7 +16,7 @@ import {
   type WatchEvent,
 } from '../../../src/storage/store.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import type { Random } from './random.ts';
+import type { Random } from '../../../harness/random.ts';
 import type { Scheduler, SimEvent } from './scheduler.ts';
 
 /** One applied write: who sent it, when (true time), and the values after it. */

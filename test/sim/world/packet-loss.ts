@@ -1,4 +1,4 @@
-import type { Random } from './random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 /** Linux resends a packet after at least this time, which doubles with each further loss. */
 const RESEND_MS = 200;

@@ -10,7 +10,7 @@
  */
 import type { OpenWire, Wire, WireEvents } from '../../../src/cluster/peers/wire.ts';
 import { resendDelayMs } from './packet-loss.ts';
-import type { Random } from './random.ts';
+import type { Random } from '../../../harness/random.ts';
 import type { Domain, Scheduler } from './scheduler.ts';
 
 /** Probabilities, and times in ms. */

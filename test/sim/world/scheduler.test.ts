@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Random } from './random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain, Scheduler } from './scheduler.ts';
 import { SimClock } from './sim-clock.ts';
 

@@ -9,7 +9,7 @@
  *   running ─pause─► paused (its events wait) ─resume─► running
  *      └──────kill──────► dead (its events never run) ◄──kill──┘
  */
-import type { Random } from './random.ts';
+import type { Random } from '../../../harness/random.ts';
 
 export type EventKind = 'io' | 'timer';
 

@@ -7,7 +7,7 @@
  * so a workload that uses it must not expect owners to keep them.
  */
 import type { Clock, Timer } from '../../../src/platform/clock.ts';
-import type { Random } from './random.ts';
+import type { Random } from '../../../harness/random.ts';
 import type { Domain, Scheduler, SimEvent } from './scheduler.ts';
 
 interface SimTimer extends Timer {

@@ -12,7 +12,7 @@ import type {
   ShardStore,
   WatchEvent,
 } from '../../../src/storage/store.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export interface StoreFacts {
   /** The store has real leases: revoking one deletes its keys. */

@@ -2,7 +2,7 @@
 import { describe } from 'vitest';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { shardOn, startGrpcProxy, startTestEtcd } from '../../servers/etcd.ts';
+import { shardOn, startGrpcProxy, startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { describeStore } from './describe-store.ts';
 import type { StoreFacts } from './scene.ts';
 

@@ -4,7 +4,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Change } from '../../../src/storage/store.ts';
 import { failureOf, Seen, string, text } from './scene.ts';
 import type { Scene, StoreFacts } from './scene.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 export function describeWatches(scene: () => Scene, facts: StoreFacts): void {
   if (facts.everyChange)

@@ -9,7 +9,7 @@ import { type FolderLock, lockFolder } from '../../../src/storage/embedded/folde
 import { requestFiles, SnapshotPins } from '../../../src/storage/embedded/snapshot-pins.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { eachEntry, type ShardStore } from '../../../src/storage/store.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { usePatientDisk } from '../patient-disk.ts';
 
 usePatientDisk();

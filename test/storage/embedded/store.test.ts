@@ -12,7 +12,7 @@ import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { ShardError, type Change, type ShardStore, type WatchEvent } from '../../../src/storage/store.ts';
 import { compileScript, type Script } from './compile.ts';
 import type { ThreadTask } from './thread.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { usePatientDisk } from '../patient-disk.ts';
 
 usePatientDisk();

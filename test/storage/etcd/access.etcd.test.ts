@@ -15,10 +15,10 @@ import type { EtcdStore } from '../../../src/storage/etcd/store.ts';
 import { COMMIT_HEADROOM, ShardError } from '../../../src/storage/store.ts';
 import type { Commit, CommitResult, Watch, WatchEvent } from '../../../src/storage/store.ts';
 import { failureOf } from '../conformance/scene.ts';
-import { PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
-import type { EtcdCluster } from '../../servers/etcd.ts';
+import { PROVISION_MS, shardOn, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import type { EtcdCluster } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const value = new TextEncoder().encode('v');
 

@@ -10,7 +10,7 @@ import { outageOf } from '../../../src/storage/outage.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { respond, respondWith, listen, startMember } from './fake-member.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** @param result the addresses, the code of an error, or undefined for no response */
 function resolveTo(result: readonly string[] | string | undefined) {

@@ -17,7 +17,7 @@ import type { OpenTransport } from '../../../src/storage/etcd/grpc/transport.ts'
 import { setLimits } from '../../worker/rig.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { respond, RESPONSE, respondWith, listen, startMember } from './fake-member.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** Both transports must report the same outcome for a call, whatever the member does. */
 const TRANSPORTS = [

@@ -12,11 +12,11 @@ import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import type { EtcdStore } from '../../../src/storage/etcd/store.ts';
 import { COMMIT_HEADROOM, prefixEnd } from '../../../src/storage/store.ts';
 import type { Commit, WatchEvent } from '../../../src/storage/store.ts';
-import { PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
-import type { EtcdCluster } from '../../servers/etcd.ts';
+import { PROVISION_MS, shardOn, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import type { EtcdCluster } from '../../../harness/servers/etcd.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 /** Tolerance for deadlines on a busy machine. */
 const SLACK_MS = 1_000;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { listen, rejectWith, respondWith } from './fake-member.ts';
 

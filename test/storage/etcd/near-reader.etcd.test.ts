@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
-import { PROVISION_MS, shardOn, startTestEtcd } from '../../servers/etcd.ts';
+import { PROVISION_MS, shardOn, startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 
 it.skipIf(etcdMissing)(

@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
 import { fasterMember } from '../../../src/storage/etcd/channel/slow-member.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { listen, respondWith } from './fake-member.ts';
 

@@ -11,7 +11,7 @@ import { failureOf } from '../conformance/scene.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { method } from './codec.ts';
 import { respondWith, RESPONSE, type MemberState, rejectWith, startMember } from './fake-member.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const PATIENT = { timeout: 20_000 };
 

@@ -7,11 +7,11 @@ import { PortKeeper } from '../../../src/storage/keeper/keeper.ts';
 import type * as Keeper from '../../../src/storage/keeper/start.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import type { EtcdStore } from '../../../src/storage/etcd/store.ts';
-import { PROVISION_MS, shardOn, startTestShards } from '../../servers/etcd.ts';
-import type { EtcdCluster } from '../../servers/etcd.ts';
+import { PROVISION_MS, shardOn, startTestShards } from '../../../harness/servers/etcd.ts';
+import type { EtcdCluster } from '../../../harness/servers/etcd.ts';
 import { respondWith, startMember } from '../etcd/fake-member.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 /**

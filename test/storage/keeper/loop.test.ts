@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { KeeperLoop } from '../../../src/storage/keeper/loop.ts';
 import { rejectWith, startMember } from '../etcd/fake-member.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 it('reports every failed renewal, and logs only the first of a series', async () => {
   const port = await startMember((stream) => rejectWith(stream, 7, 'etcdserver: permission denied'));

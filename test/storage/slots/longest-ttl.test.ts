@@ -14,7 +14,7 @@ import {
 } from '../../../src/storage/slots/longest-ttl.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 

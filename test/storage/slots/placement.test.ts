@@ -5,7 +5,7 @@ import { TargetOwners } from '../../../src/storage/slots/placement/placement.ts'
 import type { TermRecord } from '../../../src/storage/slots/records.ts';
 import { ownerOf, shardOf } from '../../../src/storage/slots/rendezvous.ts';
 import { divideShards } from '../../../src/storage/slots/placement/shares.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import {
   equalShards,
   movedByJoin,

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { hashedSuccessorOf } from '../../../src/storage/slots/rendezvous.ts';
 import { newTermId, Successors } from '../../../src/storage/slots/placement/successors.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { type LivingTerm, newProcess, newProcesses } from '../../sim/growth/living-terms.ts';
 
 const among = (terms: readonly LivingTerm[], regions?: string[]): Successors =>

@@ -6,7 +6,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { WorkerEnd, MainEnd } from '../../../src/worker/channel/channel.ts';
 import { Mailboxes, type Posted } from '../../../src/worker/channel/mailboxes.ts';
-import { until } from '../../patience.ts';
+import { until } from '../../../harness/patience.ts';
 
 let main: MainEnd | undefined;
 afterEach(() => main?.close());

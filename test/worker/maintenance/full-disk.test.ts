@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { StorageSpace } from '../../../src/worker/shard/storage-space.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
-import { temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { usePatientDisk } from '../../storage/patient-disk.ts';
 
 usePatientDisk();

@@ -6,7 +6,7 @@ import { encodeTermRecord, journalKey, SLOT_PREFIX, termKey } from '../../../src
 import { classOf, keptMsMax, type TtlRecord } from '../../../src/storage/slots/longest-ttl.ts';
 import { beginCalm } from '../../sim/cluster.ts';
 import type { ModelStore } from '../../sim/world/model-store.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { acquire, allSlots, WorkerRig, SOON_MS } from '../rig.ts';
 
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';

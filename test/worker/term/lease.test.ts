@@ -8,7 +8,7 @@ import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 import { WorkerRig, SLOTS as SLOTS_OF_RIG, SOON_MS } from '../rig.ts';

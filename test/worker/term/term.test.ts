@@ -4,7 +4,7 @@ import { Term } from '../../../src/worker/term/term.ts';
 import { COMMIT_HEADROOM } from '../../../src/storage/store.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
-import { Random } from '../../sim/world/random.ts';
+import { Random } from '../../../harness/random.ts';
 import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 

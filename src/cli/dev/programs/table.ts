@@ -1,4 +1,4 @@
-/** The external programs of `holdfast up`, one row each. Tests have more in test/servers/programs/table.ts. */
+/** The external programs of `holdfast up`, one row each. Tests have more in harness/servers/programs/table.ts. */
 import { execFile } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';

@@ -11,9 +11,9 @@ import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
-import { joinRedisCluster, onRedis, startRedis } from '../../../servers/redis.ts';
+import { joinRedisCluster, onRedis, startRedis } from '../../../../harness/servers/redis.ts';
 import { World } from './world.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 import { useFolder } from '../../../folder.ts';
 
 const PATIENT = { timeout: 40_000 };

@@ -7,8 +7,8 @@ import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
-import { onRedis, startRedis } from '../../../servers/redis.ts';
-import { until } from '../../../patience.ts';
+import { onRedis, startRedis } from '../../../../harness/servers/redis.ts';
+import { until } from '../../../../harness/patience.ts';
 import { useFolder } from '../../../folder.ts';
 
 interface Write {

@@ -1,7 +1,7 @@
 /** Cached reads during various Redis failures. All tests run concurrently. */
 import { afterAll, describe, expect, test as base } from 'vitest';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
-import { pause } from '../../../servers/holdfast.ts';
+import { pause } from '../../../../harness/servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import {
   onRedis,
@@ -9,9 +9,9 @@ import {
   startClusterNodes,
   startRedises,
   startSentinel,
-} from '../../../servers/redis.ts';
+} from '../../../../harness/servers/redis.ts';
 import { World } from './world.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 import { useFolder } from '../../../folder.ts';
 
 const test = base.concurrent;

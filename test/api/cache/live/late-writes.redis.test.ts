@@ -15,10 +15,10 @@ import {
   Section,
   writeResponse,
 } from '../../../../src/protocol/binary/response.ts';
-import { pause } from '../../../servers/holdfast.ts';
+import { pause } from '../../../../harness/servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
-import { startRedis } from '../../../servers/redis.ts';
-import { until } from '../../../patience.ts';
+import { startRedis } from '../../../../harness/servers/redis.ts';
+import { until } from '../../../../harness/patience.ts';
 import { useFolder } from '../../../folder.ts';
 
 /** The time limits of the cache and the pauses below are multiplied by this, for slow machines. */

@@ -17,8 +17,8 @@ import {
   Section,
   writeResponse,
 } from '../../../../src/protocol/binary/response.ts';
-import { pause } from '../../../servers/holdfast.ts';
-import { until } from '../../../patience.ts';
+import { pause } from '../../../../harness/servers/holdfast.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const NAMES = 24;
 const PROMISED_MS = 1_000;

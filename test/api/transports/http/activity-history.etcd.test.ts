@@ -5,12 +5,17 @@ import { expect, onTestFinished, test } from 'vitest';
 import { alertsOf, EarlierCounters, sizeOf } from '../../../../src/console/state/alerts.ts';
 import type { ActivityHistory, Cluster, ClusterActivity } from '../../../../src/console/state/responses.ts';
 import { HttpClient } from '../../../e2e/http.ts';
-import { startTestEtcd } from '../../../servers/etcd.ts';
-import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../../servers/holdfast.ts';
+import { startTestEtcd } from '../../../../harness/servers/etcd.ts';
+import {
+  type HoldfastServer,
+  ROOT,
+  startHoldfast,
+  temporaryFolder,
+} from '../../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../../servers/missing/release.ts';
-import { provideRelease, RELEASES } from '../../../servers/release.ts';
-import { until } from '../../../patience.ts';
+import { provideRelease, RELEASES } from '../../../../harness/servers/release.ts';
+import { until } from '../../../../harness/patience.ts';
 
 test.skipIf(etcdMissing || releaseMissing)(
   'history, health and sizes work beside older versions',

@@ -5,7 +5,7 @@ import type { ActivityHistory } from '../../../../src/console/state/responses.ts
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { ActivityRecorder } from '../../../../src/platform/metrics/activity-recorder.ts';
 import type { Activity } from '../../../../src/platform/metrics/activity.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 import { call, expectProblem } from '../../rig/calls.ts';
 import { introduce, startRig } from '../../rig/rig.ts';
 

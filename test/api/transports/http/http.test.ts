@@ -11,7 +11,7 @@ import {
   withToken,
 } from '../../rig/calls.ts';
 import { raw, type Rig, SLOTS, startRig } from '../../rig/rig.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 let rig: Rig;
 const call = (

@@ -5,7 +5,7 @@ import { Kind } from '../../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet } from '../../rig/calls.ts';
 import { type Rig, startRig } from '../../rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open, closeClients } from '../../rig/sockets.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const ID = '99112233-4455-4677-8899-aabbccddeeff';
 const UNKNOWN = '00000000-4455-4677-8899-aabbccddeeff';

@@ -4,7 +4,7 @@ import { checkKeysFile, type KeyInput, makeKey } from '../../../../src/platform/
 import { Authenticator } from '../../../../src/api/identity/auth.ts';
 import { expectQuiet } from '../../rig/calls.ts';
 import { type Rig, startRig } from '../../rig/rig.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const GRANTS = {
   admin: { principal: 'admin', rights: ['admin'] },

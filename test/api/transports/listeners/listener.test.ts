@@ -13,7 +13,7 @@ import { addressBytes } from '../../../../src/api/transports/listeners/node-http
 import { NodeListener } from '../../../../src/api/transports/listeners/node-listener.ts';
 import { newListener } from '../../rig/listener.ts';
 import { raw } from '../../rig/rig.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const UNSENT_BYTES_MAX = 1024 * 1024;
 const HANDSHAKE =

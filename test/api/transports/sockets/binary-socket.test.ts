@@ -7,7 +7,7 @@ import { Section } from '../../../../src/protocol/binary/response.ts';
 import { expectQuiet } from '../../rig/calls.ts';
 import { type Rig, startRig } from '../../rig/rig.ts';
 import { binaryResponses, Client, frameOf } from '../../rig/sockets.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 import { setLimits } from '../../../worker/rig.ts';
 import { sleep } from '../../rig/turn-clock.ts';
 

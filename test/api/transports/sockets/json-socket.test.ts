@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { expectQuiet, TOKEN } from '../../rig/calls.ts';
 import { type Rig, startRig } from '../../rig/rig.ts';
 import { Client, jsonResponses } from '../../rig/sockets.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 let rig: Rig;
 let client: Client;

@@ -1,6 +1,6 @@
 /** Reads Holdfast's responses as Grafana's Infinity data source does for the panels in deploy/grafana. */
 import { execFileSync } from 'node:child_process';
-import { provideTool } from '../../../servers/programs/table.ts';
+import { provideTool } from '../../../../harness/servers/programs/table.ts';
 
 export interface InfinityTarget {
   readonly url: string;

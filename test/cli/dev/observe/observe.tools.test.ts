@@ -10,7 +10,7 @@ import { drawGraph, drawTable, readPanels } from '../../../../bench/costs/panels
 import { postgresFolder } from '../../../../src/cli/dev/local-archive.ts';
 import { isFree } from '../../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../../servers/missing/etcd.ts';
-import { ROOT, temporaryFolder } from '../../../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { kafkaMissing } from '../../../servers/missing/kafka.ts';
 import { postgresMissing } from '../../../servers/missing/postgres.ts';
 import { prometheusMissing } from '../../../servers/missing/prometheus.ts';
@@ -19,7 +19,7 @@ import { holdfast } from '../../command.ts';
 import { queryInfinity, type InfinityTarget } from './infinity.ts';
 import { planPorts } from '../up.ts';
 import { Watched } from './watched.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const TIMEOUT = { timeout: 60_000, interval: 200 };
 

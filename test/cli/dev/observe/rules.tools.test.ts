@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { provideProgram, type ProgramName } from '../../../../src/cli/dev/programs/table.ts';
-import { ROOT } from '../../../servers/holdfast.ts';
+import { ROOT } from '../../../../harness/servers/holdfast.ts';
 import { prometheusMissing } from '../../../servers/missing/prometheus.ts';
 
 interface Alert {

@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
-import { ROOT } from '../../../servers/holdfast.ts';
+import { ROOT } from '../../../../harness/servers/holdfast.ts';
 import { Up } from '../up.ts';
 
 /** An event that PagerDuty receives. */

@@ -9,9 +9,9 @@ import {
   PostgresTokens,
   StaleTokenError,
 } from '../../../../src/client/fence/index.ts';
-import { temporaryFolder } from '../../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { postgresMissing } from '../../../servers/missing/postgres.ts';
-import { startPostgres } from '../../../servers/postgres.ts';
+import { startPostgres } from '../../../../harness/servers/postgres.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: PostgresServer | undefined;

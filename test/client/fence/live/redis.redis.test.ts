@@ -3,9 +3,9 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { fencedCommand, RedisTokens } from '../../../../src/client/fence/index.ts';
-import { temporaryFolder } from '../../../servers/holdfast.ts';
+import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
-import { startRedis } from '../../../servers/redis.ts';
+import { startRedis } from '../../../../harness/servers/redis.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: RedisServer | undefined;

@@ -3,9 +3,9 @@ import { S3 } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { works } from '../../../../src/cli/dev/programs/provide.ts';
 import { fencedPut, type S3Client } from '../../../../src/client/fence/index.ts';
-import { temporaryFolder } from '../../../servers/holdfast.ts';
-import { startIfInstalled } from '../../../servers/installed.ts';
-import { startS3, type S3Server } from '../../../servers/s3.ts';
+import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
+import { startIfInstalled } from '../../../../harness/servers/installed.ts';
+import { startS3, type S3Server } from '../../../../harness/servers/s3.ts';
 
 const ACCOUNT = { Bucket: 'accounts', Key: 'account 1.json' };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;

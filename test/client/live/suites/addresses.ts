@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { holdfast } from '../../../cli/command.ts';
-import { ROOT } from '../../../servers/holdfast.ts';
+import { ROOT } from '../../../../harness/servers/holdfast.ts';
 import { useServer } from '../server.ts';
 
 const live = useServer();

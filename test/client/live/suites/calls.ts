@@ -2,9 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { LockHeldError, LockLostError, type LockState } from '../../../../src/client/index.ts';
 import { http } from '../../../../src/client/http-link.ts';
-import { pause } from '../../../servers/holdfast.ts';
+import { pause } from '../../../../harness/servers/holdfast.ts';
 import { aborted, EVENTUALLY, useServices } from '../server.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const services = useServices();
 const [[, live], [, fake]] = services;

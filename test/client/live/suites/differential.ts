@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import type { AcquireOptions, Holdfast, Lock, LockState, Session } from '../../../../src/client/index.ts';
 import { Chance } from '../../chance.ts';
 import { type Service, EVENTUALLY, useServices } from '../server.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const FIRST_SEED = Number(process.env['HOLDFAST_SEED'] ?? 1);
 const SEEDS = Number(process.env['HOLDFAST_SEEDS'] ?? 8);

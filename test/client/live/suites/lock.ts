@@ -8,9 +8,9 @@ import {
   UnavailableError,
   WaitTimeoutError,
 } from '../../../../src/client/index.ts';
-import { pause } from '../../../servers/holdfast.ts';
+import { pause } from '../../../../harness/servers/holdfast.ts';
 import { aborted, EVENTUALLY, useServer, useServices } from '../server.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const live = useServer();
 const services = useServices();

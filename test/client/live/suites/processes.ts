@@ -4,7 +4,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
-import { ROOT } from '../../../servers/holdfast.ts';
+import { ROOT } from '../../../../harness/servers/holdfast.ts';
 import { useServer } from '../server.ts';
 
 const live = useServer();

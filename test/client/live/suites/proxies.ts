@@ -8,7 +8,7 @@ import { http } from '../../../../src/client/http-link.ts';
 import { Holdfast } from '../../../../src/client/index.ts';
 import { Relay } from '../relay.ts';
 import { EVENTUALLY, useServer } from '../server.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const live = useServer();
 

@@ -4,7 +4,7 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { ROOT } from '../../../servers/holdfast.ts';
+import { ROOT } from '../../../../harness/servers/holdfast.ts';
 import { useServer } from '../server.ts';
 
 const live = useServer();

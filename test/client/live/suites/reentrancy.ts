@@ -1,7 +1,7 @@
 /** Nested calls of `using` with `reentrant`. */
 import { describe, expect, test } from 'vitest';
 import { type Lock, LockHeldError, LockLostError, type UsingOptions } from '../../../../src/client/index.ts';
-import { pause } from '../../../servers/holdfast.ts';
+import { pause } from '../../../../harness/servers/holdfast.ts';
 import { aborted, useServices } from '../server.ts';
 
 const reentrant = { reentrant: true };

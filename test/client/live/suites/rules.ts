@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { AcquireOptions, Holdfast } from '../../../../src/client/index.ts';
 import { aborted, EVENTUALLY, useServices } from '../server.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const services = useServices();
 const TOKEN = 'a'.repeat(22);

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { systemHost } from '../../../../src/client/host.ts';
 import { http } from '../../../../src/client/http-link.ts';
 import { Holdfast } from '../../../../src/client/index.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 import { EVENTUALLY, useServer } from '../server.ts';
 
 const TTL_MS = 3_000;

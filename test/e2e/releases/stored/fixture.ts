@@ -13,9 +13,9 @@ import { openEmbeddedStore } from '../../../../src/storage/embedded/store.ts';
 import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
 import { eachEntry, type ShardStore } from '../../../../src/storage/store.ts';
 import { GROUP_CHECKPOINT_PREFIX, TERM_PREFIX } from '../../../../src/storage/slots/records.ts';
-import { shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
-import { pause, startHoldfast, type HoldfastServer } from '../../../servers/holdfast.ts';
-import { holdfastOf, provideRelease, RELEASES } from '../../../servers/release.ts';
+import { shardOn, type EtcdCluster } from '../../../../harness/servers/etcd.ts';
+import { pause, startHoldfast, type HoldfastServer } from '../../../../harness/servers/holdfast.ts';
+import { holdfastOf, provideRelease, RELEASES } from '../../../../harness/servers/release.ts';
 import { HttpClient } from '../../http.ts';
 import {
   fillJournal,

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { HttpResponse, HttpClient } from '../../http.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 export const PREFIX = 'stored/';
 const DAY_MS = 86_400_000;

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { dumpJournal } from '../../../../src/cli/journal.ts';
 import { GROUPS } from '../../../../src/lock/journal/group-checkpoint.ts';
-import { PROVISION_MS, shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
-import { spawnHoldfast, type HoldfastServer } from '../../../servers/holdfast.ts';
+import { PROVISION_MS, shardOn, type EtcdCluster } from '../../../../harness/servers/etcd.ts';
+import { spawnHoldfast, type HoldfastServer } from '../../../../harness/servers/holdfast.ts';
 import { HttpClient } from '../../http.ts';
 import {
   countGroupCheckpoints,

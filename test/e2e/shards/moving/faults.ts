@@ -8,12 +8,12 @@ import { LIMITS } from '../../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
 import { eachEntry, prefixEnd, type ShardStore, type WatchEvent } from '../../../../src/storage/store.ts';
 import { HOMES_PREFIX, MOVED_PREFIX, SLOT_PREFIX } from '../../../../src/storage/slots/records.ts';
-import { checkClaims } from '../../../chaos/checker.ts';
+import { checkClaims } from '../../../../harness/chaos/checker.ts';
 import { Started } from '../../../cli/client/started.ts';
-import { shardOn } from '../../../servers/etcd.ts';
-import { pause } from '../../../servers/holdfast.ts';
+import { shardOn } from '../../../../harness/servers/etcd.ts';
+import { pause } from '../../../../harness/servers/holdfast.ts';
 import type { MovingShards } from './moving.ts';
-import { until } from '../../../patience.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const SOON = { timeout: 120_000, interval: 50 };
 

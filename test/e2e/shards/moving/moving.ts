@@ -2,12 +2,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { Contenders } from '../../../chaos/contenders.ts';
+import { Contenders } from '../../../../harness/chaos/contenders.ts';
 import { holdfast, type Ran } from '../../../cli/command.ts';
-import { type EtcdCluster, startTestShards } from '../../../servers/etcd.ts';
-import { temporaryFolder } from '../../../servers/holdfast.ts';
-import { PATIENT_SERVER } from '../../../servers/failure-timeout.ts';
-import { type ManagedProcess, Processes } from '../../../servers/processes.ts';
+import { type EtcdCluster, startTestShards } from '../../../../harness/servers/etcd.ts';
+import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
+import { PATIENT_SERVER } from '../../../../harness/servers/failure-timeout.ts';
+import { type ManagedProcess, Processes } from '../../../../harness/servers/processes.ts';
 import { HttpClient } from '../../http.ts';
 
 const TTL_MS = 20 * 60_000;

@@ -3,7 +3,7 @@
  * allow. HOLDFAST_OVERLOAD_SEEDS sets the number of scenarios, which begin at HOLDFAST_TEST_SEED.
  */
 import { expect, test } from 'vitest';
-import { TEST_SEED } from '../../../seed.ts';
+import { TEST_SEED } from '../../../../harness/seed.ts';
 import { drawScenario, runScenario } from './scenario.ts';
 
 const length = Number(process.env['HOLDFAST_OVERLOAD_SEEDS'] ?? 24);

@@ -1,5 +1,5 @@
 /** The kinds of callers that the simulation and the soak test draw. */
-import type { Random } from '../../world/random.ts';
+import type { Random } from '../../../../harness/random.ts';
 
 export type Transport = 'binary' | 'json' | 'http';
 

@@ -8,7 +8,7 @@ import { runFor } from '../../growth/calm-cluster.ts';
 import type { SimProcess } from '../../process.ts';
 import { CALM } from '../../world/model-connection.ts';
 import { CALM_PEERS } from '../../world/peer-network.ts';
-import { Random } from '../../world/random.ts';
+import { Random } from '../../../../harness/random.ts';
 import { Scheduler } from '../../world/scheduler.ts';
 import { Application, type Failure, WORK_RATE_MAX } from './application.ts';
 import { type Caller, Entrance } from './entrance.ts';

@@ -7,8 +7,8 @@ import { afterAll, afterEach, expect, test } from 'vitest';
 import { WorkerCounters } from '../../../../src/platform/metrics/counters.ts';
 import { WorkerPool } from '../../../../src/worker/channel/pool/pool.ts';
 import type { WorkerMessage } from '../../../../src/worker/channel/messages.ts';
-import { temporaryFolder } from '../../../servers/holdfast.ts';
-import { until } from '../../../patience.ts';
+import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
+import { until } from '../../../../harness/patience.ts';
 
 const folder = await temporaryFolder();
 afterAll(() => folder.remove());

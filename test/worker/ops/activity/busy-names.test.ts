@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { BusyNames, Event, type NamedLock } from '../../../../src/worker/ops/activity/busy-names.ts';
 import { Sampler } from '../../../../src/worker/ops/activity/sampler.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
-import { Random } from '../../../sim/world/random.ts';
+import { Random } from '../../../../harness/random.ts';
 
 const MINUTE = 29_000_000;
 

@@ -9,7 +9,7 @@ import {
   readTerms,
 } from '../../../../src/worker/shard/view/term-changes.ts';
 import { ModelStore } from '../../../sim/world/model-store.ts';
-import { Random } from '../../../sim/world/random.ts';
+import { Random } from '../../../../harness/random.ts';
 import { Scheduler } from '../../../sim/world/scheduler.ts';
 import { setLimits } from '../../rig.ts';
 

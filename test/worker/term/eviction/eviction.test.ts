@@ -5,7 +5,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import type { EvictionCause } from '../../../../src/platform/metrics/counters.ts';
-import { Random } from '../../../sim/world/random.ts';
+import { Random } from '../../../../harness/random.ts';
 import { usageKey } from '../../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../../src/storage/store.ts';
 import { acquire, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../../rig.ts';

@@ -1,6 +1,6 @@
 /** What clients saw of exclusive locks, attempt by attempt. porcupine/main.go checks it. */
 import { Buffer } from 'node:buffer';
-import type { BinaryRequest, BinaryResponse } from '../e2e/sockets.ts';
+import type { BinaryRequest, BinaryResponse } from '../sockets.ts';
 
 /** Also the status of an attempt that got no response. */
 export const STATUS_UNKNOWN = 504;

@@ -1,7 +1,7 @@
 /** The machine of an application loses power while several of its calls wait for one lock. */
 import { join } from 'node:path';
 import { Holdfast } from '../../src/client/index.ts';
-import { MACHINES } from '../deploy/guide.ts';
+import { MACHINES } from '../guide.ts';
 import { until } from '../patience.ts';
 import { type Machines, urlOf } from './machines.ts';
 

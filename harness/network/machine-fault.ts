@@ -3,7 +3,7 @@ import { http } from '../../src/client/http-link.ts';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
 import { checkClaims } from '../chaos/checker.ts';
 import { Contenders } from '../chaos/contenders.ts';
-import { MACHINES } from '../deploy/guide.ts';
+import { MACHINES } from '../guide.ts';
 import { checkLinearizable } from '../proofs/porcupine.ts';
 import { pause } from '../servers/holdfast.ts';
 import { type Fault, LAGGING, VICTIM } from './faults.ts';

@@ -1,5 +1,5 @@
 /**
- * The seed of all property tests and of the clients in test/chaos. It is fixed, so that a run can be repeated
+ * The seed of all property tests and of the clients in harness/chaos. It is fixed, so that a run can be repeated
  * and no change fails by chance. `npm run ci:full` draws a new one.
  */
 const text = process.env['HOLDFAST_TEST_SEED'] ?? '1';

@@ -1,5 +1,5 @@
 /** Converts between JSON events and the form in which the audit thread passes them on. */
-import type { ChainedEvent } from '../audit/copying-chain.ts';
+import type { ChainedEvent } from '../copying-chain.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
 
 export function chained(event: AuditEvent, text = JSON.stringify(event)): ChainedEvent {

@@ -9,7 +9,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { codeOfWire } from '../../src/platform/errors.ts';
-import { CutError, type BinaryRequest } from '../e2e/sockets.ts';
+import { CutError, type BinaryRequest } from '../sockets.ts';
 import { pause } from '../servers/holdfast.ts';
 import { Line } from './line.ts';
 import { ResponseLog } from './pauses.ts';

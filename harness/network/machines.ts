@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Agent, fetch } from 'undici';
-import { configureMachines, inFolder, MACHINES, START_ETCD } from '../deploy/guide.ts';
+import { configureMachines, inFolder, MACHINES, START_ETCD } from '../guide.ts';
 import { until } from '../patience.ts';
 import { serverRuntime } from '../servers/runtime.ts';
 import { addressOf, Hosts } from './hosts.ts';

@@ -1,7 +1,7 @@
 /** Locks that stay held while processes fail, and that show when their slots are served again. */
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { BinarySocket, type BinaryRequest } from '../e2e/sockets.ts';
+import { BinarySocket, type BinaryRequest } from '../sockets.ts';
 import { pause } from '../servers/holdfast.ts';
 import type { Owners } from '../servers/owners.ts';
 

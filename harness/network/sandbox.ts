@@ -6,7 +6,11 @@ import { execFile, spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { providePorcupine } from '../proofs/porcupine.ts';
 import { ROOT } from '../servers/holdfast.ts';
+import { provideTool } from '../servers/programs/table.ts';
+import { serverRuntime } from '../servers/runtime.ts';
 import type { FaultName, Role } from './faults.ts';
 
 export type CaseName = FaultName | 'vanished-waiters';
@@ -22,9 +26,17 @@ export async function runInSandbox<Report>(
   folder: string,
   stop?: AbortSignal,
 ): Promise<Report> {
-  const command = [...NAMESPACES, process.execPath, join(ROOT, 'build/test/network/main.js'), name, role];
+  const command = [...NAMESPACES, process.execPath, join(ROOT, 'build/harness/network/main.js'), name, role];
   const running = promisify(execFile)('unshare', command, { cwd: folder });
   stop?.addEventListener('abort', () => running.child.kill('SIGKILL'));
   await running;
   return JSON.parse(await readFile(join(folder, 'report.json'), 'utf8')) as Report;
+}
+
+/** A sandbox has no network to install programs from. */
+export async function provideForSandbox(): Promise<void> {
+  await serverRuntime();
+  await provideProgram('etcd');
+  await providePorcupine();
+  for (const tool of ['ip', 'nft'] as const) await provideTool(tool);
 }

@@ -1,21 +1,26 @@
 /** The programs that test files need. They are installed before any test runs, so that no build disturbs one. */
-import type { Binary } from '../../../src/cli/dev/programs/provisioner.ts';
-import { type ProgramName, provideProgram } from '../../../src/cli/dev/programs/table.ts';
-import { providePorcupine } from '../../proofs/porcupine.ts';
-import { provideRelease, RELEASES } from '../release.ts';
-import { serverRuntime } from '../runtime.ts';
-import { installJavaInCi } from './apt.ts';
-import { buildJavaProgram, JAVA_DRIVER, provideJdk } from './java.ts';
+import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
+import { type ProgramName, provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { providePorcupine } from '../../harness/proofs/porcupine.ts';
+import { provideRelease, RELEASES } from '../../harness/servers/release.ts';
+import { serverRuntime } from '../../harness/servers/runtime.ts';
+import { installJavaInCi } from '../../harness/servers/programs/apt.ts';
+import { buildJavaProgram, JAVA_DRIVER, provideJdk } from '../../harness/servers/programs/java.ts';
 import {
   provideGo,
   providePythonAt,
   provideStaticcheck,
   provideVirtualEnvironment,
   PYTHON_HOSTS,
-} from './languages.ts';
-import { OTHER_NODES, provideNode } from './node.ts';
-import { NEXT_VERSIONS, provideBundlers, provideNext, provideNpmTools } from './npm.ts';
-import { provideTool, type ToolName } from './table.ts';
+} from '../../harness/servers/programs/languages.ts';
+import { OTHER_NODES, provideNode } from '../../harness/servers/programs/node.ts';
+import {
+  NEXT_VERSIONS,
+  provideBundlers,
+  provideNext,
+  provideNpmTools,
+} from '../../harness/servers/programs/npm.ts';
+import { provideTool, type ToolName } from '../../harness/servers/programs/table.ts';
 
 /** Tests find each one in `HOLDFAST_<name>`, or the reason why it is missing in `HOLDFAST_<name>_MISSING`. */
 export const ANNOUNCED = {

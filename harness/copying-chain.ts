@@ -1,6 +1,6 @@
 /** A chain that returns copies of its events, as the chains of earlier releases do. */
 import { Buffer } from 'node:buffer';
-import { Chain } from '../../src/audit/chain.ts';
+import { Chain } from '../src/audit/chain.ts';
 
 /** A serialized event. */
 export interface ChainedEvent {

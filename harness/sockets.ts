@@ -1,9 +1,9 @@
 /** Simple WebSocket clients for both protocols, for tests. */
 import { WebSocket } from 'ws';
-import { Kind, Op } from '../../src/platform/op.ts';
-import { OpResponse, readResponse, Section } from '../../src/protocol/binary/response.ts';
-import { GrowingBytes } from '../../src/protocol/bytes.ts';
-import { writeRequest } from '../../loadtest/frames/write-request.ts';
+import { Kind, Op } from '../src/platform/op.ts';
+import { OpResponse, readResponse, Section } from '../src/protocol/binary/response.ts';
+import { GrowingBytes } from '../src/protocol/bytes.ts';
+import { writeRequest } from '../loadtest/frames/write-request.ts';
 
 const RESPONSE_MS = 20_000;
 /** Time limit for connecting: the kernel accepts connections even for a frozen process. */

@@ -5,11 +5,11 @@
  *   idle ─acquire─► held ─hold, sometimes renew─► released ─► idle
  */
 import { randomBytes } from 'node:crypto';
-import { CutError, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
+import { CutError, type BinaryResponse, type BinaryRequest } from '../sockets.ts';
 import { attemptOf, type Attempt } from '../proofs/history.ts';
 import { TEST_SEED } from '../seed.ts';
 import { pause } from '../servers/holdfast.ts';
-import { Random } from '../sim/world/random.ts';
+import { Random } from '../random.ts';
 import type { Held } from './checker.ts';
 import { Line } from './line.ts';
 

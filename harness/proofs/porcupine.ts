@@ -14,7 +14,7 @@ export const porcupineMissing = (process.env['HOLDFAST_PORCUPINE_MISSING'] ?? ''
 
 /** @throws Error: Go is missing, or the build failed */
 export async function providePorcupine(): Promise<Binary> {
-  const main = await readFile(join(ROOT, 'test/proofs/porcupine/main.go'), 'utf8');
+  const main = await readFile(join(ROOT, 'harness/proofs/porcupine/main.go'), 'utf8');
   // A changed model must not find the old program in the cache.
   const name = `porcupine-${createHash('sha256').update(main).digest('hex').slice(0, 8)}`;
   const source = goBuild(name, '1.3.1', 'github.com/anishathalye/porcupine', main);

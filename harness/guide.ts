@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { ROOT } from '../servers/holdfast.ts';
+import { ROOT } from './servers/holdfast.ts';
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 

@@ -5,7 +5,7 @@
  *   none ─ask─► connecting ─► up ─ cut, or response timeout  ─► none
  *                               └─ left (the server drains): responses still arrive, new requests go elsewhere
  */
-import { BinarySocket, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
+import { BinarySocket, type BinaryResponse, type BinaryRequest } from '../sockets.ts';
 import { CODES } from '../../src/platform/errors.ts';
 import { pause } from '../servers/holdfast.ts';
 
