@@ -1,4 +1,4 @@
-/** Scenarios that have failed. They are written out, so that a new kind of caller doesn't change them. */
+/** Known hard scenarios. They are written out, so that a new kind of caller doesn't change them. */
 import { expect, test } from 'vitest';
 import type { ApplicationKind, FloodKind } from './kinds.ts';
 import { runScenario, type Scenario } from './scenario.ts';
@@ -14,7 +14,7 @@ const HOLDER: ApplicationKind = {
 const FLOOD: FloodKind = {
   transport: 'binary',
   op: 'get',
-  connections: 300,
+  connections: 400,
   frameOps: 64,
   isOpenLoop: false,
   backsOff: false,
@@ -33,7 +33,10 @@ const USUAL: Scenario = {
 };
 
 test.each<[string, Partial<Scenario>]>([
-  ['many locks are renewed beside many small connections', { opsPerMs: 50 }],
+  [
+    'many locks are renewed beside many small connections',
+    { opsPerMs: 50, applications: [HOLDER, { ...HOLDER, ttlMs: 5_000 }] },
+  ],
   [
     'a caller within its rate limit waits through a pause of etcd',
     {

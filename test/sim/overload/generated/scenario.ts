@@ -127,6 +127,11 @@ class World {
     const { cluster } = world;
     await cluster.begin();
     for (const process of cluster.processes) world.equip(process);
+    // A real front runs for a while before its workers do, which looks like an outage to admission.
+    const threads = cluster.processes.flatMap(({ workers }) => workers.map(({ domain }) => domain));
+    for (const thread of threads) cluster.scheduler.pause(thread);
+    await runFor(cluster, 3 * LIMITS.healthSampleMs);
+    for (const thread of threads) cluster.scheduler.resume(thread);
     while (!cluster.processes.every(isReady)) await runFor(cluster, STEP_MS);
     return world;
   }
