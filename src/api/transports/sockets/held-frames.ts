@@ -7,6 +7,7 @@
  * - The rest waits in order.
  */
 import { isRenewal, Kind, PING } from '../../../platform/op.ts';
+import { IntMap } from '../../../platform/tables/int-map.ts';
 import type { FrameFormat, Sort } from '../../../protocol/frame-format.ts';
 import type { Flow, Verdict } from '../../admission/overload/flows.ts';
 import type { Overload } from '../../admission/overload/overload.ts';
@@ -77,9 +78,13 @@ export class HeldFrames {
   /** The frames of new work are numbered. Those from `taken` up to `next` wait. */
   private next = 0;
   private taken = 0;
-  /** The last frame that names each key. The older map is dropped when its frames, up to `newerFrom`, are gone. */
-  private newer: Map<number, number> | undefined;
-  private older: Map<number, number> | undefined;
+  /**
+   * The last frame that names each key, counted from 1 at the map's first frame. The older map is dropped when its
+   * frames, up to `newerFrom`, are gone.
+   */
+  private newer: IntMap | undefined;
+  private older: IntMap | undefined;
+  private olderFrom = 0;
   private newerFrom = 0;
   /** The last frame with a request that can concern any lock. */
   private anyLockIn = -1;
@@ -89,7 +94,7 @@ export class HeldFrames {
     const isTrusted = part === Part.upkeep;
     if (isTrusted && this.mustFollow(kind, key)) part = Part.work;
     if (part === Part.work) {
-      (this.newer ??= new Map()).set(key, this.next);
+      (this.newer ??= new IntMap()).set(key, this.next - this.newerFrom + 1);
       if (concernsAnyLock(kind)) this.anyLockIn = this.next;
     }
     requests[part]++;
@@ -168,7 +173,9 @@ export class HeldFrames {
   }
 
   private isNamed(key: number): boolean {
-    return (this.newer?.get(key) ?? this.older?.get(key) ?? -1) >= this.taken;
+    const { newer, older, taken } = this;
+    const inNewer = newer?.get(key) ?? 0;
+    return (inNewer > 0 ? this.newerFrom + inNewer : this.olderFrom + (older?.get(key) ?? 0)) > taken;
   }
 
   private submit(bytes: Uint8Array, part: number, flow: Flow): void {
@@ -202,6 +209,7 @@ export class HeldFrames {
     if (part === Part.work && ++this.taken >= this.newerFrom) {
       this.older = this.taken < this.next ? this.newer : undefined;
       this.newer = undefined;
+      this.olderFrom = this.newerFrom;
       this.newerFrom = this.next;
     }
     arrival.part = part === PINGS ? undefined : part;
