@@ -31,9 +31,17 @@ export async function openTunnel(proxy: URL, target: URL, signal: AbortSignal): 
     signal,
   });
   const [{ statusCode }, socket] = (await once(request.end(), 'connect')) as [http.IncomingMessage, Socket];
-  if (statusCode === 200) return isSecure(target) ? tls.connect({ socket, ...identityOf(target) }) : socket;
-  socket.destroy();
-  throw new Error(`the proxy ${proxy.origin} responded with status ${statusCode}`);
+  try {
+    if (statusCode !== 200) throw new Error(`the proxy ${proxy.origin} responded with status ${statusCode}`);
+    if (!isSecure(target)) return socket;
+    // A request that got the socket any sooner could report a failed handshake as a hang-up.
+    const secure = tls.connect({ socket, ...identityOf(target) }).on('error', () => socket.destroy());
+    await once(secure, 'secureConnect', { signal });
+    return secure;
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
 }
 
 /** Node gives them to its global agent when proxies are turned on, except that 24.0 to 24.4 tell only `fetch`. */
