@@ -16,7 +16,7 @@ import type { TermLoop } from './term-loop.ts';
 const PROGRESS_LOG_MS = 5_000;
 const TIMED_OUT = 'the handover timed out; the remaining slots will be taken over as after a crash';
 
-interface Shard extends ShardWith<'ownedSlots' | 'report'> {
+interface Shard extends ShardWith<'currentTerm' | 'ownedSlots' | 'report'> {
   readonly handovers: Handovers;
   readonly isSilent: boolean;
 }
@@ -71,7 +71,7 @@ export class Departure {
     handovers.isSuspended = true;
     if (fields.slots > 0 && !isHandedOver)
       report.log('warn', TIMED_OUT, undefined, { ...fields, cause: this.cause });
-    else if (fields.slots === 0 && this.loggedAt !== this.begunAt)
+    else if (fields.slots === 0 && this.shard.currentTerm !== undefined && this.loggedAt !== this.begunAt)
       report.log('info', 'all slots handed over');
     return isHandedOver || isSilent;
   }

@@ -54,10 +54,10 @@ export class SlotPlanner implements Placement {
 
   /**
    * @param process id of this worker's process
-   * @param stallMs how long a stopping process waits for its handovers to make progress
+   * @param patienceMs how long a stopping process waits for its handovers to make progress
    */
-  constructor(shard: Shard, process: string, stallMs: number) {
-    const leaving = Math.min(PACED_STOP_MS_MAX, stallMs / 2);
+  constructor(shard: Shard, process: string, patienceMs: number) {
+    const leaving = Math.min(PACED_STOP_MS_MAX, patienceMs / 2);
     // Nobody can reach the slots of an isolated worker, so they go at once.
     this.paceMs = { serving: LIMITS.pacedRebalanceMs, leaving, isolated: 0 };
     this.shard = shard;
