@@ -40,6 +40,13 @@ export interface ReplayResult {
   readonly early: number;
 }
 
+export type SlotOf = (slot: number) => Slot | undefined;
+
+interface Shortcut {
+  /** Is offered each new effect first. Returns true if the replay must not apply it. */
+  takes(slot: Slot, effect: Effect, now: number): boolean;
+}
+
 /**
  * Applies the new effects of the entry in bytes[at, end) to the slots that `slotOf`
  * knows. Rows stay unarmed (see `rearm`). The age of ended tokens counts from `now`.
@@ -51,8 +58,9 @@ export function replayEntry(
   bytes: Uint8Array,
   at: number,
   end: number,
-  slotOf: (slot: number) => Slot | undefined,
+  slotOf: SlotOf,
   now: number,
+  shortcut?: Shortcut,
 ): ReplayResult {
   let applied = 0;
   let early = 0;
@@ -63,7 +71,7 @@ export function replayEntry(
       early++;
       return;
     }
-    const contradiction = applyEffect(slot, effect, now);
+    const contradiction = shortcut?.takes(slot, effect, now) ? '' : applyEffect(slot, effect, now);
     if (contradiction !== '') {
       throw new JournalError(`effect ${effect.number} of slot ${effect.slot} ${contradiction}`, at);
     }

@@ -22,12 +22,22 @@ export const STANDBY_MUTATIONS: readonly Mutation[] = [
     ...BY_SEEDS,
   },
   {
+    name: 'a standby copy is served without its youngest claims',
+    file: TERM_COPY,
+    find: 'this.settle();\n    this.slots.delete',
+    replace: 'this.slots.delete',
+    ...BY_SEEDS,
+  },
+  {
     name: 'claims expire in a standby copy',
     file: TERM_COPY,
     find: 'this.nextSeq = slots.size === 0',
     replace:
       'for (const { slot } of slots.values()) rearm(slot, now, () => {}); this.nextSeq = slots.size === 0',
-    also: { find: 'import { replayEntry }', replace: 'import { rearm, replayEntry }' },
+    also: {
+      find: 'import { Slot }',
+      replace: "import { rearm } from '../../../lock/journal/replay.ts'; import { Slot }",
+    },
     ...BY_SEEDS,
   },
   {

@@ -107,6 +107,7 @@ export class Follower {
 
   private async update(seq: number, owned?: readonly StoredSlot[]): Promise<void> {
     this.behindSince ??= this.host.clock.now();
+    if (seq < this.copy.nextSeq && this.isFollowing) this.copy.settle();
     await this.catchUp(seq);
     if (owned !== undefined && this.isFollowing) {
       this.slotCount = owned.length;

@@ -6,7 +6,7 @@
  */
 import { loadCheckpoint } from '../../../lock/journal/checkpoint.ts';
 import { readEffects } from '../../../lock/journal/effects.ts';
-import { replayEntry } from '../../../lock/journal/replay.ts';
+import { YoungClaims } from '../../../lock/journal/young-claims.ts';
 import { Slot } from '../../../lock/slot.ts';
 import { type Arena, Arenas } from '../../../lock/table/arena.ts';
 import { SummaryField } from '../../../lock/table/slot-summary.ts';
@@ -30,6 +30,7 @@ export class TermCopy {
   private readonly states: (Slot | undefined)[];
   private readonly summaries: DataView;
   private readonly changedInSeq: Float64Array;
+  private young: YoungClaims | undefined;
 
   /** @param slots the number of slots in the cluster */
   constructor(slots: number, endedKeepMs: number) {
@@ -69,6 +70,7 @@ export class TermCopy {
 
   private insert(copy: SlotCopy, from: number): void {
     const { slot } = copy;
+    this.settle();
     this.nextSeq = Math.min(this.nextSeq, from);
     this.newestSeq = Math.max(this.newestSeq, from - 1);
     this.slots.set(slot.number, copy);
@@ -92,7 +94,8 @@ export class TermCopy {
       if (changedInSeq[number] < seq) changedInSeq[number] = seq;
       return states[number];
     };
-    if (replayEntry(entry, 0, entry.length, slotOf, now).early > 0) {
+    this.young ??= new YoungClaims(states);
+    if (this.young.replay(entry, slotOf, now).early > 0) {
       readEffects(entry, 0, entry.length, ({ slot, number }) => {
         if (number > (states[slot]?.counter ?? Infinity)) this.drop(slot);
       });
@@ -101,12 +104,18 @@ export class TermCopy {
     this.newestSeq = Math.max(this.newestSeq, seq);
   }
 
+  /** Adds the claims that `apply` has deferred. @throws JournalError; all copies must be dropped then */
+  settle(): void {
+    this.young?.settle();
+  }
+
   forgetEndedTokens(now: number): void {
     for (const { slot } of this.slots.values()) slot.forgetEnded(now);
   }
 
   /** Removes a copy without freeing it, because the worker is going to serve it. */
   promote({ slot }: SlotCopy): void {
+    this.settle();
     this.slots.delete(slot.number);
     this.states[slot.number] = undefined;
     this.promotedArenas.add(slot.arena);
