@@ -181,7 +181,7 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
   const { listener, notice } = chooseListener(settings.front, starting, secrets.certificate);
   const lock = new DataFolderLock(settings.data, log);
   lock.acquireFor(shardsFile.shards);
-  sizeHeaps(settings.workers);
+  sizeHeaps();
   // The threads load their code while the shards are opened.
   const pool =
     settings.role === 'gateway'

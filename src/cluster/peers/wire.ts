@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { LIMITS } from '../../platform/limits.ts';
+import { freeReadBuffers } from '../../platform/resources/socket-buffers.ts';
 import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../../protocol/masked-header.ts';
 
 /** One connection to a peer. It is never reused after it breaks. */
@@ -58,6 +59,7 @@ class WebSocketWire implements Wire {
       // The handshake of the link proves that the certificate belongs to the peer (handshake.ts).
       rejectUnauthorized: false,
       perMessageDeflate: false,
+      autoPong: false,
       maxPayload: FRAME_BYTES_MAX,
       handshakeTimeout: LIMITS.peerSilenceMs,
       skipUTF8Validation: true,
@@ -73,7 +75,10 @@ class WebSocketWire implements Wire {
       const shown = tls ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
       this.certificate = shown && createHash('sha256').update(shown.raw).digest();
     });
-    this.ws.on('open', () => this.isClosed || events.opened());
+    this.ws.on('open', () => {
+      freeReadBuffers(this.ws, this.socket!);
+      if (!this.isClosed) events.opened();
+    });
     this.ws.on('message', (data, isBinary) => {
       if (this.isClosed) return;
       if (isBinary) return events.message(data as Buffer<ArrayBuffer>);

@@ -71,6 +71,10 @@ const FILTER_SHARE = 0.9;
 /** Times are stored as milliseconds after `origin`. The origin moves when they exceed this value. */
 const ORIGIN_MS_MAX = 2 ** 31 - 1;
 
+/** Under a steady load, an array is repacked through this one. Replaced arrays would need full garbage collections. */
+let scratch: Int32Array<ArrayBuffer> | undefined;
+const SCRATCH_WORDS = 2 ** 20;
+
 const NONE = new Int32Array(0);
 
 export class EndedTokens {
@@ -348,7 +352,7 @@ export class EndedTokens {
     rings[ring + FIRST] = 0;
   }
 
-  /** Copies all rings into a new array, each with headroom. The ring `growing` is placed last; -1 = none. */
+  /** Places all rings anew, each with headroom. The ring `growing` is placed last; -1 = none. */
   private repack(growing: number): void {
     const { rings } = this;
     const order: number[] = [];
@@ -361,16 +365,18 @@ export class EndedTokens {
     const entries = order.reduce((sum, ring) => sum + capacityFor(rings[ring + COUNT]), 0);
     let size = ENTRY_WORDS * Math.ceil(GROWTH * entries);
     // If other rings have shrunk, their space is enough.
-    if (ENTRY_WORDS * entries * Math.sqrt(GROWTH) <= this.words.length)
-      size = Math.min(size, this.words.length);
-    const target = new Int32Array(size);
+    if (growing >= 0 && ENTRY_WORDS * entries * Math.sqrt(GROWTH) <= this.words.length)
+      size = this.words.length;
+    const isInPlace = size === this.words.length && size <= SCRATCH_WORDS;
+    const target = isInPlace ? (scratch ??= new Int32Array(SCRATCH_WORDS)) : new Int32Array(size);
     this.top = 0;
     for (const ring of order) {
       this.moveRing(ring, target, this.top);
       rings[ring + CAPACITY] = capacityFor(rings[ring + COUNT]);
       this.top += ENTRY_WORDS * rings[ring + CAPACITY];
     }
-    this.words = target;
+    if (isInPlace) this.words.set(target.subarray(0, this.top));
+    else this.words = target;
   }
 
   /** Calls `visit` with the position in `words` of every entry. */

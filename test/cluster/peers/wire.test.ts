@@ -148,7 +148,7 @@ test('a frame is copied, so its bytes can be reused at once', async () => {
   const received: Buffer[] = [];
   const { address } = await listenWith({
     open() {},
-    message: (_, message) => void received.push(Buffer.from(Buffer.from(message))),
+    message: (_, message) => void received.push(Buffer.from(Buffer.from(new Uint8Array(message)))),
   });
   const wire = await new Promise<Wire>((resolve) => {
     const opened: Wire = openWebSocket(address, { opened: () => resolve(opened), message() {}, closed() {} });

@@ -4,23 +4,27 @@ import { expect, test } from 'vitest';
 
 const MiB = 1024 * 1024;
 const MODULE = new URL('../../../dist/platform/v8/heap-sizes.js', import.meta.url).href;
+/** Objects that survive make V8 enlarge the young generation. */
 const IN_THREAD = `
-  const space = require('v8').getHeapSpaceStatistics().find((one) => one.space_name === 'new_space');
-  console.log(space.space_used_size + space.space_available_size);`;
+  const size = () => {
+    const space = require('v8').getHeapSpaceStatistics().find((one) => one.space_name === 'new_space');
+    return space.space_used_size + space.space_available_size;
+  };
+  const first = size();
+  globalThis.kept = Array.from({ length: 800_000 }, (_, i) => ({ i }));
+  console.log(first + ' ' + size());`;
 
-/** The capacity of the young generation of a thread that starts after `sizeHeaps`. */
-async function youngMiB(limitMiB: number, ...flags: string[]): Promise<number> {
-  const script = `import('${MODULE}').then(({ sizeHeaps }) => {
-    sizeHeaps(1, ${limitMiB * MiB});
-    new (require('worker_threads').Worker)(${JSON.stringify(IN_THREAD)}, { eval: true });
+/** The capacity of a worker's young generation, at its start and after it has been busy. */
+async function youngMiB(...flags: string[]): Promise<number[]> {
+  const script = `import('${MODULE}').then(({ sizeHeaps, WORKER_HEAP }) => {
+    sizeHeaps();
+    new (require('worker_threads').Worker)(${JSON.stringify(IN_THREAD)}, { eval: true, resourceLimits: WORKER_HEAP });
   });`;
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, '-e', script]);
-  return Math.round(Number(stdout) / MiB);
+  return stdout.split(' ').map((bytes) => Math.round(Number(bytes) / MiB));
 }
 
-test('a worker starts with a large young generation, unless memory is short or the user has sized it', async () => {
-  const sizes = [youngMiB(2_048), youngMiB(512), youngMiB(2_048, '--min-semi-space-size=4')];
-  const [ample, short, given] = await Promise.all(sizes);
-  expect([ample, given]).toEqual([16, 4]);
-  expect(short).toBeLessThan(4);
+test("a worker's young generation has a fixed size, unless the user has chosen another", async () => {
+  expect(await youngMiB()).toEqual([8, 8]);
+  expect(await youngMiB('--min-semi-space-size=4', '--max-semi-space-size=4')).toEqual([4, 4]);
 });

@@ -73,6 +73,15 @@ export interface Handshake<Data> {
   accept(this: void, data: Data, protocol: string, requestId: string): void;
 }
 
+/** A message in the form that its listener has, so that neither needs a copy. */
+export type Payload = ArrayBuffer | Uint8Array<ArrayBuffer>;
+
+export function bytesOf(payload: Payload): Uint8Array<ArrayBuffer> {
+  return ArrayBuffer.isView(payload)
+    ? new Uint8Array(payload.buffer, payload.byteOffset, payload.length)
+    : new Uint8Array(payload);
+}
+
 /** The limits and handlers of the WebSockets at one path. Payloads are valid only during the call. */
 export interface SocketRoute<Data> {
   /** A longer message closes the connection. */
@@ -83,7 +92,7 @@ export interface SocketRoute<Data> {
   readonly idleSeconds: number;
   upgrade(response: HttpResponse, request: HttpRequest, handshake: Handshake<Data>): void;
   open(this: void, socket: WebSocket<Data>): void;
-  message(this: void, socket: WebSocket<Data>, message: ArrayBuffer, isBinary: boolean): void;
+  message(this: void, socket: WebSocket<Data>, message: Payload, isBinary: boolean): void;
   pong(this: void, socket: WebSocket<Data>, payload: ArrayBuffer): void;
   /** The kernel has accepted bytes that were buffered. */
   drain(this: void, socket: WebSocket<Data>): void;

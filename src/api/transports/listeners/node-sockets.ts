@@ -1,6 +1,7 @@
 /** The WebSockets of one route, served by `ws`, with the methods that the front end calls. */
 import type { IncomingMessage } from 'node:http';
 import { type WebSocket as WsSocket, WebSocketServer } from 'ws';
+import { FREED_BYTES_MIN, freeBuffer, freeReadBuffers } from '../../../platform/resources/socket-buffers.ts';
 import { SendResult, type SocketRoute, type WebSocket } from './listener.ts';
 import { arrayBufferOf } from './node-http.ts';
 
@@ -23,6 +24,7 @@ export class NodeSockets<Data> {
     this.server = new WebSocketServer({
       noServer: true,
       clientTracking: false,
+      autoPong: false,
       maxPayload: route.messageBytesMax,
     });
     const checkAll = (): void => this.sockets.forEach((socket) => socket.checkIdle());
@@ -75,13 +77,14 @@ class NodeSocket<Data> implements WebSocket<Data> {
     this.data = data;
     this.route = route;
     this.open = open.add(this);
-    ws.on('message', (message: Buffer, isBinary) => {
-      if (this.heard()) route.message(this, arrayBufferOf(message), isBinary);
+    freeReadBuffers(ws, socket);
+    ws.on('message', (message: Buffer<ArrayBuffer>, isBinary) => {
+      if (this.heard()) route.message(this, message, isBinary);
     });
     ws.on('pong', (payload) => {
       if (this.heard()) route.pong(this, arrayBufferOf(payload));
     });
-    // ws responds to pings by itself, and those responses must not pile up either.
+    // The responses to pings must not pile up either.
     ws.on('ping', () => {
       if (this.heard() && this.isFull()) this.close();
     });
@@ -96,7 +99,17 @@ class NodeSocket<Data> implements WebSocket<Data> {
 
   send(message: Uint8Array, isBinary: boolean): number {
     if (this.isFull()) return SendResult.dropped;
-    this.ws.send(Buffer.from(message), isBinary ? BINARY : TEXT, this.written);
+    const options = isBinary ? BINARY : TEXT;
+    if (message.length < FREED_BYTES_MIN) this.ws.send(Buffer.from(message), options, this.written);
+    else {
+      const copy = Buffer.allocUnsafeSlow(message.length);
+      copy.set(message);
+      this.ws.send(copy, options, (error) => {
+        // A write that has failed may still refer to its buffer.
+        if (!error && !this.connection.destroyed) freeBuffer(copy);
+        this.written();
+      });
+    }
     this.isBuffering = this.getBufferedAmount() > 0;
     return this.isBuffering ? SendResult.buffered : SendResult.sent;
   }

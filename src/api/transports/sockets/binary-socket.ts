@@ -31,6 +31,7 @@ import { FAILURE_STATUS_MIN } from '../failures.ts';
 import type { Coordinator } from '../../multi-step/coordination.ts';
 import { coordinatorOf } from '../../multi-step/coordinators.ts';
 import type { WorkFlow } from '../../admission/overload/flows.ts';
+import { bytesOf, type Payload } from '../listeners/listener.ts';
 import { HeldFrames } from './held-frames.ts';
 import { OpenSpans } from './open-spans.ts';
 import { QueuedWaits } from './silent-waiters.ts';
@@ -114,7 +115,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   /** Handles a frame. Its memory is only valid during the call. */
-  message(message: ArrayBuffer, isBinary: boolean): void {
+  message(message: Payload, isBinary: boolean): void {
     this.queued.heard();
     if (this.arrival.identity.revoked) return this.writer.end(1008, this.arrival.identity.endReason);
     if (!isBinary) return this.rejectFrame('bad_request', 'this socket accepts only binary frames', 1003);
@@ -123,7 +124,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     }
     this.held.arrive();
     if (this.writer.closed) return;
-    const frame = new Uint8Array(message);
+    const frame = bytesOf(message);
     const bytes = viewable(frame);
     const view = viewOf(bytes);
     const count = countRequests(view, frame.length);

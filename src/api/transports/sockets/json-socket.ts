@@ -30,6 +30,7 @@ import type { Connection } from '../../connections/connections.ts';
 import { describeRequest, FAILURE_STATUS_MIN } from '../failures.ts';
 import type { Coordinator } from '../../multi-step/coordination.ts';
 import { coordinatorOf } from '../../multi-step/coordinators.ts';
+import { bytesOf, type Payload } from '../listeners/listener.ts';
 import { HeldFrames } from './held-frames.ts';
 import { JsonOutbox } from './json-outbox.ts';
 import {
@@ -114,11 +115,11 @@ export class JsonSocket implements Connection, RequestHost {
     this.queued = new QueuedWaits(context.silentWaiters, writer, requestId);
   }
 
-  message(message: ArrayBuffer, isBinary: boolean): void {
+  message(message: Payload, isBinary: boolean): void {
     this.queued.heard();
     if (this.arrival.identity.revoked) return this.writer.end(1008, this.arrival.identity.endReason);
     this.flushing = true;
-    this.receive(new Uint8Array(message), isBinary);
+    this.receive(bytesOf(message), isBinary);
     this.flush();
   }
 

@@ -48,6 +48,7 @@ import { readQuery } from '../../../protocol/binary/queries.ts';
 import type { Connection, Connections } from '../../connections/connections.ts';
 import type { FlowName } from '../../admission/overload/flows.ts';
 import type { Overload } from '../../admission/overload/overload.ts';
+import { bytesOf, type Payload } from '../listeners/listener.ts';
 import { ForwardedWaits } from './forwarded-waits.ts';
 
 /** The sending side of the socket, real or simulated. Nothing is sent after `gone`. */
@@ -171,16 +172,17 @@ export class PeerSocket implements Connection {
   }
 
   /** Handles a frame. Its memory is only valid during the call. */
-  message(message: ArrayBuffer, isBinary: boolean): void {
+  message(message: Payload, isBinary: boolean): void {
     if (this.state === 'closed') return;
     if (!isBinary) return this.finish(1003, 'only binary frames are allowed between processes');
     if (message.byteLength > PEER_FRAME_BYTES_MAX) return this.finish(1009, 'the frame is too large');
     const now = this.context.clock.now();
     this.heardAt = now;
-    const bytes = new Uint8Array(message);
+    const bytes = bytesOf(message);
     if (this.state === 'handshake') return this.handshake(bytes, now);
     const { reader } = this;
-    if (!reader.begin(bytes, new DataView(message), op)) return this.finish(1007, 'the frame is malformed');
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    if (!reader.begin(bytes, view, op)) return this.finish(1007, 'the frame is malformed');
     if (!this.acknowledge(reader.seenRejections))
       return this.finish(1007, 'the frame acknowledges rejections that were never sent');
     if (reader.wanted !== undefined) this.want(reader.wanted);

@@ -15,6 +15,7 @@ import type {
   HttpRequest,
   HttpResponse,
   Listener,
+  Payload,
   SocketRoute,
   WebSocket,
 } from '../listeners/listener.ts';
@@ -27,7 +28,7 @@ import type { SocketContext } from './socket-context.ts';
 
 interface Socket {
   /** Handles a frame. Its memory is only valid during the call. */
-  message(message: ArrayBuffer, isBinary: boolean): void;
+  message(message: Payload, isBinary: boolean): void;
   closed(): void;
   /** Only for clients. */
   ponged?(payload: ArrayBuffer): void;
@@ -311,7 +312,7 @@ export class WebSockets {
     this.open.add(data);
   }
 
-  private received(ws: WebSocket<SocketData>, message: ArrayBuffer, isBinary: boolean): void {
+  private received(ws: WebSocket<SocketData>, message: Payload, isBinary: boolean): void {
     const data = ws.getUserData();
     data.isHeard = true;
     countMessage();

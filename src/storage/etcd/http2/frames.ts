@@ -46,7 +46,7 @@ export class FrameReader {
   type = 0;
   flags = 0;
   stream = 0;
-  /** The payload is `bytes[at, end)`. It is valid until the next call of `add`. */
+  /** The payload is `bytes[at, end)`. It is valid until the next call of `next`. */
   bytes: Uint8Array = NOTHING;
   at = 0;
   end = 0;
@@ -60,16 +60,15 @@ export class FrameReader {
 
   /** Only call this after `next` has returned false. */
   add(chunk: Uint8Array): void {
-    const rest = this.bytes;
-    if (rest.length === 0) {
-      this.bytes = chunk;
-      return;
-    }
+    this.bytes = this.bytes.length === 0 ? chunk : this.join(this.bytes, chunk);
+  }
+
+  private join(rest: Uint8Array, chunk: Uint8Array): Uint8Array {
     const length = rest.length + chunk.length;
     if (length > this.joined.length) this.joined = new Uint8Array(2 * length);
-    this.bytes = this.joined.subarray(0, length);
-    this.bytes.set(rest);
-    this.bytes.set(chunk, rest.length);
+    this.joined.set(rest);
+    this.joined.set(chunk, rest.length);
+    return this.joined.subarray(0, length);
   }
 
   /**
@@ -95,7 +94,7 @@ export class FrameReader {
         return true;
       }
     }
-    this.bytes = at === bytes.length ? NOTHING : Buffer.from(bytes.subarray(at));
+    this.bytes = at === bytes.length ? NOTHING : this.join(bytes.subarray(at), NOTHING);
     this.offset = 0;
     return false;
   }

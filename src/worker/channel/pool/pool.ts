@@ -18,6 +18,7 @@ import type { TransferListItem } from 'node:worker_threads';
 import { Piscina, queueOptionsSymbol } from 'piscina';
 import type { Quota } from '../../../platform/config/access/allowances.ts';
 import { type EvictionCause, WorkerCounters } from '../../../platform/metrics/counters.ts';
+import { WORKER_HEAP } from '../../../platform/v8/heap-sizes.ts';
 import { endWarmUp } from '../../../platform/v8/warm-up.ts';
 import { Buffers } from '../buffers.ts';
 import { MainEnd } from '../channel.ts';
@@ -74,6 +75,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
       idleTimeout: Infinity,
       atomics: 'disabled',
       recordTiming: false,
+      resourceLimits: WORKER_HEAP,
       loadBalancer: (task, threads) => {
         const { worker } = task[queueOptionsSymbol] as WorkerOption;
         return threads.find((thread) => thread.id === this.threads[worker]) ?? null;

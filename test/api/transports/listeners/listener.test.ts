@@ -43,7 +43,7 @@ async function start(chosen: Listener, route: Partial<SocketRoute<object>> = {})
     idleSeconds: 120,
     upgrade: (_response, _request, { accept }) => accept({}, '', 'id-1'),
     open: (socket) => void sockets.push(socket),
-    message: (_socket, message) => void own.push(`message ${Buffer.from(message)}`),
+    message: (_socket, message) => void own.push(`message ${Buffer.from(new Uint8Array(message))}`),
     pong: () => void own.push('pong'),
     drain: () => void own.push('drain'),
     close: () => void own.push('close'),
