@@ -1,5 +1,5 @@
 /**
- * Copies, compares and searches short byte ranges such as names and tokens, four bytes at a time. This takes
+ * Copies, compares and searches short byte ranges such as names and tokens, a word at a time. This takes
  * a third of the time of a bytewise loop, and `set` with a `subarray` is slower than either.
  */
 
@@ -28,13 +28,20 @@ function switchView(bytes: Uint8Array): void {
 
 /** The two ranges must not overlap. Returns the offset after the copy. */
 export function copyWords(from: DataView, at: number, length: number, to: DataView, toAt: number): number {
-  const last = length - 4;
-  if (last < 0) for (let i = 0; i < length; i++) to.setUint8(toAt + i, from.getUint8(at + i));
-  else {
-    for (let i = 0; i < last; i += 4) to.setInt32(toAt + i, from.getInt32(at + i, true), true);
-    // The last word may overlap the one before it.
-    to.setInt32(toAt + last, from.getInt32(at + last, true), true);
+  const last = length - 8;
+  if (last < 0) return copyEachByte(from, at, length, to, toAt);
+  // The last word may overlap the one before it.
+  for (let i = 0; ; i = Math.min(i + 8, last)) {
+    const word = from.getFloat64(at + i, true);
+    // Every other number keeps its bits. A BigInt would be several times slower on Node 20.
+    if (Number.isNaN(word)) return copyEachByte(from, at, length, to, toAt);
+    to.setFloat64(toAt + i, word, true);
+    if (i === last) return toAt + length;
   }
+}
+
+function copyEachByte(from: DataView, at: number, length: number, to: DataView, toAt: number): number {
+  for (let i = 0; i < length; i++) to.setUint8(toAt + i, from.getUint8(at + i));
   return toAt + length;
 }
 

@@ -69,8 +69,13 @@ export function checkPrintableName(bytes: Uint8Array, at: number, length: number
 export function checkToken(bytes: Uint8Array, at: number, length: number): string {
   if (length === UUID_BYTES) return '';
   if (length < LIMITS.tokenBytesMin || length > LIMITS.tokenBytesMax) return TOKEN;
-  for (let i = at; i < at + length; i++) if (TOKEN_CHARACTERS[bytes[i]] === 0) return TOKEN;
-  return '';
+  const view = viewOf(bytes);
+  const last = at + length - 4;
+  for (let i = at; ; i = Math.min(i + 4, last)) {
+    const word = view.getInt32(i, true);
+    if ((TOKEN_PAIRS[word & 0xffff] & TOKEN_PAIRS[word >>> 16]) === 0) return TOKEN;
+    if (i === last) return '';
+  }
 }
 
 /** Session ids have the same format as lock tokens, and the same stored form. */
@@ -213,9 +218,9 @@ export function decodeText(bytes: Uint8Array, at: number, length: number): strin
   return text;
 }
 
-const TOKEN_CHARACTERS = new Uint8Array(256);
-for (const character of 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._~-') {
-  TOKEN_CHARACTERS[character.charCodeAt(0)] = 1;
-}
+const TOKEN_ALPHABET = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._~-');
+/** 1 for each two bytes that are both in the alphabet. */
+const TOKEN_PAIRS = new Uint8Array(2 ** 16);
+for (const low of TOKEN_ALPHABET) for (const high of TOKEN_ALPHABET) TOKEN_PAIRS[(high << 8) | low] = 1;
 
 const HEX_PAIRS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));

@@ -28,6 +28,16 @@ it('copies exactly the bytes of a range, and notices a difference in any of them
   fc.assert(property);
 });
 
+it.each(['010000000000f07f', 'ffffffffffffffff', '0000000000000080', '0100000000000000'])(
+  'copies %s, which is no ordinary floating-point number',
+  (word) => {
+    const text = Buffer.from(`6162636465666768${word}69`, 'hex');
+    const copy = Buffer.alloc(text.length);
+    copyWords(viewOf(text), 0, text.length, viewOf(copy), 0);
+    expect(copy).toEqual(text);
+  },
+);
+
 it('skips to the first word that contains the byte, or to the trailing bytes', () => {
   // The likely false positives are neighbouring values, bytes that cause a borrow, and bytes that differ in
   // the top bit.

@@ -104,8 +104,9 @@ export function writeRecord(batch: BatchBytes, op: Op): void {
   view.setUint32(at + ORIGIN, op.origin, true);
   const source = viewOf(op.bytes);
   let to = at + KEY;
-  to = copyWords(source, op.keyAt, op.keyLength, view, to);
-  to = copyWords(source, op.tokenAt, op.tokenLength, view, to);
+  const tokenFollows = op.tokenAt === op.keyAt + op.keyLength;
+  to = copyWords(source, op.keyAt, op.keyLength + (tokenFollows ? op.tokenLength : 0), view, to);
+  if (!tokenFollows) to = copyWords(source, op.tokenAt, op.tokenLength, view, to);
   if (op.ownerLength > 0) to = copyWords(source, op.ownerAt, op.ownerLength, view, to);
   if (op.metadataLength > 0) to = copyWords(source, op.metadataAt, op.metadataLength, view, to);
   if (!isPlain) to = writeMore(batch, op, to);
