@@ -127,14 +127,14 @@ export const LIMITS = {
   backlogOpsMax: 8_192,
   /** Ops that the main thread admits in one event-loop turn: about 3 ms. */
   turnOpsMax: 4_096,
-  /** A process that forwards admits fewer. A forward costs more, and waits for several turns. */
-  forwardingTurnOpsMax: 1_024,
+  /** While shedding, turns are shorter, although that costs throughput. A light caller's forward waits for several. */
+  shedTurnOpsMax: 1_024,
   /** A shard or link that has not responded for this long is down, and its ops no longer count as a backlog. */
   outageAfterMs: 1_000,
   /** Open ops of a process, from which on frames wait while no destination works. */
   stalledOpsMax: 2_048,
   /** Forwards that may be on their way to a nearby owner: from all senders together, and at least from each. */
-  unreadForwardsMax: 1_024,
+  unreadForwardsMax: 2_048,
   unreadForwardsMin: 32,
   /** More may be on their way for each further millisecond of a link's round trip. */
   forwardsPerMs: 256,
@@ -204,11 +204,6 @@ export const LIMITS = {
   knownSessionSlotsMax: 131_072,
   /** Size at which a batch is sealed before the event-loop turn ends. */
   batchSealBytes: 128 * KiB,
-  /**
-   * A batch for an idle worker is sealed at about 100 ops, which keeps the worker busy while the front fills
-   * the next batch.
-   */
-  batchIdleWorkerBytes: 8 * KiB,
   /**
    * Batches in flight per worker. The next batch is sent when the worker picks one up or when it is full, so
    * a busy worker receives a few large batches.

@@ -2,6 +2,7 @@
 import { copyWords, partialWord, viewOf } from '../platform/byte-ranges.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, Op, PING } from '../platform/op.ts';
+import { readOptions } from './binary/options.ts';
 import { parseRequest, REQUEST_LAYOUT } from './binary/request.ts';
 import { ANONYMOUS } from './caller.ts';
 import { type Fields, SOCKET_OPS } from './json/fields.ts';
@@ -11,9 +12,9 @@ import { scan, ScannedText } from './json/scan.ts';
  * Returns the part, a small number, to which a request belongs.
  *
  * @param kind 0 if it is unknown
- * @param key a hash that is equal for all requests of a socket that name the same lock or session
+ * @param key computes a hash that is equal for all requests of a socket that name the same lock or session
  */
-export type Sort = (kind: number, key: number) => number;
+export type Sort = (kind: number, key: () => number) => number;
 
 export interface FrameFormat {
   /** Calls `sort` for each request, in order. A malformed frame counts as one request. */
@@ -30,7 +31,7 @@ const parts = new Uint8Array(LIMITS.frameBytesMax / 8);
 const target = new Uint8Array(LIMITS.frameBytesMax);
 const targetView = new DataView(target.buffer);
 const op = new Op();
-const { FIXED_BYTES, Flag } = REQUEST_LAYOUT;
+const { FIXED_BYTES, Flag, OPTIONAL_LENGTHS_BYTES } = REQUEST_LAYOUT;
 
 /** Has 30 bits, so that V8 stores it without an allocation. */
 function hashOf(bytes: DataView, from: number, end: number): number {
@@ -48,11 +49,9 @@ export const BINARY_FRAMES: FrameFormat = {
   split(frame, sort) {
     source.set(frame);
     length = frame.length;
-    for (let at = 0, end = 0, i = 0; at < length; at = end) {
-      end = at + view.getUint16(at, true);
-      const kind = source[at + 2];
-      parts[i++] = sort(kind, binaryKey(kind, at, end));
-    }
+    let at = 0;
+    const key = (): number => binaryKey(source[at + 2], at, at + view.getUint16(at, true));
+    for (let i = 0; at < length; at += view.getUint16(at, true)) parts[i++] = sort(source[at + 2], key);
   },
   join(part) {
     let to = 0;
@@ -65,15 +64,16 @@ export const BINARY_FRAMES: FrameFormat = {
 };
 
 function binaryKey(kind: number, at: number, end: number): number {
-  if (kind >= Kind.acquire && kind <= Kind.get && (source[at + 3] & Flag.optional) === 0) {
-    const nameAt = at + FIXED_BYTES[kind];
-    if (nameAt > end) return 0;
+  if (kind >= Kind.acquire && kind <= Kind.get) {
+    let nameAt = at + FIXED_BYTES[kind];
+    if (source[at + 3] & Flag.optional) nameAt = readOptions(view, nameAt, end, op) + OPTIONAL_LENGTHS_BYTES;
+    if (nameAt < at + FIXED_BYTES[kind] || nameAt > end) return 0;
     const nameLength = view.getUint16(at + (kind <= Kind.renew ? 12 : 8), true);
     return hashOf(view, nameAt, Math.min(end, nameAt + nameLength));
   }
   // Parsing changes the bytes, so it gets a copy.
   copyWords(view, at, end - at, targetView, 0);
-  // The key is also set if the parser stops at an Idempotency-Key, but that of a malformed request can lie anywhere.
+  // The key of a malformed request can lie anywhere.
   parseRequest(target, targetView, 0, op, ANONYMOUS, undefined, true);
   return hashOf(
     viewOf(op.bytes),
@@ -92,16 +92,14 @@ export const JSON_FRAMES: FrameFormat = {
     source.set(frame);
     length = frame.length;
     if (scan.read(frame, true)) {
-      for (let i = 0; i < scan.count; i++) {
-        const key = hashOf(view, scan.from(i, NAME), scan.to(i, NAME));
-        parts[i] = sort(scan.kind(i), key);
-      }
+      let i = 0;
+      const key = (): number => hashOf(view, scan.from(i, NAME), scan.to(i, NAME));
+      for (; i < scan.count; i++) parts[i] = sort(scan.kind(i), key);
       return;
     }
     for (const [i, request] of parseJson().entries()) {
       const { op: name, name: lock, sessionId } = (request ?? {}) as Fields;
-      const key = hashOfString(lock ?? sessionId);
-      parts[i] = sort(JSON_KINDS.get(name) ?? 0, key);
+      parts[i] = sort(JSON_KINDS.get(name) ?? 0, () => hashOfString(lock ?? sessionId));
     }
   },
   join(part) {

@@ -10,7 +10,7 @@ const parse = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString()) a
 /** Assigns the requests to the parts 0 and 1 in turns. */
 function split(format: FrameFormat, frame: Uint8Array | string) {
   const found: { kind: number; key: number }[] = [];
-  format.split(Buffer.from(frame), (kind, key) => (found.push({ kind, key }) - 1) % 2);
+  format.split(Buffer.from(frame), (kind, key) => (found.push({ kind, key: key() }) - 1) % 2);
   return found;
 }
 

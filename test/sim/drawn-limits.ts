@@ -102,10 +102,9 @@ export function setPlaceLimits(slots: number): void {
 
 /** Makes a few ops an overload. overload/ tests the rules with the real limits. */
 export function setOverloadLimits(random: Random): void {
-  limits.backlogOpsMax = limits.turnOpsMax = random.pick([1, 3]);
+  limits.backlogOpsMax = limits.turnOpsMax = limits.shedTurnOpsMax = random.pick([1, 3]);
   limits.unreadForwardsMin = limits.unreadForwardsMax = 4;
   limits.forwardsPerMs = 0;
-  limits.forwardingTurnOpsMax = limits.turnOpsMax;
   limits.lightOpsMax = random.pick([0, 2]);
   limits.queuedOpsMax = random.pick([8, 100]);
   validateLimits(limits);
@@ -140,7 +139,7 @@ export function widenLimits(): void {
   limits.waitingOpsMax = DEFAULTS.waitingOpsMax;
   const { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax } = DEFAULTS;
   Object.assign(limits, { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax });
-  limits.forwardingTurnOpsMax = DEFAULTS.forwardingTurnOpsMax;
+  limits.shedTurnOpsMax = DEFAULTS.shedTurnOpsMax;
   limits.waitersMax = DEFAULTS.waitersMax;
   limits.slotBytesMax = DEFAULTS.slotBytesMax;
   limits.peerBacklogBytesMax = 16 * 1024 * 1024;

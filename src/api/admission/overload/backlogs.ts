@@ -62,10 +62,6 @@ export class Backlogs {
     };
   }
 
-  get turnOpsMax(): number {
-    return this.sources.peers.backlogs.size > 0 ? LIMITS.forwardingTurnOpsMax : LIMITS.turnOpsMax;
-  }
-
   fillAt(slot: number): number {
     const { routing, peers } = this.sources;
     const worker = routing.workerOf(slot);

@@ -67,7 +67,7 @@ export class Overload {
     this.isPolling = false;
     this.drain();
     if (!this.isShedding) return;
-    const opsMax = Math.max(LIMITS.shedQueuedOpsMax, this.work.ops - this.settings.backlogs.turnOpsMax);
+    const opsMax = Math.max(LIMITS.shedQueuedOpsMax, this.work.ops - LIMITS.turnOpsMax);
     if (this.work.ops > opsMax) this.shed(this.work, 'queue_full', () => this.work.ops > opsMax);
   };
 
@@ -104,6 +104,14 @@ export class Overload {
   decide(flow: Flow, count: number): Verdict | undefined {
     if (flow instanceof WorkFlow && flow.upkeep.first !== undefined) return undefined;
     return this.queueOf(flow).isAhead(flow) ? this.reserve(flow, count) : undefined;
+  }
+
+  /** Whether new work is shed as it arrives, which costs much less than holding it first. */
+  shedsAtOnce(flow: Flow): boolean {
+    const isFull = this.isShedding && this.work.ops >= LIMITS.shedQueuedOpsMax && flow.first !== undefined;
+    const sheds = isFull && !flow.isLight && !this.work.hasMuchHeavier(flow);
+    this.hasShed ||= sheds;
+    return sheds;
   }
 
   hold(flow: Flow, requests: Waiting): void {
@@ -181,8 +189,8 @@ export class Overload {
 
   /** If the main thread is the bottleneck, no worker has a backlog. Short turns let it read all sockets anyway. */
   private fullShare(headroom: number): number {
-    const { backlogs } = this.settings;
-    return this.turnOps >= headroom * backlogs.turnOpsMax ? 1 : backlogs.shareFilledTo(headroom);
+    const opsMax = this.isShedding ? LIMITS.shedTurnOpsMax : LIMITS.turnOpsMax;
+    return this.turnOps >= headroom * opsMax ? 1 : this.settings.backlogs.shareFilledTo(headroom);
   }
 
   private addToTurn(count: number): void {
@@ -218,8 +226,10 @@ export class Overload {
     if (flow === undefined) return false;
     let served = 0;
     while (flow.first !== undefined && served < QUANTUM_OPS) {
-      const { count } = flow.first;
-      const verdict = this.reserve(flow, count);
+      const { count, receivedAt } = flow.first;
+      // It could time out on its way, which costs far more than a rejection.
+      const isTooOld = this.isShedding && receivedAt < this.sweptAt - this.load.patienceMs;
+      const verdict = isTooOld ? 'queue_timeout' : this.reserve(flow, count);
       if (verdict === undefined) break;
       served += count;
       this.serve(flow, verdict);

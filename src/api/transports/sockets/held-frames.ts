@@ -2,7 +2,7 @@
  * The frames of one socket on their way through admission (api/admission/overload/). A frame that can't be taken at
  * once is split when it arrives:
  *
- * - Pings, and requests beyond the rate limit, get their responses now.
+ * - Pings, requests beyond the rate limit, and new work that finds the queue full get their responses now.
  * - Upkeep goes ahead, unless an earlier request that names the same lock or session still waits.
  * - The rest waits in order.
  */
@@ -61,7 +61,18 @@ class Chunk {
   }
 }
 
-const PINGS = Part.work + 1;
+const SPARE_MAPS_MAX = 64;
+const spareMaps: IntMap[] = [];
+
+/** Growing a map costs more than filling it. */
+function recycle(map: IntMap | undefined): void {
+  if (map === undefined || spareMaps.length === SPARE_MAPS_MAX) return;
+  map.clear();
+  spareMaps.push(map);
+}
+
+const SHED = Part.work + 1;
+const PINGS = SHED + 1;
 /** By part of the frame that is being split: its requests, and its renewals. */
 const requests = new Int32Array(PINGS + 1);
 const renewals = new Int32Array(PINGS + 1);
@@ -89,12 +100,14 @@ export class HeldFrames {
   /** The last frame with a request that can concern any lock. */
   private anyLockIn = -1;
   private isSplitting = false;
+  private shedsWork = false;
   private readonly sort: Sort = (kind, key) => {
     let part = kind === PING ? PINGS : this.context.gate.classify(kind, this.arrival);
     const isTrusted = part === Part.upkeep;
+    if (part === Part.work && this.shedsWork) part = SHED;
     if (isTrusted && this.mustFollow(kind, key)) part = Part.work;
     if (part === Part.work) {
-      (this.newer ??= new IntMap()).set(key, this.next - this.newerFrom + 1);
+      (this.newer ??= spareMaps.pop() ?? new IntMap()).set(key(), this.next - this.newerFrom + 1);
       if (concernsAnyLock(kind)) this.anyLockIn = this.next;
     }
     requests[part]++;
@@ -135,6 +148,7 @@ export class HeldFrames {
     if (arrival.restriction !== undefined || this.overload.admitsAtOnce(count)) return true;
     requests.fill(0);
     renewals.fill(0);
+    this.shedsWork = this.overload.shedsAtOnce(arrival.flow);
     format.split(frame, this.sort);
     this.countDemand();
     const total = requests.reduce((sum, one) => sum + one);
@@ -144,6 +158,7 @@ export class HeldFrames {
       const bytes = requests[part] === total ? frame : format.join(part);
       if (part === Part.work) this.next++;
       if (part === Part.excess || part === PINGS) this.takePart(bytes, part, arrival.receivedAt, 'admit');
+      else if (part === SHED) this.takePart(bytes, part, arrival.receivedAt, 'queue_full');
       else this.submit(bytes, part, part === Part.work ? arrival.flow : arrival.flow.upkeep);
     }
     this.isSplitting = false;
@@ -167,9 +182,9 @@ export class HeldFrames {
   }
 
   /** Whether this upkeep must stay behind new work that waits. A release could grant a wait that is being cancelled. */
-  private mustFollow(kind: number, key: number): boolean {
+  private mustFollow(kind: number, key: () => number): boolean {
     if (this.taken === this.next && requests[Part.work] === 0) return false;
-    return concernsAnyLock(kind) || this.isNamed(key) || (!isRenewal(kind) && this.anyLockIn >= this.taken);
+    return concernsAnyLock(kind) || this.isNamed(key()) || (!isRenewal(kind) && this.anyLockIn >= this.taken);
   }
 
   private isNamed(key: number): boolean {
@@ -207,12 +222,14 @@ export class HeldFrames {
   private takePart(bytes: Uint8Array, part: number, receivedAt: number, verdict: Verdict): void {
     const { arrival } = this;
     if (part === Part.work && ++this.taken >= this.newerFrom) {
+      recycle(this.older);
+      if (this.taken === this.next) recycle(this.newer);
       this.older = this.taken < this.next ? this.newer : undefined;
       this.newer = undefined;
       this.olderFrom = this.newerFrom;
       this.newerFrom = this.next;
     }
-    arrival.part = part === PINGS ? undefined : part;
+    arrival.part = part === PINGS ? undefined : Math.min(part, Part.work);
     arrival.receivedAt = receivedAt;
     arrival.verdict = verdict;
     this.take(bytes);

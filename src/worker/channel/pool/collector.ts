@@ -1,7 +1,7 @@
 /**
  * Collects ops into one open batch for each worker. All batches are sealed at the end of the
- * event-loop turn. A full batch is sealed at once, and so is a batch of about 100 ops for an idle
- * worker.
+ * event-loop turn. A full batch is sealed at once. Waking an idle worker any sooner would cost
+ * more CPU time, in small commits, than the overlap saves.
  *
  * The end of the turn is the check phase (`setImmediate`): sockets are read in
  * the poll phase, each message in a callback of its own, and microtasks run
@@ -62,9 +62,7 @@ export class Collector {
     if (this.open[worker].length + recordBytes(op) > LIMITS.batchSealBytes) this.seal(worker);
     writeRecord(this.open[worker], op);
     this.added[worker]++;
-    if (this.inFlight[worker] === 0 && this.open[worker].length >= LIMITS.batchIdleWorkerBytes)
-      this.seal(worker);
-    else this.sealLater();
+    this.sealLater();
   }
 
   /**

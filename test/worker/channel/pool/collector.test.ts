@@ -52,17 +52,6 @@ test('the ops of one event-loop turn make one batch for each worker, in order', 
   expect(gate.sent[2].ids).toEqual([5]);
 });
 
-test('an idle worker gets some ops before the turn ends, and only once', async () => {
-  const gate = new Gate();
-  const collector = new Collector(2, gate, new Buffers());
-  const size = recordBytes(opOf(0, 500));
-  const count = Math.ceil(LIMITS.batchIdleWorkerBytes / size);
-  for (let id = 0; id < 3 * count; id++) collector.add(1, opOf(id, 500));
-  expect(gate.sent.map(({ worker, ids }) => [worker, ids.length])).toEqual([[1, count]]);
-  await turn();
-  expect(gate.sent.map(({ ids }) => ids.length)).toEqual([count, 2 * count]);
-});
-
 test('a full batch is sent at once, and all ops arrive in order', async () => {
   const gate = new Gate();
   const collector = new Collector(1, gate, new Buffers());
