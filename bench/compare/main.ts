@@ -7,7 +7,7 @@ import { LATEST_RELEASE } from '../../harness/servers/release.ts';
 import { number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { runDuet } from './duet.ts';
 import type { Observation } from './figures.ts';
-import { type Row, ROWS } from './rows.ts';
+import { type Row, ROWS, UNREACHABLE_RATE } from './rows.ts';
 import { isSlower, judgeFigure, nextToRun, type Series } from './schedule.ts';
 import { tableOf } from './table.ts';
 import { type Pair, RUNS_MIN } from './verdict.ts';
@@ -16,8 +16,6 @@ import { thisCheckout, versionOf } from '../runner/versions.ts';
 const EXIT_SLOWER = 1;
 const EXIT_NO_RESULT = 2;
 
-/** No server keeps up with this rate, so the number of open requests limits the load. */
-const UNREACHABLE_RATE = 5_000_000;
 const OPEN_AT_CAPACITY = 16_384;
 
 const HELP = `

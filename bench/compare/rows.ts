@@ -14,6 +14,9 @@ import {
   UNBATCHED_CPU,
 } from './figures.ts';
 
+/** No server keeps up with this rate, so the number of open requests limits the load. */
+export const UNREACHABLE_RATE = 5_000_000;
+
 export interface Row {
   readonly about: string;
   /** The default is one process with one worker, on one etcd member. */
@@ -33,6 +36,20 @@ export const ROWS: Readonly<Record<string, Row>> = {
     load: { workload: 'acquire-release' },
     rate: 30_000,
     figures: [CPU, COMPLETED, P50, P95],
+  },
+  'node-front': {
+    about: 'like steady, with --front node',
+    setup: { args: ['--front', 'node'] },
+    load: { workload: 'acquire-release' },
+    rate: 30_000,
+    figures: [CPU, COMPLETED, P50, P95],
+  },
+  saturated: {
+    about: "one process at its limit, with the README's requests",
+    load: { workload: 'client-example', sockets: 12, inFlight: 8_192 },
+    rate: UNREACHABLE_RATE,
+    longer: { warmup: 2 },
+    figures: [noisy(CPU), noisy(COMPLETED)],
   },
   mixed: {
     about: '80 % reads, near the capacity',
@@ -54,6 +71,15 @@ export const ROWS: Readonly<Record<string, Row>> = {
     load: { workload: 'acquire-release', sockets: 9 },
     rate: 10_000,
     figures: [CPU, COMPLETED, P95],
+  },
+  'saturated-cluster': {
+    about: "three owners at their limit, with the README's requests",
+    setup: { processes: 3 },
+    load: { workload: 'client-example', sockets: 12, inFlight: 12_288 },
+    rate: UNREACHABLE_RATE,
+    // Six processes compile their code on the same cores, and standbys collect ended tokens for 16 s.
+    longer: { warmup: 9, measured: 1.5 },
+    figures: [noisy(CPU), noisy(COMPLETED)],
   },
   'one-op': {
     about: 'frames of one op, on 500 sockets',
