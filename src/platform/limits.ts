@@ -127,8 +127,6 @@ export const LIMITS = {
   backlogOpsMax: 8_192,
   /** Ops that the main thread admits in one event-loop turn: about 3 ms. */
   turnOpsMax: 4_096,
-  /** While shedding, turns are shorter, although that costs throughput. A light caller's forward waits for several. */
-  shedTurnOpsMax: 1_024,
   /** A shard or link that has not responded for this long is down, and its ops no longer count as a backlog. */
   outageAfterMs: 1_000,
   /** Open ops of a process, from which on frames wait while no destination works. */

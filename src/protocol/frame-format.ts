@@ -14,7 +14,7 @@ import { scan, ScannedText } from './json/scan.ts';
  * @param kind 0 if it is unknown
  * @param key computes a hash that is equal for all requests of a socket that name the same lock or session
  */
-export type Sort = (kind: number, key: () => number) => number;
+export type Sort = (kind: number, key: () => number, position: number) => number;
 
 export interface FrameFormat {
   /** Calls `sort` for each request, in order. A malformed frame counts as one request. */
@@ -51,7 +51,7 @@ export const BINARY_FRAMES: FrameFormat = {
     length = frame.length;
     let at = 0;
     const key = (): number => binaryKey(source[at + 2], at, at + view.getUint16(at, true));
-    for (let i = 0; at < length; at += view.getUint16(at, true)) parts[i++] = sort(source[at + 2], key);
+    for (let i = 0; at < length; at += view.getUint16(at, true), i++) parts[i] = sort(source[at + 2], key, i);
   },
   join(part) {
     let to = 0;
@@ -94,12 +94,12 @@ export const JSON_FRAMES: FrameFormat = {
     if (scan.read(frame, true)) {
       let i = 0;
       const key = (): number => hashOf(view, scan.from(i, NAME), scan.to(i, NAME));
-      for (; i < scan.count; i++) parts[i] = sort(scan.kind(i), key);
+      for (; i < scan.count; i++) parts[i] = sort(scan.kind(i), key, i);
       return;
     }
     for (const [i, request] of parseJson().entries()) {
       const { op: name, name: lock, sessionId } = (request ?? {}) as Fields;
-      parts[i] = sort(JSON_KINDS.get(name) ?? 0, () => hashOfString(lock ?? sessionId));
+      parts[i] = sort(JSON_KINDS.get(name) ?? 0, () => hashOfString(lock ?? sessionId), i);
     }
   },
   join(part) {

@@ -102,7 +102,7 @@ export function setPlaceLimits(slots: number): void {
 
 /** Makes a few ops an overload. overload/ tests the rules with the real limits. */
 export function setOverloadLimits(random: Random): void {
-  limits.backlogOpsMax = limits.turnOpsMax = limits.shedTurnOpsMax = random.pick([1, 3]);
+  limits.backlogOpsMax = limits.turnOpsMax = random.pick([1, 3]);
   limits.unreadForwardsMin = limits.unreadForwardsMax = 4;
   limits.forwardsPerMs = 0;
   limits.lightOpsMax = random.pick([0, 2]);
@@ -139,7 +139,6 @@ export function widenLimits(): void {
   limits.waitingOpsMax = DEFAULTS.waitingOpsMax;
   const { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax } = DEFAULTS;
   Object.assign(limits, { backlogOpsMax, turnOpsMax, unreadForwardsMin, unreadForwardsMax, queuedOpsMax });
-  limits.shedTurnOpsMax = DEFAULTS.shedTurnOpsMax;
   limits.waitersMax = DEFAULTS.waitersMax;
   limits.slotBytesMax = DEFAULTS.slotBytesMax;
   limits.peerBacklogBytesMax = 16 * 1024 * 1024;

@@ -48,14 +48,6 @@ export class IntMap {
     return value;
   }
 
-  /** Keeps the table for as many entries again, unless it was nearly empty. */
-  clear(): void {
-    const isSparse = 16 * this.size < this.mask;
-    this.cells.fill(0);
-    this.size = 0;
-    if (isSparse) this.resize(Math.max(SIZE_MIN, (this.mask + 1) / 2));
-  }
-
   /** A copy, in ascending order. */
   values(): Int32Array {
     return this.cells.filter((value, at) => at % 2 === 0 && value !== 0).sort();

@@ -103,6 +103,20 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     expect(order.slice(2)).toEqual([Kind.renew, Kind.release, Kind.acquire, Kind.release]);
   });
 
+  test("a bulk job's releases stay behind its own requests, but its renewals don't", async () => {
+    const rig = await busyRig({ lightCallerRate: -1 });
+    const socket = await SOCKETS[protocol](rig);
+    const order: number[] = [];
+    rig.worker.onOp = ({ kind }) => order.push(kind);
+    socket.send({ id: 1, op: 'acquire', name: 'c' });
+    socket.send({ id: 2, op: 'release', name: 'b' });
+    socket.send({ id: 3, op: 'renew', name: 'a' }, { id: 4, op: 'renew', name: 'b' });
+    await until(() => rig.front.connections.open === 3);
+    rig.worker.speak();
+    expect(await socket.statuses(4)).toEqual({ 1: 201, 2: 204, 3: 200, 4: 410 });
+    expect(order.slice(2)).toEqual([Kind.renew, Kind.acquire, Kind.release, Kind.renew]);
+  });
+
   test('a renewal that waits for a read of its lock soon takes that read along', async () => {
     const rig = await busyRig({ renewalWaitMs: 0 });
     const socket = await SOCKETS[protocol](rig);

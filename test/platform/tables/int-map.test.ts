@@ -5,7 +5,7 @@ import { IntMap } from '../../../src/platform/tables/int-map.ts';
 test('behaves like a Map while it grows, empties and grows again', () => {
   const map = new IntMap();
   const model = new Map<number, number>();
-  for (const range of [6, 40, 30_000, 6, 30_001, 41, 7]) {
+  for (const range of [6, 40, 30_000, 6]) {
     for (const [i, number] of fc
       .sample(fc.nat(range), { seed: range, numRuns: 20_000, unbiased: true })
       .entries()) {
@@ -16,8 +16,7 @@ test('behaves like a Map while it grows, empties and grows again', () => {
       else for (const one of [map, model]) one.set(key, i);
     }
     expect(map.values().join()).toBe([...model.values()].sort((a, b) => a - b).join());
-    if (range % 2 === 1) map.clear();
-    else for (const key of model.keys()) map.delete(key);
+    for (const key of model.keys()) map.delete(key);
     model.clear();
     expect(map.size).toBe(0);
   }

@@ -189,8 +189,7 @@ export class Overload {
 
   /** If the main thread is the bottleneck, no worker has a backlog. Short turns let it read all sockets anyway. */
   private fullShare(headroom: number): number {
-    const opsMax = this.isShedding ? LIMITS.shedTurnOpsMax : LIMITS.turnOpsMax;
-    return this.turnOps >= headroom * opsMax ? 1 : this.settings.backlogs.shareFilledTo(headroom);
+    return this.turnOps >= headroom * LIMITS.turnOpsMax ? 1 : this.settings.backlogs.shareFilledTo(headroom);
   }
 
   private addToTurn(count: number): void {

@@ -4,10 +4,10 @@
  *
  * - Pings, requests beyond the rate limit, and new work that finds the queue full get their responses now.
  * - Upkeep goes ahead, unless an earlier request that names the same lock or session still waits.
- * - The rest waits in order.
+ * - The rest waits in order. So do the releases of a bulk job, because comparing all its names would slow it down.
  */
 import { isRenewal, Kind, PING } from '../../../platform/op.ts';
-import { IntMap } from '../../../platform/tables/int-map.ts';
+import { LIMITS } from '../../../platform/limits.ts';
 import type { FrameFormat, Sort } from '../../../protocol/frame-format.ts';
 import type { Flow, Verdict } from '../../admission/overload/flows.ts';
 import type { Overload } from '../../admission/overload/overload.ts';
@@ -15,6 +15,7 @@ import type { Clock } from '../../../platform/clock.ts';
 import { type Arrival, type Gate, Part } from '../../admission/gate.ts';
 import type { Restriction } from '../../admission/restrictions.ts';
 import { Freshness, type StaleRequests } from '../../admission/stale-requests.ts';
+import { FrameIndex, type HeldFrame } from './frame-index.ts';
 
 /** Handles the requests of a frame, which the socket's `Arrival` describes. Its memory is only valid during the call. */
 type Take = (frame: Uint8Array) => void;
@@ -61,21 +62,18 @@ class Chunk {
   }
 }
 
-const SPARE_MAPS_MAX = 64;
-const spareMaps: IntMap[] = [];
-
-/** Growing a map costs more than filling it. */
-function recycle(map: IntMap | undefined): void {
-  if (map === undefined || spareMaps.length === SPARE_MAPS_MAX) return;
-  map.clear();
-  spareMaps.push(map);
-}
-
 const SHED = Part.work + 1;
 const PINGS = SHED + 1;
-/** By part of the frame that is being split: its requests, and its renewals. */
+/** The part of each request of the frame that is being split. */
+const parts = new Uint8Array(LIMITS.frameBytesMax / 8);
+/** By part: its requests, and its renewals. */
 const requests = new Int32Array(PINGS + 1);
 const renewals = new Int32Array(PINGS + 1);
+
+function moveToWork(counts: Int32Array): void {
+  counts[Part.upkeep]--;
+  counts[Part.work]++;
+}
 
 const concernsAnyLock = (kind: number): boolean => kind === Kind.cancel || kind === Kind.sessionEnd;
 
@@ -89,30 +87,29 @@ export class HeldFrames {
   /** The frames of new work are numbered. Those from `taken` up to `next` wait. */
   private next = 0;
   private taken = 0;
-  /**
-   * The last frame that names each key, counted from 1 at the map's first frame. The older map is dropped when its
-   * frames, up to `newerFrom`, are gone.
-   */
-  private newer: IntMap | undefined;
-  private older: IntMap | undefined;
-  private olderFrom = 0;
-  private newerFrom = 0;
+  private index: FrameIndex | undefined;
   /** The last frame with a request that can concern any lock. */
   private anyLockIn = -1;
   private isSplitting = false;
   private shedsWork = false;
-  private readonly sort: Sort = (kind, key) => {
+  private isBulkJob = false;
+  private readonly byKind: Sort = (kind, _key, i) => {
     let part = kind === PING ? PINGS : this.context.gate.classify(kind, this.arrival);
-    const isTrusted = part === Part.upkeep;
     if (part === Part.work && this.shedsWork) part = SHED;
-    if (isTrusted && this.mustFollow(kind, key)) part = Part.work;
-    if (part === Part.work) {
-      (this.newer ??= spareMaps.pop() ?? new IntMap()).set(key(), this.next - this.newerFrom + 1);
-      if (concernsAnyLock(kind)) this.anyLockIn = this.next;
-    }
+    if (part === Part.upkeep && isRenewal(kind)) renewals[part]++;
+    else if (part === Part.upkeep && this.mustFollow(kind)) part = Part.work;
+    if (part === Part.work && concernsAnyLock(kind)) this.anyLockIn = this.next;
     requests[part]++;
-    if (isTrusted && isRenewal(kind)) renewals[part]++;
-    return part;
+    return (parts[i] = part);
+  };
+  private readonly byLock: Sort = (kind, key, i) => {
+    if (parts[i] === Part.upkeep && this.index!.isNamedFrom(this.taken, key())) {
+      moveToWork(requests);
+      if (isRenewal(kind)) moveToWork(renewals);
+      parts[i] = Part.work;
+    }
+    if (parts[i] === Part.work) this.index!.add(this.next, key());
+    return parts[i];
   };
 
   constructor(context: FrameContext, arrival: Arrival, format: FrameFormat, take: Take) {
@@ -146,10 +143,7 @@ export class HeldFrames {
   admit(frame: Uint8Array, count: number): boolean {
     const { arrival, format } = this;
     if (arrival.restriction !== undefined || this.overload.admitsAtOnce(count)) return true;
-    requests.fill(0);
-    renewals.fill(0);
-    this.shedsWork = this.overload.shedsAtOnce(arrival.flow);
-    format.split(frame, this.sort);
+    this.split(frame);
     this.countDemand();
     const total = requests.reduce((sum, one) => sum + one);
     this.isSplitting = true;
@@ -181,16 +175,26 @@ export class HeldFrames {
     });
   }
 
-  /** Whether this upkeep must stay behind new work that waits. A release could grant a wait that is being cancelled. */
-  private mustFollow(kind: number, key: () => number): boolean {
-    if (this.taken === this.next && requests[Part.work] === 0) return false;
-    return concernsAnyLock(kind) || this.isNamed(key()) || (!isRenewal(kind) && this.anyLockIn >= this.taken);
+  private split(frame: Uint8Array): void {
+    const { flow } = this.arrival;
+    requests.fill(0);
+    renewals.fill(0);
+    this.shedsWork = this.overload.shedsAtOnce(flow);
+    this.isBulkJob = !flow.isLight && !flow.upkeep.isLight;
+    this.format.split(frame, this.byKind);
+    if (requests[Part.upkeep] === 0 || !this.hasWork) return;
+    this.index ??= new FrameIndex(this.format, this.taken, this.next);
+    this.index.update(flow.first as HeldFrame | undefined);
+    this.format.split(frame, this.byLock);
   }
 
-  private isNamed(key: number): boolean {
-    const { newer, older, taken } = this;
-    const inNewer = newer?.get(key) ?? 0;
-    return (inNewer > 0 ? this.newerFrom + inNewer : this.olderFrom + (older?.get(key) ?? 0)) > taken;
+  private get hasWork(): boolean {
+    return this.taken < this.next || requests[Part.work] > 0;
+  }
+
+  /** Whether this upkeep stays behind new work, whatever its lock. A release could grant a wait that is being cancelled. */
+  private mustFollow(kind: number): boolean {
+    return this.hasWork && (this.isBulkJob || concernsAnyLock(kind) || this.anyLockIn >= this.taken);
   }
 
   private submit(bytes: Uint8Array, part: number, flow: Flow): void {
@@ -208,27 +212,14 @@ export class HeldFrames {
         chunk.free();
       }
     };
-    const size = copy.length;
-    this.overload.hold(flow, {
-      count,
-      size,
-      receivedAt,
-      hasRenewal: renewals[part] > 0,
-      next: undefined,
-      take,
-    });
+    const hasRenewal = renewals[part] > 0;
+    const held: HeldFrame = { count, size: copy.length, receivedAt, hasRenewal, next: undefined, take, copy };
+    this.overload.hold(flow, held);
   }
 
   private takePart(bytes: Uint8Array, part: number, receivedAt: number, verdict: Verdict): void {
     const { arrival } = this;
-    if (part === Part.work && ++this.taken >= this.newerFrom) {
-      recycle(this.older);
-      if (this.taken === this.next) recycle(this.newer);
-      this.older = this.taken < this.next ? this.newer : undefined;
-      this.newer = undefined;
-      this.olderFrom = this.newerFrom;
-      this.newerFrom = this.next;
-    }
+    if (part === Part.work && ++this.taken >= (this.index?.end ?? 0)) this.index = undefined;
     arrival.part = part === PINGS ? undefined : Math.min(part, Part.work);
     arrival.receivedAt = receivedAt;
     arrival.verdict = verdict;
