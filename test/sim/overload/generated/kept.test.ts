@@ -35,7 +35,7 @@ const USUAL: Scenario = {
 test.each<[string, Partial<Scenario>]>([
   [
     'many locks are renewed beside many small connections',
-    { opsPerMs: 50, applications: [HOLDER, { ...HOLDER, ttlMs: 5_000 }] },
+    { opsPerMs: 150, applications: [HOLDER, { ...HOLDER, ttlMs: 5_000 }] },
   ],
   [
     'a caller within its rate limit waits through a pause of etcd',

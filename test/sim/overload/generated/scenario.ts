@@ -28,7 +28,7 @@ export interface Scenario {
   readonly floodAtMs: number;
   readonly event: 'none' | 'pause' | 'slow shard' | 'join' | 'stop';
   readonly eventAtMs: number;
-  /** The speed of one worker, or of two together. Real ones are up to ten times as fast. A flood is twice as fast. */
+  /** The speed of one worker, or of two together. Real ones reach 150 and more, which is slow to simulate. A flood is twice as fast. */
   readonly opsPerMs: number;
 }
 
@@ -52,7 +52,7 @@ export function drawScenario(seed: number): Scenario {
     floodAtMs,
     event,
     eventAtMs: floodAtMs + 100 * random.below(70),
-    opsPerMs: random.pick([30, 50]),
+    opsPerMs: random.pick([30, 30, 50, 50, 150]),
   };
 }
 
