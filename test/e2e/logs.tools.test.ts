@@ -1,126 +1,122 @@
-/**
- * Tests the path of a log line to Elasticsearch. A real Holdfast writes it, a real rsyslog ships it with the
- * configuration in deploy/elk, and this test stands in for Elasticsearch.
- */
-import { type ChildProcess } from 'node:child_process';
-import { appendFile, mkdir, readFile, truncate, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+/** A real Holdfast writes log lines, and a real rsyslog ships them to a real Elasticsearch, as logs.md describes. */
+import { execFileSync } from 'node:child_process';
+import { appendFile, chmod, mkdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { killAtExit } from '../../src/cli/dev/servers/children.ts';
-import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
-import { provideRsyslog, type Rsyslog, startRsyslog } from '../../harness/servers/programs/rsyslog.ts';
+import { expect, onTestFinished, test } from 'vitest';
+import { commandsOf } from '../../harness/guide.ts';
 import { until } from '../../harness/patience.ts';
+import { ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
+import { provideElasticsearch, startElasticsearch } from '../../harness/servers/programs/elasticsearch.ts';
+import { provideRsyslog, type Rsyslog, startRsyslog } from '../../harness/servers/programs/rsyslog.ts';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import { required } from '../client/packed/project.ts';
+import { useFolder } from '../folder.ts';
 
-const SOON = { timeout: 60_000, interval: 20 };
+const STREAM = 'logs-holdfast-default';
+const SOON = { timeout: 120_000, interval: 200 };
+const isRoot = process.getuid?.() === 0;
+const folder = useFolder();
+const logs = join(folder, 'logs');
+const log = join(logs, 'holdfast.log');
+let url: string;
 
-type Line = Record<string, unknown>;
+const shipped = (name: string) => readFile(join(ROOT, 'deploy/elk', name), 'utf8');
+/** With the unit's UMask. */
+const write = (text: string) => appendFile(log, text, { mode: 0o600 });
 
-/** What the stand-in received: pairs of a bulk action and a log line. */
-const stored: [Line, Line][] = [];
-const elasticsearch = createServer(async (request, response) => {
-  let text = '';
-  for await (const part of request.setEncoding('utf8')) text += String(part);
-  const lines = text.split('\n').filter((line) => line !== '');
-  const parsed = lines.map((line) => JSON.parse(line) as Line);
-  for (let i = 0; i + 1 < parsed.length; i += 2) stored.push([parsed[i], parsed[i + 1]]);
-  const items = parsed.slice(0, parsed.length / 2).map(() => ({ create: { status: 201 } }));
-  response.writeHead(200, { 'content-type': 'application/json' });
-  response.end(JSON.stringify({ errors: false, items }));
-});
-
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-let rsyslog: Rsyslog | undefined;
-let shipper: ChildProcess | undefined;
-let shipperOutput = '';
-
-beforeAll(async () => {
-  folder = await temporaryFolder();
-  try {
-    rsyslog = await provideRsyslog();
-  } catch (error) {
-    if (process.env['CI'] === 'true') throw error;
-    const why = (error as Error).message;
-    process.stderr.write(`\n!! NO RSYSLOG: the test of deploy/elk is SKIPPED. ${why}\n\n`);
-  }
-});
-afterAll(async () => {
-  shipper?.kill('SIGKILL');
-  elasticsearch.closeAllConnections();
-  elasticsearch.close();
-  await folder.remove();
-});
-
-/** The configuration in deploy/elk, with this test's paths and port. */
-async function configure(port: number): Promise<string> {
-  const text = await readFile(join(ROOT, 'deploy/elk/rsyslog.conf'), 'utf8');
-  const own = text
-    .replaceAll('/var/log/holdfast', folder.path)
-    .replaceAll('http://127.0.0.1:9200', `http://127.0.0.1:${port}`);
-  expect(own).toContain(`file="${folder.path}/holdfast.log"`);
-  expect(own).toContain(`server="http://127.0.0.1:${port}"`);
-  const path = join(folder.path, 'rsyslog.conf');
-  await mkdir(join(folder.path, 'state'));
-  await writeFile(path, `global(workDirectory="${folder.path}/state")\n${own}`);
-  return path;
+async function request(method: string, path: string, body?: object): Promise<any> {
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`${url}/${path}`, {
+    method,
+    ...(body && { headers, body: JSON.stringify(body) }),
+  });
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
 }
 
-/** Fields of the template, as `a.b`, with their types. */
-function typesOf(properties: Readonly<Record<string, any>>, above = ''): Map<string, string> {
-  const types = Object.entries(properties).map(([name, field]): [string, string][] =>
-    field.properties === undefined
-      ? [[above + name, field.type]]
-      : [...typesOf(field.properties, `${above}${name}.`)],
-  );
-  return new Map(types.flat());
+async function stored(query = '*'): Promise<any[]> {
+  await request('POST', `${STREAM}/_refresh`);
+  const { hits } = await request('GET', `${STREAM}/_search?size=100&q=${query}`);
+  return hits.hits.map((hit: any) => hit['_source']);
 }
 
-/** Whether the value matches the Elasticsearch field type. */
-function fits(type: string | undefined, value: unknown): boolean {
-  if (type === 'long') return Number.isInteger(value);
-  if (type === 'date') return typeof value === 'string' && !Number.isNaN(Date.parse(value));
-  if (type === 'flattened') return typeof value === 'object' && value !== null;
-  return type !== undefined && typeof value === 'string';
+/** Leaves out what this build lacks. A field without a mapping becomes an error. */
+async function installTemplate(): Promise<void> {
+  const text = await shipped('index-template.json');
+  const index = JSON.parse(text.replaceAll(/match_only_text|wildcard/g, 'text'));
+  delete index.template.settings['index.lifecycle.name'];
+  index.template.mappings.dynamic = 'strict';
+  await request('PUT', '_index_template/holdfast-logs', index);
 }
 
-test('a line arrives intact, and the index template covers all its fields', async (context) => {
-  if (rsyslog === undefined) return context.skip();
-  await new Promise<void>((resolve) => elasticsearch.listen(0, '127.0.0.1', resolve));
-  const config = await configure((elasticsearch.address() as AddressInfo).port);
-  const log = join(folder.path, 'holdfast.log');
-  const server = await startHoldfast({ folder: folder.path, args: ['--log', 'ecs'] });
-  await server.stop();
-  const odd = `Warning: «${'x'.repeat(20_000)}» "\\ 🔒`;
-  await appendFile(log, `${server.output}${odd}\n`);
-  shipper = startRsyslog(rsyslog, config, join(folder.path, 'pid'));
+/** As root, rsyslog drops its privileges, as it does on Ubuntu. */
+async function startShipper(rsyslog: Rsyslog): Promise<void> {
+  const localized = (text: string) =>
+    text.replaceAll('/var/log/holdfast', logs).replaceAll('http://127.0.0.1:9200', url);
+  const steps = commandsOf('logs', 'Shipping to Elasticsearch')[1].match(/(?<=^sudo ).*\/var\/log\/.*/gm)!;
+  execFileSync('bash', [
+    '-ec',
+    localized(steps.join('\n')).replace('-u syslog', isRoot ? '-u nobody' : '-u'),
+  ]);
+  const [state, config] = [join(folder, 'state'), join(folder, 'rsyslog.conf')];
+  await mkdir(state);
+  await chmod(state, 0o777);
+  const system = `global(workDirectory="${state}")\n${isRoot ? '$PrivDropToUser nobody' : ''}\n`;
+  await writeFile(config, system + localized(await shipped('rsyslog.conf')));
+  const shipper = startRsyslog(rsyslog, config, join(state, 'pid'));
   killAtExit(shipper);
-  for (const out of [shipper.stdout!, shipper.stderr!])
-    out.on('data', (text) => (shipperOutput += String(text)));
+  shipper.stderr!.pipe(process.stderr);
+  onTestFinished(() => void shipper.kill('SIGKILL'));
+}
 
+async function expectRetry(cause: string, block: (isOn: boolean) => Promise<unknown>): Promise<void> {
+  await block(true);
+  await write(`${cause} "one"\n${cause} two\n`);
+  const refused = () => readFile(join(logs, 'refused.log'), 'utf8');
+  await until(
+    async () => expect(await refused()).toMatch(new RegExp(`${cause} two.*${cause}_exception`)),
+    SOON,
+  );
+  await block(false);
+  const messages = async () =>
+    (await stored(`message:${cause}`)).map(({ message }) => message as string).sort();
+  await until(async () => expect(await messages()).toEqual([`${cause} "one"`, `${cause} two`]), SOON);
+}
+
+test('each line is stored intact and once, also after a rotation or a 429', async (context) => {
+  const rsyslog = await required(provideRsyslog(), context);
+  await chmod(folder, 0o755);
+  const elasticsearch = await startElasticsearch(await required(provideElasticsearch(), context), folder);
+  onTestFinished(() => elasticsearch.stop());
+  url = elasticsearch.url;
+  await installTemplate();
+  await startShipper(rsyslog);
+
+  const server = await startHoldfast({ folder, args: ['--log', 'ecs'] });
+  await server.stop();
   const written = server.output
     .trim()
     .split('\n')
-    .map((line) => JSON.parse(line) as Line);
-  await until(() => expect(stored.length, shipperOutput).toBeGreaterThan(written.length), SOON);
-  const lines = stored.map(([, line]) => line);
-  expect(lines.slice(0, -1)).toEqual(written);
-  expect(written.map(({ message }) => message)).toContain('listening');
-  expect(lines.at(-1)).toMatchObject({ message: odd, 'log.level': 'error', 'service.name': 'holdfast' });
-  const ids = stored.map(([{ create }]) => (create as Line)['_id']);
-  expect(new Set(ids).size).toBe(stored.length);
-  // Elasticsearch 8 rejects a `_type`.
-  expect(stored[0][0]).toEqual({ create: { _index: 'logs-holdfast-default', _id: ids[0] } });
+    .map((line) => JSON.parse(line));
+  const odd = `Warning: «${'x'.repeat(20_000)}» "\\ 🔒`;
+  await write(`${server.output}${odd}\n`);
+  await until(async () => expect(await stored()).toHaveLength(written.length + 1), SOON);
+  expect(await stored()).toEqual(expect.arrayContaining(written));
+  expect(await stored('message:listening')).toHaveLength(1);
+  expect(await stored('log.level:error')).toMatchObject([{ message: odd, 'service.name': 'holdfast' }]);
 
-  // Truncate the file as logrotate does.
   await truncate(log);
-  await appendFile(log, 'after the rotation\n');
-  await until(() => expect(stored.at(-1)![1]).toMatchObject({ message: 'after the rotation' }), SOON);
+  await write('after the rotation\n');
+  await until(async () => expect(await stored('message:rotation')).toHaveLength(1), SOON);
 
-  const template = JSON.parse(await readFile(join(ROOT, 'deploy/elk/index-template.json'), 'utf8'));
-  const types = typesOf(template.template.mappings.properties);
-  const wrong = lines.flatMap((line) =>
-    Object.entries(line).filter(([name, value]) => !fits(types.get(name), value)),
+  // A full disk gives 429 for each line, and a full heap for the whole request.
+  await expectRetry('cluster_block', (isOn) =>
+    request('PUT', `${STREAM}/_settings`, { 'index.blocks.read_only_allow_delete': isOn }),
   );
-  expect(wrong).toEqual([]);
+  await expectRetry('circuit_breaking', (isOn) =>
+    request('PUT', '_cluster/settings', {
+      persistent: { 'network.breaker.inflight_requests.limit': isOn ? '1b' : null },
+    }),
+  );
+  expect(await stored()).toHaveLength(written.length + 6);
 });

@@ -13,6 +13,7 @@ import {
   provideVirtualEnvironment,
   PYTHON_HOSTS,
 } from '../../harness/servers/programs/languages.ts';
+import { provideElasticsearch } from '../../harness/servers/programs/elasticsearch.ts';
 import { OTHER_NODES, provideNode } from '../../harness/servers/programs/node.ts';
 import {
   NEXT_VERSIONS,
@@ -76,7 +77,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/frameworks\.tools/, [provideBundlers, ...NEXT_VERSIONS.map((version) => () => provideNext(version))]],
   [/behind-nginx\.tools/, ['NGINX']],
   [/dns\.tools/, tools('gdnsd', 'dig')],
-  [/logs\.tools/, tools('rsyslog')],
+  [/logs\.tools/, [...tools('rsyslog'), provideElasticsearch]],
   [/k6\.bench/, tools('k6')],
   [/node-versions\/|forward-proxy\.tools/, OTHER_NODES.map((major) => () => provideNode(major))],
 ];

@@ -31,6 +31,8 @@ export interface ServerPlan {
   readonly prepare: () => Launch | Promise<Launch>;
   /** Polled after the start. An error counts as not ready. */
   readonly isReady: () => Promise<boolean>;
+  /** How long the server may take to become ready. */
+  readonly readyMs?: number;
   /** The signal for a clean shutdown. Default: SIGTERM. */
   readonly stopSignal?: NodeJS.Signals;
   /** The signal that simulates a crash. Default: SIGKILL. */
@@ -79,13 +81,13 @@ export class Supervisor {
 
   /** Waits until the server is ready. If it exits or takes too long, stops it and throws with the end of its log. */
   async ready(): Promise<void> {
-    const { name, log, isReady } = this.plan;
-    const deadline = performance.now() + READY_MS;
+    const { name, log, isReady, readyMs = READY_MS } = this.plan;
+    const deadline = performance.now() + readyMs;
     for (; this.child?.isRunning && performance.now() < deadline; await sleep(POLL_MS)) {
       if (await isReady().catch(() => false)) return;
     }
     const problem = this.child?.isRunning
-      ? `is not ready after ${READY_MS / 1_000} s`
+      ? `is not ready after ${readyMs / 1_000} s`
       : `ended while starting (${await this.ended})`;
     await this.stop();
     const lines = (await readFile(log, 'utf8').catch(() => '')).trim().split('\n');
