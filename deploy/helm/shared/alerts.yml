@@ -153,6 +153,14 @@ groups:
           summary: Operations are rejected because of overload
           description: Clients send more operations than the shards can commit. A rejected operation has no effect.
           runbook: docs/operating/alerts.md#holdfastoverloaded
+      - alert: HoldfastQueueing
+        expr: holdfast_queued_ops > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Operations keep waiting for admission in {{ $labels.instance }}
+          description: The cluster is at its capacity. With more load, it rejects its heaviest callers.
+          runbook: docs/operating/alerts.md#holdfastqueueing
       - alert: HoldfastContention
         expr: job:holdfast_contended:ratio_rate5m > 0.5 and job:holdfast_contended:rate5m > 0.1
         for: 30s

@@ -284,6 +284,17 @@ tests:
           - { labels: '{alertname="HoldfastSinkBehind", severity="warning"}', value: 1 }
           - { labels: '{alertname="HoldfastSinkFailing", severity="warning"}', value: 1 }
 
+  - name: a queue that stays, and one that comes and goes
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_queued_ops{job="holdfast", instance="p0"}', values: '500x10' }
+      - { series: 'holdfast_queued_ops{job="holdfast", instance="p1"}', values: '500x3 0 500x3 0 500' }
+    promql_expr_test:
+      - expr: group by (instance) (ALERTS{alertstate="firing", alertname="HoldfastQueueing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="p0"}', value: 1 }
+
   - name: stages of the audit trail that are stuck, and what is lost or overdue
     interval: 1m
     input_series:

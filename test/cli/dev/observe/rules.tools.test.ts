@@ -1,12 +1,13 @@
 /** The alerts of deploy/, checked by the tools of Prometheus and Alertmanager. */
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { provideProgram, type ProgramName } from '../../../../src/cli/dev/programs/table.ts';
 import { ROOT } from '../../../../harness/servers/holdfast.ts';
+import { useFolder } from '../../../folder.ts';
 import { prometheusMissing } from '../../../servers/missing/prometheus.ts';
 
 interface Alert {
@@ -15,6 +16,7 @@ interface Alert {
   readonly annotations: { readonly runbook: string };
 }
 
+const folder = useFolder();
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const { groups } = parse(read('deploy/prometheus/alerts.yml')) as { groups: { rules: Alert[] }[] };
 const alerts = groups.flatMap((group) => group.rules);
@@ -47,6 +49,25 @@ describe.skipIf(prometheusMissing)('the tools find nothing wrong with', () => {
     expect(await tool('promtool', 'test', 'rules', 'test/cli/dev/observe/alerts.promtool.yml')).toContain(
       'SUCCESS',
     );
+  });
+
+  it('the panels of errors: they show 0 when all is well, but nothing without a server', async () => {
+    const { panels } = JSON.parse(read('deploy/grafana/dashboards/service.json'));
+    const cases = (panels as any[])
+      .filter(({ title }) => /error|rejections|evictions/i.test(title))
+      .map(({ targets }) => `sum(${targets[0].expr.replaceAll('$__rate_interval', '2m')})`)
+      .flatMap((expr) => [
+        { expr, eval_time: '5m', exp_samples: [{ labels: '{}', value: 0 }] },
+        { expr, eval_time: '20m', exp_samples: [] },
+      ]);
+    expect(cases).toHaveLength(12);
+    const series = [{ series: 'holdfast_sockets{job="holdfast", instance="p0"}', values: '3x5' }];
+    const file = join(folder, 'panels.yml');
+    writeFileSync(
+      file,
+      JSON.stringify({ tests: [{ interval: '1m', input_series: series, promql_expr_test: cases }] }),
+    );
+    expect(await tool('promtool', 'test', 'rules', file)).toContain('SUCCESS');
   });
 
   it('the routes of Alertmanager: only critical alerts page somebody', async () => {
