@@ -132,6 +132,14 @@ class CheckedView extends DataView<ArrayBuffer> {
     this.shadow.expectBytes(offset, 4);
     super.setInt32(offset, value, littleEndian);
   }
+  override getFloat64(offset: number, littleEndian?: boolean): number {
+    this.shadow.expectBytes(offset, 8);
+    return super.getFloat64(offset, littleEndian);
+  }
+  override setFloat64(offset: number, value: number, littleEndian?: boolean): void {
+    this.shadow.expectBytes(offset, 8);
+    super.setFloat64(offset, value, littleEndian);
+  }
   override getUint32(offset: number, littleEndian?: boolean): number {
     return this.getInt32(offset, littleEndian) >>> 0;
   }
