@@ -40,6 +40,7 @@ describe('the rule files', () => {
     'HoldfastCutOff',
     'HoldfastEvictions',
     'HoldfastStandbyBehind',
+    'HoldfastQueueing',
     'HoldfastAuditDropped',
     'HoldfastSinkBehind',
     'HoldfastSinkFailing',
