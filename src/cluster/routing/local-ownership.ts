@@ -97,9 +97,7 @@ export class LocalOwnership {
 
   /** Whether ops for the slot may be sent to its worker or to another process. */
   isSettled(slot: number): boolean {
-    return (
-      this.returningWorker[slot] === NOBODY && (this.successors.size === 0 || !this.successors.has(slot))
-    );
+    return this.returningWorker[slot] === NOBODY && !this.successors.has(slot);
   }
 
   /** The term under which a worker serves the slot. */
