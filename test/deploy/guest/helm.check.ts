@@ -26,9 +26,9 @@ const LONG = { ttlMs: 3_600_000 };
 const OLD_GRACE_MS = 45_000;
 /**
  * A commit hands over about 64 KiB, and waits for three or four delayed links. So half of 60,000 locks of 1 KiB
- * take about a minute, however fast the host is.
+ * take about a minute, however fast the host is. An emulated guest needs far fewer, so acquiring them has a time limit.
  */
-const BALLAST = { batches: 1_200, locks: 50 };
+const BALLAST = { batches: 1_200, locks: 50, ms: 420_000 };
 const LINK_DELAY_MS = 35;
 
 const guest = useGuest('helm', (): Promise<string> =>
@@ -86,7 +86,7 @@ async function expectLockKept(): Promise<void> {
 }
 
 async function holdBallast(): Promise<void> {
-  const script = `for (let batch = 0; batch < ${BALLAST.batches}; batch++) {
+  const script = `for (let batch = 0; batch < ${BALLAST.batches} && performance.now() < ${BALLAST.ms}; batch++) {
     const lock = { op: 'acquire', ttlMs: 86400000, metadata: { text: 'x'.repeat(1000) } };
     const ops = Array.from({ length: ${BALLAST.locks} }, (_, i) => ({ ...lock, name: ['ballast', batch, i].join('-') }));
     const headers = { authorization: 'Bearer ${apiKey}', 'content-type': 'application/json' };
