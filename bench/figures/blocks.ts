@@ -13,9 +13,9 @@ import { headline } from './headline.ts';
 import { levels } from './levels.ts';
 import { curve, overload } from './overload.ts';
 import { readAuditResults, readResult, type Result } from './parts.ts';
-import { availability, failover, regionLoss } from './pauses.ts';
+import { availability, failover, regionLoss, rollouts } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
-import { machineText, percent, source, table, times, withRange } from './text.ts';
+import { errorsText, machineText, percent, source, table, times, withRange } from './text.ts';
 
 export const PAGES = [
   'README.md',
@@ -48,23 +48,22 @@ function cases(): string[] {
   ];
 }
 
-function saturation(result = readResult('saturation')): string[] {
-  const [plain, secured] = result.rows.map((row) =>
-    withRange(
-      row.median['completed'],
-      row.runs.map((run) => run['completed']),
-    ),
-  );
+/** Only shares, because the limit itself is the first row of the alternatives. */
+function saturation(result = readResult('saturation'), quorum = readResult('quorum-saturation')): string[] {
+  const [plain, secured, replicated] = [...result.rows, ...quorum.rows].map((row) => row.median['completed']);
   return [
-    `While it rejects most of a flood, one process completes **${plain} ops/s**. TLS, keys, a rate limit and quotas leave ${secured}. ${source(result)}`,
+    `Under a flood, TLS, keys, a rate limit and quotas leave ${percent(secured / plain)} of the throughput. ` +
+      `Three etcd members on the same cores and disk leave ${percent(replicated / plain)}. ${source(result, quorum)}`,
   ];
 }
 
-function quorumSaturation(result: Result<'quorum-saturation'>): string[] {
-  const rate = whole(result.rows[0].median['completed']);
-  return [
-    `On three etcd members, which share its cores and disk, one process saturates at **${rate} ops/s**. ${source(result)}`,
-  ];
+function http(result = readResult('http')): string[] {
+  const rows = result.rows.map(({ name, median: of }) => [
+    `\`--front ${name}\``,
+    whole(of['achieved']) + errorsText(of['errorRate']),
+    times(of['p50Ms'], of['p95Ms']),
+  ]);
+  return [table('front end | ops/s | P50 / P95 ms', rows), source(result)];
 }
 
 function reads(result: Result<'reads'>): string[] {
@@ -147,12 +146,13 @@ function bill(prices = readPrices(join(ROOT, 'deploy/prices.yaml'))): string[] {
 const BLOCKS: Readonly<Record<string, () => string[]>> = {
   ...{ cases, saturation, failover, availability, alternatives, audited, costs, bill, headline },
   clients,
+  http,
   levels,
+  rollouts,
   curve: () => curve(readResult('curve')),
   overload: () => overload(readResult('overload')),
   reads: () => reads(readResult('reads')),
   regionLoss: () => regionLoss(readResult('region-loss')),
-  quorumSaturation: () => quorumSaturation(readResult('quorum-saturation')),
 };
 
 export function withFigures(page: string): string {

@@ -1,68 +1,72 @@
-/** The README's table of the objectives, each with its set-up and what was measured. */
-import { digits, whole } from '../../loadtest/report/text.ts';
-import { median } from '../../harness/statistics.ts';
-import { type PartName, readResult } from './parts.ts';
-import { type Pause, readPauses } from './pauses.ts';
+/** The README's table: what a reader asks, the set-up, and what was measured. */
+import { whole } from '../../loadtest/report/text.ts';
+import { median, sum } from '../../harness/statistics.ts';
+import { isMet, readLevels } from './levels.ts';
+import { type Context, readResult } from './parts.ts';
+import { readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';
-import { earlierText, table, verdict } from './text.ts';
+import { errorsText, table } from './text.ts';
 
-const PARTS: readonly PartName[] = ['gate', 'cluster', 'sessions', 'million', 'loaded', 'failover'];
+type Latency = Partial<Record<'p50Ms' | 'p95Ms', number>>;
+
+const latency = ({ p50Ms, p95Ms }: Latency): string => `P50 ${roughly(p50Ms!)} ms, P95 ${roughly(p95Ms!)} ms`;
+const seconds = (ms: number): string => `${roughly(ms / 1_000)} s`;
+
+function withVersion({ version }: Context, text: string): string {
+  return version === readResult('gate').version ? text : `${text} (version ${version})`;
+}
 
 export function headline(): string[] {
-  const { million, loaded, freeze } = readPauses();
-  const hosts = new Set(PARTS.map((part) => readResult(part).host));
+  const [caller, http] = [readResult('caller'), readResult('http')];
+  const overHttp = http.rows[0].median;
+  const httpText = `${whole(overHttp['achieved'])} ops/s, ${latency(overHttp)}${errorsText(overHttp['errorRate'])}`;
   const rows = [
-    level('steady', 'one process'),
-    level('production', 'with TLS, keys, quotas and the audit log'),
-    level('cluster', 'three processes'),
-    level('peak', 'one process'),
-    liveLocks(),
-    failover(million, '`kill -9` of one of three processes, a million locks'),
-    failover(loaded, '`kill -9` at 66,667 ops/s, six etcd members'),
-    failover(freeze, 'a frozen process'),
+    [
+      'How long does one lock take?',
+      "one caller's acquire or release",
+      withVersion(caller, latency(caller.rows[0].median)),
+    ],
+    ['What does HTTP carry?', 'one process, 256 connections', withVersion(http, httpText)],
+    ['What do batches carry?', 'one process, at a steady rate', level('steady')],
+    ['', 'with TLS, keys, quotas and the audit log', level('production')],
+    ['', 'one process, at its limit', limit()],
+    ['What does a cluster carry?', 'three processes, at a steady rate', level('cluster')],
+    ['', 'three processes, at their limit', clusterLimit()],
+    ['How long does a crash pause it?', '`kill -9` of one of three, a million locks', pause('million')],
+    ['', 'at 66,667 ops/s, six etcd members', pause('loaded')],
+    ['How long does a rollout pause it?', 'three processes, ten million locks', rollout()],
   ];
+  const profiles = (['gate', 'cluster', 'others'] as const).flatMap((part) => readResult(part).rows);
   return [
-    `The servers, etcd and the load shared ${[...hosts].join(' or ')}. Requests travel in batches, and rates count only the operations that were both due and completed within the measured time.`,
-    table('objective | set-up | measured | verdict', rows),
-    lead(),
+    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release.`,
+    table('question | set-up | measured', rows),
+    `This two-core machine met [${profiles.filter(isMet).length} of the gate's ${profiles.length} service levels](docs/reference/performance.md#service-levels).`,
   ];
 }
 
-function level(profile: string, setup: string): string[] {
-  const rows = [...readResult('gate').rows, ...readResult('cluster').rows];
-  const { rate, figures, checks, died } = rows.find(({ name }) => name === profile)!;
-  const bounds = checks
-    .filter(({ target }) => /^p\d/.test(target))
-    .map(({ target, bound }) => `${target.slice(0, 3).toUpperCase()} ≤ ${bound} ms`);
-  const { achieved, p50Ms, p95Ms } = figures!;
-  return [
-    [`${whole(rate)} ops/s`, ...bounds].join(', '),
-    setup,
-    `${whole(achieved)} ops/s, P50 ${digits(roughly(p50Ms))} ms, P95 ${digits(roughly(p95Ms))} ms`,
-    verdict(died === 0 && checks.every(({ met }) => met)),
-  ];
+function level(profile: string): string {
+  const part = readLevels().find(({ rows }) => rows.some(({ name }) => name === profile))!;
+  const { figures, checks } = part.rows.find(({ name }) => name === profile)!;
+  const errors = errorsText(checks.find(({ target }) => target === 'errorRate')?.measured);
+  return withVersion(part, `${whole(figures!.achieved)} ops/s, ${latency(figures!)}${errors}`);
 }
 
-function liveLocks(): string[] {
-  const { locks, sessions, cores, bytes, lostSessions } = readResult('sessions');
-  return [
-    `${whole(locks)} live locks`,
-    `one process, ${whole(sessions)} sessions of 30 s`,
-    `${roughly(cores)} cores, ${roughly(bytes / 1e9)} GB, ${whole(lostSessions)} sessions lost`,
-    verdict(lostSessions === 0),
-  ];
-}
-
-function failover({ times, target }: Pause, setup: string): string[] {
-  const ms = median(times);
-  return [`failover within ${target / 1_000} s`, setup, `${roughly(ms / 1_000)} s`, verdict(ms <= target)];
-}
-
-function lead(result = readResult('alternatives')): string {
+function limit(result = readResult('alternatives')): string {
   const rate = (key: string): number => result.rows.find((row) => row.key === key)!.opsPerSecond;
-  const times = (key: string): number => roughly(rate(key) / rate('etcd-lock'));
-  return (
-    `At its limit, Holdfast completes ${times('holdfast')} times as many operations as etcd's own locks, ` +
-    `or ${times('holdfast-http')} times over plain HTTP${earlierText(result)}.`
-  );
+  const lead = roughly(rate('holdfast') / rate('etcd-lock'));
+  return withVersion(result, `${whole(rate('holdfast'))} ops/s, ${lead} times the rate of etcd's own locks`);
+}
+
+function clusterLimit(result = readResult('curve')): string {
+  return withVersion(result, `${whole(result.rows[0].median.capacity)} ops/s`);
+}
+
+function pause(part: 'million' | 'loaded'): string {
+  return withVersion(readResult(part), seconds(median(readPauses()[part].times)));
+}
+
+function rollout(result = readResult('rollouts')): string {
+  const { slowestMs, errors, acquires, lost } = result.rows.find(({ event }) => event === 'surge')!;
+  const failed = errorsText(sum(Object.values(errors)) / acquires);
+  return withVersion(result, `slowest acquire ${seconds(slowestMs)}, ${whole(lost)} locks lost${failed}`);
 }

@@ -6,6 +6,10 @@ import { machineText, source, table, times, verdict } from './text.ts';
 
 type Row = Result<'gate'>['rows'][number];
 
+export function isMet({ died, checks }: Pick<Row, 'died' | 'checks'>): boolean {
+  return died === 0 && checks.every(({ met }) => met);
+}
+
 /** The objective and the verdict. A missed target has its value, which the table may not show. */
 export function judged({ rate, checks, died }: Row): string[] {
   const bounds = checks.filter(({ target }) => target.endsWith('Ms')).map(targetText);
@@ -18,12 +22,16 @@ export function judged({ rate, checks, died }: Row): string[] {
   const causes = [...(died > 0 ? ['a run failed'] : []), ...missed].join(', ');
   return [
     [`${whole(rate)}/s`, ...bounds].join(', ').replaceAll(' ms,', ','),
-    verdict(died === 0 && checks.every(({ met }) => met)) + (causes && `: ${causes}`),
+    verdict(isMet({ died, checks })) + (causes && `: ${causes}`),
   ];
 }
 
+export function readLevels(): Result<'gate'>[] {
+  return (['gate', 'cluster', 'others', 'quorum', 'stretch'] as const).map((name) => readResult(name));
+}
+
 export function levels(): string[] {
-  const parts = (['gate', 'cluster', 'others', 'quorum', 'stretch'] as const).map((name) => readResult(name));
+  const parts = readLevels();
   const rows = parts.flatMap((part) => part.rows);
   const label = ({ name, members }: Row): string =>
     `\`${name}\`${members > 1 ? ` on ${members} members` : ''}`;

@@ -16,8 +16,8 @@ import { type PartName, PARTS, readAuditResults, readResult, rounded, store } fr
 import { refit } from './refit.ts';
 
 const NAMES = Object.keys(PARTS) as PartName[];
-/** Ends a part that hangs. The longest takes about five minutes. */
-const PART_MS_MAX = 600_000;
+/** Ends a part that hangs. The longest takes about a quarter of an hour. */
+const PART_MS_MAX = 1_800_000;
 const failures: string[] = [];
 
 /** Returns the path of the results. The exit code is ignored, because a missed objective is a result too. */

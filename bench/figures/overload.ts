@@ -12,10 +12,10 @@ const TITLE = 'Completed operations and latency against offered load';
 const PANEL = { width: 460, height: 340 };
 const FLOODS: Readonly<Record<string, string>> = {
   single: 'one process',
-  owners: 'three owners',
+  owners: 'three processes',
   gateways: 'through two gateways',
   'busy-loop': 'gateways, beside a busy loop',
-  kill: 'gateways, and an owner is killed',
+  kill: 'gateways, and a process with slots is killed',
   'one-op': '2,000 sockets, one op per frame',
   'one-op-busy-loop': '2,000 sockets, beside a busy loop',
   json: 'JSON frames',
@@ -70,20 +70,20 @@ export function curve(result: Result<'curve'>): string[] {
 export function overload(result: Result<'overload'>): string[] {
   const rows = result.rows.map(({ name, median: of, runs }) => [
     FLOODS[name] ?? name,
-    ...[of.capacity, of.offered, of.completed].map(whole),
+    ...[of.offered, of.completed, of.rejected].map((rate) => `${digits(rate / of.capacity)} ×`),
     times(of.appP50Ms, of.appP99Ms),
     // A median would hide a failure in one run.
     ...(['appErrors', 'appLost'] as const).map((count) => whole(sum(runs.map((run) => run[count])))),
     `× ${digits(of.memoryFactor)}`,
   ]);
   return [
-    'This is what a cluster completes during a flood, in ops/s, and what a small application sees meanwhile:',
+    'This is what a cluster completes during a flood, as multiples of its capacity, and what a small application sees meanwhile:',
     table(
-      "flood | capacity | offered | completed | application's P50 / P99 ms | its errors | its lost locks | memory",
+      "flood | offered | completed | rejected | application's P50 / P99 ms | its errors | its lost locks | memory",
       rows,
     ),
-    'Unless a row says otherwise, three owners on one etcd member get binary frames of 64 ops. The capacity is what they complete with a fixed number of open requests. ' +
-      `The flood is then measured for ${result.seconds} s. Its driver bounds its open requests too, so it sends less than the offered rate if responses are slow. ` +
+    'Unless a row says otherwise, three processes on one etcd member get binary frames of 64 ops. The capacity is what they complete just before, with a fixed number of open requests. ' +
+      `The flood is then measured for ${result.seconds} s. Its driver bounds its open requests too, so it sends less than the offered rate if responses are slow, and sends no release for a rejected acquire. ` +
       'The application uses the TypeScript client to keep some locks renewed and to acquire new ones. Memory is the largest growth of any process over its use at capacity.',
     `${machineText([result])} ${source(result)}`,
   ];

@@ -7,6 +7,7 @@ import type { Figures } from '../alternatives/table.ts';
 import type { Figure } from '../costs/cluster/failover.ts';
 import type { FloodFigures } from '../costs/overload/flood.ts';
 import type { Report } from '../costs/regions/report.ts';
+import type { ApplicationFigures } from '../load/small-application-main.ts';
 import type { Compared } from '../runner/interleave.ts';
 import { median, mediansOf } from '../../harness/statistics.ts';
 import { medians } from '../costs/scale/medians.ts';
@@ -17,11 +18,12 @@ import type { Outcome } from '../slo/outcome.ts';
 import { isMeasured } from '../slo/records.ts';
 import type { ServiceResult } from '../alternatives/waiters/turns.ts';
 
-const ALTERNATIVES = 'holdfast,holdfast-1,holdfast-http,etcd-lock,redis-always,redlock-always,postgres-rows';
+const ROLLOUTS = '--events surge,scale-in,drain';
+const ALTERNATIVES = 'holdfast,holdfast-1,etcd-lock,redis-always,redlock-always,postgres-rows';
 
 /**
  * `args` are for `npm run bench`. `keep` selects from the scenario's results, and throws if they are unusable.
- * Only headline and noisy figures have three runs, so that all parts take less than an hour.
+ * Only headline and noisy figures have three runs.
  */
 export const PARTS = {
   gate: { args: 'slo --only steady,production,peak --warmup 8', keep: profiles },
@@ -33,6 +35,9 @@ export const PARTS = {
   },
   stretch: { args: 'slo --only kafka,sockets,rollout --runs 1', keep: profiles },
   caller: { args: 'caller --runs 1 --seconds 10', keep: compared },
+  http: { args: 'http --runs 1', keep: compared },
+  rollouts: { args: `held --locks 10000000 ${ROLLOUTS}`, keep: events },
+  'session-rollouts': { args: `held --sessions 1000 --locks 1000000 ${ROLLOUTS}`, keep: events },
   waiters: { args: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4', keep: handOffs },
   held: { args: 'held --locks 10000000 --load-seconds 10 --no-restart', keep: heldLocks },
   sessions: { args: 'held --sessions 10000 --locks 10000000 --no-plain --no-expiry', keep: liveLocks },
@@ -78,6 +83,14 @@ function compared({ rows }: { rows: Compared[] }) {
 
 function floods({ options, rows }: { options: { seconds: number }; rows: Compared<FloodFigures>[] }) {
   return { runs: rows[0].runs.length, seconds: options.seconds, rows };
+}
+
+function events({
+  rows,
+}: {
+  rows: (ApplicationFigures & { event: string; stopMs: number; lostSessions?: number })[];
+}) {
+  return { runs: 1, rows };
 }
 
 function moved({ perSecond, cores, lag }: { perSecond: number; cores: Record<string, number>; lag: number }) {

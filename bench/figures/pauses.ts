@@ -1,9 +1,9 @@
 /** The blocks that show how long a failover takes, and what that means for availability. */
 import { digits, whole } from '../../loadtest/report/text.ts';
-import { median } from '../../harness/statistics.ts';
+import { median, sum } from '../../harness/statistics.ts';
 import { type PartName, readResult, type Result } from './parts.ts';
 import { roughly } from './refit.ts';
-import { against, machineText, source, withRange } from './text.ts';
+import { against, machineText, source, table, withRange } from './text.ts';
 
 export interface Pause {
   readonly name: string;
@@ -33,6 +33,29 @@ export function failover(): string[] {
       `- ${name}: ${against(withRange(median(times), times), median(times), target)}`,
   );
   return [lines.join('\n'), `${machineText(parts)} ${source(...parts)}`];
+}
+
+export function rollouts(): string[] {
+  const results = {
+    'ten million': readResult('rollouts'),
+    'a million, in sessions': readResult('session-rollouts'),
+  };
+  const cells = Object.entries(results).flatMap(([held, { rows }]) =>
+    rows.map(({ event, stopMs, p99Ms, slowestMs, errors, lost, lostSessions = 0 }) => [
+      held,
+      `\`${event}\``,
+      `${whole(stopMs / 1_000)} s`,
+      `${whole(p99Ms)} / ${whole(slowestMs)} ms`,
+      ...[sum(Object.values(errors)), lost + lostSessions].map(whole),
+    ]),
+  );
+  return [
+    table(
+      'held locks | event | longest stop | P99 / slowest acquire | failed calls | lost locks and sessions',
+      cells,
+    ),
+    `${machineText(Object.values(results))} ${source(...Object.values(results))}`,
+  ];
 }
 
 export function regionLoss(result: Result<'region-loss'>): string[] {

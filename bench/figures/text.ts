@@ -5,6 +5,8 @@ import { type Context, readResult } from './parts.ts';
 export const times = (...ms: number[]): string => ms.map(digits).join(' / ');
 export const percent = (share: number): string => `${whole(100 * share)} %`;
 export const table = (head: string, rows: string[][]): string => markdownTable([head.split(' | '), ...rows]);
+export const errorsText = (share = 0): string =>
+  share > 0 ? `, with ${Number((100 * share).toPrecision(3))} % errors` : '';
 export const verdict = (isMet: boolean): string => (isMet ? 'met' : '**missed**');
 
 /** "1,506 (1,300–1,985)", or only the value if there was one run. */

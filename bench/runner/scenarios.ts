@@ -16,6 +16,7 @@ export const SCENARIOS = {
     'handoffs through the queue of one lock',
   ],
   caller: [new URL('../costs/api/caller.js', import.meta.url), 'one caller that takes one lock at a time'],
+  http: [new URL('../costs/api/http.js', import.meta.url), 'the limit of each front end over HTTP'],
   clients: [
     new URL('../alternatives/clients/main.js', import.meta.url),
     'the four clients, and Redis libraries',

@@ -68,6 +68,14 @@ test.skipIf(etcdMissing)('held locks and their takeover', async () => {
   expect(stdout).toMatch(/half of the slots after \d+ ms, and all after \d+ ms\n5056 locks held/);
 });
 
+test.skipIf(etcdMissing)('wrk takes locks through both front ends', async () => {
+  const json = join(folder.path, 'http.json');
+  await program('bench/run.js', ['http', '--runs', '1', '--seconds', '2', '--warmup', '1', '--json', json]);
+  const { rows } = JSON.parse(await readFile(json, 'utf8'));
+  expect(rows).toMatchObject([{ name: 'uws' }, { name: 'node' }]);
+  for (const { median } of rows) expect(median.achieved).toBeGreaterThan(0);
+});
+
 test.skipIf(etcdMissing)('held locks during events', async () => {
   const { stdout } = await program('bench/costs/worker/held.js', ['--locks', '5000', '--events', 'all']);
   expect(stdout.match(/slowest acquire .* settled after \d+ ms/g)).toHaveLength(6);

@@ -78,6 +78,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/behind-nginx\.tools/, ['NGINX']],
   [/dns\.tools/, tools('gdnsd', 'dig')],
   [/logs\.tools/, [...tools('rsyslog'), provideElasticsearch]],
+  [/programs\.bench/, tools('wrk')],
   [/k6\.bench/, tools('k6')],
   [/node-versions\/|forward-proxy\.tools/, OTHER_NODES.map((major) => () => provideNode(major))],
 ];

@@ -5,8 +5,8 @@ import type { Setup } from '../../system/system.ts';
 /** What the load driver sends. */
 export interface Traffic {
   readonly load: Pick<LoadRun, 'protocol' | 'opsPerFrame' | 'sockets'>;
-  /** The most open requests while the capacity is measured, and during the flood. */
-  readonly openAtCapacity: number;
+  /** The most open requests in each measurement of the capacity, and during the flood. */
+  readonly openAtCapacity: readonly number[];
   readonly openInFlood: number;
   /** Whether all of it goes to one process. */
   readonly hasOneTarget?: true;
@@ -18,21 +18,25 @@ export interface Case {
   readonly fault?: 'kill' | 'busy-loop';
 }
 
-const LARGE_FRAMES: Traffic = { load: { sockets: 24 }, openAtCapacity: 16_384, openInFlood: 300_000 };
+const LARGE_FRAMES: Traffic = {
+  load: { sockets: 24 },
+  openAtCapacity: [16_384, 32_768, 65_536],
+  openInFlood: 300_000,
+};
 const ONE_OP_FRAMES: Traffic = {
   load: { sockets: 2_000, opsPerFrame: 1 },
-  openAtCapacity: 4_000,
+  openAtCapacity: [4_000, 32_000, 128_000],
   openInFlood: 300_000,
   hasOneTarget: true,
 };
 const JSON_FRAMES: Traffic = {
   load: { protocol: 'json', sockets: 24 },
-  openAtCapacity: 4_096,
+  openAtCapacity: [4_096, 8_192, 16_384],
   openInFlood: 50_000,
 };
 const HTTP: Traffic = {
   load: { protocol: 'http', sockets: 1_000 },
-  openAtCapacity: 1_000,
+  openAtCapacity: [1_000, 2_000, 4_000],
   openInFlood: 10_000,
   hasOneTarget: true,
 };

@@ -18,7 +18,7 @@ export interface FloodOptions {
   /** The offered loads, as multiples of the capacity. They run one after the other. */
   readonly factors: readonly number[];
   readonly seconds: number;
-  /** The length of the warm-up, of the measurement of the capacity, and of the flood's unmeasured start. */
+  /** The length of each measurement of the capacity, and of the flood's unmeasured start. */
   readonly warmup: number;
   readonly program: string;
 }
@@ -47,14 +47,24 @@ export async function measureFloods(
   const system = await startSystem(parent, { ...setup, program });
   const urls = entriesOf(system).map(({ server }) => server.url);
   const app = system.cluster.stopLater(await SmallApplication.start({ urls }));
-  const closedLoop = { rate: UNREACHABLE_RATE, seconds: warmup, warmupSeconds: 0 };
-  await drive(system, traffic, traffic.openAtCapacity, closedLoop);
-  const atCapacity = await drive(system, traffic, traffic.openAtCapacity, closedLoop);
+  const atCapacity = await measureCapacity(system, traffic, warmup);
   const figures: FloodFigures[] = [];
   for (const factor of factors)
     figures.push(await flood({ system, app, atCapacity }, which, factor, options));
   await system.cluster.kill();
   return figures;
+}
+
+/** The best of several closed loops. More open requests make larger batches, and later loops run compiled code. */
+async function measureCapacity(
+  system: RunningSystem,
+  traffic: Traffic,
+  seconds: number,
+): Promise<Baseline['atCapacity']> {
+  const closedLoop = { rate: UNREACHABLE_RATE, seconds, warmupSeconds: seconds / 2 };
+  const loops: Baseline['atCapacity'][] = [];
+  for (const open of traffic.openAtCapacity) loops.push(await drive(system, traffic, open, closedLoop));
+  return loops.reduce((best, one) => (completedRate(one.result) > completedRate(best.result) ? one : best));
 }
 
 async function flood(
@@ -63,7 +73,7 @@ async function flood(
   factor: number,
   { seconds, warmup }: FloodOptions,
 ) {
-  const capacity = atCapacity.result.achieved;
+  const capacity = completedRate(atCapacity.result);
   const before = await app.take();
 
   const busyLoop = fault === 'busy-loop' ? spawn(process.execPath, ['-e', 'for (;;);']) : undefined;

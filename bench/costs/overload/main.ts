@@ -15,7 +15,7 @@ const command = scenarioCommand('overload')
   .option('--seconds <s>', 'the measured time of a flood', number, 15)
   .option(
     '--warmup <s>',
-    "the warm-up, the capacity's measurement and the flood's start each take this long",
+    "each measurement of the capacity, and the flood's unmeasured start, take this long",
     number,
     5,
   )

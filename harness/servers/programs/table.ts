@@ -160,6 +160,7 @@ const TOOLS = {
       debian('rsyslog-elasticsearch', 'usr/sbin/rsyslogd', { folder: 'rsyslog' }),
     ],
   },
+  wrk: { title: 'wrk', sources: [installed('/usr/bin/wrk'), debian('wrk', 'usr/bin/wrk')] },
 } satisfies Record<string, Program>;
 
 export type ToolName = keyof typeof TOOLS;
