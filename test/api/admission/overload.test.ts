@@ -173,24 +173,6 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     expect(await registry.metrics()).toContain('holdfast_admission_state{state="shedding"} 1');
   });
 
-  test('while shedding, new work that finds the queue full is rejected at once, and upkeep keeps its order', async () => {
-    const rig = await busyRig({
-      queuedOpsMax: 2,
-      shedQueuedOpsMax: 2,
-      shedAgeMs: 600_000,
-      lightCallerRate: 0,
-    });
-    const socket = await SOCKETS[protocol](rig);
-    socket.send(...[1, 2, 3].map((id): Request => ({ id, op: 'get', name: 'a' })));
-    await socket.statuses(3);
-    await until(() => rig.front.core.overload.isShedding);
-    socket.send({ id: 4, op: 'acquire', name: 'c' }, { id: 5, op: 'release', name: 'c' });
-    socket.send({ id: 6, op: 'acquire', name: 'd' }, { id: 7, op: 'renew', name: 'a' });
-    expect(await socket.statuses(1)).toEqual({ 6: 503 });
-    rig.worker.speak();
-    expect(await socket.statuses(3)).toEqual({ 4: 201, 5: 204, 7: 200 });
-  });
-
   test('after it has closed, its waiting releases are executed, and its acquires are not', async () => {
     const rig = await busyRig();
     const socket = await SOCKETS[protocol](rig);

@@ -106,14 +106,6 @@ export class Overload {
     return this.queueOf(flow).isAhead(flow) ? this.reserve(flow, count) : undefined;
   }
 
-  /** Whether new work is shed as it arrives, which costs much less than holding it first. */
-  shedsAtOnce(flow: Flow): boolean {
-    const isFull = this.isShedding && this.work.ops >= LIMITS.shedQueuedOpsMax && flow.first !== undefined;
-    const sheds = isFull && !flow.isLight && !this.work.hasMuchHeavier(flow);
-    this.hasShed ||= sheds;
-    return sheds;
-  }
-
   hold(flow: Flow, requests: Waiting): void {
     const queue = this.queueOf(flow);
     const wasOverfull = queue.isOverfull;

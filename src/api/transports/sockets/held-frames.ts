@@ -2,7 +2,7 @@
  * The frames of one socket on their way through admission (api/admission/overload/). A frame that can't be taken at
  * once is split when it arrives:
  *
- * - Pings, requests beyond the rate limit, and new work that finds the queue full get their responses now.
+ * - Pings, and requests beyond the rate limit, get their responses now.
  * - Upkeep goes ahead, unless an earlier request that names the same lock or session still waits.
  * - The rest waits in order. So do the releases of a bulk job, because comparing all its names would slow it down.
  */
@@ -62,8 +62,7 @@ class Chunk {
   }
 }
 
-const SHED = Part.work + 1;
-const PINGS = SHED + 1;
+const PINGS = Part.work + 1;
 /** The part of each request of the frame that is being split. */
 const parts = new Uint8Array(LIMITS.frameBytesMax / 8);
 /** By part: its requests, and its renewals. */
@@ -91,11 +90,9 @@ export class HeldFrames {
   /** The last frame with a request that can concern any lock. */
   private anyLockIn = -1;
   private isSplitting = false;
-  private shedsWork = false;
   private isBulkJob = false;
   private readonly byKind: Sort = (kind, _key, i) => {
     let part = kind === PING ? PINGS : this.context.gate.classify(kind, this.arrival);
-    if (part === Part.work && this.shedsWork) part = SHED;
     if (part === Part.upkeep && isRenewal(kind)) renewals[part]++;
     else if (part === Part.upkeep && this.mustFollow(kind)) part = Part.work;
     if (part === Part.work && concernsAnyLock(kind)) this.anyLockIn = this.next;
@@ -152,7 +149,6 @@ export class HeldFrames {
       const bytes = requests[part] === total ? frame : format.join(part);
       if (part === Part.work) this.next++;
       if (part === Part.excess || part === PINGS) this.takePart(bytes, part, arrival.receivedAt, 'admit');
-      else if (part === SHED) this.takePart(bytes, part, arrival.receivedAt, 'queue_full');
       else this.submit(bytes, part, part === Part.work ? arrival.flow : arrival.flow.upkeep);
     }
     this.isSplitting = false;
@@ -179,7 +175,6 @@ export class HeldFrames {
     const { flow } = this.arrival;
     requests.fill(0);
     renewals.fill(0);
-    this.shedsWork = this.overload.shedsAtOnce(flow);
     this.isBulkJob = !flow.isLight && !flow.upkeep.isLight;
     this.format.split(frame, this.byKind);
     if (requests[Part.upkeep] === 0 || !this.hasWork) return;
@@ -220,7 +215,7 @@ export class HeldFrames {
   private takePart(bytes: Uint8Array, part: number, receivedAt: number, verdict: Verdict): void {
     const { arrival } = this;
     if (part === Part.work && ++this.taken >= (this.index?.end ?? 0)) this.index = undefined;
-    arrival.part = part === PINGS ? undefined : Math.min(part, Part.work);
+    arrival.part = part === PINGS ? undefined : part;
     arrival.receivedAt = receivedAt;
     arrival.verdict = verdict;
     this.take(bytes);
