@@ -38,7 +38,7 @@ export function headline(): string[] {
   ];
   const profiles = (['gate', 'cluster', 'others'] as const).flatMap((part) => readResult(part).rows);
   return [
-    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release.`,
+    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. Unmarked figures are of version ${readResult('gate').version}.`,
     table('question | set-up | measured', rows),
     `This two-core machine met [${profiles.filter(isMet).length} of the gate's ${profiles.length} service levels](docs/reference/performance.md#service-levels).`,
   ];
