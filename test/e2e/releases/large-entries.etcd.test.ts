@@ -13,7 +13,7 @@ import { HttpClient } from '../http.ts';
 
 const LARGE = { op: 'acquire', ttlMs: 600_000, metadata: { note: 'x'.repeat(900) } };
 
-describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES_TO_RUN)('release %s', (release) => {
+describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)('release %s', (release) => {
   it(
     'takes over from a journal with entries of the largest size',
     { timeout: PROVISION_MS },
@@ -33,10 +33,10 @@ describe.skipIf(etcdMissing || releaseMissing).concurrent.each(RELEASES_TO_RUN)(
       for (let round = 0, largest = 0; largest < 0.95 * LIMITS.entryBytesMax; round++) {
         expect(round).toBeLessThan(10);
         names = Array.from({ length: 900 }, (_, i) => `${round}-${i}`);
-        // The ops pile up behind the first commit.
+        // The ops pile up behind the first commit. A slow machine needs longer to decide them.
         etcd.members[0].pause();
         const granted = new HttpClient(current.url).batch(names.map((name) => ({ ...LARGE, name })));
-        await pause(400);
+        await pause(400 + 200 * round);
         etcd.members[0].resume();
         await granted;
         await eachEntry(
