@@ -29,7 +29,9 @@ export class Chart {
   /** Registers the hooks of a part, so call it at the top of its file. */
   constructor(part: string) {
     this.guest = useGuest(part, () =>
-      this.shell('k get pods,events; k logs --prefix --tail 30 --ignore-errors --selector app.kubernetes.io/name'),
+      this.shell(
+        'k get pods,events; k logs --prefix --tail 30 --ignore-errors --selector app.kubernetes.io/name',
+      ),
     );
     this.valuesFile = join(this.guest.folder, 'my-values.yaml');
     this.cluster = new Cluster(this.guest);
@@ -71,33 +73,32 @@ export class Chart {
     this.keptToken = await until(async () => (await this.lock('kept')).holders[0].fencingToken, SLOWLY);
   }
 
-/** Returns the pods' names once they are ready, and none is left of `replaced`, not even a terminating one. */
-readyPods(app: string, count: number, replaced: readonly string[] = []): Promise<string[]> {
-  return until(
-    async () => {
-      const rows = (await this.shell(`k get pods --no-headers --selector app.kubernetes.io/name=${app}`)).split(
-        '\n',
-      );
-      expect(rows).toEqual(Array(count).fill(expect.stringMatching(/ 1\/1 +Running /)));
-      const names = rows.map((row) => row.split(' ')[0]);
-      return !names.some((name) => replaced.includes(name)) && names;
-    },
-    { ...SLOWLY, interval: 10_000 },
-  );
-}
+  /** Returns the pods' names once they are ready, and none is left of `replaced`, not even a terminating one. */
+  readyPods(app: string, count: number, replaced: readonly string[] = []): Promise<string[]> {
+    return until(
+      async () => {
+        const rows = (
+          await this.shell(`k get pods --no-headers --selector app.kubernetes.io/name=${app}`)
+        ).split('\n');
+        expect(rows).toEqual(Array(count).fill(expect.stringMatching(/ 1\/1 +Running /)));
+        const names = rows.map((row) => row.split(' ')[0]);
+        return !names.some((name) => replaced.includes(name)) && names;
+      },
+      { ...SLOWLY, interval: 10_000 },
+    );
+  }
 
-/** Waits for a renewal, because a lock outlives a lost client by its TTL. `holdfast run` ends at a loss. */
-async expectLockKept(): Promise<void> {
-  let leftMs = Infinity;
-  const isRenewed = async (): Promise<boolean> => {
-    const { holders } = await this.lock('kept');
-    expect(holders).toMatchObject([{ fencingToken: this.keptToken }]);
-    const beforeMs = leftMs;
-    leftMs = holders[0].expiresInMs;
-    return leftMs > beforeMs;
-  };
-  await until(isRenewed, { ...SLOWLY, failFast: true });
-  expect(await this.shell('k get pod client --output jsonpath={.status.phase}')).toBe('Running');
-}
-
+  /** Waits for a renewal, because a lock outlives a lost client by its TTL. `holdfast run` ends at a loss. */
+  async expectLockKept(): Promise<void> {
+    let leftMs = Infinity;
+    const isRenewed = async (): Promise<boolean> => {
+      const { holders } = await this.lock('kept');
+      expect(holders).toMatchObject([{ fencingToken: this.keptToken }]);
+      const beforeMs = leftMs;
+      leftMs = holders[0].expiresInMs;
+      return leftMs > beforeMs;
+    };
+    await until(isRenewed, { ...SLOWLY, failFast: true });
+    expect(await this.shell('k get pod client --output jsonpath={.status.phase}')).toBe('Running');
+  }
 }

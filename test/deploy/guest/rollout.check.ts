@@ -1,6 +1,6 @@
 /**
- * A rollout of the chart whose handover is slow. It has one owner and one member of etcd, because more of them
- * starve etcd on an emulated node.
+ * A rollout of the chart whose handover is slow. It has one owner, no gateway and no TLS, because etcd would
+ * otherwise starve on an emulated node.
  */
 import { expect, it } from 'vitest';
 import { Chart } from './chart.ts';
@@ -39,8 +39,8 @@ function onPodLinks(command: string): Promise<string> {
 
 it('holds many locks', async () => {
   await chart.startCluster();
-  const resources = { requests: { cpu: '300m', memory: '64Mi' } };
-  await chart.install({ autoscaling: { minReplicas: 1 } }, { members: 1, resources });
+  const resources = { requests: { cpu: '200m', memory: '64Mi' } };
+  await chart.install({ autoscaling: { minReplicas: 1 } }, { tls: { enabled: false }, resources });
   await chart.readyPods('holdfast', 1);
   await holdBallast();
   await chart.startClient();
