@@ -34,8 +34,10 @@ async function run({ kind, prefix, urls, key }: ApplicationOrder): Promise<strin
   });
   const held = await acquireAll(client, kind, prefix);
   let isOver = false;
-  process.once('message', () => (isOver = true)).send!('holding');
+  const stopped = once(process, 'message').then(() => (isOver = true));
+  process.send!('holding');
   const errors = await work(client, kind, held[0].name, () => isOver);
+  await stopped;
   const lost = held.filter(({ signal }) => signal.aborted).length;
   if (lost > 0) errors.push(`${lost} of ${held.length} locks were lost`);
   await client.close();
