@@ -281,6 +281,7 @@ export type ShardReason =
   /** A password, certificate or key file can't be used. */
   | 'file'
   | 'full'
+  | 'slow_disk'
   /** The store, or a proxy in front of it, limits the size of messages. */
   | 'too_large'
   /** The store will never accept this request, such as a transaction that writes a key twice. */

@@ -188,7 +188,9 @@ export class Environment {
       throw await this.toShardError(error);
     });
     return within(LIMITS.commitTimeoutMs, explained, () => {
-      throw new ShardError(late(), `the disk took more than ${LIMITS.commitTimeoutMs} ms`);
+      throw new ShardError(late(), `the disk took more than ${LIMITS.commitTimeoutMs} ms`, {
+        reason: 'slow_disk',
+      });
     });
   }
 

@@ -6,6 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { open } from 'lmdb';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { causeOf } from '../../../src/storage/outage.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { encodeKey, Environment } from '../../../src/storage/embedded/environment.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
@@ -204,7 +205,7 @@ describe('a thread that could not write in time', () => {
     const late = put('late');
     // The thread is blocked: the transaction has not run when the deadline comes.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LIMITS.commitTimeoutMs + 100);
-    expect((await rejection(late)).message).toContain(`more than ${LIMITS.commitTimeoutMs} ms`);
+    expect(causeOf(await rejection(late))).toBe('a write timed out (the disk took more than 50 ms)');
     Object.assign(LIMITS, { commitTimeoutMs });
     await put('after');
     expect(await keys()).toEqual(['after']);
