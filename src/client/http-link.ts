@@ -23,6 +23,7 @@ import {
   DELAY_MS,
   REQUEST_MS,
   REQUEST_MS_MAX,
+  SESSIONS_ALONE_MAX,
   TICK_MS,
   WATCH_MS,
 } from './limits.ts';
@@ -76,6 +77,12 @@ const BATCHED: Readonly<Record<number, string>> = {
   [Op.verify]: 'verify',
 };
 
+const SESSION_OPS: ReadonlyMap<number, string> = new Map([
+  [Op.sessionKeepAlive, 'session.keepalive'],
+  [Op.sessionOpen, 'session.open'],
+  [Op.sessionEnd, 'session.end'],
+]);
+
 class HttpLink implements Link {
   readonly url: string;
   readonly lacksEvents = true;
@@ -95,6 +102,8 @@ class HttpLink implements Link {
    */
   readonly #busy = new Set<string>();
   readonly #delayed = new Set<Call>();
+  /** The calls in batches of sessions that have not been forgotten. */
+  readonly #sessions = new Set<Call>();
   readonly #flights = new Set<Flight>();
   /** The latest request of each call that is not in a batch. */
   readonly #alone = new Map<Call, Flight>();
@@ -102,6 +111,8 @@ class HttpLink implements Link {
   readonly #pauses = new Map<Call, Timer>();
   /** Names whose paths have reached the service unchanged. */
   readonly #checked = new Set<string>();
+  /** Servers up to 0.7.0 reject a batch of sessions. */
+  #batchesSessions = true;
   #isOpen = false;
   #isClosed = false;
 
@@ -118,9 +129,10 @@ class HttpLink implements Link {
   }
 
   send(calls: readonly Call[]): void {
+    for (const op of SESSION_OPS.keys()) this.#sendSessions(calls.filter((call) => call.op === op));
     for (const call of calls) {
       if (call.op in BATCHED && call.waitMs === 0) this.#delayed.add(call);
-      else this.#sendAlone(call);
+      else if (!SESSION_OPS.has(call.op)) this.#sendAlone(call);
     }
     this.#sendDelayed();
   }
@@ -128,6 +140,7 @@ class HttpLink implements Link {
   /** A batch is not aborted: the release that follows an abandoned acquire must not overtake it. */
   forget(call: Call): void {
     this.#delayed.delete(call);
+    this.#sessions.delete(call);
     this.#pauses.get(call)?.cancel();
     this.#pauses.delete(call);
     const flight = this.#alone.get(call);
@@ -148,7 +161,7 @@ class HttpLink implements Link {
     if (isWanted) return;
     for (const flight of this.#flights) this.#abort(flight);
     for (const timer of this.#pauses.values()) timer.cancel();
-    for (const calls of [this.#busy, this.#delayed, this.#alone, this.#pauses]) calls.clear();
+    for (const calls of [this.#busy, this.#delayed, this.#sessions, this.#alone, this.#pauses]) calls.clear();
   }
 
   close(): void {
@@ -185,6 +198,26 @@ class HttpLink implements Link {
     }
     for (const { name } of batch) this.#busy.delete(name);
     this.#sendDelayed();
+  }
+
+  /** All calls have the same op, so that no keep-alive waits with new work. */
+  #sendSessions(calls: readonly Call[]): void {
+    if (calls.length <= SESSIONS_ALONE_MAX || !this.#batchesSessions)
+      return calls.forEach((call) => this.#sendToPath(call));
+    const batch = calls.slice(0, BATCH_OPS_MAX);
+    for (const call of batch) this.#sessions.add(call);
+    const items = batch.map((call) => ({ op: SESSION_OPS.get(call.op), ...sessionFieldsOf(call) }));
+    this.#request(batchRequest(items), limitMsOf(batch[0]), (status, json) => {
+      if (json.errors?.some(({ pointer }) => pointer.endsWith('/op'))) this.#batchesSessions = false;
+      for (const [i, call] of batch.entries()) {
+        if (!this.#sessions.delete(call)) continue;
+        const result = json.results ? (json.results[i] ?? { ...LOST, status: 504 }) : json;
+        // An older server takes this upkeep for new work, and applies the rate limit first.
+        if (status === 400 || (status === 429 && call.op !== Op.sessionOpen)) this.#sendToPath(call);
+        else this.#respond(call.id, result.status ?? status, result);
+      }
+    });
+    this.#sendSessions(calls.slice(BATCH_OPS_MAX));
   }
 
   #sendAlone(call: Call): void {
@@ -380,9 +413,14 @@ function fieldsOf({ op, name, token, ttlMs, waitMs, terms }: Call): Record<strin
   return fields;
 }
 
+function sessionFieldsOf({ op, token, ttlMs, terms }: Call): Record<string, unknown> {
+  if (op !== Op.sessionOpen) return { sessionId: token };
+  return { sessionId: token, ttlMs: ttlMs || undefined, owner: terms.owner || undefined };
+}
+
 /** Builds the request for a call that has its own path. */
 function requestOf(call: Call): HttpRequest {
-  const { op, token, ttlMs, terms } = call;
+  const { op, token, terms } = call;
   const lock = lockPath(call.name);
   const session = `/v1/sessions/${encodeURIComponent(token)}`;
   switch (op) {
@@ -392,10 +430,8 @@ function requestOf(call: Call): HttpRequest {
       if (fencingToken > 0) query.set('fencingToken', String(fencingToken));
       return { method: 'DELETE', path: `${lock}?${query}`, field: 'released' };
     }
-    case Op.sessionOpen: {
-      const body = { sessionId: token, ttlMs: ttlMs || undefined, owner: terms.owner || undefined };
-      return { method: 'POST', path: '/v1/sessions', body, field: 'expiresInMs' };
-    }
+    case Op.sessionOpen:
+      return { method: 'POST', path: '/v1/sessions', body: sessionFieldsOf(call), field: 'expiresInMs' };
     case Op.sessionKeepAlive:
       return { method: 'PUT', path: session, body: {}, field: 'expiresInMs' };
     case Op.sessionEnd:

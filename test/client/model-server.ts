@@ -17,6 +17,7 @@ import {
 } from '../../src/protocol/binary/response.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
+import { JSON_OPS } from '../../src/protocol/json/fields.ts';
 import type { ModelService } from './model-service.ts';
 
 /** The server's end of a WebSocket. */
@@ -34,7 +35,7 @@ const SESSION_KINDS: Readonly<Record<string, number>> = {
 
 interface JsonFields extends Partial<Pick<MemoryRequest, 'name' | 'ttlMs' | 'waitMs'>> {
   readonly sessionId?: string;
-  readonly op?: keyof typeof Kind;
+  readonly op?: string;
   readonly lockToken?: string;
   readonly ops?: readonly JsonFields[];
 }
@@ -155,7 +156,7 @@ export class ModelServer {
     if (collection === 'batch') {
       const results: object[] = [];
       for (const op of fields.ops!) {
-        const request = requestOfJson(Kind[op.op!], op);
+        const request = requestOfJson(JSON_OPS.get(op.op!)!, { lockToken: op.sessionId ?? '', ...op });
         this.handle(request, (response) => results.push(jsonOf(response)));
       }
       return results.length > 0 ? send({ status: 200, text: JSON.stringify({ results }) }) : undefined;

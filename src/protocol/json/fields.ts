@@ -25,6 +25,9 @@ export const JSON_OPS: ReadonlyMap<string, number> = new Map([
   ['get', Kind.get],
   ['verify', Kind.verify],
   ['downgrade', Kind.downgrade],
+  ['session.open', Kind.sessionOpen],
+  ['session.keepalive', Kind.sessionRenew],
+  ['session.end', Kind.sessionEnd],
 ]);
 
 /** The ops of a WebSocket that become an Op. The socket handles `ping` and `cancel` itself. */
@@ -33,9 +36,6 @@ export const SOCKET_OPS: ReadonlyMap<string, number> = new Map([
   ['watch', Kind.watch],
   // An unwatch carries only the lock name; the socket looks up the watch to cancel.
   ['unwatch', Kind.cancel],
-  ['session.open', Kind.sessionOpen],
-  ['session.keepalive', Kind.sessionRenew],
-  ['session.end', Kind.sessionEnd],
   ['session.get', Kind.sessionGet],
   ['force', Kind.force],
 ]);

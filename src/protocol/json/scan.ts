@@ -12,7 +12,6 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Kind, KindFlag, Mode, MODE_NAMES, type Op } from '../../platform/op.ts';
 import { hasByte, hasUnprintableByte } from '../../platform/byte-ranges.ts';
 import { checkPrintableName, checkToken, packUuid, UUID_BYTES, UUID_TEXT_BYTES } from '../field-checks.ts';
-import { JSON_OPS } from './fields.ts';
 
 const QUOTE = 0x22;
 const COMMA = 0x2c;
@@ -102,9 +101,9 @@ const FIELDS = Object.entries({
   mode: MODE,
   limit: LIMIT,
 }).map(([name, word]) => ({ name: new Literal(`"${name}":`), word }));
-const OPS = [...JSON_OPS]
-  .filter(([, kind]) => kind !== Kind.verify && kind !== Kind.downgrade)
-  .map(([name, kind]) => ({ name: new Literal(`"${name}"`), value: kind }));
+const OPS: { name: Literal; value: number }[] = (['acquire', 'renew', 'release', 'get'] as const).map(
+  (name) => ({ name: new Literal(`"${name}"`), value: Kind[name] }),
+);
 const MODES = MODE_NAMES.map((name, mode) => ({ name: new Literal(`"${name}"`), value: mode + 1 }));
 const TRUE = [{ name: new Literal('true'), value: KindFlag.sentOnce.bit }];
 

@@ -125,6 +125,9 @@ export const batchItem = z.discriminatedUnion('op', [
   item('downgrade', { lockToken }),
   item('get', { consistency: z.enum(['strong', 'cached']).optional(), waiters: z.boolean().optional() }),
   item('verify', verifyFields).meta(VERIFY_RULES),
+  sessionBody.extend({ op: z.literal('session.open') }).meta({ title: 'session.open op' }),
+  z.strictObject({ op: z.literal('session.keepalive'), sessionId }).meta({ title: 'session.keepalive op' }),
+  z.strictObject({ op: z.literal('session.end'), sessionId }).meta({ title: 'session.end op' }),
 ]);
 
 export const batchBody = z

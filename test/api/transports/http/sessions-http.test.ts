@@ -120,6 +120,19 @@ describe('an Idempotency-Key', () => {
 });
 
 describe('a batch', () => {
+  test('opens, renews and ends sessions, each in order', async () => {
+    const ops = [
+      { op: 'session.open', sessionId: ID, ttlMs: 600_000 },
+      { op: 'session.keepalive', sessionId: UNKNOWN },
+      ...['keepalive', 'end', 'keepalive'].map((op) => ({ op: `session.${op}`, sessionId: ID })),
+      { op: 'session.open' },
+    ];
+    const results = (await call(rig, 'POST', '/v1/batch', { ops })).body.results as { sessionId: string }[];
+    expect(results).toMatchObject([201, 410, 200, 204, 410, 201].map((status) => ({ status })));
+    expect(results[2]).toMatchObject({ ttlMs: 600_000 });
+    expect(await call(rig, 'DELETE', `/v1/sessions/${results[5].sessionId}`)).toMatchObject({ status: 204 });
+  });
+
   test('later items with the same name wait for an acquire in a session', async () => {
     await call(rig, 'POST', '/v1/sessions', { sessionId: ID });
     const lockToken = UNKNOWN;

@@ -122,6 +122,11 @@ function kindOf(item: unknown): number | undefined {
   return typeof op === 'string' ? JSON_OPS.get(op) : undefined;
 }
 
+/** Names the item's lock or session. They can't collide, because no session id has quotes. */
+function subjectOf({ quotedName, sessionId }: OpBuilder): string {
+  return quotedName || sessionId;
+}
+
 /** Builds item `i`. Called once to check all items before any is sent, and again to send it. */
 function buildItem(context: HttpContext, item: unknown, i: number, caller: CallerBytes): void {
   const pointer = `/ops/${i}`;
@@ -202,7 +207,7 @@ class Batch implements Connection {
     for (let i = 0; i < this.items.length; i++) {
       this.build(i);
       this.requests.push(builder.request());
-      const before = this.behind.get(builder.quotedName);
+      const before = this.behind.get(subjectOf(builder));
       if (before === undefined) this.send(i);
       else before.push(i);
     }
@@ -257,7 +262,7 @@ class Batch implements Connection {
   }
 
   private sendInSteps(i: number, op: Op): void {
-    const name = builder.quotedName;
+    const name = subjectOf(builder);
     const handle = coordinatorOf(op, this.context.coordinators)!.submit(op, this.responderFor(i, name));
     if (handle === undefined) return this.reject(i, this.context.connections.overloaded());
     this.inSteps.add(i);
