@@ -28,30 +28,38 @@ export async function runFlood(
   const [application, kind] = [drawApplication(random, locks, jobRate), drawFlood(random, connections)];
   const prefix = random.hex(4);
   console.log(`  ${JSON.stringify(application)}\n  ${JSON.stringify(kind)}`);
-  const healthy = start('application-main.js');
-  await healthy.ask({
-    kind: { ...application, ttlMs: Math.max(ttlMsMin, application.ttlMs) },
-    prefix,
-    urls: random.shuffled(urls),
-    key: secrets.holder.key,
-  } satisfies ApplicationOrder);
-  const order: FloodOrder = { kind, prefix, urls, key: secrets.flood.key, ms, opsPerMs };
-  const [outcomes] = await Promise.all([
-    start('flood-main.js').ask<Record<string, number>>(order),
-    pause(random.below(ms / 2)).then(meanwhile),
-  ]);
-  const errors = await healthy.ask<string[]>('stop');
-  console.log(`  the flood got ${JSON.stringify(outcomes)}`);
-  if (outcomes['bad_request'] > 0 || outcomes['forbidden'] > 0) errors.push('the flood is invalid');
-  return errors.map((error) => `${new Date().toISOString()} beside a flood of ${kind.op}: ${error}`);
+  const [healthy, flood] = [start('application-main.js'), start('flood-main.js')];
+  try {
+    await healthy.ask({
+      kind: { ...application, ttlMs: Math.max(ttlMsMin, application.ttlMs) },
+      prefix,
+      urls: random.shuffled(urls),
+      key: secrets.holder.key,
+    } satisfies ApplicationOrder);
+    const order: FloodOrder = { kind, prefix, urls, key: secrets.flood.key, ms, opsPerMs };
+    const [outcomes] = await Promise.all([
+      flood.ask<Record<string, number>>(order),
+      pause(random.below(ms / 2)).then(meanwhile),
+    ]);
+    const errors = await healthy.ask<string[]>('stop');
+    console.log(
+      `  the flood got ${JSON.stringify(outcomes)}, the application ${errors.join('; ') || 'no error'}`,
+    );
+    if (outcomes['bad_request'] > 0 || outcomes['forbidden'] > 0) errors.push('the flood is invalid');
+    return errors.map((error) => `${new Date().toISOString()} beside a flood of ${kind.op}: ${error}`);
+  } finally {
+    healthy.kill();
+    flood.kill();
+  }
 }
 
 /** Starts a program of this folder, which replies to each message with one of its own. */
-function start(file: string): { ask<Reply>(message: Serializable): Promise<Reply> } {
+function start(file: string): { ask<Reply>(message: Serializable): Promise<Reply>; kill(): void } {
   const child = fork(new URL(file, import.meta.url));
   killAtExit(child);
   const replies = on(child, 'message', { close: ['close'] });
   return {
+    kill: () => void child.kill(),
     async ask(message) {
       if (child.connected) child.send(message);
       const { done, value } = await replies.next();
