@@ -83,7 +83,7 @@ export function overload(result: Result<'overload'>): string[] {
       rows,
     ),
     'Unless a row says otherwise, three processes on one etcd member get binary frames of 64 ops. The capacity is what they complete just before, with a fixed number of open requests. ' +
-      `The flood is then measured for ${result.seconds} s. Its driver bounds its open requests too, so it sends less than the offered rate if responses are slow, and sends no release for a rejected acquire. ` +
+      `The flood is then measured for ${result.seconds} s. Its driver bounds its open requests too, so it sends less than the offered rate if responses are slow, and sends no release for a rejected acquire. An HTTP connection has only one open request, so that flood waits in the driver instead of being rejected. ` +
       'The application uses the TypeScript client to keep some locks renewed and to acquire new ones. Memory is the largest growth of any process over its use at capacity.',
     `${machineText([result])} ${source(result)}`,
   ];
