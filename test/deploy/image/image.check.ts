@@ -33,7 +33,16 @@ beforeAll(async () => {
   buildFlags = await provideBaseImages();
   container = await buildContainer(IMAGE, buildFlags);
   chmodSync(folder.path, 0o755);
-  for (const path of ['src', 'test', 'loadtest', 'docs', 'package.json', 'tsconfig.json', 'vitest.config.ts'])
+  for (const path of [
+    'src',
+    'test',
+    'harness',
+    'loadtest',
+    'docs',
+    'package.json',
+    'tsconfig.json',
+    'vitest.config.ts',
+  ])
     cpSync(join(ROOT, path), join(folder.path, path), { recursive: true });
   mkdirSync(join(folder.path, 'node_modules'));
   // The suites start their servers from dist/, so this link makes them test the image's program.
