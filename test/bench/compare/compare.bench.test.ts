@@ -42,7 +42,7 @@ test.skipIf(etcdMissing || releaseMissing)('runs this checkout beside the latest
 test.skipIf(etcdMissing).for([
   { args: ['no-such-thing'], message: '"no-such-thing" is neither a folder nor a commit' },
   { args: ['.'], message: 'has no dist/cli/main.js' },
-  { args: ['--only', 'steady,fast'], message: 'Allowed: steady, ' },
+  { args: ['--only', 'steady,fast'], message: 'Allowed: steady, node-front' },
   { args: ['--runs', '0'], message: 'Allowed: a whole number' },
 ])('$args is an error that does not look like a loss', async ({ args, message }) => {
   expect(await compare(...args)).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
