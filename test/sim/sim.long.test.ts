@@ -83,6 +83,20 @@ it('the name of a shard is free after its removal timed out and was applied agai
 it('requests time out on time when a shard over several regions stalls twice', () =>
   expectSeedsPass(731_024, 1, 'leases', ['codecs', 'keys', 'places', 'audit', 'shardOrder', 'shardChanges']));
 
+it('a position that is read late halts no healthy shard', () =>
+  expectSeedsPass(985_723_679, 1, 'quotas', [
+    'codecs',
+    'keys',
+    'namespaces',
+    'places',
+    'audit',
+    'shardOrder',
+    'shardChanges',
+    'standby',
+    'wraparound',
+    'gateways',
+  ]));
+
 it('claims expire while requests fill every round', () => expectSeedsPass(177, 1, 'herd', NO_FEATURES));
 
 it('a wait that is sent again, or joins a session, may queue behind a herd', () =>

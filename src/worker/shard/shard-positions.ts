@@ -59,7 +59,8 @@ export class ShardPositions {
         resolve();
       });
     });
-    return found;
+    // A later response may be newer than the caller's next read of the shard, which would then look restored.
+    return [...found];
   }
 
   /**
