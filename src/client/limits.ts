@@ -147,8 +147,8 @@ export const IDLE_SOCKET_MS = 1_000;
 /** The service accepts 1,000 ops and 1 MiB per batch. This many ops of maximum size fit. */
 export const BATCH_OPS_MAX = 250;
 /**
- * If more sessions than this are opened, renewed or ended at once, they share a batch. Separate requests don't wait for each
- * other's shards, but each costs milliseconds of CPU time and may need a new connection.
+ * If more sessions than this are opened, renewed or ended at once, they share a batch. Separate requests don't
+ * wait for each other's shards, but each costs milliseconds of CPU time and may need a new connection.
  */
 export const SESSIONS_ALONE_MAX = 4;
 /** For how many names a link remembers that their paths reach the service unchanged. */
