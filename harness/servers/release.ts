@@ -26,6 +26,7 @@ export const RELEASES = [
   'ab66955d',
   '46e1a7cf',
   '80fe6630',
+  '4ec4a3ea',
 ];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
 /** The releases that tests run beside this version: all, or as `HOLDFAST_TEST_RELEASES` says. */

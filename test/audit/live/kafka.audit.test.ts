@@ -333,7 +333,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     }
   });
 
-  it.for(['d6d2a892', 'ab66955d', '46e1a7cf', '80fe6630'])(
+  it.for(['d6d2a892', 'ab66955d', '46e1a7cf', '80fe6630', '4ec4a3ea'])(
     'is shared, and stays whole through an upgrade from %s, a failover, moves and a rollback',
     async (commit, { onTestFinished }) => {
       await processes.kill();

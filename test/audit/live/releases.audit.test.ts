@@ -28,7 +28,7 @@ const RETENTION = { days: 30, bytesMax: 1e9 };
 const OLD_DAY = dayOf(Date.now() - 9 * DAY_MS);
 const RELEASES = [
   { release: '97d1ec6', hasPermits: false, log: 'log', inPostgres: 'archive', inS3: 'archive' },
-  ...['b1265511', '71d64cba', 'd6d2a892', 'ab66955d', '46e1a7cf', '80fe6630'].map((release) => ({
+  ...['b1265511', '71d64cba', 'd6d2a892', 'ab66955d', '46e1a7cf', '80fe6630', '4ec4a3ea'].map((release) => ({
     release,
     hasPermits: true,
     log: 'log/log',
