@@ -11,6 +11,7 @@
 import { LIMITS } from '../platform/limits.ts';
 import { KindFlag, type Op, STUB_KEY } from '../platform/op.ts';
 
+import { announceWaiter } from './announce-waiter.ts';
 import { findBindings, createBindings, canBind, stubKey } from './session-binding.ts';
 import { delayLeftMs, oldestHolder } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
@@ -167,7 +168,7 @@ function grantNew(decision: Decision, op: Op, out: Outcome): void {
 }
 
 function queueNew(decision: Decision, lock: number, op: Op, out: Outcome): void {
-  const { slot, effects, observer } = decision;
+  const { slot, effects } = decision;
   const waiters = slot.contendedLockOf(lock)?.waiters.size ?? 0;
   if (waiters >= LIMITS.waitersMax) {
     out.reject('queue_full');
@@ -179,10 +180,7 @@ function queueNew(decision: Decision, lock: number, op: Op, out: Outcome): void 
   startWaiting(decision, row, op, 0);
   decision.notifyWatchers(row);
   out.queued = waiters + 1;
-  for (const holder of slot.extras.contendedLocks.get(row)!.holders) {
-    const listener = slot.claims.listener(holder);
-    if (listener !== undefined) observer.contended(slot, holder, listener);
-  }
+  announceWaiter(decision, slot.extras.contendedLocks.get(row)!);
 }
 
 /** Adds the row of a claim or waiter. First creates the session stub or batch stub that it needs. */

@@ -57,4 +57,5 @@ export class Decision {
 export function listen(slot: Slot, row: number, from: Pick<Waiter, 'flags' | 'connection' | 'origin'>): void {
   if ((from.flags & OpFlag.events) === 0) return;
   slot.claims.setListener(row, from.flags & OpFlag.forwarded ? from.connection : 0, from.origin);
+  slot.contendedLockOf(row)?.notices?.listens(row);
 }

@@ -7,6 +7,7 @@
  */
 import type { ClaimTable } from './claim-table.ts';
 import { latin1 } from '../latin1.ts';
+import type { HolderNotices } from './holder-notices.ts';
 import { RowKind } from './row-kinds.ts';
 
 /** With more rows than this, a Map finds the tokens instead of a linear search. */
@@ -21,6 +22,8 @@ export class ContendedLock {
   delay = 0;
   /** The one row that the lock's key finds. */
   first: number;
+  /** Exists only if the last waiter found many holders. */
+  notices: HolderNotices | undefined;
   /** Token (latin1) → row. Exists only when there are many rows. */
   private byToken: Map<string, number> | undefined;
 
@@ -63,6 +66,7 @@ export class ContendedLock {
 
   remove(claims: ClaimTable, row: number): void {
     if (this.delay === row) this.delay = 0;
+    this.notices?.remove(row);
     if (this.holders.has(row)) this.heldPermits -= claims.permits(row);
     if (this.holders.delete(row) || this.waiters.delete(row)) this.byToken?.delete(tokenOf(claims, row));
   }
