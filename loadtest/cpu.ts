@@ -3,6 +3,7 @@
  * Sampling is continuous, and the measured time is selected from the samples afterwards.
  */
 import { readdirSync, readFileSync } from 'node:fs';
+import { sum } from './results/statistics.ts';
 
 const SAMPLE_MS = 250;
 /**
@@ -134,4 +135,19 @@ export function peakResidentBytes(pid: number): number {
 function statusBytes(pid: number, field: string): number {
   const status = readFileSync(`/proc/${pid}/status`, 'latin1');
   return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) * 1024;
+}
+
+/** Holdfast's main threads, workers and other threads, and the programs beside it. */
+export type CoresByPart = Readonly<Record<'front' | 'lanes' | 'other' | 'etcd' | 'load' | 'relay', number>>;
+
+/** @param workers workers per process, which are assumed to be its busiest threads besides the main thread */
+export function coresByPart(cpu: ReadonlyMap<string, ProcessCpu>, workers = 1): CoresByPart {
+  const of = (prefix: string, part = (used: ProcessCpu): number => used.total): number =>
+    sum([...cpu].map(([label, used]) => (label.startsWith(prefix) ? part(used) : 0)));
+  return {
+    front: of('holdfast', ({ main }) => main),
+    lanes: of('holdfast', ({ others }) => sum(others.slice(0, workers))),
+    other: of('holdfast', ({ others }) => sum(others.slice(workers))),
+    ...{ etcd: of('etcd'), load: of('load'), relay: of('relay') },
+  };
 }

@@ -11,7 +11,7 @@
  */
 import type { Protocol } from '../../loadtest/results/result.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
-import type { Members } from '../system/etcd-members.ts';
+import type { Members } from '../../loadtest/slo/members.ts';
 
 /** An alternative cannot be measured on this machine. The table shows the reason, and CI fails. */
 export class Unavailable extends Error {

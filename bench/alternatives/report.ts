@@ -1,7 +1,7 @@
 /** The sections of the comparison's report. */
 import { barChart } from '../../loadtest/report/charts.ts';
-import type { Section } from '../report/report.ts';
-import { membersText, type Members } from '../system/etcd-members.ts';
+import type { Section } from '../../loadtest/report/report.ts';
+import { membersText, type Members } from '../../loadtest/slo/members.ts';
 import type { Alternative } from './alternative.ts';
 import { NOT_COMPARED } from './list.ts';
 import { figureTables, guaranteeTable, verdicts, type Figures } from './table.ts';

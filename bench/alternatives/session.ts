@@ -5,7 +5,7 @@
  */
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
-import type { Members } from '../system/etcd-members.ts';
+import type { Members } from '../../loadtest/slo/members.ts';
 import { NAMES, Unavailable, type Alternative } from './alternative.ts';
 import { type Measured, type Order, runLoad } from './child.ts';
 

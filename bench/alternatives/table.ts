@@ -3,8 +3,8 @@ import { digits, whole } from '../../loadtest/report/text.ts';
 import type { Measured } from './child.ts';
 import type { Alternative } from './alternative.ts';
 import type { AlternativeRuns } from './session.ts';
-import type { Table } from '../report/report.ts';
-import { median, sum } from '../../harness/statistics.ts';
+import type { Table } from '../../loadtest/report/report.ts';
+import { median, sum } from '../../loadtest/results/statistics.ts';
 
 /** One row of the table. Each number is the median over the runs. */
 export interface Figures {

@@ -10,7 +10,7 @@ import { mergeSeconds } from '../../loadtest/results/timeline.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
 import { runLoadDriver } from '../load/driver.ts';
 import { SmallApplication } from '../load/small-application.ts';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 import { valuesOf } from '../system/scrape.ts';
 import { type RunningSystem, startSystem } from '../system/system.ts';
 import { coresOf, Threads } from '../system/threads.ts';

@@ -1,6 +1,6 @@
 /** The table that `compare` prints. */
 import { aligned, digits } from '../../loadtest/report/text.ts';
-import { median } from '../../harness/statistics.ts';
+import { median } from '../../loadtest/results/statistics.ts';
 import { judgeFigure, type Series } from './schedule.ts';
 import type { Pair } from './verdict.ts';
 

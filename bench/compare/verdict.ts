@@ -4,7 +4,7 @@
  * One run gives one ratio. The seconds of a run are not independent samples, because a process keeps its compiled
  * code and its heap layout until it ends. The ratios are averaged as logarithms, so that 0.5 and 2 cancel out.
  */
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 
 /** How a figure is judged. The factors are above 1, and apply in both directions. */
 export interface Criteria {

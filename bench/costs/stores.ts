@@ -7,12 +7,13 @@ import { digits, mebibytes } from '../../loadtest/report/text.ts';
 import type { LoadResult } from '../../loadtest/results/result.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
-import type { CeilingResult } from '../load/ceiling/main.ts';
+import type { CeilingResult } from '../../loadtest/slo/records.ts';
 import { type Measured, runCeilingProgram } from '../load/driver.ts';
-import { coresByPart, measureLoad } from '../load/load.ts';
-import { recordsText } from '../report/report.ts';
+import { measureLoad } from '../load/load.ts';
+import { recordsText } from '../../loadtest/report/report.ts';
 import { namesAmong, number, numbers, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { etcdBytesOf, folderBytes, startSystem } from '../system/system.ts';
+import { coresByPart } from '../../loadtest/cpu.ts';
 
 interface Options extends Record<'seconds' | 'warmup' | 'shards' | 'opsPerFrame' | 'names', number> {
   readonly rates: readonly number[];

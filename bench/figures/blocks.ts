@@ -5,7 +5,7 @@ import { auditNeeds, publishedPerSecond } from '../../src/cli/capacity/audit.ts'
 import { billFor } from '../../src/cli/capacity/bill.ts';
 import { readPrices } from '../../src/cli/capacity/prices.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 import { check, errorsOf } from '../costs/scale/fit.ts';
 import { modelPoints } from '../costs/scale/observe.ts';
 import { clients } from './clients.ts';

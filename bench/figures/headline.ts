@@ -1,6 +1,6 @@
 /** The README's table: what a reader asks, the set-up, and what was measured. */
 import { whole } from '../../loadtest/report/text.ts';
-import { median, sum } from '../../harness/statistics.ts';
+import { median, sum } from '../../loadtest/results/statistics.ts';
 import { isMet, readLevels } from './levels.ts';
 import { type Context, readResult } from './parts.ts';
 import { readPauses } from './pauses.ts';

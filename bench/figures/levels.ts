@@ -1,6 +1,6 @@
 /** The blocks that show the profiles of loadtest/slo.yaml beside their objectives. */
 import { digits, whole } from '../../loadtest/report/text.ts';
-import { targetName, targetText, valueText } from '../slo/words.ts';
+import { targetName, targetText, valueText } from '../../loadtest/slo/words.ts';
 import { readResult, type Result } from './parts.ts';
 import { machineText, source, table, times, verdict } from './text.ts';
 

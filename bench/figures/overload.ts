@@ -2,7 +2,7 @@
 import { lineChart, type Series } from '../../loadtest/report/charts.ts';
 import { digits, whole } from '../../loadtest/report/text.ts';
 import type { FloodFigures } from '../costs/overload/flood.ts';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 import type { Result } from './parts.ts';
 import { machineText, source, table, times } from './text.ts';
 

@@ -9,13 +9,13 @@ import type { FloodFigures } from '../costs/overload/flood.ts';
 import type { Report } from '../costs/regions/report.ts';
 import type { ApplicationFigures } from '../load/small-application-main.ts';
 import type { Compared } from '../runner/interleave.ts';
-import { median, mediansOf } from '../../harness/statistics.ts';
+import { median, mediansOf } from '../../loadtest/results/statistics.ts';
 import { medians } from '../costs/scale/medians.ts';
 import type { Measured } from '../costs/scale/report.ts';
-import { coresOf } from '../slo/cores.ts';
+import { coresOf } from '../../loadtest/slo/cores.ts';
 import { serverNodeVersion } from '../slo/facts.ts';
-import type { Outcome } from '../slo/outcome.ts';
-import { isMeasured } from '../slo/records.ts';
+import type { Outcome } from '../../loadtest/slo/outcome.ts';
+import { isMeasured } from '../../loadtest/slo/records.ts';
 import type { ServiceResult } from '../alternatives/waiters/turns.ts';
 
 const ROLLOUTS = '--events surge,scale-in,drain';

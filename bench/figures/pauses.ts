@@ -1,6 +1,6 @@
 /** The blocks that show how long a failover takes, and what that means for availability. */
 import { digits, whole } from '../../loadtest/report/text.ts';
-import { median, sum } from '../../harness/statistics.ts';
+import { median, sum } from '../../loadtest/results/statistics.ts';
 import { type PartName, readResult, type Result } from './parts.ts';
 import { roughly } from './refit.ts';
 import { against, machineText, source, table, withRange } from './text.ts';

@@ -1,6 +1,6 @@
 /** What a flooded server completes. */
 import type { LoadResult } from '../../loadtest/results/result.ts';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 
 /**
  * The successful responses per second in the measured time. `achieved` leaves out the ops that were due before it,

@@ -12,9 +12,10 @@ import {
   type LoadResult,
   type Protocol,
 } from '../../loadtest/results/result.ts';
-import type { CeilingResult, CeilingSettings } from './ceiling/main.ts';
+import type { CeilingSettings } from './ceiling/main.ts';
 import { CpuSampler, type ProcessCpu } from '../../loadtest/cpu.ts';
-import { stealFromNow } from '../report/steal.ts';
+import { stealFromNow } from '../../loadtest/report/steal.ts';
+import type { CeilingResult } from '../../loadtest/slo/records.ts';
 
 const LOAD_DRIVER = new URL('../../loadtest/main.js', import.meta.url);
 const CEILING = new URL('./ceiling/main.js', import.meta.url);

@@ -2,11 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ProcessCpu } from '../../loadtest/cpu.ts';
+import { coresByPart, type CoresByPart } from '../../loadtest/cpu.ts';
 import { failuresOf, isSafe, type LoadResult, mergeResults } from '../../loadtest/results/result.ts';
 import { Owners } from '../../harness/servers/owners.ts';
 import { type LoadRun, type Measured, runLoadDriver } from './driver.ts';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 import type { Target } from '../system/security.ts';
 import { entriesOf, growthFromNow, type Memory, memoryOf, type RunningSystem } from '../system/system.ts';
 
@@ -22,9 +22,6 @@ export interface SystemLoad extends Omit<LoadRun, 'url'> {
   /** The processes that get the load. The default is the gateways if there are any, or else all owners. */
   readonly through?: readonly Target[];
 }
-
-/** Holdfast's main threads, workers and other threads, and the programs beside it. */
-export type CoresByPart = Readonly<Record<'front' | 'lanes' | 'other' | 'etcd' | 'load' | 'relay', number>>;
 
 export interface LoadFigures extends Pick<LoadResult, 'offered' | 'achieved' | 'errors'> {
   readonly p50Ms: number;
@@ -130,18 +127,6 @@ async function driverRuns(system: RunningSystem, load: SystemLoad): Promise<Load
   }
   const share = { ...load, rate: load.rate / count, sockets: Math.ceil(sockets / count), names: wanted };
   return through.map(({ wsUrl }, i) => ({ ...share, url: wsUrl, namesFile: fileOf(`names-${i}`, lists[i]) }));
-}
-
-/** @param workers workers per process, which are assumed to be its busiest threads besides the main thread */
-export function coresByPart(cpu: ReadonlyMap<string, ProcessCpu>, workers = 1): CoresByPart {
-  const of = (prefix: string, part = (used: ProcessCpu): number => used.total): number =>
-    sum([...cpu].map(([label, used]) => (label.startsWith(prefix) ? part(used) : 0)));
-  return {
-    front: of('holdfast', ({ main }) => main),
-    lanes: of('holdfast', ({ others }) => sum(others.slice(0, workers))),
-    other: of('holdfast', ({ others }) => sum(others.slice(workers))),
-    ...{ etcd: of('etcd'), load: of('load'), relay: of('relay') },
-  };
 }
 
 export function holdfastCores({ front, lanes: workers, other }: CoresByPart): number {

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Holdfast, HoldfastError, type Lock } from '../../src/client/index.ts';
-import { quantile } from '../../harness/statistics.ts';
+import { quantile } from '../../loadtest/results/statistics.ts';
 
 export interface ApplicationSettings {
   /** Each entry gets one client. A client with a list of URLs can change servers. */

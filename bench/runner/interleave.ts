@@ -2,9 +2,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { aligned, digits } from '../../loadtest/report/text.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { recordText } from '../report/report.ts';
-import { mediansOf } from '../../harness/statistics.ts';
-import { stealFromNow } from '../report/steal.ts';
+import { recordText } from '../../loadtest/report/report.ts';
+import { mediansOf } from '../../loadtest/results/statistics.ts';
+import { stealFromNow } from '../../loadtest/report/steal.ts';
 import { variantsOf } from './versions.ts';
 
 export type Metrics = Readonly<Record<string, number>>;

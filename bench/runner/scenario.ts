@@ -6,7 +6,7 @@ import { processors } from '../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { type Cluster, runWithCluster } from '../../harness/servers/cluster.ts';
 import { type ScenarioName, SCENARIOS } from './scenarios.ts';
-import { stealFromNow } from '../report/steal.ts';
+import { stealFromNow } from '../../loadtest/report/steal.ts';
 
 const steal = stealFromNow();
 

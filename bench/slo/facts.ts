@@ -4,14 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { serverRuntime } from '../../harness/servers/runtime.ts';
-
-export interface Versions {
-  readonly holdfast: string;
-  /** The git commit, with "+ changes" if the working tree is modified; "unknown" outside a repository. */
-  readonly commit: string;
-  readonly node: string;
-  readonly etcd: string;
-}
+import type { Versions } from '../../loadtest/slo/outcome.ts';
 
 /** @param root the folder that contains package.json */
 export async function versionsOf(root: string, etcd: string): Promise<Versions> {

@@ -8,17 +8,18 @@ import { availableParallelism } from 'node:os';
 import { ConfigError, EXIT_CONFIG } from '../../src/platform/config/error.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
-import { Cluster, exitCodeOf, interruption } from '../../harness/servers/cluster.ts';
+import { Cluster } from '../../harness/servers/cluster.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { machine } from '../../loadtest/report/machine.ts';
 import { versionsOf } from './facts.ts';
 import { readArguments, type Plan } from './options.ts';
-import { outcomeOf, readOutcome, type Outcome } from './outcome.ts';
-import { writeSloReport } from './report.ts';
+import { outcomeOf, readOutcome, type Outcome } from '../../loadtest/slo/outcome.ts';
+import { writeSloReport } from '../../loadtest/slo/report.ts';
 import { runProfiles } from './runner.ts';
-import { setupText, tableText } from './words.ts';
+import { setupText, tableText } from '../../loadtest/slo/words.ts';
 import { writeResults } from '../runner/scenario.ts';
+import { exitCodeOf, interruption } from '../../loadtest/interruption.ts';
 
 const EXIT_FAILED = 1;
 

@@ -6,8 +6,8 @@ import { auditLagFromNow } from '../system/audit-lag.ts';
 import { CACHED_READS, scrapeSum } from '../system/scrape.ts';
 import type { Target } from '../system/security.ts';
 import { etcdBytesOf, growthFromNow, pidsOf, type RunningSystem } from '../system/system.ts';
-import type { Profile } from './config.ts';
-import type { Counters, Footprint } from './records.ts';
+import type { Profile } from '../../loadtest/slo/config.ts';
+import type { Counters, Footprint } from '../../loadtest/slo/records.ts';
 import { duringRollout } from './rollout.ts';
 
 /** How long to wait for outstanding responses. */

@@ -2,8 +2,8 @@
 import { relative, resolve } from 'node:path';
 import { type Command, CommanderError } from 'commander';
 import { ConfigError } from '../../src/platform/config/error.ts';
-import { membersOption, type Members } from '../system/etcd-members.ts';
-import { readSloConfig, type Profile, type QuickSettings } from './config.ts';
+import { membersOption, type Members } from '../../loadtest/slo/members.ts';
+import { readSloConfig, type Profile, type QuickSettings } from '../../loadtest/slo/config.ts';
 import { scenarioCommand } from '../runner/scenario.ts';
 
 export interface Plan {

@@ -8,11 +8,11 @@ import type { TestKafka } from '../../harness/servers/kafka.ts';
 import { interleave } from '../runner/interleave.ts';
 import { startKafka } from '../system/audit-lag.ts';
 import { type RunningSystem, type Setup, startSystem } from '../system/system.ts';
-import type { Profile } from './config.ts';
+import type { Profile } from '../../loadtest/slo/config.ts';
 import { DRAIN_SECONDS, measureCeiling, measureProfile } from './measure.ts';
 import type { Plan } from './options.ts';
-import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';
-import { percent } from './words.ts';
+import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from '../../loadtest/slo/records.ts';
+import { percent } from '../../loadtest/slo/words.ts';
 
 /** Extra time per run for the driver's setup and teardown. */
 const SLACK_SECONDS = 60;

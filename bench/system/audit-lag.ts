@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { AUDIT_TOPIC } from '../../src/audit/kafka/event-batch.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
 import { TestKafka } from '../../harness/servers/kafka.ts';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 import { valuesOf } from './scrape.ts';
 import { getWhenReady, type Target } from './security.ts';
 import type { RunningSystem } from './system.ts';

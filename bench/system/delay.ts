@@ -4,7 +4,7 @@ import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
 import { interleave } from '../runner/interleave.ts';
 import type { RelaySettings } from './relay.ts';
-import { median } from '../../harness/statistics.ts';
+import { median } from '../../loadtest/results/statistics.ts';
 
 const PROBES = 21;
 

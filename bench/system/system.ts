@@ -7,9 +7,10 @@ import type { ServerOptions } from '../../harness/servers/holdfast.ts';
 import type { TestKafka } from '../../harness/servers/kafka.ts';
 import type { Processes } from '../../harness/servers/processes.ts';
 import { startRedis } from '../../harness/servers/redis.ts';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 import { type Delayed, delayEtcd } from './delay.ts';
-import { memberPids, type Members } from './etcd-members.ts';
+import { type Members } from '../../loadtest/slo/members.ts';
+import { memberPids } from './etcd-members.ts';
 import { sumOf } from './scrape.ts';
 import { startSecured, type Target, targetOf, writeKeys } from './security.ts';
 

@@ -3,7 +3,7 @@
  * coarse.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../../loadtest/results/statistics.ts';
 
 export interface ThreadUse {
   /** "main", or the kernel's name for the thread. */

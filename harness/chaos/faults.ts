@@ -12,7 +12,7 @@ import { pause } from '../servers/holdfast.ts';
 import type { ManagedProcess, Processes } from '../servers/processes.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
-import { quantile } from '../statistics.ts';
+import { quantile } from '../../loadtest/results/statistics.ts';
 import { Steady } from './steady.ts';
 
 export interface FaultSettings {

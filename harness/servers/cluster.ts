@@ -8,11 +8,12 @@
  */
 import { rmSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
-import { constants, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startEtcd, type EtcdCluster, type EtcdOptions } from '../../src/cli/dev/servers/etcd.ts';
 import { startHoldfast, type HoldfastServer, type ServerOptions } from './holdfast.ts';
 import { Processes, type ProcessesOptions } from './processes.ts';
+import { exitCodeOf, interruption } from '../../loadtest/interruption.ts';
 
 export interface Stoppable {
   stop(): Promise<unknown>;
@@ -131,33 +132,4 @@ export async function runWithCluster<T>(name: string, work: (cluster: Cluster) =
     }
     await cluster.stop();
   }
-}
-
-/** One Ctrl-C arrives twice within this time: from the terminal, and forwarded by npm. */
-const SAME_CTRL_C_MS = 500;
-
-/**
- * Returns an AbortSignal that the first OS signal aborts, with that signal's name as the reason. A second
- * signal exits immediately.
- */
-export function interruption(): AbortSignal {
-  const controller = new AbortController();
-  let firstAt = 0;
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-    process.on(signal, () => {
-      if (!controller.signal.aborted) {
-        firstAt = performance.now();
-        process.stderr.write(`${signal}: stopping\n`);
-        controller.abort(signal);
-      } else if (performance.now() - firstAt > SAME_CTRL_C_MS) {
-        process.exit(exitCodeOf(controller.signal));
-      }
-    });
-  }
-  return controller.signal;
-}
-
-/** Returns the exit code that shells report for a program killed by the signal. */
-export function exitCodeOf(interrupted: AbortSignal): number {
-  return 128 + constants.signals[interrupted.reason as NodeJS.Signals];
 }

@@ -7,11 +7,11 @@ import { plot, PLOT } from '../../bench/figures/overload.ts';
 import { PARTS, readAuditResults, readResult, rounded } from '../../bench/figures/parts.ts';
 import { refit } from '../../bench/figures/refit.ts';
 import { settingOf } from '../../bench/costs/scale/observe.ts';
-import { type Circumstances, outcomeOf } from '../../bench/slo/outcome.ts';
+import { type Circumstances, outcomeOf } from '../../loadtest/slo/outcome.ts';
 import { FITTED } from '../../src/cli/capacity/fitted.ts';
 import { predict, withExtraCosts } from '../../src/cli/capacity/model.ts';
 import { COSTS } from '../cli/capacity/known-costs.ts';
-import { latencies, newFound, newRun } from './slo/found.ts';
+import { latencies, newFound, newRun } from '../loadtest/slo/found.ts';
 
 const [model, trail, held] = [readResult('model'), readAuditResults(), readResult('held')];
 const unpadded = (text: string): string => text.replaceAll(/([ -])\1+/g, '$1');

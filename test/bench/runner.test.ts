@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { comparisonText, interleave, summarize } from '../../bench/runner/interleave.ts';
-import { median, medianRatio, quantile } from '../../harness/statistics.ts';
-import { stealFromNow } from '../../bench/report/steal.ts';
+import { median, medianRatio, quantile } from '../../loadtest/results/statistics.ts';
+import { stealFromNow } from '../../loadtest/report/steal.ts';
 
 test.each([
   [[], NaN],

@@ -399,12 +399,16 @@ describe('its rules can fail', () => {
       ),
       source('bench/b.ts', "import { a } from '../loadtest/a.ts'; import { d } from '../test/lock/d.ts';"),
     ];
-    expect(wrongProgramImports(wrong)).toEqual(['loadtest/a.ts → bench/b.ts', 'bench/b.ts → test/lock/d.ts']);
+    expect(wrongProgramImports(wrong)).toEqual([
+      'loadtest/a.ts → bench/b.ts',
+      'loadtest/a.ts → harness/servers/c.ts',
+      'bench/b.ts → test/lock/d.ts',
+    ]);
   });
 
   it('layers of the benchmarks', () => {
     const wrong = [
-      source('bench/system/a.ts', "import '../load/b.ts'; import '../report/c.ts'; import './d.ts';"),
+      source('bench/system/a.ts', "import '../load/b.ts'; import '../runner/c.ts'; import './d.ts';"),
       source('bench/slo/e.ts', "import '../costs/f.ts';"),
       source('bench/g.ts', ''),
       source('bench/costs/api/h.ts', "import '../cache/i.ts';"),

@@ -157,8 +157,9 @@ export const FOLDER_FILES_MAX = 18;
  * and src/. Benchmarks run the load driver, so the driver must not import them.
  */
 export const PROGRAMS_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
-  harness: ['loadtest/frames'],
-  loadtest: ['harness/servers'],
+  harness: ['loadtest'],
+  // It ships in the package.
+  loadtest: [],
   // One scenario counts the traffic of the simulation.
   bench: ['loadtest', 'harness', 'test/sim/growth'],
 };
@@ -174,7 +175,6 @@ export const BENCH_LAYERS: readonly (readonly string[])[] = [
   ['load'],
   ['system'],
   ['runner'],
-  ['report'],
 ];
 
 /** The Node modules that pure code may import. Their functions have no side effects. */

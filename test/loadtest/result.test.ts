@@ -8,7 +8,7 @@ import {
   newHistogram,
 } from '../../loadtest/results/result.ts';
 import { failureOf } from '../../loadtest/results/summary.ts';
-import { newResult } from '../bench/slo/found.ts';
+import { newResult } from './slo/found.ts';
 import type { Second } from '../../loadtest/results/timeline.ts';
 
 const SAFE = { twoHolders: 0, fallingFences: 0, examples: [] };

@@ -7,23 +7,20 @@ import { ROOT } from '../../harness/servers/holdfast.ts';
 import { runTool, useKeyedServer } from './keyed-server.ts';
 
 /** The hold time outlasts the run and the drain. */
-const DRIVER = 'main.js --workload acquire-hold-release --rate 512 --names 1024 --hold 600000 --ttl 900000';
+const DRIVER =
+  'loadtest/main.js --workload acquire-hold-release --rate 512 --names 1024 --hold 600000 --ttl 900000';
+const AUTOCANNON = 'bench/costs/autocannon/main.js';
 const server = useKeyedServer();
 const folder = useFolder();
 
-describe.each([DRIVER, `${DRIVER} --protocol json`, `${DRIVER} --protocol http`, 'autocannon.js'])(
+describe.each([DRIVER, `${DRIVER} --protocol json`, `${DRIVER} --protocol http`, AUTOCANNON])(
   '%s',
   (command) => {
     async function run(key: string) {
       const [program, ...args] =
         `${command} --seconds 2 --warmup 0 --url ${server.url} --api-key ${key}`.split(' ');
       const file = join(folder, `${Math.random()}.json`);
-      const ended = await runTool(process.execPath, [
-        join(ROOT, 'build/loadtest', program),
-        ...args,
-        '--json',
-        file,
-      ]);
+      const ended = await runTool(process.execPath, [join(ROOT, 'build', program), ...args, '--json', file]);
       const json = await readFile(file, 'utf8');
       expect(json + ended.output).not.toContain(key);
       const { achieved, rows } = JSON.parse(json);

@@ -5,7 +5,7 @@
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { leaderOf } from '../../../harness/servers/etcd.ts';
-import type { Members } from '../../system/etcd-members.ts';
+import type { Members } from '../../../loadtest/slo/members.ts';
 import { startSystem } from '../../system/system.ts';
 import { Chain, type Arrivals } from '../../load/ceiling/chain.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';

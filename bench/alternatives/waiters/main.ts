@@ -12,9 +12,9 @@ import { HoldfastService } from './holdfast.ts';
 import { RedlockService } from './redlock.ts';
 import { interleave } from '../../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { recordsText } from '../../report/report.ts';
+import { recordsText } from '../../../loadtest/report/report.ts';
 import { startSystem } from '../../system/system.ts';
-import { sum } from '../../../harness/statistics.ts';
+import { sum } from '../../../loadtest/results/statistics.ts';
 
 interface Options {
   readonly clients: number;

@@ -2,7 +2,7 @@
  * What the lock services of `npm run bench:waiters` have in common: each lets
  * clients queue for one lock, and records when each client got and released it.
  */
-import { quantile } from '../../../harness/statistics.ts';
+import { quantile } from '../../../loadtest/results/statistics.ts';
 
 /** When one client held the lock, in ms of the monotonic clock. */
 export interface Turn {

@@ -2,7 +2,7 @@
 import { Holdfast } from '../../../src/client/index.ts';
 import { compare } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { median, quantile, sum } from '../../../harness/statistics.ts';
+import { median, quantile, sum } from '../../../loadtest/results/statistics.ts';
 import { startSystem } from '../../system/system.ts';
 
 /** Returns the latency of each acquire and each release, in ms. */

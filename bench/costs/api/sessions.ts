@@ -1,12 +1,13 @@
 /** `npm run bench -- sessions`: the server's CPU time per op for locks in sessions, against plain locks. */
 import { Option } from 'commander';
 import { runProgram } from '../../load/driver.ts';
-import { coresByPart, holdfastCores } from '../../load/load.ts';
+import { holdfastCores } from '../../load/load.ts';
 import { compareVersions, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programsOption } from '../../runner/versions.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
 import type { CallersResult, CallersSettings, Usage } from './session-callers.ts';
+import { coresByPart } from '../../../loadtest/cpu.ts';
 
 const CALLERS = new URL('./session-callers.js', import.meta.url);
 const USAGES: readonly Usage[] = ['plain', 'session', 'short'];

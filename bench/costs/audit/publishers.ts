@@ -10,7 +10,7 @@ import type { TestKafka } from '../../../harness/servers/kafka.ts';
 import { applyLoad } from '../../load/load.ts';
 import { compare, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { sum } from '../../../harness/statistics.ts';
+import { sum } from '../../../loadtest/results/statistics.ts';
 import { startSystem, totalsOf } from '../../system/system.ts';
 import { auditLagFromNow, startKafka } from '../../system/audit-lag.ts';
 

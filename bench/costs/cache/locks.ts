@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { CACHED_READS } from '../../system/scrape.ts';
-import { medianRatio } from '../../../harness/statistics.ts';
+import { medianRatio } from '../../../loadtest/results/statistics.ts';
 import { comparisonText, interleave, type Metrics, summarize } from '../../runner/interleave.ts';
 import { applyLoad, costsPerOp, measureLoad } from '../../load/load.ts';
 import { type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';

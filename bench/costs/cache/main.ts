@@ -20,7 +20,7 @@ import { reads, type ReadsOptions } from './reads.ts';
 import { Releases } from './releases.ts';
 import { measureLoad } from '../../load/load.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { quantile } from '../../../harness/statistics.ts';
+import { quantile } from '../../../loadtest/results/statistics.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
 
 interface CheckOptions {

@@ -6,7 +6,7 @@ import { eachEntry } from '../../../src/storage/store.ts';
 import type { HeldLocks } from '../../../harness/chaos/held-locks.ts';
 import { Line } from '../../../harness/chaos/line.ts';
 import type { RunningSystem } from '../../system/system.ts';
-import { median } from '../../../harness/statistics.ts';
+import { median } from '../../../loadtest/results/statistics.ts';
 import { failover, type Figure } from './failover.ts';
 
 const SLOWDOWN_MAX = 1.5;

@@ -11,8 +11,8 @@ import type { ManagedProcess } from '../../../harness/servers/processes.ts';
 import { TcpBalancer } from '../../../harness/servers/tcp-balancer.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programOption, versionOf } from '../../runner/versions.ts';
-import { recordText } from '../../report/report.ts';
-import { sum } from '../../../harness/statistics.ts';
+import { recordText } from '../../../loadtest/report/report.ts';
+import { sum } from '../../../loadtest/results/statistics.ts';
 import { scrapeSum } from '../../system/scrape.ts';
 import { startSystem } from '../../system/system.ts';
 

@@ -16,9 +16,9 @@ import { until } from '../../../harness/patience.ts';
 import type { Target } from '../../system/security.ts';
 import { growthFromNow, type RunningSystem, totalsOf } from '../../system/system.ts';
 import { interleave } from '../../runner/interleave.ts';
-import { median, quantile } from '../../../harness/statistics.ts';
+import { median, quantile } from '../../../loadtest/results/statistics.ts';
 import { whole } from '../../../loadtest/report/text.ts';
-import { stealFromNow } from '../../report/steal.ts';
+import { stealFromNow } from '../../../loadtest/report/steal.ts';
 
 export interface Figure {
   readonly what: string;

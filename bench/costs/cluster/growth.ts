@@ -6,7 +6,7 @@ import { movedByJoin } from '../../../test/sim/growth/living-terms.ts';
 import type { Traffic } from '../../../test/sim/growth/traffic.ts';
 import { Random } from '../../../harness/random.ts';
 import { number, numbers, scenarioCommand, writeResults } from '../../runner/scenario.ts';
-import { sum } from '../../../harness/statistics.ts';
+import { sum } from '../../../loadtest/results/statistics.ts';
 
 /** The moves of a join depend on the addresses, so this many sets of them are averaged. */
 const JOINS = 20;

@@ -4,7 +4,7 @@
  */
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { pause } from '../../../harness/servers/holdfast.ts';
-import { sum } from '../../../harness/statistics.ts';
+import { sum } from '../../../loadtest/results/statistics.ts';
 import { compareVersions, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programsOption } from '../../runner/versions.ts';

@@ -9,7 +9,7 @@ import { Kind, Op } from '../../../src/platform/op.ts';
 import { OpResponse, readResponse } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { until } from '../../../harness/patience.ts';
-import { quantile } from '../../../harness/statistics.ts';
+import { quantile } from '../../../loadtest/results/statistics.ts';
 
 export const SESSION_TTL_MS = 30_000;
 export const KEEP_ALIVE_MS = SESSION_TTL_MS / 3;

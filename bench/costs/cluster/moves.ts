@@ -5,7 +5,7 @@
 import { failuresOf } from '../../../loadtest/results/result.ts';
 import { pause } from '../../../harness/servers/holdfast.ts';
 import { applyLoad } from '../../load/load.ts';
-import { recordsText } from '../../report/report.ts';
+import { recordsText } from '../../../loadtest/report/report.ts';
 import { number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { valuesOf } from '../../system/scrape.ts';
 import { applyWeights } from '../../system/shards.ts';

@@ -6,7 +6,7 @@
  */
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import { Owners } from '../../../harness/servers/owners.ts';
-import { recordsText } from '../../report/report.ts';
+import { recordsText } from '../../../loadtest/report/report.ts';
 import { number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { costsPerOp, measureLoad } from '../../load/load.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';

@@ -2,11 +2,11 @@
  * `npm run bench -- standby`: the pause after kill -9 of one of three processes, and what standby copies cost
  * in CPU time and memory. Each run has a new cluster, so that settings and releases can take turns.
  */
-import { CpuSampler } from '../../../loadtest/cpu.ts';
+import { coresByPart, CpuSampler } from '../../../loadtest/cpu.ts';
 import { Holdfast } from '../../../src/client/index.ts';
 import { HeldLocks } from '../../../harness/chaos/held-locks.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
-import { coresByPart, holdfastCores } from '../../load/load.ts';
+import { holdfastCores } from '../../load/load.ts';
 import { compareVersions, type Metrics } from '../../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programsOption } from '../../runner/versions.ts';

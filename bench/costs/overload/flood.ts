@@ -10,7 +10,7 @@ import { completedRate } from '../../load/completed-rate.ts';
 import type { LoadRun } from '../../load/driver.ts';
 import { applyLoad } from '../../load/load.ts';
 import { SmallApplication } from '../../load/small-application.ts';
-import { sum } from '../../../harness/statistics.ts';
+import { sum } from '../../../loadtest/results/statistics.ts';
 import { entriesOf, pidsOf, type RunningSystem, startSystem, totalsOf } from '../../system/system.ts';
 import type { Case, Traffic } from './cases.ts';
 

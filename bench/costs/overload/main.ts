@@ -1,6 +1,6 @@
 /** `npm run bench -- overload`: what a cluster completes under excess load, and what a small application sees. */
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
-import { recordsText, recordText } from '../../report/report.ts';
+import { recordsText, recordText } from '../../../loadtest/report/report.ts';
 import { interleave, summarize } from '../../runner/interleave.ts';
 import { namesAmong, number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programsOption, variantsOf } from '../../runner/versions.ts';

@@ -13,7 +13,7 @@ import { type Report, sectionsOf } from './report.ts';
 import { QUIET } from './quiet.ts';
 import type { Figure, Scenario } from './scenario.ts';
 import { RegionalService } from './service.ts';
-import { printed, writeReport } from '../../report/report.ts';
+import { printed, writeReport } from '../../../loadtest/report/report.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 
 interface Options {

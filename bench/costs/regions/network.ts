@@ -17,7 +17,7 @@ import { unpackPackage } from '../../../src/cli/dev/programs/debian-package.ts';
 import { cacheFolder, printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { Namespace } from './namespace.ts';
 import { startRelay } from '../../system/delay.ts';
-import { median } from '../../../harness/statistics.ts';
+import { median } from '../../../loadtest/results/statistics.ts';
 import { until } from '../../../harness/patience.ts';
 
 export const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;

@@ -8,7 +8,7 @@ import { REGIONS, type Region } from './network.ts';
 import { type Figure, fresh, type Scenario } from './scenario.ts';
 import { HOME, type RegionalService } from './service.ts';
 import { interleave } from '../../runner/interleave.ts';
-import { median, quantile } from '../../../harness/statistics.ts';
+import { median, quantile } from '../../../loadtest/results/statistics.ts';
 
 const AWAY: readonly Region[] = ['us-west', 'eu-west'];
 const SAMPLE_MS = 6_000;

@@ -1,7 +1,7 @@
 /** The report of the regions. */
 import type { Figure } from './scenario.ts';
-import type { Section } from '../../report/report.ts';
-import { median, sum } from '../../../harness/statistics.ts';
+import type { Section } from '../../../loadtest/report/report.ts';
+import { median, sum } from '../../../loadtest/results/statistics.ts';
 
 export interface Report {
   readonly at: string;

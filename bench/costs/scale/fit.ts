@@ -14,7 +14,7 @@ import {
   type Prediction,
   type Setting,
 } from '../../../src/cli/capacity/model.ts';
-import { median } from '../../../harness/statistics.ts';
+import { median } from '../../../loadtest/results/statistics.ts';
 
 /** The measurement at one setting. */
 export interface Observation {

@@ -30,7 +30,7 @@ import type { Dimension, Settings } from './point.ts';
 import { assumptions, sectionsOf, type Measured } from './report.ts';
 import { Runner } from './runner.ts';
 import { coefficientTable, planTable } from './tables.ts';
-import { printed, writeReport } from '../../report/report.ts';
+import { printed, writeReport } from '../../../loadtest/report/report.ts';
 import { namesAmong, number, numbers, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 

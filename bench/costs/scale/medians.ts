@@ -1,6 +1,6 @@
 /** Combines the runs of a point by taking the median of each figure. Pure. */
 import type { Sample } from './point.ts';
-import { mediansOf, sum } from '../../../harness/statistics.ts';
+import { mediansOf, sum } from '../../../loadtest/results/statistics.ts';
 
 type Failures = (counts: number[]) => number;
 

@@ -1,6 +1,6 @@
 /** Plots a dimension's latency and CPU usage over its axis. */
 import { lineChart, type Series } from '../../../loadtest/report/charts.ts';
-import type { Chart } from '../../report/report.ts';
+import type { Chart } from '../../../loadtest/report/report.ts';
 import { productCores } from './fit.ts';
 import type { Dimension, Sample } from './point.ts';
 

@@ -1,5 +1,5 @@
 /** The sections of the report: one for each dimension, and the model that is fitted to their points. */
-import type { Section } from '../../report/report.ts';
+import type { Section } from '../../../loadtest/report/report.ts';
 import { check, fit } from './fit.ts';
 import { medians } from './medians.ts';
 import { modelPoints, type ModelPoint } from './observe.ts';

@@ -9,7 +9,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { fill, measureLoad } from '../../load/load.ts';
 import type { Dimension, Load, Point, Sample, Settings } from './point.ts';
-import { recordText } from '../../report/report.ts';
+import { recordText } from '../../../loadtest/report/report.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
 import { interleave } from '../../runner/interleave.ts';
 

@@ -1,6 +1,6 @@
 /** Builds the result tables, shared by the terminal, Markdown and HTML. Pure. */
 import { digits as ms, whole } from '../../../loadtest/report/text.ts';
-import type { Table } from '../../report/report.ts';
+import type { Table } from '../../../loadtest/report/report.ts';
 import { errorsOf, productCores, type Checked } from './fit.ts';
 import { utilizationOf, type Coefficients } from '../../../src/cli/capacity/model.ts';
 import type { ModelPoint } from './observe.ts';

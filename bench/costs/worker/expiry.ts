@@ -7,7 +7,7 @@
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { pause, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { applyLoad } from '../../load/load.ts';
-import { recordText } from '../../report/report.ts';
+import { recordText } from '../../../loadtest/report/report.ts';
 import { type RunningSystem, startSystem } from '../../system/system.ts';
 import { residentBytes } from '../../../loadtest/cpu.ts';
 import { scrapeSum } from '../../system/scrape.ts';

@@ -11,7 +11,7 @@ import { until } from '../../../harness/patience.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { spawnHoldfast, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { applyLoad } from '../../load/load.ts';
-import { recordText } from '../../report/report.ts';
+import { recordText } from '../../../loadtest/report/report.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { programOption, versionOf } from '../../runner/versions.ts';
 import { scrapeSum } from '../../system/scrape.ts';

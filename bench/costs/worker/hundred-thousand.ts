@@ -6,8 +6,8 @@
 import { failuresOf } from '../../../loadtest/results/result.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { applyLoad } from '../../load/load.ts';
-import { recordText } from '../../report/report.ts';
-import { sum } from '../../../harness/statistics.ts';
+import { recordText } from '../../../loadtest/report/report.ts';
+import { sum } from '../../../loadtest/results/statistics.ts';
 import { valuesOf } from '../../system/scrape.ts';
 import { startSystem } from '../../system/system.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';

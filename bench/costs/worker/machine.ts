@@ -13,7 +13,7 @@ import { TimingWheel } from '../../../src/lock/table/timing-wheel.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { DEAF } from '../../load/ceiling/entry.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { median } from '../../../harness/statistics.ts';
+import { median } from '../../../loadtest/results/statistics.ts';
 
 const KEY_BYTES = 16;
 const TOKEN_BYTES = 16;

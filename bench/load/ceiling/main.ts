@@ -8,7 +8,7 @@
  * CeilingSettings as JSON, and it prints its result as one line of JSON.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { LoadResult } from '../../../loadtest/results/result.ts';
+import type { CeilingResult } from '../../../loadtest/slo/records.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { Chain, type Arrivals } from './chain.ts';
 import { startRecorder, UNCHECKED } from '../recorder.ts';
@@ -22,13 +22,6 @@ export interface CeilingSettings {
   readonly opsPerFrame: number;
   readonly warmupSeconds: number;
   readonly seconds: number;
-}
-
-type Recorded = 'offered' | 'achieved' | 'latency' | 'sendLag' | 'cpuSeconds' | 'fromWallMs' | 'toWallMs';
-
-export interface CeilingResult extends Pick<LoadResult, Recorded> {
-  readonly commitsPerSecond: number;
-  readonly bytesPerEntry: number;
 }
 
 const LEASE_MARGIN_MS = 60_000;

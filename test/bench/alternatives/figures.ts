@@ -2,7 +2,7 @@
 import type { Measured } from '../../../bench/alternatives/child.ts';
 import { ALTERNATIVES } from '../../../bench/alternatives/list.ts';
 import type { AlternativeRuns } from '../../../bench/alternatives/session.ts';
-import { newResult } from '../slo/found.ts';
+import { newResult } from '../../loadtest/slo/found.ts';
 
 /** A run as a load process reports it. */
 export function measured(opsPerSecond: number, extra: Partial<Measured> = {}): Measured {

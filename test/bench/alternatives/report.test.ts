@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ALTERNATIVES, REFERENCE } from '../../../bench/alternatives/list.ts';
 import { sectionsOf, throughputChart } from '../../../bench/alternatives/report.ts';
 import { figuresOf } from '../../../bench/alternatives/table.ts';
-import { printed } from '../../../bench/report/report.ts';
+import { printed } from '../../../loadtest/report/report.ts';
 import { measured, runs } from './figures.ts';
 
 const missing = { sweep: [], saturated: [], paced: [], missing: 'there is no <Go>' };

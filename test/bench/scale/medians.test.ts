@@ -4,7 +4,7 @@ import { medians } from '../../../bench/costs/scale/medians.ts';
 import { modelPoints, settingOf } from '../../../bench/costs/scale/observe.ts';
 import type { Point, Sample } from '../../../bench/costs/scale/point.ts';
 import { tableOf } from '../../../bench/costs/scale/tables.ts';
-import { printed } from '../../../bench/report/report.ts';
+import { printed } from '../../../loadtest/report/report.ts';
 
 const POINT: Point = { x: 1, series: 'a', system: BASE_SYSTEM, load: BASE_LOAD };
 

@@ -16,7 +16,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { checkClaims } from '../../../harness/chaos/checker.ts';
-import { quantile } from '../../../harness/statistics.ts';
+import { quantile } from '../../../loadtest/results/statistics.ts';
 import { Steady } from '../../../harness/chaos/steady.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../../../harness/servers/etcd.ts';

@@ -9,11 +9,11 @@ import {
   measuredErrorsOf,
   mergeLatencies,
   type LoadResult,
-} from '../../loadtest/results/result.ts';
+} from '../results/result.ts';
 import type { TargetName, Targets } from './config.ts';
 import { saturationOf, type Saturation } from './cores.ts';
 import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
-import { median, sum } from '../../harness/statistics.ts';
+import { median, sum } from '../results/statistics.ts';
 
 /** Medians over the runs of a profile or of its ceiling. */
 export interface Figures {

@@ -1,8 +1,8 @@
 /** The one way to present results: as tables for the terminal, and as a folder with a page, its charts and JSON. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Cell, figure, gallery, page, pairs, paragraphs, table } from '../../loadtest/report/page.ts';
-import { aligned, digits, markdownTable, whole } from '../../loadtest/report/text.ts';
+import { type Cell, figure, gallery, page, pairs, paragraphs, table } from './page.ts';
+import { aligned, digits, markdownTable, whole } from './text.ts';
 
 export interface Chart {
   /** The path of its file in the report's folder, without `.svg`. */

@@ -1,8 +1,8 @@
 /** The CPU usage of the runs, and whether it explains a missed target. */
-import { achievableOf, measuredErrorsOf } from '../../loadtest/results/result.ts';
+import { achievableOf, measuredErrorsOf } from '../results/result.ts';
 import type { CeilingMeasurement, Measurement } from './records.ts';
-import { median, sum } from '../../harness/statistics.ts';
-import { coresByPart } from '../load/load.ts';
+import { median, sum } from '../results/statistics.ts';
+import { coresByPart } from '../cpu.ts';
 
 /** Above this utilisation, threads queue for a core, and latency says more about the machine than the service. */
 const SATURATED = 0.8;

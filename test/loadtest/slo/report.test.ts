@@ -2,10 +2,10 @@ import { DOMParser } from '@xmldom/xmldom';
 import { readFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { medianPercentiles } from '../../../bench/slo/figures.ts';
-import { outcomeOf, type Outcome } from '../../../bench/slo/outcome.ts';
-import type { ProfileRuns } from '../../../bench/slo/records.ts';
-import { writeSloReport } from '../../../bench/slo/report.ts';
+import { medianPercentiles } from '../../../loadtest/slo/figures.ts';
+import { outcomeOf, type Outcome } from '../../../loadtest/slo/outcome.ts';
+import type { ProfileRuns } from '../../../loadtest/slo/records.ts';
+import { writeSloReport } from '../../../loadtest/slo/report.ts';
 import { latencies, newCeiling, newFound, newProfile, newRun } from './found.ts';
 import { useFolder } from '../../folder.ts';
 

@@ -1,10 +1,10 @@
 /** Formats figures and verdicts for the terminal and the report. */
-import { membersText } from '../system/etcd-members.ts';
+import { membersText } from './members.ts';
 import type { Saturation } from './cores.ts';
 import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';
 import { isLeast, type Check, type Figures, type Verdict } from './judge.ts';
-import { aligned, whole } from '../../loadtest/report/text.ts';
+import { aligned, whole } from '../report/text.ts';
 
 const NAMES: Readonly<Record<TargetName, string>> = {
   achieved: 'achieved',

@@ -1,6 +1,6 @@
 /** Steal time: the share of all CPU time that the host of a virtual machine gave to other guests. */
 import { existsSync, readFileSync } from 'node:fs';
-import { sum } from '../../harness/statistics.ts';
+import { sum } from '../results/statistics.ts';
 
 /** The ticks of all cores by state, from "user" to "steal". Empty without /proc. */
 function readTicks(): number[] {

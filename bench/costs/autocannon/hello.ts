@@ -2,7 +2,7 @@
  * A bare uWebSockets.js server that responds "hello" to every request. It shows the limit of HTTP on this
  * machine. Its only argument is the port.
  */
-import { loadUws } from '../src/api/transports/listeners/load-uws.ts';
+import { loadUws } from '../../../src/api/transports/listeners/load-uws.ts';
 
 const port = Number(process.argv[2]);
 loadUws()

@@ -1,8 +1,12 @@
 /** Synthetic results for the tests of verdicts and reports. */
-import type { CeilingResult } from '../../../bench/load/ceiling/main.ts';
 import { latencyOf, newHistogram, type Latency, type LoadResult } from '../../../loadtest/results/result.ts';
-import type { Profile } from '../../../bench/slo/config.ts';
-import type { CeilingMeasurement, Measurement, ProfileRuns } from '../../../bench/slo/records.ts';
+import type { Profile } from '../../../loadtest/slo/config.ts';
+import type {
+  CeilingMeasurement,
+  CeilingResult,
+  Measurement,
+  ProfileRuns,
+} from '../../../loadtest/slo/records.ts';
 
 const STARTED = '2026-01-31T12:00:00.000Z';
 const FOOTPRINT = {

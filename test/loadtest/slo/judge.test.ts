@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { judge, middleRun } from '../../../bench/slo/judge.ts';
-import { missedText, tableText, verdictText } from '../../../bench/slo/words.ts';
-import type { Failure } from '../../../bench/slo/records.ts';
+import { judge, middleRun } from '../../../loadtest/slo/judge.ts';
+import { missedText, tableText, verdictText } from '../../../loadtest/slo/words.ts';
+import type { Failure } from '../../../loadtest/slo/records.ts';
 import { latencies, newCeiling, newFound, newProfile, newRun } from './found.ts';
 
 const DIED: Failure = { run: 2, startedAt: '2026-01-31T12:00:00.000Z', failure: 'Holdfast ended' };

@@ -1,11 +1,11 @@
 /** Writes slo.json, slo.html and one SVG file per chart. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Cell, details, pairs } from '../../loadtest/report/page.ts';
-import type { Latency } from '../../loadtest/results/latency.ts';
-import { mebibytes, whole } from '../../loadtest/report/text.ts';
+import { type Cell, details, pairs } from '../report/page.ts';
+import type { Latency } from '../results/latency.ts';
+import { mebibytes, whole } from '../report/text.ts';
 import { overviewFigures, profileFigures } from './figures.ts';
-import { membersText } from '../system/etcd-members.ts';
+import { membersText } from './members.ts';
 import type { Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { type Counters, isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
@@ -23,7 +23,7 @@ import {
   verdictText,
 } from './words.ts';
 import { type Section, type Table, tableHtml, writeReport } from '../report/report.ts';
-import { median, sum } from '../../harness/statistics.ts';
+import { median, sum } from '../results/statistics.ts';
 
 const TIMES = { p50Ms: 'P50 ms', p95Ms: 'P95 ms', p99Ms: 'P99 ms', p999Ms: 'P99.9 ms', maxMs: 'max ms' };
 

@@ -10,12 +10,12 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import autocannon from 'autocannon';
 import { Command } from 'commander';
-import { apiKeyOption, withApiKey } from './api-key.ts';
-import { LockRequests } from './autocannon-locks.ts';
-import { CpuSampler } from './cpu.ts';
-import { freePorts } from '../src/cli/dev/servers/ports.ts';
-import { runWithCluster, type Cluster } from '../harness/servers/cluster.ts';
-import { aligned } from './report/text.ts';
+import { apiKeyOption, withApiKey } from '../../../loadtest/api-key.ts';
+import { LockRequests } from './locks.ts';
+import { CpuSampler } from '../../../loadtest/cpu.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
+import { runWithCluster, type Cluster } from '../../../harness/servers/cluster.ts';
+import { aligned } from '../../../loadtest/report/text.ts';
 
 interface Options {
   readonly url?: string;

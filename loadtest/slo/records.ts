@@ -1,7 +1,6 @@
 /** What the gate records about each run. All of it is written to slo.json. */
-import type { CeilingResult } from '../load/ceiling/main.ts';
-import type { ProcessCpu } from '../../loadtest/cpu.ts';
-import type { LoadResult } from '../../loadtest/results/result.ts';
+import type { ProcessCpu } from '../cpu.ts';
+import type { LoadResult } from '../results/result.ts';
 import type { Profile } from './config.ts';
 
 /** Disk and memory usage. */
@@ -45,6 +44,13 @@ export interface Measurement extends RunOf {
   readonly counters: Counters;
   /** How far the audit trail was behind at the end; undefined without one. */
   readonly auditLagMs?: number;
+}
+
+type Recorded = 'offered' | 'achieved' | 'latency' | 'sendLag' | 'cpuSeconds' | 'fromWallMs' | 'toWallMs';
+
+export interface CeilingResult extends Pick<LoadResult, Recorded> {
+  readonly commitsPerSecond: number;
+  readonly bytesPerEntry: number;
 }
 
 export interface CeilingMeasurement extends RunOf {

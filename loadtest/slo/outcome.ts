@@ -1,12 +1,19 @@
 /** The results of the gate: the content of slo.json, from which the report is generated. */
 import { readFile } from 'node:fs/promises';
 import { ConfigError } from '../../src/platform/config/error.ts';
-import type { Members } from '../system/etcd-members.ts';
-import type { Versions } from './facts.ts';
+import type { Members } from './members.ts';
 import { judge, type Verdict } from './judge.ts';
 import type { ProfileRuns } from './records.ts';
 
 export const FORMAT = 'holdfast-slo-1';
+
+export interface Versions {
+  readonly holdfast: string;
+  /** The git commit, with "+ changes" if the working tree is modified; "unknown" outside a repository. */
+  readonly commit: string;
+  readonly node: string;
+  readonly etcd: string;
+}
 
 export interface Outcome {
   readonly format: typeof FORMAT;

@@ -8,10 +8,10 @@ import {
   type Bar,
   type Mark,
   type Series,
-} from '../../loadtest/report/charts.ts';
+} from '../report/charts.ts';
 import { JsHistogram } from 'hdr-histogram-js';
-import { addUp, type Latency } from '../../loadtest/results/latency.ts';
-import type { LoadResult } from '../../loadtest/results/result.ts';
+import { addUp, type Latency } from '../results/latency.ts';
+import type { LoadResult } from '../results/result.ts';
 import { middleRun } from './judge.ts';
 import {
   isMeasured,
@@ -22,8 +22,8 @@ import {
 } from './records.ts';
 import { targetText } from './words.ts';
 import type { Chart } from '../report/report.ts';
-import { median } from '../../harness/statistics.ts';
-import { whole } from '../../loadtest/report/text.ts';
+import { median } from '../results/statistics.ts';
+import { whole } from '../report/text.ts';
 
 /** Points of a percentile plot per nine (90 %, 99 %, 99.9 %, ...). */
 const POINTS_A_NINE = 12;
