@@ -82,24 +82,30 @@ async function lockToken(flags: ServiceFlags): Promise<string> {
   );
 }
 
-/** Reads until a line is complete, the input ends, or the time is over. */
+/**
+ * Returns the first line, but only at the end of the input: in `{ holdfast acquire job; work; } | holdfast release job`,
+ * that is the end of the work. The time limit applies until a token begins.
+ */
 async function readInput({ json }: ServiceFlags): Promise<string> {
   if (process.stdin.isTTY) return '';
   const notice = `HOLDFAST_LOCK_TOKEN is empty; waiting up to ${showDuration(INPUT_MS_MAX)} for a token on standard input`;
-  const timer = setTimeout(() => process.stderr.write(noticeLine(notice, json)), INPUT_NOTICE_MS);
-  const signal = AbortSignal.timeout(INPUT_MS_MAX);
-  let text = '';
+  const aborter = new AbortController();
+  const timers = [
+    setTimeout(() => process.stderr.write(noticeLine(notice, json)), INPUT_NOTICE_MS),
+    setTimeout(() => aborter.abort(), INPUT_MS_MAX),
+  ];
+  let line = '';
   try {
-    for await (const chunk of addAbortSignal(signal, process.stdin).setEncoding('utf8')) {
-      text += chunk as string;
-      if (text.length > INPUT_CHARACTERS_MAX)
+    for await (const chunk of addAbortSignal(aborter.signal, process.stdin).setEncoding('utf8')) {
+      line = (line + (chunk as string)).trimStart().replace(/\n.*/s, '\n');
+      if (line.length > INPUT_CHARACTERS_MAX)
         throw new CommandError(Exit.usage, 'standard input is too long for a lock token');
-      if (text.trimStart().includes('\n')) break;
+      if (line !== '') timers.forEach(clearTimeout);
     }
   } catch (error) {
-    if (!signal.aborted) throw error;
+    if (!aborter.signal.aborted) throw error;
   } finally {
-    clearTimeout(timer);
+    timers.forEach(clearTimeout);
   }
-  return text.trim();
+  return line.trim();
 }

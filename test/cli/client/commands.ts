@@ -53,14 +53,22 @@ describe('a script that holds a lock', () => {
   });
 
   it.concurrent.each(['release', 'renew'])(
-    '%s does not hang on a standard input that stays open',
+    '%s waits for the end of a standard input only if that has brought a token',
     async (word) => {
-      const { name, lockToken } = (await live.client().acquire(`open-input/${word}`)).detach();
-      const [without, late] = [1, 2].map(() => new Started(live.server.url, [word, name]));
-      await late.waitForOutput(/waiting up to 5s for a token/);
-      late.process.stdin!.write(`${lockToken}\n`);
-      expect([(await late.exited).code, (await without.exited).code]).toEqual([0, 64]);
+      const { name, lockToken } = (
+        await live.client().acquire(`open-input/${word}`, { ttlMs: 600_000 })
+      ).detach();
+      const working = new Started(live.server.url, [word, name]);
+      await working.waitForOutput(/waiting up to 5s for a token/);
+      working.process.stdin!.write(`${lockToken}\n`);
+      // It starts later, so the first command's time limit is over when it exits.
+      const without = new Started(live.server.url, [word, name]);
+      expect((await without.exited).code).toBe(64);
       expect(without.stderr).toContain('no lock token given');
+      expect(working.process.exitCode).toBeNull();
+      working.process.stdin!.end('output of the work\n'.repeat(1_000));
+      expect((await working.exited).code).toBe(0);
+      expect((await live.client().get(name)).holders).toHaveLength(word === 'renew' ? 1 : 0);
     },
   );
 
