@@ -10,6 +10,7 @@ import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
 import type { HealthMonitor } from './monitor.ts';
+import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { PendingWork } from './pending-work.ts';
 import { readinessBody, startingDetail } from './readiness.ts';
 
@@ -56,6 +57,7 @@ export class ClusterView {
     clock: Clock,
     links: () => readonly PeerReport[],
     access: Access,
+    plan: () => ShardsPlan | undefined = () => undefined,
   ) {
     this.identity = identity;
     this.shards = shards;
@@ -65,7 +67,7 @@ export class ClusterView {
     this.clock = clock;
     this.links = links;
     this.access = access;
-    this.pending = new PendingWork(routing, shards);
+    this.pending = new PendingWork(routing, shards, plan);
   }
 
   get hasStarted(): boolean {

@@ -6,6 +6,7 @@ import { candidates } from '../../storage/slots/placement/candidates.ts';
 import { TargetOwners } from '../../storage/slots/placement/placement.ts';
 import { Successors } from '../../storage/slots/placement/successors.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
+import { type ShardsPlan, weightIn, weightsInEffect } from '../../storage/slots/shards-plan.ts';
 
 interface Pending {
   /** Slots without a living owner. */
@@ -27,12 +28,14 @@ interface Rules {
 export class PendingWork {
   private readonly routing: Pick<Routing, 'map' | 'slots' | 'hasSlot'>;
   private readonly shards: readonly ShardSettings[];
+  private readonly plan: () => ShardsPlan | undefined;
   /** By shard. They remember their results, which would cost each request milliseconds on the main thread. */
   private rules: Rules[] = [];
   private rulesFor = '';
 
   /** @param shards a shard with an empty name has been removed */
-  constructor(routing: PendingWork['routing'], shards: readonly ShardSettings[]) {
+  constructor(routing: PendingWork['routing'], shards: readonly ShardSettings[], plan: PendingWork['plan']) {
+    this.plan = plan;
     this.routing = routing;
     this.shards = shards;
   }
@@ -58,8 +61,17 @@ export class PendingWork {
     return pending;
   }
 
+  /** The workers ignore the weights of a shards file until it is applied. */
+  private shardsInEffect(): readonly ShardSettings[] {
+    const plan = this.plan();
+    if (plan?.version !== 0) return this.shards;
+    const weights = weightsInEffect(plan);
+    return this.shards.map((shard) => ({ ...shard, weight: weightIn(weights, shard.name) }));
+  }
+
   private currentRules(): readonly Rules[] {
-    const { routing, shards } = this;
+    const { routing } = this;
+    const shards = this.shardsInEffect();
     const states = Array.from(routing.map.living(), ({ id, info }) => id + info.state);
     const inputs = JSON.stringify([states, shards.map(({ name, weight }) => [name, weight])]);
     if (inputs === this.rulesFor) return this.rules;

@@ -23,6 +23,7 @@ import { Collector } from '../../worker/channel/pool/collector.ts';
 import { CLOSING, DRAINING, type Restriction } from '../admission/restrictions.ts';
 import { SocketQuotas } from '../admission/socket-quotas.ts';
 import { Connections } from '../connections/connections.ts';
+import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { ClusterView } from '../health/cluster.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
 import { HealthMonitor } from '../health/monitor.ts';
@@ -40,7 +41,11 @@ export interface FrontCoreSettings {
   /** How names map to slots. */
   readonly layout: Pick<RoutingSettings, 'slots' | 'hashKey' | 'places'>;
   /** Both arrays grow when an operator adds shards. */
-  readonly shards: { readonly settings: readonly ShardSettings[]; readonly names: readonly string[] };
+  readonly shards: {
+    readonly settings: readonly ShardSettings[];
+    readonly names: readonly string[];
+    readonly plan?: ShardsPlan;
+  };
   readonly requestTimeoutMs: number;
   readonly clock: Clock;
   /** Runs a function at the end of the event-loop turn. */
@@ -148,7 +153,17 @@ export class FrontCore {
       inbound,
       stalls: this.stalls,
     }));
-    this.cluster = new ClusterView(identity, shards.settings, count, routing, outages, clock, links, health);
+    this.cluster = new ClusterView(
+      identity,
+      shards.settings,
+      count,
+      routing,
+      outages,
+      clock,
+      links,
+      health,
+      () => shards.plan,
+    );
     peers.onVacated = () => this.updateHealth(0);
   }
 

@@ -25,7 +25,7 @@ import { asUnreachable, ClusterUnreachable, openCluster } from '../../storage/sl
 import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
 import { probeKey, TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from '../../storage/slots/records.ts';
-import { firstShards, type ShardsPlan, weightsOf } from '../../storage/slots/shards-plan.ts';
+import { firstShards, type ShardsPlan, weightIn, weightsOf } from '../../storage/slots/shards-plan.ts';
 
 const RETRY_MS = 1_000;
 const NOT_RECORDED =
@@ -182,8 +182,10 @@ function planFor(
   // This plan predates the places. Its moves stay paused until an operator resumes them.
   if (places !== undefined && plan.places === undefined)
     return { ...plan, shards, places: places.map(({ name }) => name), paused: true };
-  // The shards of places that were added after the plan come from the file.
-  const added = shards.filter(({ place }) => place !== undefined && !plan.places!.includes(place.name));
+  // The shards of places that were added after the plan come from the file, but keep their first weights.
+  const added = shards
+    .filter(({ place }) => place !== undefined && !plan.places!.includes(place.name))
+    .map((shard) => ({ ...shard, weight: weightIn(before, shard.name) }));
   const names = [...plan.shards, ...added].map(({ name }) => name);
   const missing = names.filter((name) => !shards.some((shard) => shard.name === name));
   const extra = shards.map(({ name }) => name).filter((name) => !names.includes(name));
