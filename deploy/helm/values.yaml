@@ -188,6 +188,8 @@ service:
 preStopSeconds: 5
 # How long it may then take to hand its locks over, such as 90s or 10m. The grace period follows. Default: 300s.
 stopTimeout: ''
+# How long a rollout waits after a new owner is ready, before it replaces the next one.
+minReadySeconds: 10
 
 # Admits this namespace, and namespaces with the label holdfast-clients=true.
 networkPolicy:

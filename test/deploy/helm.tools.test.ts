@@ -41,6 +41,7 @@ const OTHER_VALUES = JSON.stringify({
   keys: { file: 'keys: []\n', clusterKey: CLUSTER_KEY },
   failureTimeout: '5s',
   stopTimeout: '10m',
+  minReadySeconds: 900,
   etcd: {
     shards: 3,
     quotaBytes: 4 * 2 ** 30,
@@ -229,6 +230,8 @@ describe.skipIf(programs === undefined)('the chart', () => {
     expect(readShardsFile(settings.shards!).shards.map(({ name }) => name)).toEqual(['s0', 's1', 's2']);
     expect(find(manifests, 'Deployment', 'holdfast').spec).toMatchObject({
       replicas: 2,
+      minReadySeconds: 900,
+      progressDeadlineSeconds: 1_500,
       template: { spec: { terminationGracePeriodSeconds: 670, imagePullSecrets: [{ name: 'registry' }] } },
     });
     const { template, volumeClaimTemplates } = find(manifests, 'StatefulSet', 'holdfast-etcd-s2').spec;

@@ -10,6 +10,15 @@
 {{- if not $values.autoscaling.enabled -}}
   {{- $_ := set $base.Deployment.spec "replicas" (ternary $values.replicas 0 (empty ($values.restore).enabled)) -}}
 {{- end -}}
+{{- /* An upgrade with --reuse-values may lack this value. */ -}}
+{{- if hasKey $values "minReadySeconds" -}}
+  {{- $seconds := int $values.minReadySeconds -}}
+  {{- if gt $seconds (int $base.Deployment.spec.minReadySeconds) -}}
+    {{- /* Kubernetes counts this pause towards its default deadline of 600 s. */ -}}
+    {{- $_ := set $base.Deployment.spec "progressDeadlineSeconds" (add $seconds 600) -}}
+  {{- end -}}
+  {{- $_ := set $base.Deployment.spec "minReadySeconds" $seconds -}}
+{{- end -}}
 
 {{- include "holdfast.env" (list $container "HOLDFAST_WORKERS" (int $values.workers)) -}}
 {{- /* Helm reads an unquoted off as false. */ -}}
