@@ -49,6 +49,22 @@ const FETCH = script("await (await fetch(process.env.HOLDFAST_URL + '/readyz')).
 const CLIENT = script(`import { Holdfast } from 'holdfast/client';
   const holdfast = new Holdfast({ url: process.env.HOLDFAST_URL, timeoutMs: 5_000 });
   console.log(await holdfast.using('a', {}, () => 'granted').catch((error) => error.cause?.message ?? error.code));`);
+/** Prints the cases in which the client and `fetch` disagree. No name is resolved, so nothing connects. */
+const DISAGREEMENTS = script(`import net from 'node:net';
+  import { proxyFor } from './dist/client/transport/node/forward-proxy.js';
+  const { connect } = net;
+  net.connect = ({ host }) => connect({ host: 'unused', port: 1, lookup: (_, __, done) => setImmediate(done, new Error(host)) });
+  const entries = ['*', 'a.test', '.a.test', '*.a.test', '*a.test', 'A.test.', 'b.a.test', '::1', '[::1]', '127.0.0.1'];
+  const seen = new Set();
+  for (const list of entries.flatMap((one) => [one, one + ':80', one + ':81', 'other, ' + one]))
+    for (const host of ['a.test', 'a.test.', 'b.a.test', 'b.a.test.:81', 'ba.test', '[::1]', '127.0.0.1:81']) {
+      process.env.NO_PROXY = list;
+      const url = new URL('http://' + host);
+      const isProxied = await fetch(url).catch(({ cause }) => cause.message === 'proxy.test');
+      seen.add(isProxied);
+      if (isProxied !== (proxyFor(url) !== undefined)) console.log(list, host, isProxied);
+    }
+  console.log(seen.size, 'outcomes');`);
 const COMMAND = ['dist/cli/main.js', 'run', 'a', '--', 'echo', 'granted'];
 
 function variablesOf(scheme: string, line: string): NodeJS.ProcessEnv {
@@ -70,6 +86,12 @@ function variablesOf(scheme: string, line: string): NodeJS.ProcessEnv {
 }
 
 describe.each(OTHER_NODES)('on Node %d', (major) => {
+  test('NO_PROXY exempts the same hosts as for fetch', async (context) => {
+    const node = await required(provideNode(major), context);
+    const variables = variablesOf('http', 'HTTP_PROXY=http://proxy.test');
+    expect(await runIn(ROOT, [node, ...DISAGREEMENTS], variables)).toBe('2 outcomes');
+  });
+
   test.for<[string, string, boolean]>([
     ['https', 'HTTPS_PROXY=PLAIN', true],
     ['https', 'https_proxy=SECURE NO_PROXY=host,localhost:1', true],

@@ -51,13 +51,25 @@ function proxyVariables(): NodeJS.ProcessEnv | undefined {
   return agents.map((agent) => agent?.options?.proxyEnv).find(Boolean);
 }
 
-/** An entry of `NO_PROXY` covers a host and its subdomains, on one port or on all. */
+/**
+ * Node doesn't export the matcher of its `fetch`, and no library can stand in for it, because it differs between
+ * Node 22, 24 and 26. A test compares this one with each of them.
+ */
 function isExempt(target: URL, list: string): boolean {
-  const names = [`.${target.hostname}`, `.${target.hostname}:${portOf(target)}`];
-  const suffixes = (list.toLowerCase().match(/[^,\s]+/g) ?? []).map((entry) =>
-    entry.replace(/^(\*?\.)?/, '.'),
-  );
-  return list === '*' || suffixes.some((suffix) => names.some((name) => name.endsWith(suffix)));
+  const major = Number.parseInt(process.versions.node);
+  const plain = (name: string): string => (major < 26 ? name : name.replaceAll(/[[\]]|\.$/g, ''));
+  const host = plain(target.hostname);
+  const covers = (pattern: string): boolean => {
+    if (major < 24)
+      return /^[.*]/.test(pattern) ? host.endsWith(pattern.replace(/^\*/, '')) : host === pattern;
+    const suffix = pattern.replace(/^(\*?\.)?/, '.');
+    if (major >= 26 && pattern.startsWith('*')) return pattern === '*' || host.endsWith(suffix);
+    return `.${host}`.endsWith(suffix);
+  };
+  // An entry for another port keeps its port, and so covers no host.
+  const ownPort = new RegExp(`:${portOf(target)}$`);
+  const entries = list.toLowerCase().match(/[^,\s]+/g) ?? [];
+  return list === '*' || entries.some((entry) => covers(plain(entry.replace(ownPort, ''))));
 }
 
 /** What the peer's certificate must name. TLS allows no IP address as a server name. */
