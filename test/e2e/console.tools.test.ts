@@ -10,6 +10,7 @@ import type { Activity, ClusterActivity } from '../../src/console/state/response
 import { makeKey } from '../../src/platform/config/access/keys.ts';
 import { openChromium } from '../../harness/servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import { nginxMissing, startNginx } from '../../harness/servers/nginx.ts';
 import { until } from '../../harness/patience.ts';
 
 /** The size limit of all files together, compressed. */
@@ -94,7 +95,7 @@ async function work(): Promise<void> {
   for (let i = 0; !isOver; i++) await client.using(`order-${i % 20}`, {}, async () => {});
 }
 
-async function openPage(hash: string): Promise<Page> {
+async function openPage(hash: string, url = server.url): Promise<Page> {
   const page = await browser!.newPage();
   onTestFinished(() => page.close());
   page.on('dialog', (dialog) => void surprises.push(`a dialog: ${dialog.message()}`));
@@ -103,9 +104,9 @@ async function openPage(hash: string): Promise<Page> {
     if (message.text().includes('Content Security Policy')) surprises.push(message.text());
   });
   page.on('request', (request) => {
-    if (!request.url().startsWith(server.url)) surprises.push(`a request to ${request.url()}`);
+    if (!request.url().startsWith(url)) surprises.push(`a request to ${request.url()}`);
   });
-  await page.goto(`${server.url}/console${hash}`);
+  await page.goto(`${url}/console${hash}`);
   return page;
 }
 
@@ -268,6 +269,22 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
   await page.getByRole('link', { name: 'Access' }).click();
   await page.getByRole('table', { name: 'API keys' }).getByText('visitor').waitFor();
   expect(await barriersOn(page)).toEqual([]);
+  expect(surprises).toEqual([]);
+});
+
+test('behind the supplied nginx, an admin releases a lock by force', async ({ skip }) => {
+  if (browser === undefined || nginxMissing) return skip('no browser or no nginx');
+  const nginx = await startNginx({ folder: folder.path, ports: [server.port] });
+  onTestFinished(() => nginx.stop());
+  const { name } = await client.acquire('/behind//nginx', { ttlMs: 60_000 });
+  const page = await openPage(`#/lock/${encodeURIComponent(name)}`, nginx.url);
+  await signIn(page, keys.admin);
+  await page.getByRole('button', { name: 'Release by force' }).click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Reason').fill('it hangs');
+  await dialog.getByRole('button', { name: 'Release by force' }).click();
+  await page.getByText('1 claim released by force.').waitFor();
+  expect((await client.get(name)).holders).toEqual([]);
   expect(surprises).toEqual([]);
 });
 

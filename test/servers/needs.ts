@@ -75,7 +75,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/helm\.tools/, tools('helm', 'kubectl', 'kube-apiserver')],
   [/packed\/client\.tools/, [...tools('bun', 'deno'), provideNpmTools]],
   [/frameworks\.tools/, [provideBundlers, ...NEXT_VERSIONS.map((version) => () => provideNext(version))]],
-  [/behind-nginx\.tools/, ['NGINX']],
+  [/(behind-nginx|console)\.tools/, ['NGINX']],
   [/dns\.tools/, tools('gdnsd', 'dig')],
   [/logs\.tools/, [...tools('rsyslog'), provideElasticsearch]],
   [/programs\.bench/, tools('wrk')],

@@ -64,6 +64,16 @@ async function statusesFor(host: string): Promise<number[]> {
 }
 
 test.each([
+  ['http://127.0.0.1:8080', '127.0.0.1:8080', 200],
+  ['https://localhost', 'localhost', 200],
+  ['http://[::1]:8080', '[::1]:8080', 200],
+  ['http://127.0.0.1:3000', '127.0.0.1:8080', 403],
+  ['http://locks.example', 'locks.example', 403],
+])('behind a proxy, a page of %s that calls %s gets %d', async (origin, host, status) => {
+  expect(await statusOf(rig.port, '/v1/locks', { host, origin })).toBe(status);
+});
+
+test.each([
   '127.0.0.1:7420',
   '[::1]:7420',
   '[::1]',

@@ -15,6 +15,7 @@ const UNKNOWN_HOST =
 /** Load balancers send arbitrary host names with their probes. These paths are public even with API keys. */
 const PROBES: ReadonlySet<string> = new Set(['/healthz', '/readyz']);
 const HOST_AND_PORT = /^(\[[^\]]+\]|[^:]+)(?::\d{0,5})?$/;
+const LOOPBACK_ORIGIN = /^https?:\/\/((?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?)$/;
 
 export class HostCheck {
   /** The allowed names, or undefined if every name is allowed. */
@@ -53,6 +54,14 @@ export class HostCheck {
     exchange.forbidden(UNKNOWN_HOST);
     return false;
   }
+}
+
+/**
+ * Whether a page calls the loopback address that it came from, as the console does behind a proxy or a tunnel with
+ * another port. No other site can have such an origin, even by rebinding.
+ */
+export function isOwnLoopbackOrigin(origin: string, host: string): boolean {
+  return LOOPBACK_ORIGIN.exec(origin)?.[1] === host;
 }
 
 /** An IP address cannot be rebound, and browsers resolve names below `localhost` themselves. */

@@ -11,7 +11,7 @@ import { Kind } from '../../../platform/op.ts';
 import { openApiText } from '../../../protocol/openapi/document.ts';
 import { type Route, type RouteId, ROUTES } from '../../../protocol/openapi/routes.ts';
 import type { ClusterView } from '../../health/cluster.ts';
-import type { HostCheck } from './host-check.ts';
+import { type HostCheck, isOwnLoopbackOrigin } from './host-check.ts';
 import { ExpensiveReads } from '../../admission/expensive-reads.ts';
 import type { HttpRequest, HttpResponse } from '../listeners/listener.ts';
 import { countMessage } from '../listeners/turn.ts';
@@ -155,7 +155,7 @@ export class Http {
     const { origin, path, method } = exchange;
     if (this.settings.hosts?.admits(exchange, request.getHeader('host')) === false) return;
     if (origin !== '') {
-      if (!this.settings.originAllowed(origin)) {
+      if (!this.settings.originAllowed(origin) && !isOwnLoopbackOrigin(origin, request.getHeader('host'))) {
         this.settings.auth.rejections.count('origin');
         return exchange.fault('forbidden', UNKNOWN_ORIGIN);
       }
