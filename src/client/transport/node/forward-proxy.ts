@@ -13,7 +13,10 @@ export function proxyFor(target: URL): URL | undefined {
   const variables = proxyVariables();
   const read = (name: string): string => variables?.[name] ?? variables?.[name.toUpperCase()] ?? '';
   const proxy = (isSecure(target) && read('https_proxy')) || read('http_proxy');
-  return /^https?:/i.test(proxy) && !isExempt(target, read('no_proxy')) ? new URL(proxy) : undefined;
+  if (!/^https?:/i.test(proxy)) return undefined;
+  // The agent may have a copy of the variables, but `fetch` also sees a list that the program sets later.
+  const list = read('no_proxy') || (process.env['no_proxy'] ?? process.env['NO_PROXY'] ?? '');
+  return isExempt(target, list) ? undefined : new URL(proxy);
 }
 
 /** Resolves with a connection to `target`, which has TLS if its scheme asks for it. */
@@ -67,7 +70,7 @@ function isExempt(target: URL, list: string): boolean {
     return `.${host}`.endsWith(suffix);
   };
   // An entry for another port keeps its port, and so covers no host.
-  const ownPort = new RegExp(`:${portOf(target)}$`);
+  const ownPort = new RegExp(`(?<=^[^:]+|]):${portOf(target)}$`);
   const entries = list.toLowerCase().match(/[^,\s]+/g) ?? [];
   return list === '*' || entries.some((entry) => covers(plain(entry.replace(ownPort, ''))));
 }
