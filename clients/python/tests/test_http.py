@@ -59,6 +59,21 @@ def test_a_forced_release_is_retried_if_it_had_no_effect(client: Holdfast, servi
         client.force_release("..", reason="x")
 
 
+@pytest.mark.parametrize("status", [200, 302, 400, 404, 405])
+@pytest.mark.parametrize(("name", "failures"), [("job", 1), ("a/b", 1), ("a/b", 2)])
+def test_a_passing_response_of_a_proxy_is_not_blamed_on_the_path(
+    client: Holdfast, service: Service, status: int, name: str, failures: int
+) -> None:
+    script(service, *[(status, "no backend")] * failures, *[(200, {"name": name, "released": 1})] * 3)
+    assert client.force_release(name, reason="test") == 1
+
+
+def test_a_proxy_that_rejects_only_this_name_is_blamed(client: Holdfast, service: Service) -> None:
+    script(service, (404, ""), (403, problem("forbidden")), (404, ""))
+    with pytest.raises(BadRequestError, match="changes the path"):
+        client.force_release("a/b", reason="test")
+
+
 @pytest.mark.parametrize("response", [(504, problem("outcome_unknown")), (503, "from a proxy"), (307, "")])
 def test_a_forced_release_is_not_retried_otherwise(
     client: Holdfast, service: Service, response: tuple[int, object]

@@ -35,6 +35,8 @@ from ._values import Message
 
 # The server itself rejects a name with one of these.
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
+# No normalization of a path changes such a name.
+_PLAIN = re.compile("[a-z0-9_-]+")
 
 
 class HttpCall:
@@ -109,12 +111,19 @@ class HttpCall:
 
     def _probe(self, link: Link, key: str, path: str) -> None:
         status, body = self._request(link, key, "GET", path)
+        server = urlsplit(link.url).netloc
+        if _may_concern_path(status) and not _is_from_service(status, body):
+            # A proxy without a backend responds like this for any path. So the name is the cause only if
+            # a plain one gets through, and this one still doesn't.
+            is_plain = _PLAIN.fullmatch(self._forced or "")
+            if is_plain or not _is_from_service(*self._request(link, key, "GET", "locks/path-check")):
+                raise problem_of(server, status, body)
+            status, body = self._request(link, key, "GET", path)
         if status == 200 and _object_of(body).get("name") == self._forced:
             return
-        server = urlsplit(link.url).netloc
         problem = problem_of(server, status, body)
         is_invalid = problem.code == "bad_request" and _CONTROL.search(self._forced or "")
-        if is_invalid or (status > 400 and status not in (404, 405)):
+        if is_invalid or not _may_concern_path(status):
             raise problem
         raise BadRequestError(
             f"A proxy at {server} changes the path of the lock {self._forced!r} (status {status}). "
@@ -157,6 +166,16 @@ class HttpCall:
             if isinstance(error, TimeoutError):
                 self._read_patience *= 2
             raise unavailable_error(f"No HTTP response from {url.netloc}: {error!r}", error) from error
+
+
+def _may_concern_path(status: int) -> bool:
+    return status <= 400 or status in (404, 405)
+
+
+def _is_from_service(status: int, body: bytes) -> bool:
+    if status == 200:
+        return "name" in _object_of(body)
+    return not isinstance(problem_of("", status, body), UnavailableError)
 
 
 def _object_of(body: bytes) -> Message:
