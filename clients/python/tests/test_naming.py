@@ -1,5 +1,6 @@
 """Which values may be part of a derived name. It also runs on the oldest and the newest Python."""
 
+import sys
 from dataclasses import dataclass, field
 from datetime import date, datetime, timezone
 from decimal import Decimal
@@ -14,6 +15,7 @@ import pytest
 
 from holdfast import BadRequestError
 from holdfast._naming import namer_of
+from holdfast._stable_text import _warn_once
 
 Color = Enum("Color", "RED")
 Level = IntEnum("Level", "LOW")
@@ -42,11 +44,8 @@ class Sku(str):
     pass
 
 
-class Salted(str):
-    def __str__(self) -> str:
-        return str(hash(self))
-
-    __repr__ = __str__
+class Day(date):
+    pass
 
 
 class Pair(NamedTuple):
@@ -60,9 +59,21 @@ class Box:
 
 
 @dataclass
-class Custom:
-    def __repr__(self) -> str:
-        return str(id(self))
+class OrderId:
+    hidden: object
+
+    def __str__(self) -> str:
+        return "{42}"
+
+
+@dataclass(slots=True)
+class Slotted:
+    content: object
+
+
+@pytest.fixture(autouse=True)
+def forget_warnings() -> None:
+    _warn_once.cache_clear()
 
 
 def name_of(template: str, value: object) -> str:
@@ -89,36 +100,51 @@ def name_of(template: str, value: object) -> str:
         ("{v[id]}", {"id": 7}, "7"),
     ],
 )
-def test_an_accepted_value_has_the_text_of_str_format(template: str, value: object, name: str) -> None:
+def test_a_known_value_has_the_text_of_str_format(
+    template: str, value: object, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
     assert name_of(template, value) == template.format(v=value) == name
+    assert "name of a lock" not in caplog.text
+
+
+CYCLE: list[object] = ["{"]
+CYCLE += [CYCLE, CYCLE]
 
 
 @pytest.mark.parametrize(
-    "value",
+    ("template", "value"),
     [
-        *(
-            {1, 9},
-            frozenset([1]),
-            {"a": 1},
-            {"a": 1}.keys(),
-            SimpleNamespace(a=1),
-            Custom(),
-            Salted("a"),
-            Box,
-        ),
-        *(Region.EU, Size.SMALL, Right.READ | Right.WRITE, Bits.ONE, ip_address("::ffff:127.0.0.1")),
+        ("{v} {v!s}", OrderId({"a", object()})),
+        ("{v} {v:%Y}", Day(2027, 1, 2)),
+        ("{v}", [SimpleNamespace(a=1)]),
+        ("{v}", {"a": 1}),
+        ("{v}", ip_address("::1")),
+        ("{v}", CYCLE),
+        ("{v:n}", 1000),
+        ("{v:%B}", date.min),
     ],
 )
-def test_any_other_value_is_rejected_at_any_depth(value: object) -> None:
-    for wrapped in (value, (value,), [Box(Pair(value))]):
+def test_what_cannot_be_judged_is_accepted_with_one_warning(
+    template: str, value: object, caplog: pytest.LogCaptureFixture
+) -> None:
+    assert name_of(template, value) == name_of(template, value) == template.format(v=value)
+    assert caplog.text.count("name of a lock") == 1
+
+
+@pytest.mark.parametrize("value", [{1, 9}, frozenset("ab"), object(), iter([]), name_of])
+def test_sets_and_addresses_are_rejected_at_any_depth(value: object) -> None:
+    for wrapped in (value, (value,), [Box(Pair(value))], {"a": Slotted(value)}, SimpleNamespace(a=value)):
         for template in ("{v}", "{v!s}", "{v!r}"):
-            with pytest.raises(BadRequestError, match="use an attribute"):
+            with pytest.raises(BadRequestError, match=r"use an attribute.*changes the name"):
                 name_of(template, wrapped)
 
 
-def test_unstable_formats_and_cycles_are_rejected() -> None:
-    cycle: list[object] = []
-    cycle.append(cycle)
-    for template, value in (("{v:n}", 1000), ("{v:%B}", date.min), ("{v!s}", Level.LOW), ("{v}", cycle)):
-        with pytest.raises(BadRequestError, match="for the name of a lock"):
-            name_of(template, value)
+@pytest.mark.parametrize("value", [Region.EU, Size.SMALL, Level.LOW, Right.READ | Right.WRITE, Bits.ONE])
+def test_an_enum_keeps_its_name(value: Enum) -> None:
+    assert name_of("{v!s} {v!r}", value) == f"{value!s} {value!r}"
+    if sys.version_info >= (3, 11) or not isinstance(value, Region | Size):
+        assert name_of("{v}", value) == format(value)
+        return
+    with pytest.raises(BadRequestError, match="value, which keeps the name"):
+        name_of("{v}", value)
+    assert name_of("{v.value}", value) == format(value)

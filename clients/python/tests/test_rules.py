@@ -177,12 +177,12 @@ def test_watches_of_one_name_share_the_subscription(client: Holdfast, service: S
         request.push(event="changed", name="a", held=False, holders=[], queueLength=0, revision=revision)
 
     first, second = client.watch("a"), client.watch("a")
-    readings = [in_background(first.__next__), in_background(second.__next__)]
-    _, request = service.next("watch"), service.next("watch")
-    change(5)
-    assert [reading.result(PATIENCE).revision for reading in readings] == [5, 5]
+    for watch in (first, second):
+        reading = in_background(watch.__next__)
+        request = service.next("watch")
+        change(5)
+        assert reading.result(PATIENCE).revision == 5
     first.close()
-    service.next("watch")
     change(6)
     change(4)
     client.acquire("b")

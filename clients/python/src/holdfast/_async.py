@@ -7,6 +7,7 @@ import inspect
 import math
 import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
+from contextvars import ContextVar
 from functools import cached_property, partial, wraps
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
@@ -64,29 +65,41 @@ class _LostEvent(LossFlag, asyncio.Event):
                 await asyncio.wait([woken], timeout=seconds)
 
 
+class _RunningTask:
+    """The blocks of a task share one callback, because removing a callback scans all the others."""
+
+    def __init__(self) -> None:
+        self.task = asyncio.current_task()
+        if self.task is not None:
+            self.task.add_done_callback(self._forget)
+
+    def _forget(self, _task: object) -> None:
+        """If an interrupt skipped an exit, the task's traceback must not keep the lock reachable."""
+        self.task = None
+
+
+_running: ContextVar[_RunningTask | None] = ContextVar("holdfast_task", default=None)
+
+
 class _Block:
     """The task inside an `async with` block. A loss cancels it, as `asyncio.timeout` would."""
 
     def __init__(self) -> None:
-        self._task = asyncio.current_task()
+        self._running = _running.get()
+        # A task inherits the context of its creator.
+        if self._running is None or self._running.task is not asyncio.current_task():
+            self._running = _RunningTask()
+            _running.set(self._running)
         self._has_cancelled = False
         self._earlier_requests = _cancel_requests()
-        if self._task is not None:
-            self._task.add_done_callback(self._forget)
-
-    def _forget(self, _task: object) -> None:
-        """If an interrupt skipped the exit, the task's traceback must not keep the lock reachable."""
-        self._task = None
 
     def cancel(self) -> None:
-        if self._task is not None and not self._has_cancelled:
-            self._has_cancelled = self._task.cancel(_LOSS)
+        if self._running and self._running.task and not self._has_cancelled:
+            self._has_cancelled = self._running.task.cancel(_LOSS)
 
     def leave(self, error: BaseException | None) -> bool:
         """Returns whether the loss, and nothing else, has cancelled the task."""
-        task, self._task = self._task, None
-        if task is not None:
-            task.remove_done_callback(self._forget)
+        task, self._running = self._running.task if self._running else None, None
         if task is None or not self._has_cancelled:
             return False
         if sys.version_info >= (3, 11):
@@ -125,8 +138,7 @@ class _Awaiting(Held):
             self._enter()
             self._block = _Block()
             cancel = partial(callers_mailbox().post, self._block.cancel)
-            for claim in self._claims:
-                claim.listeners.add(cancel)
+            self._state.listeners.add(cancel)
             if self._is_lost():
                 cancel()
         except BaseException:
@@ -353,12 +365,12 @@ class AsyncHoldfast(_Locks, BaseClient):
         """Yields the state of a lock now and after each change. A slow reader gets only the newest."""
         watch, core = Watch(name_of(name)), self._core()
         try:
-            core.runtime.post(partial(core.start_watch, watch))
+            core.runtime.post(partial(core.watches.start, watch))
             while not core.runtime.is_inherited:
                 yield await core.runtime.run_async(watch.next, nothing_to_undo)
             raise inherited_watch()
         finally:
-            core.runtime.post(partial(core.stop_watch, watch))
+            core.runtime.post(partial(core.watches.stop, watch))
 
     async def list(
         self, prefix: str = "", *, owner: str | None = None, page_size: int = limits.PAGE_SIZE

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 
 from ._errors import HoldfastError, error_of
 from ._job import Pending
@@ -38,6 +39,10 @@ class Call(Pending[Outcome]):
     is_final = False
     # For a release: whether it may have the option `sentOnce`.
     was_acquire_sent_once = False
+    # For an acquire: whether it is one of many of a group, which slows down by itself at a rate limit.
+    is_pipelined = False
+    # For an acquire: these get the event `queued` or the final response, or None if it ends without either.
+    on_settled: tuple[Callable[[Message | None], None], ...] = ()
 
     def __init__(self, request: Message, give_up_at: float, wait_until: float = 0.0) -> None:
         self.request = request
@@ -45,6 +50,11 @@ class Call(Pending[Outcome]):
         self.name: str = request.get("name", "")
         self.give_up_at = give_up_at
         self.wait_until = wait_until
+
+    def settle(self, response: Message | None) -> None:
+        listeners, self.on_settled = self.on_settled, ()
+        for listener in listeners:
+            listener(response)
 
     def is_rejoining(self) -> bool:
         """Whether it is a wait that was sent again, and has not been confirmed as queued since."""

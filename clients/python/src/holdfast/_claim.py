@@ -18,9 +18,10 @@ from __future__ import annotations
 
 import math
 import time
+from collections import deque
 from collections.abc import Callable
 from contextlib import ExitStack
-from typing import NamedTuple, NoReturn
+from typing import NamedTuple, NoReturn, Protocol
 
 from . import _limits as limits
 from ._blocks import Entry
@@ -46,7 +47,20 @@ class Grant(NamedTuple):
     max_hold: float = math.inf
 
 
+class GroupState(Protocol):
+    """What a claim needs of the group that it was acquired with."""
+
+    is_observed: bool
+
+    def set_deadline(self, claim: Claim, deadline: tuple[float, float] | None) -> None: ...
+
+    def ended(self, claim: Claim) -> None: ...
+
+    def awaits_loss(self) -> bool: ...
+
+
 class Claim:
+    group: GroupState | None = None
     # The block that holds the claim.
     entry: Entry | None = None
     # Whether the claim ends when the program can no longer reach it.
@@ -61,6 +75,8 @@ class Claim:
     keep_ms = 0
     # With the offset of the wall clock. It is one attribute, so that other threads read a matching pair.
     _deadline: tuple[float, float]
+    # False once it shares the deadline of its session.
+    _has_own_deadline = True
     _renew_at: float
     # When the latest renewal that succeeded was sent.
     _renewed_at = -math.inf
@@ -70,7 +86,7 @@ class Claim:
     _renewal: Call | None = None
     _own_renewal: Call | None = None
     # The calls of `renew` that wait for the open one, the oldest first.
-    _queued_renewals: tuple[Pending[None], ...] = ()
+    _queued_renewals: deque[Pending[None]] | None = None
     _is_release_sent = False
     _releasing: Job[None] | None = None
 
@@ -161,16 +177,23 @@ class Claim:
         return self._endings[0] == reason
 
     def _signal(self) -> None:
-        if self.listeners and self._endings[0] not in _VOLUNTARY:
-            # The stack calls all listeners, even if one raises.
-            with ExitStack() as stack:
-                for listener in self.listeners.copy():
-                    stack.callback(listener)
+        try:
+            if self.group is not None:
+                self.group.ended(self)
+        finally:
+            if self.listeners and self._endings[0] not in _VOLUNTARY:
+                call_all(self.listeners)
 
     # ---- for the runtime's thread
 
+    def join(self, group: GroupState) -> None:
+        self.group = group
+        self._report_deadline()
+        if self._endings:
+            group.ended(self)
+
     def is_in_use(self) -> bool:
-        return self.is_observed or self.entry is not None
+        return self.is_observed or self.entry is not None or bool(self.group and self.group.is_observed)
 
     def is_unwanted(self) -> bool:
         if self.is_left or (self.entry is not None and self.entry.is_over()):
@@ -236,17 +259,20 @@ class Claim:
         """Renews now, with a new TTL or metadata if `change` has them. It must not be cancelled."""
         give_up_at = now() + self._connection.timeout
         # The renewals ahead of this one began earlier, so they also time out earlier.
-        while (ahead := self._own_renewal) is not None:
-            self._queued_renewals += (Pending(),)
+        if (ahead := self._own_renewal) is not None:
+            self._queued_renewals = self._queued_renewals or deque()
+            self._queued_renewals.append(Pending())
             await self._queued_renewals[-1]
             if now() >= give_up_at:
                 raise self.error() or self._connection.timeout_of(ahead)
         try:
             outcome = await self._change(change, is_extension, give_up_at)
         finally:
-            queued, self._queued_renewals = self._queued_renewals, ()
-            for turn in queued:
-                turn.resolve(None)
+            # A woken call that ends at once must find no queue, or the stack would grow with its length.
+            queued, self._queued_renewals = self._queued_renewals, None
+            while queued and self._own_renewal is None:
+                queued.popleft().resolve(None)
+            self._queued_renewals = queued
         if error := self.error() or failure_of(outcome):
             raise error
 
@@ -273,6 +299,10 @@ class Claim:
         """Stops renewing."""
         self.is_in_grace = False
         self.keeper.drop(self)
+        if self.group is not None:
+            # The thread that ended the claim may not have told the group yet.
+            self.group.ended(self)
+            self.group.set_deadline(self, None)
         for renewal in (self._renewal, self._own_renewal):
             if renewal is not None:
                 self._connection.finish(renewal, lost_error(self.name, self._endings[0]))
@@ -283,6 +313,16 @@ class Claim:
             self.keeper.renewals.set(self.token, self._renew_at)
         else:
             self.keeper.renewals.remove(self.token)
+
+    def _report_deadline(self) -> None:
+        if self.group is not None:
+            self.group.set_deadline(self, self._deadline if self._has_own_deadline else None)
+
+    def _was_lost(self, reason: str) -> None:
+        """The release has shown that the service had ended the claim before."""
+        self._endings[0] = reason
+        if self.group is not None:
+            self.group.ended(self)
 
     def _request(self, op: str) -> Message:
         return {"op": op, "name": self.name, "lockToken": self.token}
@@ -314,7 +354,7 @@ class Claim:
             raise
         # Otherwise an earlier copy, or the TTL, may have ended the claim after the work was done.
         if "code" in response and call.sends == 1 and self._time_left() > 0:
-            self._endings[0] = response["code"]
+            self._was_lost(response["code"])
 
     def _has_failed(self) -> bool:
         entries = [self.entry, *(entry for _, entry in self.holders)]
@@ -326,7 +366,7 @@ class Claim:
         call.is_final = True
         response = await self._connection.ask(call)
         if response.get("code") in _GONE:
-            self._endings[0] = response["code"]
+            self._was_lost(response["code"])
         elif "code" in response:
             raise error_of(response)
 
@@ -342,6 +382,7 @@ class Claim:
             return ttl_pending(self.name, earlier_ms)
         # The service may apply a shorter TTL at once, and its response may never come.
         self._deadline = (min(moment + self._time_left(), _deadline_of(moment, ttl_ms / 1000)), wall - moment)
+        self._report_deadline()
         self._renew_at = min(self._renew_at, moment + ttl_ms / 1000 / 3)
         give_up_at = min(now() + self._time_left(), give_up_at)
         call = self._own_renewal = Call(self._request("renew") | change, give_up_at)
@@ -369,6 +410,7 @@ class Claim:
         # An automatic renewal may have overtaken this one.
         if call.sent_at >= self._renewed_at or deadline > self._deadline[0]:
             self._deadline = (deadline, call.wall_offset)
+            self._report_deadline()
         self._renewed_at = max(self._renewed_at, call.sent_at)
         self._renew_at = call.sent_at + waited + left / 3 * (1 - limits.RENEWAL_JITTER * jitter.random())
 
@@ -401,6 +443,13 @@ class Claim:
             self._prolong(call, outcome)
         if self.keeper.holds(self):
             self.schedule()
+
+
+def call_all(listeners: set[Callable[[], None]]) -> None:
+    # The stack calls all listeners, even if one raises.
+    with ExitStack() as stack:
+        for listener in listeners.copy():
+            stack.callback(listener)
 
 
 def _deadline_of(sent_at: float, seconds: float) -> float:

@@ -109,12 +109,12 @@ class Connection:
     def _is_too_late(self, call: Call) -> bool:
         return self._is_closed or call.op not in _WHILE_CLOSING or call.is_explicit
 
-    async def ask(self, call: Call, pause: float = 0.0) -> Message:
+    async def ask(self, call: Call) -> Message:
         """For a job. Returns the final response, which may have an error code."""
         if self.is_closing and self._is_too_late(call):
             raise ClosedError
         try:
-            self.submit(call, pause)
+            self.submit(call)
             outcome = await call
         except BaseException:
             self.forget(call)
@@ -194,7 +194,7 @@ class Connection:
             self.forget(call)
         call.id = next(self._ids)
         call.resend_at = math.inf
-        self._open[call.id] = call
+        self._calls.add(call)
 
     def finish(self, call: Call, outcome: Outcome) -> None:
         if call.id not in self._open:
@@ -215,7 +215,7 @@ class Connection:
         self._trouble = None
         self.cluster.found()
         number = message.get("id")
-        if number in self._open:
+        if number is not None and number in self._open:
             self._responded(link, self._open[number], message)
         elif number == PING["id"]:
             for call in self._window.acknowledge():
@@ -239,6 +239,7 @@ class Connection:
         if "event" in message or (call.op == "watch" and code in (None, "cancelled")):
             call.retries = 0
             call.rejection = None
+            call.settle(message)
         elif code is None or not self._retry(call, message):
             self.finish(call, message)
 
@@ -247,6 +248,8 @@ class Connection:
         code = response["code"]
         # A wait is `cancelled` when a late copy from an earlier link replaces it.
         if response["status"] <= 502 and code not in ("rate_limited", "cancelled"):
+            return False
+        if code == "rate_limited" and call.is_pipelined:
             return False
         error = error_of(response)
         left = call.give_up_at - now()
@@ -353,7 +356,7 @@ class Connection:
         self._listener.started_over()
 
     def _close_replaced(self, link: Link, successor: Link) -> None:
-        has_waits = self._window.backlog or any(call.is_rejoining() for call in self._open.values())
+        has_waits = self._window.backlog or any(call.is_rejoining() for call in self._calls.waits)
         if has_waits and successor is self._link:
             self.runtime.loop.call_later(limits.OVERLAP, self._close_replaced, link, successor)
             return
@@ -392,8 +395,7 @@ class Connection:
 
     def _pause_max(self) -> float:
         """A lock is lost if its renewal is late, so the pauses between attempts shrink with its time."""
-        is_waiting = any(call.wait_until for call in self._open.values())
-        longest = limits.BACKOFF_WAITING_MAX if is_waiting else limits.BACKOFF_MAX
+        longest = limits.BACKOFF_WAITING_MAX if self._calls.waits else limits.BACKOFF_MAX
         return max(limits.RETRY_MIN, min(longest, self._lock_time_left / 3))
 
     def _check_link(self, link: Link, elapsed: float) -> None:
@@ -420,7 +422,8 @@ class Connection:
         """Elections and watches retry for ever, so a wrong address would otherwise never show."""
         is_linked = self._link is not None and self._quiet < limits.SILENCE
         calls = self._open.values()
-        if is_linked and not (calls and all(call.rejection for call in calls)):
+        oldest = itertools.islice(calls, limits.CALLS_PER_TICK)
+        if is_linked and not (calls and all(call.rejection for call in oldest)):
             self._outage = 0.0
         elif calls:
             before, self._outage = self._outage, self._outage + elapsed

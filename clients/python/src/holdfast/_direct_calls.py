@@ -8,6 +8,7 @@ block may still rely on that claim, and the last exit releases them all.
 from __future__ import annotations
 
 import inspect
+import itertools
 import os
 import threading
 from contextlib import AbstractContextManager
@@ -34,8 +35,10 @@ def _caller() -> tuple[FrameType | None, int]:
 
 class DirectCalls(Generic[E]):
     def __init__(self) -> None:
-        # Each entry, with the frame that made it and that frame's position.
-        self._open: list[tuple[E, FrameType | None, int]] = []
+        self._numbers = itertools.count()
+        self._open: dict[int, E] = {}
+        # The numbers of the open entries, by the frame that made them and that frame's position.
+        self._by_caller: dict[FrameType, dict[int, list[int]]] = {}
         self._unmatched_exits = 0
         # By process, because a fork can copy a mutex that is held.
         self._mutexes: dict[int, AbstractContextManager[bool]] = {}
@@ -46,7 +49,10 @@ class DirectCalls(Generic[E]):
     def enter(self, entry: E) -> None:
         frame, position = _caller()
         with self._mutex():
-            self._open.append((entry, frame, position))
+            number = next(self._numbers)
+            self._open[number] = entry
+            if frame is not None:
+                self._by_caller.setdefault(frame, {}).setdefault(position, []).append(number)
 
     def exit(self) -> list[E]:
         """Returns the entries whose blocks have certainly ended, the caller's first if it is known."""
@@ -54,14 +60,23 @@ class DirectCalls(Generic[E]):
         with self._mutex():
             if not self._open:
                 raise RuntimeError("This lock object was left without being entered")
-            # A thread pool's loop makes the calls of different blocks from one position.
-            own = [i for i, (_, by, at) in enumerate(self._open) if by and by is frame and at != position]
-            ended = [self._open.pop(own[-1])] if own else []
-            self._unmatched_exits += 0 if own else 1
+            ended = self._take_latest(frame, position) if frame else []
+            self._unmatched_exits += 0 if ended else 1
             if self._unmatched_exits >= len(self._open):
-                ended += self._open
-                self._open, self._unmatched_exits = [], 0
-        return [entry for entry, _, _ in ended]
+                ended += self._open.values()
+                self._open, self._by_caller, self._unmatched_exits = {}, {}, 0
+        return ended
+
+    def _take_latest(self, frame: FrameType, position: int) -> list[E]:
+        by_position = self._by_caller.get(frame, {})
+        # A thread pool's loop makes the calls of different blocks from one position.
+        own = [numbers for at, numbers in by_position.items() if numbers and at != position]
+        if not own:
+            return []
+        entry = self._open.pop(max(own, key=lambda numbers: numbers[-1]).pop())
+        if not any(by_position.values()):
+            del self._by_caller[frame]
+        return [entry]
 
     def _mutex(self) -> AbstractContextManager[bool]:
         return self._mutexes.setdefault(os.getpid(), threading.RLock())

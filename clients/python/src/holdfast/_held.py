@@ -12,8 +12,10 @@ from . import _limits as limits
 from ._base import Acquirer, BaseClient, Operation, nothing_to_undo
 from ._blocks import Entry
 from ._claim import Claim
-from ._core import Core, release_all
+from ._core import Core
 from ._errors import HoldfastError, LockLostError, contexts_of, session_bound
+from ._group import Group
+from ._group_acquire import release_all
 from ._mailbox import Topic
 from ._options import Seconds, boolean_of, change_of, keep_ms_of, seconds_of
 from ._scopes import is_entered_by_with
@@ -24,15 +26,15 @@ from ._values import Handle, Message
 class LossFlag:
     """The state of a `lost` event. It reads the clock, as a caller may run before the client's thread."""
 
-    def __init__(self, claims: Sequence[Claim]) -> None:
+    def __init__(self, state: Claim | Group) -> None:
         super().__init__()
-        self._claims = claims
+        self._state = state
         self._wakers: set[Callable[[], None]] = set()
         # A program may set the event itself, to stop its own loop.
         self._was_set = False
 
     def is_set(self) -> bool:
-        return self._was_set or any(claim.is_lost() for claim in self._claims)
+        return self._was_set or self._state.is_lost()
 
     def __bool__(self) -> bool:
         return self.is_set()
@@ -49,11 +51,11 @@ class LossFlag:
         self._was_set = False
 
     def _time_to_next_check(self) -> float:
-        return min(limits.BLOCK_MAX, *(claim.remaining() or math.inf for claim in self._claims))
+        return min(limits.BLOCK_MAX, self._state.remaining() or math.inf)
 
     @contextmanager
     def _waking(self, wake: Callable[[], None]) -> Iterator[None]:
-        groups = [self._wakers, *(claim.listeners for claim in self._claims)]
+        groups = [self._wakers, self._state.listeners]
         try:
             for group in groups:
                 group.add(wake)
@@ -68,6 +70,7 @@ class Held:
 
     def __init__(self, claims: Sequence[Claim]) -> None:
         self._claims = claims
+        self._state = claims[0] if len(claims) == 1 else Group(claims)
         self._entry = Entry()
         self._polled = claims[0].keeper.polled
         for claim in claims:
@@ -75,27 +78,22 @@ class Held:
 
     def remaining(self) -> float:
         """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""
-        return min(claim.remaining() for claim in self._observed())
+        return self._observed().remaining()
 
     def assert_held(self) -> None:
         """Raises `LockLostError` unless the lock can be trusted now."""
-        for claim in self._observed():
-            if error := claim.error():
-                raise error
+        if error := self._observed().error():
+            raise error
 
     def _is_lost(self) -> bool:
-        return self._loss() is not None
+        return self._state.is_lost()
 
-    def _observed(self) -> Sequence[Claim]:
-        for claim in self._claims:
-            claim.is_observed = True
-        return self._claims
+    def _observed(self) -> Claim | Group:
+        self._state.is_observed = True
+        return self._state
 
     def _loss(self) -> LockLostError | None:
-        for claim in self._claims:
-            if claim.is_lost():
-                return claim.error()
-        return None
+        return self._state.error() if self._state.is_lost() else None
 
     def _set_keep(self, keep: Seconds) -> None:
         keep_ms = keep_ms_of(keep, isinstance(self._claims[0], BoundClaim | SessionClaim))

@@ -8,8 +8,11 @@ can await only a `Pending`. Code that needs asyncio goes through `in_task`.
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from typing import Any, Generic, TypeVar
+
+from . import _limits as limits
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, T]]
@@ -89,14 +92,30 @@ class Job(Generic[T]):
             self._notify()
 
 
-async def run_all(works: Iterable[Work[None]]) -> list[BaseException]:
-    """Runs the works concurrently, and returns their errors. They go on after a cancellation."""
-    jobs = [Job(work) for work in works]
-    for job in jobs:
-        job.start()
-    for job in jobs:
-        await job.join()
-    return [job.error for job in jobs if job.error is not None]
+async def run_all(works: Iterable[Work[None]], is_cancellable: bool = False) -> None:
+    """Runs a bounded number of the works at a time. When all have ended, it raises the first error."""
+    jobs: deque[Job[None]] = deque()
+    errors: list[BaseException] = []
+
+    async def join_oldest() -> None:
+        await jobs[0].join()
+        if (error := jobs.popleft().error) is not None:
+            errors.append(error)
+
+    try:
+        for work in works:
+            jobs.append(Job(work, (lambda _: None) if is_cancellable else None))
+            jobs[-1].start()
+            if len(jobs) == limits.GROUP_OPEN_MAX:
+                await join_oldest()
+        while jobs:
+            await join_oldest()
+    except asyncio.CancelledError:
+        for job in jobs:
+            job.abandon()
+        raise
+    if errors:
+        raise errors[0]
 
 
 async def in_task(work: Work[T]) -> T:

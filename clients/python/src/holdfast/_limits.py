@@ -10,6 +10,7 @@ LOCK_DELAY_MAX: Final = 300
 # Of one request. The client continues a longer wait.
 WAIT_MAX: Final = 300
 SEMAPHORE_LIMIT_MAX: Final = 10_000
+WAITERS_MAX: Final = 1_000
 FENCING_TOKEN_MAX: Final = 2**53 - 1
 NAME_BYTES_MAX: Final = 512
 TOKEN_BYTES_MAX: Final = 64
@@ -30,6 +31,30 @@ GRACE: Final = 2.0
 GRACE_MAX: Final = 86_400
 # Levels of tuples, lists and dataclasses in a value that becomes part of a lock's name.
 NAME_DEPTH_MAX: Final = 32
+# The objects in such a value that are searched for a set.
+NAME_PARTS_MAX: Final = 10_000
+# The types and formats in names for which the process remembers that it has warned.
+NAME_WARNINGS_MAX: Final = 1_000
+
+# ---- competing callers
+
+# The open requests of one group. Starting more at once would hold up renewals.
+GROUP_OPEN_MAX: Final = 4_096
+# A waiting group requests so many locks after a conflict, which keeps its total work linear.
+GROUP_WIDTH_AFTER_CONFLICT: Final = 16
+# A group without a wait: its attempts, and the range of the limit of its random pauses.
+GROUP_CONFLICTS_MAX: Final = 16
+GROUP_PAUSE: Final = 0.01
+GROUP_PAUSE_MAX: Final = 0.5
+# The range of the pause after `queue_full`.
+QUEUE_PAUSE_MIN: Final = 0.01
+QUEUE_PAUSE_MAX: Final = 0.25
+# A session is new until so many acquires have had a response, and has at most so many without one.
+NEW_SESSION_ACQUIRES: Final = 100
+# The acquires without a response of all new sessions together.
+NEW_SESSIONS_OPEN_MAX: Final = 256
+# An acquire counts toward those bounds for this long, so that a failed shard can't block the others.
+NEW_SESSION_PATIENCE: Final = 2.0
 
 # ---- how long a lock is trusted
 

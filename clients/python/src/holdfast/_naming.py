@@ -10,12 +10,10 @@ from string import Formatter
 from typing import Any
 
 from ._errors import BadRequestError
-from ._stable_text import check_field, check_format, unstable
+from ._stable_text import ADDRESS, check_field, check_format, unstable
 
 # A template for `str.format` whose fields are parameters, or a function with the same parameters.
 Naming = str | Callable[..., str]
-# As in "<shop.Database object at 0x7f3c5e2b1d90>", also inside the text of another object.
-_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+[>;:,]")
 
 
 class _NameFormatter(Formatter):
@@ -49,7 +47,7 @@ def namer_of(naming: Naming, function: Callable[..., object]) -> Callable[..., s
         if not callable(naming):
             return _formatter.vformat(naming, (), bound.arguments)
         name = naming(*bound.args, **bound.kwargs)
-        if isinstance(name, str) and _ADDRESS.search(name):
+        if isinstance(name, str) and ADDRESS.search(name):
             raise unstable(f"{name!r} contains a memory address")
         return name
 

@@ -16,16 +16,23 @@ class OpenCalls:
     """Most calls end before their first tick, so a call is indexed only then."""
 
     def __init__(self) -> None:
-        # In the order of their ids.
-        self.by_id: dict[int, Call] = {}
+        # In the order of their ids. Unlike a dict, it finds its ends without passing deleted items.
+        self.by_id: OrderedDict[int, Call] = OrderedDict()
+        self.waits: set[Call] = set()
         self._last_indexed_id = 0
         # When each call times out or is sent again.
         self._times = Schedule()
-        self._renewals: dict[int, Call] = {}
+        self._renewals: OrderedDict[int, Call] = OrderedDict()
         # The other calls whose last copy has had no response, the oldest first.
         self._silent: OrderedDict[int, Call] = OrderedDict()
 
+    def add(self, call: Call) -> None:
+        self.by_id[call.id] = call
+        if call.wait_until:
+            self.waits.add(call)
+
     def remove(self, call: Call) -> None:
+        self.waits.discard(call)
         if call.id <= self._last_indexed_id:
             self._times.remove(str(call.id))
             self._renewals.pop(call.id, None)
@@ -58,8 +65,11 @@ class OpenCalls:
         return self.by_id[int(key)] if at <= moment else None
 
     def watched(self) -> list[Call]:
-        """Returns the calls that can show a slow server: all renewals, and the longest silent others."""
-        return [*self._renewals.values(), *islice(self._silent.values(), limits.CALLS_PER_TICK)]
+        """Returns calls that can show a slow server: renewals in rotation, and the longest silent others."""
+        renewals = list(islice(self._renewals.values(), limits.CALLS_PER_TICK))
+        for call in renewals:
+            self._renewals.move_to_end(call.id)
+        return [*renewals, *islice(self._silent.values(), limits.CALLS_PER_TICK)]
 
     def _schedule(self, call: Call) -> None:
         if (at := min(call.give_up_at, call.resend_at)) < math.inf:

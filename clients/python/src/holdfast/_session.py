@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from itertools import islice
 
 from . import _limits as limits
@@ -12,6 +13,7 @@ from ._errors import HoldfastError
 from ._keeper import Keeper
 from ._loop import now
 from ._values import Message
+from ._waiting import Caller, Gate
 
 # Responses to a release that no retry would change.
 _FINAL = (None, "not_held", "session_ended", "bad_request", "forbidden")
@@ -23,10 +25,17 @@ class SessionClaim(Claim):
         # Claims that may end before the session, until a keep-alive has certainly renewed them.
         self.lagging: set[BoundClaim] = set()
         # Claims whose `lost` events go to an earlier socket, in the order in which they are verified.
-        self.unwatched: dict[BoundClaim, None] = {}
-        # Open acquires, which fail when the session ends.
+        self.unwatched: OrderedDict[BoundClaim, None] = OrderedDict()
+        # Open acquires, and those that wait in the client. They fail when the session ends.
         self.acquires: set[Call] = set()
+        self.sleepers: set[Caller] = set()
+        # While it is new: how many acquires have had a response, and the bound on those without one.
+        self.responses = 0
+        self.gate = Gate(limits.NEW_SESSION_ACQUIRES)
         super().__init__(keeper, grant)
+
+    def is_new(self) -> bool:
+        return self.responses < limits.NEW_SESSION_ACQUIRES
 
     def linked(self) -> None:
         super().linked()
@@ -37,6 +46,8 @@ class SessionClaim(Claim):
         self.keeper.polled.update(self.claims)
         for call in list(self.acquires):
             self._connection.finish(call, session_ended())
+        for caller in list(self.sleepers):
+            caller.resolve(session_ended())
 
     def abandon(self, release: Message, tries: int = 0) -> None:
         """Retries a release while the session lives, because its keep-alives renew the claim."""
@@ -62,7 +73,7 @@ class SessionClaim(Claim):
         super()._signal()
         # The other claims notice the end when they are next asked, so a large session delays no signal.
         for claim in self.claims.copy():
-            if claim.listeners:
+            if claim.listeners or (claim.group and claim.group.awaits_loss()):
                 claim.remaining()
 
     def _prolong(self, call: Call, response: Message) -> None:
@@ -70,14 +81,12 @@ class SessionClaim(Claim):
         for claim in self.lagging.copy():
             claim.kept_alive(call)
         for claim in list(islice(self.unwatched, limits.VERIFIES_PER_KEEP_ALIVE)):
-            self.unwatched[claim] = self.unwatched.pop(claim)
+            self.unwatched.move_to_end(claim)
             claim.verify()
 
 
 class BoundClaim(Claim):
     """It shares the deadline of its session as soon as that is safe, and then needs no visits."""
-
-    _has_own_deadline = True
 
     def __init__(self, session: SessionClaim, grant: Grant) -> None:
         super().__init__(session.keeper, grant)
@@ -116,6 +125,7 @@ class BoundClaim(Claim):
             self._has_own_deadline = False
             self.session.lagging.discard(self)
             self.keeper.deadlines.remove(self.token)
+            self._report_deadline()
 
     def verify(self) -> None:
         def verified(outcome: Outcome) -> None:
@@ -128,7 +138,9 @@ class BoundClaim(Claim):
         self._connection.submit(call)
 
     def _abandon(self, failure: HoldfastError | None = None) -> None:
-        self.session.abandon(self._request("release"))
+        # The one request that ends a living session releases all its claims.
+        if not (self.session.is_left and self.session.ended in ("released", "closed")):
+            self.session.abandon(self._request("release"))
 
     def schedule(self) -> None:
         if self._has_own_deadline:

@@ -1,17 +1,21 @@
-"""The values that may be part of a lock's name: those with the same text in every process and version.
+"""Judges the values in a lock's name. If two processes wrote one differently, each would get its own lock.
 
-If two processes wrote a value differently, each would get a lock of its own. The guide has the same list.
+A value whose text is known to differ is rejected. One that can't be judged is accepted with a warning.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import logging
 import re
-from collections.abc import Callable
+import sys
+from collections import deque
+from collections.abc import Callable, Iterable, MappingView
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, Flag, IntEnum
-from ipaddress import IPv4Address
+from functools import lru_cache
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
 from typing import Any
 from uuid import UUID
@@ -20,97 +24,129 @@ from zoneinfo import ZoneInfo
 from . import _limits as limits
 from ._errors import BadRequestError
 
-_SCALARS = {str, bytes, int, bool, float, Decimal, type(None), UUID, IPv4Address, date, timedelta}
-_PATHS = {PosixPath, PurePosixPath, WindowsPath, PureWindowsPath}
+# As in "<shop.Database object at 0x7f3c5e2b1d90>", also inside the text of another object.
+ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+[>;:,]")
+
+_SCALARS = {str, bytes, int, bool, float, Decimal, type(None), UUID, date, timedelta}
+_SCALARS |= {IPv4Address, IPv4Network, PosixPath, PurePosixPath, WindowsPath, PureWindowsPath}
 _ZONES = {type(None), timezone, ZoneInfo}
-# A subclass of these is accepted if it has the text of its base class.
+# A subclass of these is stable if it has the text of its base class.
 _BASES: dict[type, Callable[[Any], str]] = {str: str.__str__, int: int.__repr__, UUID: UUID.__str__}
 # The other directives of strftime depend on the locale, the local time zone or the system.
 _NUMERIC_TIME = re.compile(r"(?:[^%]|%-?[YyGmdejHIMSfzuwUWVFTRD%])*")
+# Python 3.11 has changed the text of flags, and of enums with a second base class.
+_HAS_OLD_ENUMS = sys.version_info < (3, 11)
+_RENAMES = "If that changes the name, old and new processes don't exclude each other during the rollout"
 
 
-def unstable(reason: str) -> BadRequestError:
-    return BadRequestError(f"{reason}: for the name of a lock, use an attribute such as an id")
+def unstable(reason: str, instead: str = "an attribute such as an id") -> BadRequestError:
+    return BadRequestError(f"{reason}: for the name of a lock, use {instead}. {_RENAMES}")
 
 
 def check_field(value: object, conversion: str | None) -> None:
     """`conversion` is the letter after the "!" in a template."""
-    if conversion in ("r", "a"):
-        _check_repr(value, 0)
-    elif not _has_plain_text(value, conversion):
-        _check_repr(value, 0)
-        usual = f"{type(value).__name__}.{value.name}" if isinstance(value, Enum) else repr(value)
-        if isinstance(value, IntEnum) or not str(value) == format(value) == usual:
-            raise _rejection_of(value)
+    if conversion in (None, "s") and _has_plain_text(value, conversion):
+        return
+    kind = type(value).__name__
+    text = repr(value) if conversion in ("r", "a") else str(value)
+    if isinstance(value, Enum) and _HAS_OLD_ENUMS and conversion is None and format(value) != text:
+        if type(value).__format__ is Enum.__format__:
+            raise BadRequestError(
+                f"the text of the enum {kind} changes with Python 3.11: for the name of a lock, "
+                "use an attribute: its .value, which keeps the name that it has on Python 3.10"
+            )
+        unknown: type | None = type(value)
+    elif isinstance(value, Enum) and text == f"{kind}.{value.name}":
+        unknown = type(value) if isinstance(value, IntEnum) else None
+    else:
+        unknown = _unknown_type_in(value, text, 0)
+    if unknown is None:
+        return
+    if not isinstance(value, str | bytes) and ADDRESS.search(text):
+        raise unstable(f"the text of a value of type {kind} contains a memory address")
+    if _shows_set(value, text):
+        instead = "an attribute such as an id, or sorted() in a naming function"
+        raise unstable("the order of a set differs between processes", instead)
+    _warn_once(f"a value of type {unknown.__module__}.{unknown.__qualname__}")
 
 
 def check_format(value: object, spec: str) -> None:
     if not _NUMERIC_TIME.fullmatch(spec) if isinstance(value, date | time) else spec.endswith("n"):
-        raise BadRequestError(
-            f"the format {spec!r} depends on the locale or the system: "
-            "for the name of a lock, use one with plain digits, such as d or %Y-%m-%d"
-        )
+        _warn_once(f"the format {spec!r}, which depends on the locale or the system")
+
+
+@lru_cache(limits.NAME_WARNINGS_MAX)
+def _warn_once(part: str) -> None:
+    logging.getLogger("holdfast").warning(
+        f"The name of a lock contains {part}. Holdfast can't tell whether equal values have the same text "
+        "in every process. If they do, a naming function that returns the same name avoids this warning. "
+        f"Otherwise use an id. {_RENAMES}"
+    )
 
 
 def _has_plain_text(value: object, conversion: str | None) -> bool:
-    kind = type(value)
-    if kind in _SCALARS or kind in _PATHS or kind in (datetime, time):
+    if type(value) in _SCALARS or type(value) in (datetime, time):
         return True
-    # Python 3.11 has changed str() of these two, and format() of other enums with a second base class.
-    if isinstance(value, Flag | IntEnum):
-        return isinstance(value, IntEnum) and conversion is None and format(value) == int.__repr__(value)
+    if isinstance(value, Flag | IntEnum) and isinstance(value, int) and conversion is None:
+        return format(value) == int.__repr__(value)
     return any(
         isinstance(value, base) and str(value) == format(value) == text_of(value)
         for base, text_of in _BASES.items()
     )
 
 
-def _check_repr(value: Any, depth: int) -> None:
+def _unknown_type_in(value: Any, text: str, depth: int) -> type | None:
+    """Returns None if the text is the standard repr() of values that are all known to be stable."""
     kind = type(value)
-    if kind in _SCALARS or kind in _PATHS or (kind in (datetime, time) and type(value.tzinfo) in _ZONES):
-        return
-    if depth == limits.NAME_DEPTH_MAX:
-        raise unstable(f"the {kind.__name__} contains itself, or is nested too deeply")
-    for part in _parts_of(value):
-        _check_repr(part, depth + 1)
+    if kind in _SCALARS or (kind in (datetime, time) and type(value.tzinfo) in _ZONES):
+        return None
+    if depth == limits.NAME_DEPTH_MAX or (parts := _standard_parts_of(value, text)) is None:
+        return kind
+    for part in parts:
+        if (unknown := _unknown_type_in(part, repr(part), depth + 1)) is not None:
+            return unknown
+    return None
 
 
-def _parts_of(value: Any) -> list[object]:
-    """Returns what the standard repr() of the value shows. Raises if it has another one."""
+def _standard_parts_of(value: Any, text: str) -> Iterable[object] | None:
     kind = type(value)
     if kind in (tuple, list):
         return list(value)
     if isinstance(value, Enum):
-        is_mixed = any(not issubclass(base, Enum) for base in kind.__mro__[:-1])
-        is_listed = isinstance(value, IntEnum) or not is_mixed or _has_plain_text(value, None)
-        usual = f"<{kind.__name__}.{value.name}: {value.value!r}>"
-        if is_listed and not isinstance(value, Flag) and repr(value) == usual:
-            return [value.value]
-    elif dataclasses.is_dataclass(kind):
-        shown = [field.name for field in dataclasses.fields(value) if field.repr]
-        return _fields_of(value, kind.__qualname__, shown)
+        return [value.value] if text == f"<{kind.__name__}.{value.name}: {value.value!r}>" else None
+    if dataclasses.is_dataclass(kind) and text.startswith(f"{kind.__qualname__}("):
+        title, names = kind.__qualname__, [field.name for field in dataclasses.fields(value) if field.repr]
     elif isinstance(value, tuple) and hasattr(value, "_fields"):
-        return _fields_of(value, kind.__name__, list(value._fields))
-    raise _rejection_of(value)
+        title, names = kind.__name__, list(value._fields)
+    else:
+        return None
+    parts = {name: getattr(value, name, None) for name in names}
+    shown = ", ".join(f"{name}={part!r}" for name, part in parts.items())
+    return parts.values() if text == f"{title}({shown})" else None
 
 
-def _fields_of(value: object, title: str, names: list[str]) -> list[object]:
-    shown = ", ".join(f"{name}={getattr(value, name)!r}" for name in names)
-    if repr(value) != f"{title}({shown})":
-        raise _rejection_of(value)
-    return [getattr(value, name) for name in names]
+def _shows_set(value: object, text: str) -> bool:
+    """Whether the text has the standard repr() of a set among the value's items and attributes."""
+    if "{" not in text and "set()" not in text:
+        return False
+    unvisited, seen = deque([value]), {id(value): value}
+    while unvisited and len(seen) < limits.NAME_PARTS_MAX:
+        one = unvisited.popleft()
+        if type(one).__repr__ in (set.__repr__, frozenset.__repr__) and repr(one) in text:
+            return True
+        for part in _references_of(one):
+            if type(part) not in _SCALARS and id(part) not in seen:
+                seen[id(part)] = part
+                unvisited.append(part)
+    return False
 
 
-def _rejection_of(value: object) -> BadRequestError:
-    kind = type(value).__name__
-    if isinstance(value, Enum):
-        return BadRequestError(
-            f"the text of the enum {kind} may differ between versions of Python: "
-            "for the name of a lock, use an attribute: its .value or .name"
-        )
-    if isinstance(value, set | frozenset | dict):
-        return BadRequestError(
-            f"the items of two equal values of type {kind} may be in a different order: "
-            "for the name of a lock, use an attribute such as an id, or sorted() in a naming function"
-        )
-    return unstable(f"the text of a value of type {kind} may differ between processes")
+def _references_of(value: Any) -> list[object]:
+    """It checks types and not instances, which would make a lazy object load itself."""
+    kind = type(value)
+    if issubclass(kind, dict):
+        return [*value, *value.values()]
+    if issubclass(kind, tuple | list | deque | MappingView):
+        return list(value)
+    slots = [name for base in kind.__mro__ for name in vars(base).get("__slots__", ())]
+    return [*getattr(value, "__dict__", {}).values(), *(getattr(value, name, None) for name in slots)]

@@ -289,12 +289,12 @@ class Holdfast(_Locks, BaseClient):
         """Yields the state of a lock now and after each change. A slow reader gets only the newest."""
         watch, core = Watch(name_of(name)), self._core()
         try:
-            core.runtime.post(partial(core.start_watch, watch))
+            core.runtime.post(partial(core.watches.start, watch))
             while not core.runtime.is_inherited:
                 yield core.runtime.run(watch.next, nothing_to_undo)
             raise inherited_watch()
         finally:
-            core.runtime.post(partial(core.stop_watch, watch))
+            core.runtime.post(partial(core.watches.stop, watch))
 
     def list(
         self, prefix: str = "", *, owner: str | None = None, page_size: int = limits.PAGE_SIZE

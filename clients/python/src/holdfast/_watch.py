@@ -1,42 +1,138 @@
-"""One reader's subscription to the changes of a lock. It runs on the runtime's thread."""
+"""The watches of a client. Everything here runs on the runtime's thread.
+
+The service keeps one watch per name and socket, so the readers of a name share a subscription. A new reader
+renews it, because the times in the last state are out of date. The others get that state only if it is news.
+"""
 
 from __future__ import annotations
 
+import copy
 import math
+from dataclasses import replace
 
+from . import _limits as limits
 from ._call import Call, Outcome
+from ._connection import Connection
 from ._errors import HoldfastError, error_of
 from ._job import Pending
 from ._values import LockState, Message, state_of
 
 
 class Watch:
-    """Keeps only the newest state, so a slow reader needs no memory."""
+    """One reader. It keeps only the newest state, so a slow reader needs no memory."""
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.call = Call({"op": "watch", "name": name}, math.inf)
-        self.call.done = self.fail
-        self._newest: Message | None = None
-        self.revision = -1
-        self._error: HoldfastError | None = None
+        self._newest: LockState | HoldfastError | None = None
         self._news: Pending[None] = Pending()
 
-    def change(self, event: Message) -> None:
-        # After a reconnect the state arrives again, perhaps from a server that is slightly behind.
-        if event["revision"] >= self.revision:
-            self._newest, self.revision = event, event["revision"]
-            self._news.resolve(None)
-
-    def fail(self, outcome: Outcome) -> None:
-        self._error = outcome if isinstance(outcome, HoldfastError) else error_of(outcome)
+    def report(self, news: LockState | HoldfastError) -> None:
+        self._newest = news
         self._news.resolve(None)
 
     async def next(self) -> LockState:
-        while self._error is None and self._newest is None:
+        while self._newest is None:
             await self._news
-        if self._error is not None:
-            raise self._error
-        event, self._newest = self._newest, None
-        assert event is not None
-        return state_of(event)
+        if isinstance(self._newest, HoldfastError):
+            raise self._newest
+        state, self._newest = self._newest, None
+        return state
+
+
+class _Subscription:
+    def __init__(self, connection: Connection, name: str) -> None:
+        self._connection = connection
+        self.call = Call({"op": "watch", "name": name}, math.inf)
+        self.call.done = self._rejected
+        self.state: LockState | None = None
+        self._is_delayed = False
+        # The readers that have had a state, and those that wait for their first.
+        self.readers: dict[Watch, None] = {}
+        self.newcomers: dict[Watch, None] = {}
+
+    def add(self, watch: Watch) -> None:
+        self.newcomers[watch] = None
+        if len(self.newcomers) == 1:
+            self._connection.submit(self.call)
+
+    def change(self, event: Message) -> None:
+        state, last, is_delayed = state_of(event), self.state, "delayEndsInMs" in event
+        # After a reconnect the state arrives again, perhaps from a server that is slightly behind.
+        if last is not None and state.revision < last.revision:
+            state = last
+        elif last is None or is_delayed != self._is_delayed or self._is_news(state, last):
+            self._is_delayed = is_delayed
+            for watch in self.readers:
+                watch.report(state)
+        self.state = state
+        newcomers, self.newcomers = self.newcomers, {}
+        self.readers.update(newcomers)
+        for watch in newcomers:
+            watch.report(state)
+
+    def fail(self, outcome: Outcome) -> None:
+        _fail(self.newcomers, outcome)
+        _fail(self.readers, outcome)
+
+    def _is_news(self, state: LockState, last: LockState) -> bool:
+        # Other locks raise the revision too, so it means nothing in a state that the client has asked for.
+        return (state.revision > last.revision and not self.newcomers) or _essence(state) != _essence(last)
+
+    def _rejected(self, outcome: Outcome) -> None:
+        if not (self.newcomers and self.readers):
+            self.fail(outcome)
+            return
+        _fail(self.newcomers, outcome)
+        # Their request may have replaced that of the others without taking effect.
+        self._connection.submit(self.call)
+
+
+class Watches:
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._by_name: dict[str, _Subscription] = {}
+
+    def start(self, watch: Watch) -> None:
+        if watch.name not in self._by_name:
+            self._by_name[watch.name] = _Subscription(self._connection, watch.name)
+        self._by_name[watch.name].add(watch)
+
+    def stop(self, watch: Watch) -> None:
+        if subscription := self._by_name.get(watch.name):
+            subscription.readers.pop(watch, None)
+            subscription.newcomers.pop(watch, None)
+            if not subscription.readers and not subscription.newcomers:
+                del self._by_name[watch.name]
+                self._connection.forget(subscription.call)
+                self._connection.notify({"op": "unwatch", "name": watch.name})
+
+    def change(self, event: Message, is_late: bool = False) -> None:
+        """A late event comes from a replaced link, and matters only until the new one has the watch."""
+        if subscription := self._by_name.get(event["name"]):
+            call = subscription.call
+            if not is_late or call.silent_for is not None or call.rejection is not None:
+                subscription.change(event)
+
+    def fail(self, error: Message) -> None:
+        if subscription := self._by_name.get(error["name"]):
+            subscription.fail(error)
+
+    def resend_all(self) -> None:
+        for subscription in self._by_name.values():
+            self._connection.resend_after(subscription.call, limits.RETRY_MIN)
+
+    def start_over(self) -> None:
+        for subscription in self._by_name.values():
+            subscription.state = None
+
+
+def _essence(state: LockState) -> LockState:
+    """The state without what changes while the lock does not."""
+    return replace(state, revision=0, holders=tuple(replace(one, expires_in=0) for one in state.holders))
+
+
+def _fail(watches: dict[Watch, None], outcome: Outcome) -> None:
+    for watch in watches:
+        # Readers raise it on different threads, so each gets its own.
+        watch.report(copy.copy(outcome) if isinstance(outcome, HoldfastError) else error_of(outcome))
+    watches.clear()
