@@ -1,4 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -139,6 +140,25 @@ describe('the audit log', () => {
     } finally {
       await small.close();
       execFileSync('umount', ['--lazy', disk]);
+    }
+  });
+
+  it('applies a lower limit after it has filled its disk', async ({ skip }) => {
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=512k', 'tmpfs', folder]).status !== 0)
+      skip('this user can make no file system');
+    const record = async (): Promise<void> => {
+      for (let i = 0; i < 1_000; i++) await hold(randomBytes(200).toString('hex'), 'ci');
+    };
+    try {
+      await log.close();
+      open();
+      await expect(record()).rejects.toThrow('lower --audit-mib');
+      await log.close();
+      open({ days: 30, bytesMax: 50_000 });
+      await record();
+      expect(verifySlot(log.eventsOfSlot(SLOT), log.heads().get(SLOT)!.hash).problems).toEqual([]);
+    } finally {
+      execFileSync('umount', ['--lazy', folder]);
     }
   });
 

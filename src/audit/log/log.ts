@@ -19,7 +19,7 @@ import { inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
 import { checkDataFile } from '../../storage/embedded/data-file.ts';
-import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
+import { diskSpaceOf, fileUseOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
 import { type AuditEvent, eventText, hashOfEvent } from '../event.ts';
 import type { CurrentEvent } from '../event-writer.ts';
@@ -30,8 +30,11 @@ import { DICTIONARY } from './deflater.ts';
 import { type CompressedEvents, PendingEvents } from './pending-events.ts';
 import { type Found, matches, type Query } from '../query.ts';
 
-/** The audit log is not written while its disk has less free space than this. */
-const AUDIT_FREE_BYTES_MIN = 256 * 1024;
+/** The log leaves this much of its disk, or a quarter of a small one, for its deletions and for embedded shards. */
+const RESERVE_BYTES = 64 * 1024 * 1024;
+/** LMDB copies the pages that it changes, so deleting one key can take this much at first. */
+const DELETION_BYTES = 32 * 1024;
+const PAGE_BYTES = 4_096;
 
 /** Lock names, owners and addresses must not be readable by other users of the machine. */
 const PRIVATE = 0o700;
@@ -183,8 +186,6 @@ export class AuditLog {
     { slots, principals, heads, positions, histories }: SealedGroup,
     now: number,
   ): Promise<void> {
-    // LMDB prints each failed commit to standard error, bypassing the process's log.
-    if (isFull(this.folder)) throw new Error(`${UNWRITABLE}: No space left on device`);
     const number = this.state.group + 1;
     let bytes = 0;
     const values: [Buffer, Buffer][] = [];
@@ -192,6 +193,9 @@ export class AuditLog {
       bytes += value.length + OVERHEAD_BYTES;
       values.push([slotKey(slot, number), value]);
     }
+    // LMDB prints each failed commit to standard error, bypassing the process's log.
+    if (!(await this.makeRoom(bytes, slots.size + heads.size, now)))
+      throw new Error(`${UNWRITABLE}: No space left on device. Enlarge its disk, or lower --audit-mib`);
     for (const [slot, head] of heads) values.push([headKey(slot), Buffer.from(JSON.stringify(head))]);
     for (const [principal, of] of principals)
       values.push([principalKey(principal, number), slotList([...of])]);
@@ -222,17 +226,56 @@ export class AuditLog {
 
   /** Deletes the oldest groups. Returns how many bytes are left of `total`. */
   private deleteOld(total: number, now: number): number {
-    const { days, bytesMax } = this.retention;
-    for (const { key: at, value } of this.db.getRange({ start: key('g'), end: key('h') })) {
-      const group = JSON.parse(value.toString()) as Group;
-      if (total <= bytesMax && now - group.at <= days * DAY_MS) break;
-      const number = at.readUIntBE(1, GROUP_BYTES);
-      void this.db.remove(at);
-      for (const slot of group.slots) void this.db.remove(slotKey(slot, number));
-      for (const principal of group.principals) void this.db.remove(principalKey(principal, number));
-      total -= group.bytes;
-    }
+    for (let old; (old = this.oldestIfDue(total, now)); total -= old.bytes)
+      for (const at of old.keys) void this.db.remove(at);
     return total;
+  }
+
+  /**
+   * Returns whether a write of this size fits on the disk. If not, it first applies the retention limits, and counts
+   * whole pages towards the size.
+   */
+  private async makeRoom(bytes: number, keys: number, now: number): Promise<boolean> {
+    for (;;) {
+      const { room, reserve, bytesInUse } = this.space();
+      // Each key may copy a page, and the pages that the last write has freed can't be reused yet.
+      const copied = 2 * Math.min(bytesInUse, keys * PAGE_BYTES);
+      if (room >= Math.max(reserve, copied) + 2 * bytes) return true;
+      const old = this.oldestIfDue(Math.max(this.state.bytes, bytesInUse) + bytes, now);
+      if (old === undefined || !(await this.deleteInSteps(old.keys, old.bytes))) return false;
+    }
+  }
+
+  /** Deletes a group in transactions that fit into the space that is left. Returns false if none does. */
+  private async deleteInSteps(keys: Buffer[], bytes: number): Promise<boolean> {
+    while (keys.length > 0) {
+      const step = keys.splice(0, Math.floor(this.space().room / DELETION_BYTES));
+      if (step.length === 0) return false;
+      this.state = await this.commit(() => {
+        for (const at of step) void this.db.remove(at);
+        const next = { ...this.state, bytes: this.state.bytes - (keys.length === 0 ? bytes : 0) };
+        void this.db.put(key('s'), Buffer.from(JSON.stringify(next)));
+        return next;
+      });
+    }
+    return true;
+  }
+
+  /** The oldest group, if it is beyond the retention limits. Queries keep working if its keys are deleted in order. */
+  private oldestIfDue(total: number, now: number): { keys: Buffer[]; bytes: number } | undefined {
+    const [oldest] = this.db.getRange({ start: key('g'), end: key('h'), limit: 1 });
+    if (oldest === undefined) return undefined;
+    const { at, bytes, slots, principals } = JSON.parse(oldest.value.toString()) as Group;
+    if (total <= this.retention.bytesMax && now - at <= this.retention.days * DAY_MS) return undefined;
+    const number = oldest.key.readUIntBE(1, GROUP_BYTES);
+    const indexes = principals.map((principal) => principalKey(principal, number));
+    return { keys: [...indexes, ...slots.map((slot) => slotKey(slot, number)), groupKey(number)], bytes };
+  }
+
+  private space(): { room: number; reserve: number; bytesInUse: number } {
+    const { free = Infinity, size = Infinity } = diskSpaceOf(this.folder) ?? {};
+    const { bytes, bytesInUse } = fileUseOf(this.folder, this.db);
+    return { room: free + bytes - bytesInUse, reserve: Math.min(RESERVE_BYTES, size / 4), bytesInUse };
   }
 
   /** Runs a query. Returns the newest events first. */
@@ -295,10 +338,6 @@ export class AuditLog {
 
 function otherCluster(folder: string): ConfigError {
   return new ConfigError(`the audit folder ${folder} has the log of another cluster`);
-}
-
-function isFull(folder: string): boolean {
-  return (diskSpaceOf(folder)?.free ?? Infinity) < AUDIT_FREE_BYTES_MIN;
 }
 
 function openFolder(folder: string, readOnly: boolean): RootDatabase<Buffer, Buffer> {
