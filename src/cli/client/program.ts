@@ -212,18 +212,28 @@ holdfast top --json --prefix order-      # once`,
 function addForceRelease(program: Command): void {
   clientCommand(
     program,
-    'force-release <lock>',
-    'release a lock that others hold (admin only). This does not stop the holders: check first that they have stopped',
-    'holdfast force-release deploy --reason "web-1 is gone"',
+    'force-release [lock]',
+    'release locks that others hold (admin only). This does not stop the holders: check first that they have stopped',
+    `
+holdfast force-release deploy --reason "web-1 is gone"
+holdfast force-release --prefix import-      # only shows what matches
+holdfast force-release --owner billing-7 --yes --reason "leaked locks"`,
   )
-    .requiredOption('--reason <text>', 'reason to record in the history of the lock')
-    .option(
-      '--fencing-token <n>',
-      'release only the holder with this fencing token',
-      integer(1, Number.MAX_SAFE_INTEGER),
+    .option('--reason <text>', 'reason to record in the history; required to release anything')
+    .addOption(
+      new Option('--fencing-token <n>', 'release only the holder with this fencing token')
+        .argParser(integer(1, Number.MAX_SAFE_INTEGER))
+        .conflicts(['prefix', 'owner']),
     )
-    .action((name: string, flags: ForceFlags) =>
-      respond(flags, async () => (await import('./states.ts')).forceRelease(name, flags)),
+    .option('--prefix <prefix>', 'instead of one lock: the claims on all locks with this prefix')
+    .option('--owner <label>', 'instead of one lock: all claims of this owner')
+    .option('--yes', 'release the claims that match --prefix and --owner, instead of only showing them')
+    .action((name: string | undefined, flags: ForceFlags) =>
+      respond(flags, async () =>
+        name === undefined
+          ? (await import('./force-matching.ts')).forceMatching(flags)
+          : (await import('./states.ts')).forceRelease(name, flags),
+      ),
     );
 }
 

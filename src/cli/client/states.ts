@@ -11,7 +11,10 @@ export interface ListFlags extends ServiceFlags {
 }
 
 export interface ForceFlags extends ServiceFlags {
-  readonly reason: string;
+  readonly reason?: string;
+  readonly prefix?: string;
+  readonly owner?: string;
+  readonly yes?: boolean;
   readonly fencingToken?: number;
 }
 
@@ -103,6 +106,10 @@ function fencingTokenIn(variable: string): number {
 
 export async function forceRelease(name: string, flags: ForceFlags): Promise<void> {
   const { reason, fencingToken } = flags;
+  if ((flags.prefix ?? flags.owner) !== undefined)
+    throw new CommandError(Exit.usage, 'name a lock, or use --prefix or --owner, but not both');
+  if (reason === undefined)
+    throw new CommandError(Exit.usage, "required option '--reason <text>' not specified");
   const released = await openClient(flags).forceRelease(name, { reason, fencingToken });
   if (flags.json) writeJson({ released });
   else if (isTerminal()) {

@@ -130,6 +130,25 @@ describe('inspecting locks', () => {
     await watching.exited;
   });
 
+  it('force-release by prefix and owner spares other holders, and claims granted meanwhile', async () => {
+    const client = live.client();
+    for (const owner of ['leaky', 'healthy']) await client.acquire('bulk/shared', { mode: 'shared', owner });
+    for (const name of ['bulk/queued', 'not-bulk']) await client.acquire(name, { owner: 'leaky' });
+    const next = live.client().acquire('bulk/queued', { owner: 'leaky', waitMs: 120_000 });
+    const matching = ['force-release', '--prefix', 'bulk/', '--owner', 'leaky', '--reason', 'leak'];
+    expect(await json(...matching)).toMatchObject({ matched: 2, released: 0, sample: { length: 2 } });
+    expect(await json(...matching, '--yes')).toMatchObject({ matched: 2, released: 2 });
+    const { fencingToken } = await next;
+    expect((await client.get('bulk/queued')).holders).toMatchObject([{ fencingToken }]);
+    expect((await client.get('bulk/shared')).holders).toMatchObject([{ owner: 'healthy' }]);
+    expect((await client.get('not-bulk')).held).toBe(true);
+  });
+
+  it.each(['--yes --reason r', '--prefix= --yes --reason r', '--owner o --yes', 'a --owner o --reason r'])(
+    'force-release %s is a usage error',
+    async (words) => expect(await call(['force-release', ...words.split(' ')])).toMatchObject({ code: 64 }),
+  );
+
   it('force-release needs a reason, and releases the claims of others', async () => {
     await live.client().acquire('stuck');
     expect(await call(['force-release', 'stuck'])).toMatchObject({ code: 64 });

@@ -1,0 +1,138 @@
+/**
+ * `holdfast force-release --prefix` and `--owner`. It lists all matching claims first, and then ends each by its
+ * fencing token. So a claim that is granted meanwhile stays, even on a listed lock.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Holdfast, HoldfastError, type LockState } from '../../client/index.ts';
+import { queryOf, readJson } from '../../client/transport/reading.ts';
+import { CommandError, Exit } from '../exit.ts';
+import { writeJson, writeTable } from './output.ts';
+import { noticeLine, openClient, serversOf } from './service.ts';
+import type { ForceFlags } from './states.ts';
+
+const PAGE = 1_000;
+const SAMPLE = 10;
+/** Enough for large commits, and too few to delay the renewals of others. */
+const OPEN_RELEASES = 1_000;
+const PROGRESS_MS = 2_000;
+const PAGE_TIMEOUT_MS = 15_000;
+/** A long run must outlast a failover. */
+const RETRY_FOR_MS = 60_000;
+const RETRY_MS = 500;
+
+type Claim = readonly [name: string, fencingToken: number];
+
+class Matches {
+  matched = 0;
+  released = 0;
+  /** Claims that had ended by the time of their release. */
+  ended = 0;
+  readonly sample: { name: string; owner: string; fencingToken: number }[] = [];
+  /** Arrays of `Claim` as JSON, because millions of objects would exceed the heap. */
+  readonly pages: Buffer[] = [];
+
+  *claims(): Generator<Claim> {
+    for (const page of this.pages) yield* JSON.parse(page.toString()) as Claim[];
+  }
+
+  get progress(): string {
+    const rest = this.ended === 0 ? '' : `; ${this.ended} had already ended`;
+    return `${this.released} of ${this.matched} claims released${rest}`;
+  }
+}
+
+export async function forceMatching(flags: ForceFlags): Promise<void> {
+  checkFlags(flags);
+  const matches = new Matches();
+  const say = (notice: string): void => void process.stderr.write(noticeLine(notice, flags.json));
+  const showing = (progress: () => string, work: Promise<void>): Promise<void> => {
+    const timer = setInterval(() => say(progress()), PROGRESS_MS);
+    return work.finally(() => clearInterval(timer));
+  };
+  await showing(() => `listing: ${matches.matched} claims so far`, list(flags, matches));
+  if (!flags.json) describe(matches);
+  if (flags.yes) {
+    try {
+      await showing(() => matches.progress, release(openClient(flags), matches, flags.reason!));
+    } catch (error) {
+      say(`stopped with ${matches.progress}`);
+      throw error;
+    }
+  }
+  const { matched, released, ended, sample } = matches;
+  if (flags.json) writeJson({ matched, released, ended, sample });
+  else if (flags.yes) process.stdout.write(`${matches.progress}.\n`);
+  else if (matched > 0)
+    process.stdout.write('Nothing was released. To release them, add --yes and --reason.\n');
+}
+
+function checkFlags({ prefix, owner, yes, reason }: ForceFlags): void {
+  const fail = (message: string): never => {
+    throw new CommandError(Exit.usage, message);
+  };
+  if (prefix === undefined && owner === undefined) fail('name a lock, or use --prefix or --owner');
+  // An unset variable in a script must not match everything.
+  if (prefix === '' || owner === '') fail(`${prefix === '' ? '--prefix' : '--owner'} must not be empty`);
+  if (yes && !reason) fail('--yes needs a --reason');
+}
+
+async function list(flags: ForceFlags, matches: Matches): Promise<void> {
+  const { prefix, owner: wanted } = flags;
+  const servers = serversOf(flags);
+  let cursor: string | undefined;
+  do {
+    const path = `/v1/locks?${queryOf({ prefix, owner: wanted, limit: PAGE, cursor })}`;
+    const read = () =>
+      readJson<{ locks: LockState[]; nextCursor?: string | null }>(servers, path, PAGE_TIMEOUT_MS);
+    const page = await (cursor === undefined ? read() : retrying(read));
+    const claims: Claim[] = [];
+    for (const { name, holders } of page.locks) {
+      for (const { owner, fencingToken } of holders) {
+        // A shared lock is listed with all its holders.
+        if (wanted !== undefined && owner !== wanted) continue;
+        claims.push([name, fencingToken]);
+        if (matches.matched++ < SAMPLE) matches.sample.push({ name, owner, fencingToken });
+      }
+    }
+    if (flags.yes) matches.pages.push(Buffer.from(JSON.stringify(claims)));
+    cursor = page.nextCursor ?? undefined;
+  } while (cursor !== undefined);
+}
+
+function describe({ matched, sample }: Matches): void {
+  const ending = matched === 0 ? '.' : matched > SAMPLE ? ', such as:' : ':';
+  process.stdout.write(`${matched} ${matched === 1 ? 'claim matches' : 'claims match'}${ending}\n`);
+  if (matched === 0) return;
+  writeTable({
+    header: ['NAME', 'OWNER', 'FENCING TOKEN'],
+    rows: sample.map(({ name, owner, fencingToken }) => [name, owner ?? '', String(fencingToken)]),
+    layout: { text: ['NAME', 'OWNER'], optional: [] },
+  });
+}
+
+async function release(client: Holdfast, matches: Matches, reason: string): Promise<void> {
+  // The first failure closes the generator, which stops all loops.
+  const claims = matches.claims();
+  const loops = Array.from({ length: OPEN_RELEASES }, async () => {
+    for (const [name, fencingToken] of claims) {
+      try {
+        await retrying(() => client.forceRelease(name, { reason, fencingToken }));
+        matches.released++;
+      } catch (error) {
+        if (!(error instanceof HoldfastError) || error.code !== 'not_held') throw error;
+        matches.ended++;
+      }
+    }
+  });
+  for (const result of await Promise.allSettled(loops)) if (result.status === 'rejected') throw result.reason;
+}
+
+async function retrying<T>(call: () => Promise<T>): Promise<T> {
+  for (const end = performance.now() + RETRY_FOR_MS; ; await pause(RETRY_MS)) {
+    try {
+      return await call();
+    } catch (error) {
+      if (!(error instanceof HoldfastError) || !error.retryable || performance.now() > end) throw error;
+    }
+  }
+}
