@@ -40,6 +40,8 @@ import type { Listener } from './api/transports/listeners/listener.ts';
 import { respondWhileStarting } from './api/transports/http/starting.ts';
 import type { WorkerMessage } from './worker/channel/messages.ts';
 import { failureTimes } from './platform/failure-times.ts';
+import { watchDescriptors } from './platform/resources/descriptors.ts';
+import { systemMemoryBytes } from './platform/resources/process-memory.ts';
 import { stopTimes } from './platform/stop-times.ts';
 import { sizeHeaps } from './platform/v8/heap-sizes.ts';
 import { validateLimits } from './platform/config/limit-relations.ts';
@@ -48,6 +50,7 @@ import { activityOf } from './platform/metrics/activity.ts';
 import { ActivityRecorder } from './platform/metrics/activity-recorder.ts';
 import { WorkerCounters } from './platform/metrics/counters.ts';
 import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
+import { resourceUses } from './platform/metrics/space.ts';
 import { listeningUrl, newProcessIdentity, openPeersWarning } from './cluster/peers/own-identity.ts';
 import { checkAdvertised } from './cluster/peers/probe.ts';
 import { webSocketTransport } from './cluster/peers/transport.ts';
@@ -147,11 +150,12 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
     const services = await startServices({ ...prepared, port, cluster, list }, failed);
     const parts = { ...services, front: createFront(services) };
     await start(parts);
+    const descriptors = watchDescriptors(systemClock, log);
     let stopped: Promise<void> | undefined;
     return {
       url: listeningUrl(settings, port),
       reload: () => void secrets.watcher.poll(true),
-      stop: () => (stopped ??= stopInTime(parts)),
+      stop: () => (stopped ??= stopInTime(parts).finally(() => descriptors.cancel())),
     };
   } catch (error) {
     await pool.stop();
@@ -217,6 +221,7 @@ async function startServices(context: Context, failed: (error: Error) => void): 
     settings.traces &&
     new (await import('./platform/traces/traces.ts')).Traces(settings.traces, VERSION, systemClock, log);
   const core = createCore(context);
+  core.coordinators.waits.watches.memoryLimitBytes = memoryLimitOf(context);
   const { routing, connections } = core;
   const cache = openReadCache(settings, { ...cluster, slots: routing.slots }, routing, connections, log);
   const gateways = new GatewayDirectory(list, (shard) => openStore(shard, settings.data), systemClock);
@@ -289,6 +294,7 @@ function createFront(services: Services): Front {
   const writers = [own, ...counters.map((buffer) => new WorkerCounters(buffer, list.names))];
   services.audit?.followSlots((shard) => slotsOwnedIn(shard, writers));
   core.routing.countError = (kind, code) => own.countOp(kind, CODES[code].wire);
+  core.cluster.space = () => resourceUses(writers.slice(1), list.names);
   const sources = metricsSources(services, writers);
   const balancer = new Balancer(core, settings.balanceConnections === 'on');
   const metrics = new Metrics({ ...sources, balancing: balancer.counts });
@@ -328,6 +334,10 @@ function createFront(services: Services): Front {
   });
 }
 
+function memoryLimitOf({ settings }: Prepared): number {
+  return settings.memoryLimitBytes ?? systemMemoryBytes();
+}
+
 function slotsOwnedIn(shard: string, [, ...workers]: readonly WorkerCounters[]): number {
   return workers.reduce((sum, worker) => sum + worker.slotsOwned(worker.shardNames.indexOf(shard)), 0);
 }
@@ -338,6 +348,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     writers,
     shardNames: list.names,
     slots: slotsInUse(cluster),
+    memoryLimitBytes: memoryLimitOf(services),
     regionsOf: (shard) => list.settings.find(({ name }) => name === shard)?.place?.regions ?? [],
     sockets: () => core.socketQuotas.total,
     unownedSlots: () => core.routing.unowned.count,
@@ -386,6 +397,7 @@ async function startWorkers(pool: WorkerPool, parts: Parts): Promise<void> {
     hasTrail: audit !== undefined,
     trailsRenewals: settings.auditRenewals,
     hasStandby: settings.standby === 'on',
+    memoryLimitBytes: memoryLimitOf(parts),
   };
   const onMessage = (worker: number, message: WorkerMessage): void => dispatch(parts, worker, message);
   const starts = counters.map((buffer, worker) => {

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
-import type { ShardStore } from '../storage/store.ts';
+import { capacityOf, type ShardStore } from '../storage/store.ts';
 import { TRAIL_PREFIX } from '../storage/slots/records.ts';
 import { type FoundTerms, TermFinder } from '../storage/term-finder.ts';
 import { passEntries } from '../storage/trail/entries.ts';
@@ -144,8 +144,9 @@ export class Backlog {
 
   /** The limit is a quarter of the shard's quota, and less once it is nearly half full: locks have priority. */
   private async measure(gone: number): Promise<{ bytes: number; bytesMax: number }> {
-    const { quotaBytes, bytesInUse } = await this.store.status();
-    const isTight = quotaBytes > 0 && bytesInUse > TIGHT_SHARE * quotaBytes;
+    const status = await this.store.status();
+    const { quotaBytes, bytesInUse } = status;
+    const isTight = bytesInUse > TIGHT_SHARE * (capacityOf(status) || Infinity);
     const usualMax = Math.max(LIMITS.trailBytesMin, quotaBytes === 0 ? LIMITS.trailBytesMax : quotaBytes / 4);
     const size = (): number => this.parts.reduce((sum, part) => sum + part.bytes, 0);
     this.parts = this.parts.filter((part) => part.revision > gone);

@@ -28,6 +28,14 @@ const CLAIM_BYTES = 18;
 const ENDED_BYTES = 11;
 const FRAME_BYTES = 32;
 
+/** Approximate memory of a row without its strings: its head, options, index cell and timer. */
+const ROW_MEMORY_BYTES = 96;
+/** Blocks are rounded up to their size class. */
+const TEXT_MEMORY_FACTOR = 9 / 8;
+/** The objects of a session, and of each row of a contended lock, with room for the garbage collector. */
+const SESSION_HEAP_BYTES = 1_024;
+const CONTENDED_HEAP_BYTES = 512;
+
 const { COUNTER, CHANGED_IN, SERVED_FROM, FLAGS, SHARD, ANNOUNCEMENT } = SummaryField;
 const { EXTRAS, CLEAN } = SummaryFlag;
 
@@ -290,6 +298,14 @@ export class Slot extends ClaimTable {
   /** Approximate size of a checkpoint of this slot. */
   get sizeBytes(): number {
     return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + this.endedBytes;
+  }
+
+  /** Approximate memory of the rows. Ended tokens and watches have bounds of their own. */
+  get memoryBytes(): number {
+    const bytes = this.count * ROW_MEMORY_BYTES + this.textBytes * TEXT_MEMORY_FACTOR;
+    if (this.maybeExtras === undefined) return bytes;
+    const { sessionSlots, contendedLocks } = this.maybeExtras;
+    return bytes + sessionSlots.size * SESSION_HEAP_BYTES + contendedLocks.size * CONTENDED_HEAP_BYTES;
   }
 
   /** The part of `sizeBytes` that is ended tokens. */

@@ -181,7 +181,7 @@ export const LIMITS = {
   httpIdleMsMax: 10_000,
   /** How long `node:http` waits for a whole request, so that a trickling body can't hold a connection. */
   httpRequestReadMsMax: 60_000,
-  /** Open waits and watches per process, and per socket. Each keeps its request, about 500 B. */
+  /** Open waits per process and per socket, and as many watches. Each keeps its request, about 500 B. */
   standingMax: 131_072,
   socketStandingMax: 16_384,
   /** A log of waits without a first response holds about 16,000. */
@@ -502,10 +502,7 @@ export const LIMITS = {
   /** A worker's counters have a fixed size, with space for this many background tasks and their names. */
   tasksMax: 32,
   taskNamesBytesMax: 1_024,
-  /**
-   * The embedded store stops writing below this much free disk space, which fits a few of the largest
-   * commits.
-   */
+  /** Free disk space that embedded shards keep for ending locks. It fits a few of the largest commits. */
   diskReserveBytes: 4 * MiB,
   /** After a failed write, how often the embedded store tests whether its disk accepts writes again. */
   diskProbeMs: 1_000,

@@ -128,6 +128,13 @@ export interface ShardStatus {
   readonly revision: number;
   /** The store denies its status to this user: the sizes are 0 and the version is empty. */
   readonly isDenied?: true;
+  /** For a store that a disk limits instead of a quota: its part of that disk, and how much more it can write. */
+  readonly disk?: { readonly capacityBytes: number; readonly roomBytes: number } | undefined;
+}
+
+/** Returns 0 if the capacity is unknown. */
+export function capacityOf({ disk, quotaBytes }: ShardStatus): number {
+  return disk?.capacityBytes ?? quotaBytes;
 }
 
 /** Reads that don't have to see the newest state. */
@@ -170,11 +177,10 @@ export interface Engine {
    * Completes the sentence "the shard is empty: it lost its data, ..." with other causes and the remedies.
    */
   emptyStoreAdvice(shard: string): string;
-  /**
-   * Returns the warning for a store that is short of space.
-   * @param usage describes how much of the quota is in use; undefined if the store is full
-   */
-  spaceWarning(usage: string | undefined): string;
+  /** What limits the store's size, in messages. */
+  readonly spaceName: string;
+  /** For a store that rejects writes. */
+  readonly fullWarning: string;
   /** Returns a warning if the quota is unknown, or too small for this many workers. */
   quotaWarning?(status: ShardStatus, workers: number): string | undefined;
   /** Returns a warning if `ShardStatus.version` is not recommended. */

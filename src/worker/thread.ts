@@ -40,6 +40,7 @@ function start(task: WorkerStart): void {
   );
   ({ region } = task.process);
   for (const shard of task.shards) open(shard);
+  const memory = new SystemMemory(systemClock, task.memoryLimitBytes);
   worker = new WorkerLoop({
     ...task,
     stores: [...stores],
@@ -48,7 +49,8 @@ function start(task: WorkerStart): void {
     clock: systemClock,
     keeper: new PortKeeper(task.keeperPort, task.worker),
     counters,
-    standbyMemory: task.hasStandby === true ? new SystemMemory(systemClock) : undefined,
+    memory,
+    standbyMemory: task.hasStandby === true ? memory : undefined,
     randomHex,
     emit: (message) => channel.send(message),
     broadcast: task.workers > 1 ? connectSiblings(task.process.id) : undefined,

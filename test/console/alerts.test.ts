@@ -72,6 +72,7 @@ describe('the rule files', () => {
     HoldfastCacheWrong: `sum by (job) (increase(holdfast_cache_checks_total{result=~"different|old"}${window})) > 0`,
     HoldfastAuditStuck: `holdfast_audit_stuck_seconds{stage!="${T.ignoredAuditStage}"} > 0`,
     HoldfastAuditBehind: `holdfast_audit_lag_seconds > ${T.auditLagMs / 1_000}`,
+    HoldfastFillingUp: `max by (job, resource, shard) (holdfast_space_used_ratio) > ${T.fillingRatio}`,
     EtcdDatabaseLarge: `etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > ${T.quotaShare}`,
     'job:holdfast_ops:rate5m': rate('holdfast_ops_total'),
     'job:holdfast_faults:rate5m': rate(`holdfast_ops_total{code=~"${FAULTS.join('|')}"}`),
@@ -193,6 +194,11 @@ const CASES: readonly (readonly [alert: string, harmless: Change, harmful: Chang
   ['HoldfastCacheWrong', () => {}, (p) => p.cache.checks.old++],
   ['HoldfastAuditStuck', () => {}, (p) => (p.stages[0].stuckMs = 1)],
   ['HoldfastAuditBehind', (p) => (p.stages[0].lagMs = 15_000), (p) => (p.stages[0].lagMs = 15_001)],
+  [
+    'HoldfastFillingUp',
+    (p) => p.counters.setMemoryUse({ ratio: 0.8, isFull: false }),
+    (p) => p.counters.setStoreUse(0, { ratio: 0.81, isFull: false }, true),
+  ],
   ['EtcdDatabaseLarge', (p) => p.fill(40, 100), (p) => p.fill(41, 100)],
   ['Shard s0 is full and accepts only deletions.', (p) => p.fill(99, 0), (p) => p.fill(1, 100, true)],
   [

@@ -49,7 +49,10 @@ export type SeenMessage = WorkerMessage & { readonly by: RigWorker; readonly at:
 
 type Ownership = Extract<WorkerMessage, { readonly kind: 'owned' | 'lost' }>;
 
-type ProcessSettings = Pick<WorkerDependencies, 'hasTrail' | 'trailsRenewals' | 'standbyMemory'> & {
+type ProcessSettings = Pick<
+  WorkerDependencies,
+  'hasTrail' | 'trailsRenewals' | 'standbyMemory' | 'memory'
+> & {
   failureTimeoutMs?: number;
   worker?: number;
   workers?: number;
@@ -258,6 +261,7 @@ export class RigWorker {
       hasTrail: settings.hasTrail,
       trailsRenewals: settings.trailsRenewals ?? false,
       standbyMemory: settings.standbyMemory,
+      memory: settings.memory,
       cacheConnection: CACHE,
       randomHex: (bytes) => random.hex(bytes),
       emit: (message) => this.receive(structuredClone(message)),

@@ -257,6 +257,14 @@ groups:
           summary: '{{ $labels.instance }} cannot load the changed secret {{ $labels.secret }}'
           description: Its log says why. The process may not start again with these files.
           runbook: docs/operating/alerts.md#holdfastsecretnotreloaded
+      - alert: HoldfastFillingUp
+        expr: max by (job, resource, shard) (holdfast_space_used_ratio) > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Locks use {{ $value | humanizePercentage }} of the {{ $labels.resource }} that they may use
+          description: At 100%, requests that add state are rejected. An application may be leaking locks.
+          runbook: docs/operating/alerts.md#holdfastfillingup
       - alert: EtcdDatabaseLarge
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.4
         for: 5m
@@ -274,7 +282,9 @@ groups:
           description: An etcd member stops when its disk is full, which can stop the shard.
           runbook: docs/operating/alerts.md#diskfull
       - alert: MemoryFull
-        expr: 1 - node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes > 0.85
+        expr: >
+          holdfast_memory_used_bytes / holdfast_memory_limit_bytes > 0.85
+          or 1 - node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes > 0.85
         for: 5m
         labels: { severity: warning }
         annotations:

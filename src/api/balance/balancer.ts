@@ -2,8 +2,7 @@
  * Evens out the clients' connections among the processes of a region (docs/operating/cluster.md). A process with
  * more than its share asks WebSocket clients to move, and ends HTTP connections after a response.
  */
-import { closeSync, openSync } from 'node:fs';
-import { devNull } from 'node:os';
+import { hasFreeDescriptor } from '../../platform/resources/descriptors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type CallingFront, callOwner } from '../relay/owner-call.ts';
 import { LoadExchange, type LoadReport } from './load-exchange.ts';
@@ -128,14 +127,5 @@ export class Balancer {
     if (!this.isFailing) log.info({ error: message }, 'connections are not balanced until an owner responds');
     this.isFailing = true;
     this.counts.errors++;
-  }
-}
-
-function hasFreeDescriptor(): boolean {
-  try {
-    closeSync(openSync(devNull, 'r'));
-    return true;
-  } catch (error) {
-    return !['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code!);
   }
 }

@@ -12,6 +12,7 @@ import type { Outages } from '../../cluster/routing/outages.ts';
 import type { HealthMonitor } from './monitor.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { PendingWork } from './pending-work.ts';
+import type { ResourceUse } from '../../platform/metrics/space.ts';
 import { readinessBody, startingDetail } from './readiness.ts';
 
 interface OwnerReport {
@@ -30,6 +31,7 @@ type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'>;
 const NO_OWNER = 'this gateway is waiting for an owner to start';
 
 export class ClusterView {
+  space: () => readonly ResourceUse[] = () => [];
   readonly pending: PendingWork;
   private readonly identity: ProcessIdentity;
   /** The list may grow. A shard with an empty name has been removed. */
@@ -145,7 +147,7 @@ export class ClusterView {
     const hasSlots = shards.some((shard) => shard.up) && this.isMapLoaded() && !unowned.areAll;
     const reason = this.awaitsOwners ? NO_OWNER : this.access.cutOff?.reason;
     const ready = hasSlots && reason === undefined;
-    return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups, reason) };
+    return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups, reason, this.space()) };
   }
 
   report(gateways?: GatewayList): string {

@@ -1,6 +1,7 @@
 /** Says why a process is not ready. */
 import type { Outages } from '../../cluster/routing/outages.ts';
 import type { UnownedGroup } from '../../cluster/routing/unowned-slots.ts';
+import { FILLING_RATIO, type ResourceUse } from '../../platform/metrics/space.ts';
 
 /** The body of `/readyz`. The path needs no key, so the body gives reasons but no details. */
 export function readinessBody(
@@ -9,6 +10,7 @@ export function readinessBody(
   outages: Outages,
   unowned: readonly UnownedGroup[] = [],
   cutOffReason?: string,
+  space: readonly ResourceUse[] = [],
 ): string {
   const states = shards.map(({ name, up }) => ({
     name,
@@ -16,11 +18,15 @@ export function readinessBody(
     reason: up ? undefined : outages.of(name)?.reason,
   }));
   const groups = unowned.map(({ shard, slots, forMs, reason }) => ({ shard, slots, forMs, reason }));
+  const filling = space
+    .filter(({ ratio }) => ratio > FILLING_RATIO)
+    .map(({ resource, shard, isFull }) => ({ resource, shard, isFull }));
   return JSON.stringify({
     ready,
     reason: cutOffReason,
     shards: states,
     ...(groups.length > 0 && { unowned: groups }),
+    ...(filling.length > 0 && { filling }),
   });
 }
 

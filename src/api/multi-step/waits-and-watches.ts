@@ -31,6 +31,7 @@ import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import type { Log } from '../../platform/log.ts';
 import { Kind, KindFlag, Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
 import {
@@ -46,6 +47,7 @@ import type { Connection, Connections } from '../connections/connections.ts';
 import type { AdoptedAcquire, Waits } from './coordination.ts';
 import { FIRST_ATTEMPT_MIN, FirstAttempts } from './first-attempts.ts';
 import { type Ending, TEMPORARY, WaitOrWatch } from './wait-or-watch.ts';
+import { WatchLimit } from './watch-limit.ts';
 import type { OpenRequest, Responder } from '../connections/open-request.ts';
 
 export interface WaitsContext {
@@ -53,6 +55,7 @@ export interface WaitsContext {
   readonly routing: Pick<Routing, 'submit' | 'submitAt'>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
+  readonly log?: Log<'warn'>;
 }
 
 /** Continues the first attempts of acquires in sessions. It ignores responses to attempts that it doesn't have. */
@@ -66,6 +69,7 @@ const NONE = 0;
 export class WaitsAndWatches implements Connection, Waits {
   /** While true, a request whose owner is unavailable ends, so that its client can use another process. */
   isCutOff = false;
+  readonly watches: WatchLimit;
   private readonly context: WaitsContext;
   private readonly sessions: SessionAdopter;
   private readonly number: number;
@@ -93,6 +97,7 @@ export class WaitsAndWatches implements Connection, Waits {
   constructor(context: WaitsContext, sessions: SessionAdopter) {
     this.context = context;
     this.sessions = sessions;
+    this.watches = new WatchLimit(context);
     this.number = context.connections.add(this);
   }
 
@@ -102,12 +107,18 @@ export class WaitsAndWatches implements Connection, Waits {
   }
 
   private get isFull(): boolean {
-    return this.size >= LIMITS.standingMax;
+    return this.size - this.watches.open.size >= LIMITS.standingMax;
   }
 
   submit(op: Op, responder: Responder): OpenRequest | undefined {
-    if (this.isFull || this.context.connections.full(1)) return undefined;
+    const isWatch = op.kind === Kind.watch;
+    if ((this.isFull && !isWatch) || this.context.connections.full(1)) return undefined;
+    if (isWatch && this.watches.isReached) {
+      this.context.connections.flushLater(this);
+      return this.watches.reject(responder);
+    }
     const request = this.add(op);
+    if (isWatch) this.watches.open.add(request);
     request.responder = responder;
     this.beginAttempt(request, op, op.receivedAt);
     this.sendFirst(op);
@@ -188,6 +199,7 @@ export class WaitsAndWatches implements Connection, Waits {
   }
 
   flush(): void {
+    this.watches.flush();
     const { rejections } = this;
     this.rejections = [];
     for (const { id, code } of rejections) {
@@ -491,6 +503,7 @@ export class WaitsAndWatches implements Connection, Waits {
 
   private remove(request: WaitOrWatch): void {
     this.all.delete(request);
+    if (request.kind === Kind.watch) this.watches.open.delete(request);
     this.attempts.delete(request.attempt);
     this.cancels.delete(request.cancelId);
     this.due.delete(request);

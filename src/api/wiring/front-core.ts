@@ -118,7 +118,7 @@ export class FrontCore {
     }));
     routing.respondWith(connections);
     routing.recordTtlsWith((ttlMs) => settings.follower.recordTtl(ttlMs));
-    this.coordinators = createCoordinators({ connections, routing, clock, requestTimeoutMs });
+    this.coordinators = createCoordinators({ connections, routing, clock, requestTimeoutMs, log });
 
     const deliver = connections.deliver.bind(connections);
     const peers = (this.peers = new Peers({

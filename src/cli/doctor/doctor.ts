@@ -66,7 +66,10 @@ async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly
     yield shortages.map(({ message, fix }) => new Check('machine.limits').fail(message, fix));
     // The remaining checks could crash as the server would.
     if (shortages.length > 0) return;
-    yield [checkFront(settings.front), ...checkResources(readResources(), settings.workers)];
+    yield [
+      checkFront(settings.front),
+      ...checkResources(readResources(settings.memoryLimitBytes), settings.workers),
+    ];
     const { findings: occupied, isFolderFree } = await checkRunning(
       settings,
       !files.shards.every(isSharedShard),

@@ -1,7 +1,8 @@
 /** Checks what this machine or container gives to the server: front end, open files, CPU and memory. */
-import { availableParallelism, totalmem } from 'node:os';
+import { availableParallelism } from 'node:os';
 import { loadUwsBuild } from '../../api/transports/listeners/load-uws.ts';
 import { cpuQuota } from '../../platform/resources/cgroups.ts';
+import { systemMemoryBytes } from '../../platform/resources/process-memory.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { UnsupportedSystem } from '../../platform/errors.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
@@ -42,7 +43,7 @@ export function checkFront(front: Settings['front']): Finding {
 }
 
 /** Call this before any socket is open, because Node's report looks up the names of their addresses. */
-export function readResources(): Resources {
+export function readResources(memoryBytes = systemMemoryBytes()): Resources {
   const { userLimits } = process.report.getReport() as {
     userLimits?: { open_files: { soft: number | string } };
   };
@@ -50,8 +51,7 @@ export function readResources(): Resources {
   return {
     openFiles: typeof soft === 'number' ? soft : Infinity,
     cores: Math.min(availableParallelism(), cpuQuota('/')),
-    // Without a limit, Node returns 0, undefined or a huge number, depending on its version.
-    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    memoryBytes,
   };
 }
 

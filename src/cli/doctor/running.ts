@@ -15,6 +15,7 @@ import { checkUnlocked, FolderInUse } from '../../storage/embedded/folder-lock.t
 const readiness = z.object({
   ready: z.boolean(),
   shards: z.array(z.object({ name: z.string(), reason: z.string().optional() })),
+  filling: z.array(z.object({ resource: z.string(), shard: z.string(), isFull: z.boolean() })).default([]),
 });
 
 export async function checkRunning(
@@ -28,7 +29,10 @@ export async function checkRunning(
   if (portError?.code === 'EADDRINUSE') {
     const state = await readinessOf(settings).catch(() => undefined);
     if (state !== undefined && (!hasLocalShards || folderError instanceof FolderInUse))
-      return { findings: [describeServer(check, state)], isFolderFree: !hasLocalShards };
+      return {
+        findings: [describeServer(check, state), ...describeSpace(state)],
+        isFolderFree: !hasLocalShards,
+      };
     // Another doctor may have been trying it.
     portError = await tryPort(settings);
   }
@@ -50,6 +54,17 @@ function describeServer(check: Check, { ready, shards }: z.infer<typeof readines
     `Holdfast is running on it, but reports ${down.join(', ') || 'that it is not ready'}`,
     'look for the cause in its log',
   );
+}
+
+function describeSpace({ filling }: z.infer<typeof readiness>): Finding[] {
+  const fix = 'follow docs/operating/full.md, "Something is filling up"';
+  return filling.map(({ resource, shard, isFull }) => {
+    const check = new Check(`space.${resource}`, shard);
+    const name = `the running server's ${resource.replace('_', ' ')}`;
+    return isFull
+      ? check.fail(`${name} is nearly full, so requests that add state are rejected`, fix)
+      : check.warn(`${name} is filling up`, fix);
+  });
 }
 
 function tryFolder(folder: string): unknown {

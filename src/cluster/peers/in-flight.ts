@@ -16,8 +16,8 @@ import { boundFor, Kind, OpFlag, type Op } from '../../platform/op.ts';
 import type { GrowingBytes } from '../../protocol/bytes.ts';
 import { writeRejection } from '../../protocol/binary/rejection.ts';
 
-/** Enough for LIMITS.peerRequestsMax in flight, and either as much upkeep or LIMITS.standingMax attached. */
-const INDEX_BITS = 18;
+/** Enough for LIMITS.peerRequestsMax in flight, and either as much upkeep or all waits and watches of a process. */
+const INDEX_BITS = 19;
 const INDEX_MASK = (1 << INDEX_BITS) - 1;
 /** One less than would fit, so that no id is NO_FORWARD, REPORT or BACKLOG (frame.ts). */
 const GENERATIONS = (1 << (32 - INDEX_BITS)) - 1;
@@ -60,9 +60,9 @@ export class InFlight {
     );
   }
 
-  /** Whether the limit on attached waits and watches has been reached. */
+  /** Whether the limit on attached waits and watches has been reached. The process limits each kind to half. */
   get isFullOfWaits(): boolean {
-    return this.attachedCount >= LIMITS.standingMax;
+    return this.attachedCount >= 2 * LIMITS.standingMax;
   }
 
   /** Adds a forward and returns its id. The caller has checked `isFullFor`. */

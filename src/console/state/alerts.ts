@@ -18,6 +18,7 @@ export const THRESHOLDS = {
   contendedShare: 0.5,
   contendedPerSecond: 0.1,
   quotaShare: 0.4,
+  fillingRatio: 0.8,
   auditLagMs: 15_000,
   /** This stage runs only when there is something to send, so its last failure can be long ago. */
   ignoredAuditStage: 'refusals',
@@ -213,6 +214,19 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
       );
     }),
   ),
+  HoldfastFillingUp: warning((facts) => [
+    ...new Set(
+      facts.processes.flatMap((process) =>
+        (process.space ?? []).map(({ resource, shard, ratio, isFull }) => {
+          const whose = shard === '' ? facts.where((one) => one === process) : `shard ${shard}`;
+          const state = isFull ? 'nearly full, so new locks are rejected' : 'filling up';
+          return (
+            ratio > THRESHOLDS.fillingRatio && `The ${resource.replace('_', ' ')} of ${whose} is ${state}.`
+          );
+        }),
+      ),
+    ),
+  ]),
   EtcdDatabaseLarge: warning(
     perShard(({ processes }, shard) => {
       const { bytesInUse = 0, quotaBytes = 0 } = sizeOf(processes, shard) ?? {};

@@ -77,6 +77,13 @@ export interface Activity extends Counters {
   readonly waiters: number;
   /** The callers that were shed most recently, heaviest first. */
   readonly shed?: readonly { readonly principal: string; readonly address: string }[];
+  /** At a `ratio` of 1, requests that add state are rejected. `shard` is empty for memory. */
+  readonly space?: readonly {
+    readonly resource: string;
+    readonly shard: string;
+    readonly ratio: number;
+    readonly isFull: boolean;
+  }[];
   readonly auditStuck?: readonly string[];
   readonly auditLagMs?: Readonly<Record<string, number>>;
   /** The counters at the start of each alert window, by its length in ms. */

@@ -54,6 +54,8 @@ export interface Settings extends FoundTraces {
   readonly role: 'owner' | 'gateway';
   /** Whether the process keeps copies of the slots that it would take over from another process. */
   readonly standby: 'on' | 'off';
+  /** Replaces the container's or the machine's limit. */
+  readonly memoryLimitBytes?: number | undefined;
   /** Whether the process asks clients to move while it has more than its share of them. */
   readonly balanceConnections: 'on' | 'off';
   /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */
@@ -180,6 +182,23 @@ function duration(minMs: number, maxMs: number, example: string): z.ZodType {
   );
 }
 
+const MEMORY_BYTES_MIN = 64 * 2 ** 20;
+const MEMORY_BYTES_MAX = 2 ** 42;
+
+/** Units are binary, as in Docker and systemd. A bare number is bytes or MiB, whichever is in the range. */
+function parseMemory(value: string): number | undefined {
+  const [, amount, unit] = /^(\d+(?:\.\d+)?) ?(?:([kmgt])i?)?b?$/.exec(value.toLowerCase()) ?? [];
+  const powers = /^\d+$/.test(value) ? [0, 2] : [' kmgt'.indexOf(unit ?? ' ')];
+  return powers
+    .map((power) => Math.floor(Number(amount) * 1_024 ** power))
+    .find((bytes) => bytes >= MEMORY_BYTES_MIN && bytes <= MEMORY_BYTES_MAX);
+}
+
+const memorySize = z.preprocess(
+  (value) => (typeof value === 'number' ? String(value) : value),
+  parsed('a size from 64MiB to 4TiB, such as 512MiB or 2GiB', parseMemory),
+);
+
 const REGION_NAME = 'a name of 1–32 characters a–z, 0–9 and -';
 const CLUSTER_ID = 'the 16 hex digits that holdfast shards status --json shows as cluster, quoted in YAML';
 const ADVERTISE = 'HOST:PORT with a port 1–65535, an IPv6 address in brackets';
@@ -254,6 +273,13 @@ const TABLE: readonly Setting[] = [
     oneOf(['on', 'off'], 'on or off'),
     "keep a copy of another process's locks for a fast failover; off saves that memory",
     'on',
+  ),
+  setting(
+    'memory-limit',
+    '<size>',
+    memorySize,
+    'memory that this process may use, such as 2GiB; new locks are rejected before it runs out',
+    "the container's or the machine's",
   ),
   setting(
     'balance-connections',
@@ -539,6 +565,7 @@ export function readSettings(
     shards: value<string | undefined>('shards', undefined),
     role: value<Settings['role']>('role', 'owner'),
     standby: value<Settings['standby']>('standby', 'on'),
+    memoryLimitBytes: value<number | undefined>('memory-limit', undefined),
     balanceConnections: value<Settings['balanceConnections']>('balance-connections', 'on'),
     clusterId: value<string | undefined>('cluster-id', undefined),
     region: value<string | undefined>('region', undefined),

@@ -12,6 +12,7 @@ import {
   type WorkerCounters,
 } from './counters.ts';
 import type { MetricsSources } from './registry.ts';
+import { type ResourceUse, resourceUses } from './space.ts';
 
 const ERRORS = Object.entries(CODES);
 /** Op kinds from this index to `confirm` are internal steps that only fronts send. Clients never see them. */
@@ -36,6 +37,7 @@ export interface Activity {
   readonly acquires: number;
   readonly contended: number;
   readonly shards: readonly ShardActivity[];
+  readonly space: readonly ResourceUse[];
   /** `wrong` counts the cached reads that failed their check. Undefined without Redis. */
   readonly cache: { readonly up: boolean; readonly wrong: number } | undefined;
   /** The stages of the audit trail that are failing now. */
@@ -86,6 +88,7 @@ export function activityOf({ writers, shardNames, cache, audit }: Sources): Acti
     contended:
       acquiresWith(CODES.lock_held.wire) + acquiresWith(CODES.wait_timeout.wire) + total(waits, Number),
     shards,
+    space: resourceUses(workers, shardNames),
     cache:
       isUp === undefined
         ? undefined

@@ -8,8 +8,8 @@
  * machines that Node runs on) and exact up to 2^53.
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay progress longestTtl
- *                overloaded[reason] generalPath[reason] taskNames shard*
- *   shard     := commit durations, commit ops, gauges[12], commits too large, commits resent,
+ *                memoryUse overloaded[reason] generalPath[reason] taskNames shard*
+ *   shard     := commit durations, commit ops, gauges[15], commits too large, commits resent,
  *                commits abandoned, failing[task], evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
@@ -21,7 +21,7 @@ import { LIMITS } from '../limits.ts';
 const KINDS = 32;
 /** Wire codes from errors.ts (0 is success), with spare capacity. */
 const CODES = 64;
-const GAUGES = 12;
+const GAUGES = 15;
 
 /** Upper bounds of the op and commit duration buckets, in milliseconds. */
 export const DURATION_BOUNDS_MS: readonly number[] = [
@@ -43,6 +43,12 @@ export interface StoreSize {
   readonly bytesInUse: number;
   readonly quotaBytes: number;
   readonly noSpace: boolean;
+}
+
+/** The use of a resource as a multiple of its watermark, and whether ops that add state are rejected. */
+export interface SpaceUse {
+  readonly ratio: number;
+  readonly isFull: boolean;
 }
 
 /** A worker's standby copies on one shard: how many, and for how long any has been missing or behind. */
@@ -80,7 +86,8 @@ const DECIDED_AT = LOOP_DELAY_AT + DURATION_SIZE;
 const TAKEN_AT = DECIDED_AT + 1;
 const WORK_STATE_AT = DECIDED_AT + 2;
 const LONGEST_TTL_AT = DECIDED_AT + 3;
-const OVERLOADED_AT = LONGEST_TTL_AT + 1;
+const MEMORY_USE_AT = LONGEST_TTL_AT + 1;
+const OVERLOADED_AT = MEMORY_USE_AT + 2;
 const GENERAL_PATH_AT = OVERLOADED_AT + OVERLOAD_REASONS.length;
 const TASK_NAMES_AT = GENERAL_PATH_AT + Math.max(...Object.values(Reason)) + 1;
 const SHARDS_AT = TASK_NAMES_AT + LIMITS.taskNamesBytesMax / 8;
@@ -94,6 +101,7 @@ const LEADER_AT = UP_AT + 4;
 const LEADER_AWAY_AT = UP_AT + 5;
 const SIZE_AT = UP_AT + 6;
 const STANDBY_AT = UP_AT + 10;
+const STORE_USE_AT = UP_AT + 12;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const RESENT_AT = TOO_LARGE_AT + 1;
 const ABANDONED_AT = RESENT_AT + 1;
@@ -230,6 +238,14 @@ export class WorkerCounters {
     this.cells.set([bytes, bytesInUse, quotaBytes, noSpace ? 1 : 0], this.shardAt(shard) + SIZE_AT);
   }
 
+  setMemoryUse({ ratio, isFull }: SpaceUse): void {
+    this.cells.set([ratio, Number(isFull)], MEMORY_USE_AT);
+  }
+
+  setStoreUse(shard: number, { ratio, isFull }: SpaceUse, isDisk: boolean): void {
+    this.cells.set([ratio, Number(isFull), Number(isDisk)], this.shardAt(shard) + STORE_USE_AT);
+  }
+
   setStandby(shard: number, { slots, lagMs }: StandbyState): void {
     this.cells.set([slots, lagMs], this.shardAt(shard) + STANDBY_AT);
   }
@@ -320,6 +336,15 @@ export class WorkerCounters {
   size(shard: number): StoreSize | undefined {
     const [bytes, bytesInUse, quotaBytes, noSpace] = this.cells.subarray(this.shardAt(shard) + SIZE_AT);
     return bytes === 0 ? undefined : { bytes, bytesInUse, quotaBytes, noSpace: noSpace === 1 };
+  }
+
+  get memoryUse(): SpaceUse {
+    return { ratio: this.cells[MEMORY_USE_AT], isFull: this.cells[MEMORY_USE_AT + 1] === 1 };
+  }
+
+  storeUse(shard: number): SpaceUse & { readonly isDisk: boolean } {
+    const [ratio, isFull, isDisk] = this.cells.subarray(this.shardAt(shard) + STORE_USE_AT);
+    return { ratio, isFull: isFull === 1, isDisk: isDisk === 1 };
   }
 
   standby(shard: number): StandbyState {

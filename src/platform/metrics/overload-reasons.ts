@@ -13,7 +13,9 @@ export const OVERLOAD_REASONS = [
   'access_token',
   'routing_full',
   'worker_full',
+  'memory_full',
   'store_full',
+  'watches_full',
   'slot_full',
   'silent_waiter',
 ] as const;

@@ -18,6 +18,7 @@ import {
 } from './counters.ts';
 import { addOverloadMetrics, type OverloadState } from './overload.ts';
 import { addSecretMetrics } from './secrets.ts';
+import { addSpaceMetrics, resourceUses } from './space.ts';
 import { Reason } from './general-path.ts';
 import { droppedLogLines } from '../log.ts';
 
@@ -70,6 +71,7 @@ export interface MetricsSources {
   };
   /** A shard's regions, in the order in which workers number them. Empty if there are no places. */
   readonly regionsOf: (shard: string) => readonly string[];
+  readonly memoryLimitBytes?: number;
   /** Open WebSockets. */
   readonly sockets: () => number;
   /** Counts of rejected callers and requests, by cause. */
@@ -123,6 +125,11 @@ export class Metrics {
     this.addRejections();
     this.addStorageErrors();
     this.addBalancing();
+    addSpaceMetrics(
+      this.registry,
+      () => resourceUses(this.workers, sources.shardNames),
+      sources.memoryLimitBytes,
+    );
     if (sources.overload !== undefined) addOverloadMetrics(this.registry, sources.overload);
     if (sources.secrets !== undefined) addSecretMetrics(this.registry, sources.secrets);
     if (sources.cache !== undefined) this.addCache(sources.cache);

@@ -8,6 +8,22 @@ import { LIMITS } from '../limits.ts';
 /** The process's memory is measured at most this often. A worker loads about 20 MB in this time. */
 const MEMORY_CHECK_MS = 50;
 
+export interface MemoryLimit {
+  readonly limitBytes: number;
+  /** The memory that the kernel can't reclaim, which excludes mapped files. 0 if it can't be measured now. */
+  residentBytes(): number;
+}
+
+/** The container's limit, or else the machine's memory. */
+export function systemMemoryBytes(): number {
+  return Math.min(totalmem(), memoryBytesMax(), process.constrainedMemory() || Infinity);
+}
+
+export function residentBytes(): number {
+  if (process.platform !== 'linux') return process.memoryUsage.rss();
+  return 1_024 * numberAfter('RssAnon:', '/proc/self/status');
+}
+
 export interface ProcessMemory {
   /**
    * The part of its tightest limit that the process uses, from 0 to 1.
@@ -21,9 +37,10 @@ export interface ProcessMemory {
 /** The limits of `ulimit -v` and `ulimit -d`, by the field of /proc/self/status that counts towards each. */
 const RESOURCE_LIMITS = { VmSize: 'address space', VmData: 'data size' };
 
-export class SystemMemory implements ProcessMemory {
+export class SystemMemory implements ProcessMemory, MemoryLimit {
+  readonly limitBytes: number;
+  readonly residentBytes = residentBytes;
   private readonly clock: Pick<Clock, 'now'>;
-  private readonly limitBytes: number;
   private readonly resourceLimits = Object.entries(RESOURCE_LIMITS)
     .map(([field, name]) => ({ field, bytes: numberAfter(`Max ${name}`, '/proc/self/limits') }))
     .filter(({ bytes }) => bytes > 0);
@@ -31,10 +48,7 @@ export class SystemMemory implements ProcessMemory {
   private share = 0;
   private measuredAt = -Infinity;
 
-  constructor(
-    clock: Pick<Clock, 'now'>,
-    limitBytes = Math.min(totalmem(), memoryBytesMax(), process.constrainedMemory() || Infinity),
-  ) {
+  constructor(clock: Pick<Clock, 'now'>, limitBytes = systemMemoryBytes()) {
     this.clock = clock;
     this.limitBytes = limitBytes;
   }

@@ -3,7 +3,7 @@
  * error from JavaScript and from C, which breaks the format of the log, and it formats a message
  * into a heap buffer that is too small for it.
  *
- *   writable ── less than the reserve is free ──► full ── enough is free ──► writable
+ *   writable ── the write would not fit ──── ──► full ── enough is free ──► writable
  *       └── a write failed anyway (a quota, an I/O error) ──► failed ── a test write succeeds ──► writable
  */
 import { Buffer } from 'node:buffer';
@@ -12,17 +12,19 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { threadId } from 'node:worker_threads';
 import { LIMITS } from '../../platform/limits.ts';
-import { ShardError, type ShardOutcome } from '../store.ts';
+import { ShardError, type ShardOutcome, type ShardStatus } from '../store.ts';
 import { dataFileOf } from './data-file.ts';
-import { type DiskSpace, diskSpaceOf } from './disk-space.ts';
+import { type DiskSpace, diskSpaceOf, type FileUse } from './disk-space.ts';
 
 /** No disk fills PLENTY_BYTES within PLENTY_MS, so the free space needn't be read before each write. */
 const PLENTY_BYTES = 1024 ** 3;
 const PLENTY_MS = 100;
 /** The reserve of a tiny file system, as a share of its size. */
 const RESERVE_SHARE_MAX = 1 / 8;
-/** Deletions need only this share of the reserve, because they free pages for reuse. */
-const DELETION_SHARE = 1 / 8;
+/** Even a deletion needs this share of the reserve, because LMDB copies the pages that it changes. */
+const LEAST_SHARE = 1 / 8;
+/** A third of a small disk, up to this size, is no part of the capacity: partly filled pages waste that much. */
+const SLACK_BYTES_MAX = 32 * 1024 * 1024;
 
 const UNKNOWN_SPACE = { free: Infinity, size: Infinity } as const;
 
@@ -38,13 +40,32 @@ export class DiskGuard {
   /** Why the last write failed, until a test write succeeds. */
   private failure: ShardError | undefined;
   private probedAt = 0;
+  /** The free pages in the data file when it was last measured. */
+  private reusableBytes = 0;
 
   constructor(folder: string) {
     this.folder = folder;
   }
 
-  /** Returns a `refused` error if a write must not be tried now. */
-  obstacle(onlyDeletes = false): ShardError | undefined {
+  /** @param shards how many shards share the free space */
+  measure({ bytes, bytesInUse }: FileUse, shards: number): ShardStatus['disk'] {
+    const { free, size } = this.space();
+    this.reusableBytes = Math.max(0, bytes - bytesInUse);
+    if (size === Infinity) return undefined;
+    const reserve = reserveOf(size);
+    const usable = bytes + Math.max(0, free - reserve) / shards;
+    return {
+      capacityBytes: usable - Math.min(SLACK_BYTES_MAX, usable / 3),
+      roomBytes: this.reusableBytes + (free - LEAST_SHARE * reserve) / shards,
+    };
+  }
+
+  /**
+   * Returns a `refused` error if a write must not be tried now. Small writes may use the reserve, so that locks can
+   * still end.
+   * @param bytes the size of the write's values
+   */
+  obstacle(bytes = Infinity): ShardError | undefined {
     const now = performance.now();
     if (this.failure !== undefined && now - this.probedAt >= LIMITS.diskProbeMs) {
       this.probedAt = now;
@@ -53,8 +74,11 @@ export class DiskGuard {
     if (this.failure !== undefined || now < this.plentyUntil) return this.failure;
     const { free, size } = this.space();
     if (free >= PLENTY_BYTES) this.plentyUntil = now + PLENTY_MS;
-    const reserve = Math.min(LIMITS.diskReserveBytes, size * RESERVE_SHARE_MAX);
-    if (free >= (onlyDeletes ? reserve * DELETION_SHARE : reserve)) return undefined;
+    const reserve = reserveOf(size);
+    // Values are rounded up to whole pages, and free pages may be too scattered for them.
+    const growth = Math.max(0, 2 * bytes - this.reusableBytes / 2);
+    const needed = Math.min(reserve, LEAST_SHARE * reserve + growth);
+    if (free >= needed) return undefined;
     const detail = `${this.folder} is full: less than ${Math.round(reserve / 1024)} KiB are free`;
     return new ShardError('rejected', detail, { noSpace: true });
   }
@@ -106,4 +130,8 @@ export class DiskGuard {
       return UNKNOWN_SPACE;
     }
   }
+}
+
+function reserveOf(diskBytes: number): number {
+  return Math.min(LIMITS.diskReserveBytes, diskBytes * RESERVE_SHARE_MAX);
 }

@@ -8,8 +8,8 @@ export const EMBEDDED_ENGINE: Engine = {
     `or the data folder is wrong. Correct --data, or restore a copy of the folder ${shard} in it. ` +
     'If the shard had no slots, delete its lines from the shards file, start, and run holdfast shards apply',
 
-  // An embedded shard has no quota, so the only cause is a full disk.
-  spaceWarning: () =>
+  spaceName: 'disk',
+  fullWarning:
     'the disk is full: no lock of this shard can be granted or released until space is freed: ' +
     'docs/operating/shards.md, "Disk space"',
 };

@@ -100,6 +100,11 @@ export class Environment {
     return environment;
   }
 
+  /** How many shards this thread has open. */
+  static get count(): number {
+    return opened.size;
+  }
+
   private constructor(folder: string, readOnly: boolean) {
     this.folder = folder;
     this.disk = new DiskGuard(folder);

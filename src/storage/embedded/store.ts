@@ -13,7 +13,6 @@
  * - a watch reports only the latest state of changed keys, up to a second later
  *   (watch.ts)
  */
-import { statSync } from 'node:fs';
 import type { RangeOptions as LmdbRange } from 'lmdb';
 import type {
   Change,
@@ -30,7 +29,7 @@ import type {
   WatchEvent,
 } from '../store.ts';
 import { ShardError } from '../store.ts';
-import { dataFileOf } from './data-file.ts';
+import { fileUseOf } from './disk-space.ts';
 import { EMBEDDED_ENGINE } from './engine.ts';
 import { encodeBound, encodeKey, Environment } from './environment.ts';
 import { lmdb } from './lmdb.ts';
@@ -183,7 +182,7 @@ class EmbeddedStore implements ShardStore {
     const gets = (txn.orElseGet ?? []).map((key) => ({ key, bytes: encodeKey(key) }));
     const steps = txn.changes.map(stepOf);
     const deletesOnly = steps.every((step) => 'delete' in step);
-    if (steps.length > 0) this.checkDisk(deletesOnly);
+    if (steps.length > 0) this.checkDisk(txn.changes, 0);
     const environment = this.environment;
     for (;;) {
       let complete = true;
@@ -208,7 +207,7 @@ class EmbeddedStore implements ShardStore {
   /** Asynchronous, so that an invalid key rejects like every other error. */
   async commit(commit: Commit): Promise<CommitResult> {
     this.check();
-    this.checkDisk(false);
+    this.checkDisk(commit.changes, commit.entryEnd - commit.entryAt);
     if (commit.changes.length === 0 && this.careful === 0 && !this.isWriting) {
       const done = await this.commitNext(commit);
       if (done !== undefined) return done;
@@ -347,13 +346,13 @@ class EmbeddedStore implements ShardStore {
 
   async status(): Promise<ShardStatus> {
     this.refresh();
-    const stats = this.environment.db.getStats() as TreeStats;
-    const pages = stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
+    const { folder, db, disk } = this.environment;
+    const use = fileUseOf(folder, db);
     return {
-      bytes: statSync(dataFileOf(this.environment.folder)).size,
-      bytesInUse: pages * stats.pageSize,
+      ...use,
       quotaBytes: 0,
-      noSpace: this.environment.disk.obstacle()?.noSpace ?? false,
+      disk: disk.measure(use, Environment.count),
+      noSpace: disk.obstacle(0)?.noSpace ?? false,
       version: lmdbVersion(),
       revision: this.environment.revision(),
     };
@@ -370,8 +369,10 @@ class EmbeddedStore implements ShardStore {
     if (this.closed) throw new ShardError('rejected', `shard ${this.name} is closed`);
   }
 
-  private checkDisk(onlyDeletes: boolean): void {
-    const obstacle = this.environment.disk.obstacle(onlyDeletes);
+  private checkDisk(changes: readonly Change[], entryBytes: number): void {
+    let bytes = entryBytes;
+    for (const change of changes) if ('put' in change) bytes += change.value.length;
+    const obstacle = this.environment.disk.obstacle(bytes);
     if (obstacle !== undefined) throw obstacle;
   }
 
@@ -387,14 +388,6 @@ const NOTHING = new Uint8Array(0);
 function lmdbVersion(): string {
   const { version } = lmdb() as unknown as { version: { versionString: string } };
   return version.versionString.split(':')[0]!;
-}
-
-/** The statistics of lmdb-js, which its type declarations omit. */
-interface TreeStats {
-  readonly pageSize: number;
-  readonly treeBranchPageCount: number;
-  readonly treeLeafPageCount: number;
-  readonly overflowPages: number;
 }
 
 function isUnwatched(change: Change): boolean {

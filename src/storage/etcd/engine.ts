@@ -11,13 +11,10 @@ export const ETCD_ENGINE: Engine = {
     'or the endpoints are wrong. Correct them or restore a backup. If the data is gone for good: stop that etcd, ' +
     `start Holdfast, start etcd again, and run holdfast shards apply --lost ${shard}`,
 
-  spaceWarning: (usage) => {
-    const warning =
-      usage === undefined
-        ? 'etcd is full and has raised its NOSPACE alarm: no lock of this shard can be granted or released until the alarm is disarmed (holdfast shards defrag)'
-        : `${usage}: acquires are rejected (overloaded) until less than half is in use`;
-    return `${warning}: docs/operating/etcd.md, "When etcd is full"`;
-  },
+  spaceName: 'etcd storage quota',
+  fullWarning:
+    'etcd is full and has raised its NOSPACE alarm: no lock of this shard can be granted or released until the ' +
+    'alarm is disarmed (holdfast shards defrag): docs/operating/etcd.md, "When etcd is full"',
 
   quotaWarning,
   versionWarning,

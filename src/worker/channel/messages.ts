@@ -41,6 +41,8 @@ export interface WorkerStart extends WorkerSettings {
   readonly dataFolder: string;
   /** Whether the worker keeps copies of the slots that it would take over. */
   readonly hasStandby?: boolean;
+  /** Default: the container's or the machine's. */
+  readonly memoryLimitBytes?: number;
   readonly channel: WorkerChannel;
   readonly keeperPort: MessagePort;
   /** Laid out by platform/metrics/counters.ts. Only this worker writes to it. */

@@ -298,6 +298,7 @@ export class WorkerLoop {
     for (const shard of this.shards) shard.sweep(now, busyMs);
     this.host.activity.tick(now);
     this.host.usage.tick(now);
+    this.host.memorySpace.check(this.shards, now);
     this.publishDecided();
     this.reportRejected(now);
     this.host.dependencies.onProgress();

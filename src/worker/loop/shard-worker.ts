@@ -232,7 +232,7 @@ export class ShardWorker {
     if (message.kind !== 'status') this.view.receive(message);
     else if (this.view.slots.isFed && this.ownedSlots.size === 0) {
       this.space.update(message.status, this.view.slots.slotOwners());
-      this.report.sizeSeen(message.status);
+      this.report.sizeSeen(message.status, this.space.watermark);
     }
   }
 
@@ -311,6 +311,7 @@ export class ShardWorker {
   }
 
   proceed(now: number): void {
+    if (this.space.needsCheck) this.tasks.runIfDue('size_check');
     if (this.intake.isBehind) {
       if (this.attached.hasBacklog) this.catchUp(now);
       this.intake.decideWaiting(now);

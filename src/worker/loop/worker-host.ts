@@ -19,6 +19,7 @@ import type { ServedSlots } from '../ops/slots/served-slots.ts';
 import { SlotRegistry, type RegisteredShard } from '../ops/slots/slot-registry.ts';
 import { BackgroundBudget } from '../shard/background-budget.ts';
 import type { WorkerDependencies } from '../shard/dependencies.ts';
+import { MemorySpace } from '../shard/memory-space.ts';
 
 export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
   readonly dependencies: WorkerDependencies;
@@ -40,6 +41,7 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
   readonly bounced: BouncedOps;
   readonly activity: Activity;
   readonly budget: BackgroundBudget;
+  readonly memorySpace: MemorySpace;
   readonly largeStates = new StateAdmission();
   readonly homes = new HomePlan();
   newestPlan: RepairHost['newestPlan'];
@@ -78,6 +80,7 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
     this.bounced = new BouncedOps(this.buffers, dependencies.emit);
     this.activity = new Activity(this.clock);
     this.budget = new BackgroundBudget(this.clock);
+    this.memorySpace = new MemorySpace(dependencies);
     this.ttls = new WorkerTtls(dependencies, shards);
     this.usage = new ProcessUsage(this);
     this.rejected = dependencies.hasTrail ? new Rejected() : undefined;

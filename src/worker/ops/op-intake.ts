@@ -16,7 +16,7 @@ import { RESPONSE_CODE_AT, writeResponse } from '../../protocol/binary/response.
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { type BatchBytes, sizeAt, slotAt } from '../channel/op-record.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
-import type { StorageSpace } from '../shard/storage-space.ts';
+import type { Shortage, Watermark } from '../shard/watermark.ts';
 import type { OwnedSlot } from '../term/owned-slot.ts';
 import type { ShardWith } from '../term/shard-with.ts';
 import type { AttachedClients } from './attached-clients.ts';
@@ -24,9 +24,10 @@ import type { BouncedOps } from './bounced-ops.ts';
 import type { Delivery } from './delivery.ts';
 import { FastPath, type FastPathHost } from './fast-path/fast-path.ts';
 import { prefetch } from './fast-path/prefetch.ts';
+import { addsState } from './growth.ts';
 import type { Quotas } from './quotas.ts';
 import type { StateAdmission } from './responses/state-admission.ts';
-import { decide, isShed, reject } from './responses/decide.ts';
+import { decide, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
 import type { OverloadReason } from '../../platform/metrics/overload-reasons.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
@@ -39,11 +40,12 @@ interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living'> {
   readonly roundTrips: RoundTrips;
   readonly attached: AttachedClients;
   readonly undecided: UndecidedOps;
-  readonly space: Pick<StorageSpace, 'state'>;
+  readonly space: { readonly watermark: Watermark };
 }
 
 interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
   readonly quotas: Quotas | undefined;
+  readonly memorySpace: { readonly watermark: Watermark };
   readonly cacheConnection: number;
   readonly slots: { readonly sessions: WideSessions };
   readonly bounced: BouncedOps;
@@ -89,7 +91,11 @@ export class OpIntake {
 
   /** A shortage of space requires a check of each op, which only the general path does. */
   private get spaceReason(): MaybeReason {
-    return this.shard.space.state === 'enough' ? NO_REASON : Reason.low_space;
+    return this.shortage === undefined ? NO_REASON : Reason.low_space;
+  }
+
+  private get shortage(): Shortage | undefined {
+    return this.host.memorySpace.watermark.shortage ?? this.shard.space.watermark.shortage;
   }
 
   /** Decides, rejects or queues an op that the fast path has just declined. */
@@ -191,13 +197,14 @@ export class OpIntake {
     const overQuota = this.host.quotas?.rejectionOf(owned.slot, op) ?? '';
     const { round } = this.attached.notifications;
     const start = round.responses.length;
+    const { shortage } = this;
     if (isTooLate) this.reject(op, CODES.shard_unavailable.wire);
     // The front has checked this too, but an older process may have started since.
     else if (op.claimFormat > 1 && writableFormats(this.shard.living.values()).claims < op.claimFormat)
       this.reject(op, CODES.mixed_versions.wire);
     else if (overQuota !== '') reject(this.rejections, op, CODES.quota_exceeded.wire, overQuota);
-    else if (this.shard.space.state !== 'enough' && isShed(owned.slot, op))
-      this.reject(op, this.overloaded('store_full'));
+    else if (shortage !== undefined && addsState(owned.slot, op, shortage))
+      reject(this.rejections, op, this.overloaded(shortage.reason), shortage.detail);
     // In the round, so that the rejection follows the responses that used up the limit.
     else if (this.largeReads.isOverLimit(op) || !this.host.largeStates.admits(owned.slot, op, now))
       reject(round, op, this.overloaded('expensive_read'), TOO_MANY_LARGE_READS);

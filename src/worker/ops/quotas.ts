@@ -101,6 +101,6 @@ export function isRetry(slot: Slot, op: Op): boolean {
 }
 
 /** A row of the lock, or of the session; 0 = there is none. */
-function rowOf(slot: Slot, op: Op): number {
+export function rowOf(slot: Slot, op: Op): number {
   return slot.claims.find(op.bytes, op.keyAt, op.keyLength, op.hash | 0);
 }

@@ -1,7 +1,7 @@
 /** What a worker is given by its thread, or by the simulation. */
 import type { Clock } from '../../platform/clock.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
-import type { ProcessMemory } from '../../platform/resources/process-memory.ts';
+import type { MemoryLimit, ProcessMemory } from '../../platform/resources/process-memory.ts';
 import type { PlaceRegions } from '../../storage/slots/places.ts';
 import type { LeaseKeeper, ShardStore } from '../../storage/store.ts';
 import type { WorkerSettings, Emit } from '../channel/messages.ts';
@@ -20,6 +20,8 @@ export interface WorkerDependencies extends WorkerSettings {
   readonly clock: Clock;
   readonly keeper: LeaseKeeper;
   readonly counters: WorkerCounters;
+  /** Bounds the locks; undefined: nothing does. */
+  readonly memory?: MemoryLimit | undefined;
   /** Bounds the standby copies; undefined: the worker keeps none. */
   readonly standbyMemory?: ProcessMemory | undefined;
   randomHex(bytes: number): string;

@@ -3,10 +3,10 @@
  * metrics.
  */
 import type { Slot } from '../../lock/slot.ts';
-import type { EvictionCause, StoreSize } from '../../platform/metrics/counters.ts';
+import type { EvictionCause, SpaceUse } from '../../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../../storage/outage.ts';
 import { EMPTY } from '../../storage/slots/halt.ts';
-import { CommitTooLarge, type ShardError } from '../../storage/store.ts';
+import { CommitTooLarge, type ShardError, type ShardStatus } from '../../storage/store.ts';
 import type { WorkerLog } from '../channel/messages.ts';
 import type { WorkerWith } from './dependencies.ts';
 
@@ -159,8 +159,9 @@ export class ShardReport {
     this.dependencies.counters.setFailing(this.index, task, isFailing);
   }
 
-  sizeSeen(size: StoreSize): void {
-    this.dependencies.counters.setSize(this.index, size);
+  sizeSeen(status: ShardStatus, use: SpaceUse): void {
+    this.dependencies.counters.setSize(this.index, status);
+    this.dependencies.counters.setStoreUse(this.index, use, status.disk !== undefined);
   }
 
   log(

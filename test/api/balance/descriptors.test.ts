@@ -5,6 +5,8 @@ import { expect, it, vi } from 'vitest';
 import { Balancer } from '../../../src/api/balance/balancer.ts';
 import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import type { Clock } from '../../../src/platform/clock.ts';
+import { watchDescriptors } from '../../../src/platform/resources/descriptors.ts';
 
 function withoutDescriptors(work: () => void): void {
   const open = vi.spyOn(fs, 'openSync').mockImplementation(() => {
@@ -34,4 +36,17 @@ it.each([true, false])('ends an HTTP connection only if a descriptor is free: %s
     else withoutDescriptors(respond);
   }
   expect(balancer.counts.httpCloses > 0).toBe(isFree);
+});
+
+it('logs a shortage once, even if descriptors come and go, and then its end', () => {
+  const checks: (() => void)[] = [];
+  const clock = { after: (_: number, check: () => void) => checks.push(check) };
+  const log = { warn: vi.fn(), info: vi.fn() };
+  watchDescriptors(clock as unknown as Clock, log);
+  for (let second = 0; second < 30; second++) {
+    if (second === 2 || second === 5) withoutDescriptors(checks[second]);
+    else checks[second]();
+  }
+  expect(log.warn.mock.calls).toEqual([[{}, expect.stringContaining('out of file descriptors')]]);
+  expect(log.info).toHaveBeenCalledOnce();
 });

@@ -8,6 +8,7 @@ import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, frameOf, jsonResponses, open, message, closeClients } from '../rig/sockets.ts';
 import { until } from '../../../harness/patience.ts';
 import { sleep } from '../rig/turn-clock.ts';
+import { setLimits } from '../../worker/rig.ts';
 
 const NO_ID = 0xffff_ffff;
 let rig: Rig;
@@ -31,6 +32,27 @@ const path = (name: string): string => `/v1/locks/${name}`;
 const acquire = (name: string) => call(rig, 'POST', path(name), { lockToken: TOKEN });
 const release = (name: string) =>
   call(rig, 'DELETE', path(name), undefined, { 'holdfast-lock-token': TOKEN });
+
+test.each([
+  ['standingMax', 'json'],
+  ['standingMax', 'bin'],
+])('watches that reach %s leave room for waits: %s', async (limit, protocol) => {
+  setLimits({ [limit]: 2 });
+  const client = await open(rig, `holdfast.v1.${protocol}`);
+  const statusOf = async (id: number, op: 'watch' | 'acquire'): Promise<number> => {
+    const request = { id, name: fresh(), ...(op === 'acquire' && { waitMs: 60_000 }) };
+    client.ws.send(
+      protocol === 'bin' ? frameOf({ ...request, kind: Kind[op] }) : JSON.stringify({ ...request, op }),
+    );
+    for (;;) {
+      const [response] = await (protocol === 'bin' ? binaryResponses : jsonResponses)(client, 1);
+      if (response.id === id) return response.status;
+    }
+  };
+  for (const id of [1, 2]) expect(await statusOf(id, 'watch')).toBeLessThanOrEqual(200);
+  expect([await statusOf(3, 'watch'), await statusOf(4, 'acquire')]).toEqual([503, 201]);
+  expect(rig.logged.splice(0).join()).toMatch(/^$|^the limit of watches/);
+});
 
 describe('watch over JSON', () => {
   test('one response, then the state, then every change, until unwatch', async () => {

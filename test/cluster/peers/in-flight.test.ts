@@ -56,7 +56,7 @@ test('an index has thousands of generations, and none gives the id NO_FORWARD', 
     id = inFlight.add(makeOp());
     if (id === NO_FORWARD) throw new Error(`after ${ids} generations`);
   }
-  expect(ids).toBe(16_383);
+  expect(ids).toBe(8_191);
 });
 
 test('the index that has been free longest is used first', () => {

@@ -231,11 +231,11 @@ test('an event of a claim goes to its socket, and is not mistaken for a response
 test('attached waits don’t count towards the limit of forwards in flight', () => {
   const inFlight = new InFlight();
   const wait = makeOp({ waitMs: 5, attempt: 1 });
-  for (let i = 0; i < LIMITS.standingMax; i++) inFlight.attach(inFlight.find(inFlight.add(wait)));
+  for (let i = 0; i < 2 * LIMITS.standingMax; i++) inFlight.attach(inFlight.find(inFlight.add(wait)));
   expect([inFlight.isFullFor(Kind.acquire), inFlight.isFullOfWaits, inFlight.attachedCount]).toEqual([
     false,
     true,
-    LIMITS.standingMax,
+    2 * LIMITS.standingMax,
   ]);
   for (let i = 0; i < LIMITS.peerRequestsMax; i++)
     expect(inFlight.find(inFlight.add(makeOp()))).toBeGreaterThan(0);

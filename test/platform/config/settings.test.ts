@@ -45,6 +45,7 @@ const GOOD: readonly [
   ['shards', 'shards', ['/etc/shards.yaml', '/etc/shards.yaml'], ['/other.yaml', '/other.yaml']],
   ['role', 'role', ['gateway', 'gateway'], ['owner', 'owner']],
   ['balance-connections', 'balanceConnections', ['off', 'off'], ['on', 'on']],
+  ['memory-limit', 'memoryLimitBytes', ['1.5Gi', 1.5 * 2 ** 30], ['512', 2 ** 29]],
   ['standby', 'standby', ['off', 'off'], ['on', 'on']],
   ['region', 'region', ['eu-west', 'eu-west'], ['2', '2']],
   ['data', 'data', ['/var/lib/holdfast', '/var/lib/holdfast'], ['/x y', '/x y']],
@@ -80,6 +81,18 @@ const GOOD: readonly [
 ];
 
 const KEY = 'a secret that several processes share';
+
+it('reads a memory limit in every usual spelling, and nothing else', () => {
+  const read = (value: string) => readSettings({ 'memory-limit': value }, {}).memoryLimitBytes;
+  fc.assert(
+    fc.property(fc.integer({ min: 64, max: 2 ** 22 }), (mib) => {
+      for (const value of [mib, mib * 2 ** 20, `${mib}m`, `${mib} MiB`, `${mib}MB`, `${mib * 1_024}Ki`])
+        expect(read(String(value))).toBe(mib * 2 ** 20);
+    }),
+  );
+  for (const value of ['0', '2', '-1G', '512B', '63MiB', '5T', '80%', '1e9', 'G'])
+    expect(() => read(value)).toThrow('such as 512MiB');
+});
 
 describe('readSettings', () => {
   it('has a default for every setting', () => {

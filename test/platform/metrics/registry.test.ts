@@ -200,7 +200,7 @@ describe('Metrics', () => {
     expect(samples.get('holdfast_event_loop_delay_seconds_sum{thread="lane"}')).toBe(0.05);
   });
 
-  it('labels with ops, codes, causes, reasons, shards, tasks and threads only', async () => {
+  it('labels with ops, codes, causes, reasons, resources, shards, tasks and threads only', async () => {
     const worker = writer();
     worker.setFailing(0, 'compaction', false);
     const metrics = new Metrics({
@@ -216,6 +216,16 @@ describe('Metrics', () => {
       if (!sample.startsWith('holdfast_')) continue;
       for (const match of sample.matchAll(/(\w+)="/g)) labels.add(match[1]);
     }
-    expect([...labels].sort()).toEqual(['cause', 'code', 'le', 'op', 'reason', 'shard', 'task', 'thread']);
+    expect([...labels].sort()).toEqual([
+      'cause',
+      'code',
+      'le',
+      'op',
+      'reason',
+      'resource',
+      'shard',
+      'task',
+      'thread',
+    ]);
   });
 });

@@ -40,11 +40,15 @@ function systemError(code: 'EACCES' | 'EDQUOT'): Error {
   return Object.assign(new Error(code), { code, errno: -constants.errno[code] });
 }
 
-it('with less than the reserve free, only reads and deletions reach LMDB', async () => {
+it('small writes may use the reserve, and only deletions its last eighth', async () => {
   const store = open();
   const { revision } = await put(store, 'term');
   await put(store, 'old');
   freeBytes--;
+  const large = { put: 'large', value: new Uint8Array(LIMITS.diskReserveBytes / 2) };
+  expect(await failureOf(store.txn({ compares: [], changes: [large] }))).toMatchObject({ noSpace: true });
+  await put(store, 'old');
+  freeBytes = LIMITS.diskReserveBytes / 8;
   const entry = {
     buffer: new Uint8Array(COMMIT_HEADROOM + 1),
     entryAt: COMMIT_HEADROOM,

@@ -44,7 +44,10 @@ it('a store filled by its own journal is cleaned up, even without requests', asy
   expect(await rig.until(() => warningsOf(a).some((line) => line.includes('rejected')), CUT_MS, 10)).toBe(
     true,
   );
-  expect(await a.ask(acquire(1, 'while-it-is-full-0123456789'))).toMatchObject({ code: 'overloaded' });
+  expect(await a.ask(acquire(1, 'while-it-is-full-0123456789'))).toMatchObject({
+    code: 'overloaded',
+    detail: expect.stringContaining('etcd storage quota of shard s0'),
+  });
   await rig.run(CUT_MS);
   expect(journalBytes(rig)).toBeLessThan(1_000);
   expect((await a.ask(acquire(1, 'once-there-is-room-0123456789'))).status).toBe(201);
@@ -72,6 +75,22 @@ it('a small quota keeps the journal short before space runs low', async () => {
   }
   expect(longest).toBeGreaterThan(100 * KiB);
   expect(longest).toBeLessThan(600 * KiB);
+  rig.check();
+});
+
+it('a disk is measured as it fills, and keeps its last space for ending locks', async () => {
+  const { rig, a } = await alone();
+  const capacityBytes = 2 * rig.store.status().bytesInUse + 200_000;
+  report(a, { disk: { capacityBytes, roomBytes: 20_000 } });
+  await rig.run(LIMITS.statusEveryMs + SOON_MS);
+  const leak = (i: number) => acquire(i % 8, 'token', { name: `leak ${i}`, metadata: 'x'.repeat(1_000) });
+  let leaked = 0;
+  while (leaked < 200 && (await a.ask(leak(leaked))).status === 201) leaked++;
+  expect(leaked).toBeLessThan(120);
+  await rig.run(CUT_MS);
+  expect(rig.record(0).checkpoint).toBeNull();
+  await rig.run(30_000 + CUT_MS);
+  expect(journalBytes(rig)).toBeLessThan(5_000);
   rig.check();
 });
 

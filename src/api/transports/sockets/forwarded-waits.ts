@@ -22,9 +22,9 @@ export class ForwardedWaits {
     return this.responded.size;
   }
 
-  /** Returns false if the limit is reached. */
+  /** Returns false if the limit is reached. The sender limits its waits and its watches to half of it each. */
   add(id: number): boolean {
-    if (this.responded.size >= LIMITS.standingMax) return false;
+    if (this.responded.size >= 2 * LIMITS.standingMax) return false;
     this.responded.set(id, AWAITING);
     this.awaitingResponse++;
     return true;

@@ -25,7 +25,6 @@ import { addSessionSlot, describeWideSlots } from '../../../protocol/binary/sess
 import type { Activity } from '../activity/activity.ts';
 import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
 import type { NotificationWriter } from './notification-writer.ts';
-import { isRetry } from '../quotas.ts';
 import { ResponseFlag, type Round } from './round.ts';
 import { recipientOf } from './watches.ts';
 
@@ -36,10 +35,14 @@ const CONTENTION: ReadonlySet<number> = new Set([
   CODES.queue_full.wire,
 ]);
 
+const SLOT_FULL = "The memory for this name's slot is full. Nothing was changed; try again later.";
+
 const outcome = new Outcome();
 const response = new OpResponse();
 const detail = new GrowingBytes();
 const encoder = new TextEncoder();
+/** The last detail. Thousands of ops in a row can be rejected for one reason. */
+let explained = { why: '', bytes: new Uint8Array(0) };
 
 /** Offset in the response of the `expiresInMs` to be filled in; 0: there is none. */
 let timeAt = 0;
@@ -99,15 +102,6 @@ function count(op: Op, activity: Activity): void {
   } else if (CONTENTION.has(outcome.code)) activity.waited(op);
 }
 
-/**
- * Whether to reject `op` while the store is low on space. Acquires are rejected,
- * except waits that an earlier owner of the slot had queued: they would lose their position.
- */
-export function isShed(slot: Slot, op: Op): boolean {
-  if (op.kind !== Kind.acquire) return false;
-  return !op.has(KindFlag.resumed) || !isRetry(slot, op);
-}
-
 /** Responds to `op` with the error `code`; the op has no effect. `why` is an optional detail message. */
 export function reject(round: Round, op: Op, code: number, why = ''): void {
   round.add(op, code, 0, writeRejection(round, op.id, code, why));
@@ -121,13 +115,16 @@ export function writeRejection(round: Round, id: number, code: number, why = '')
   response.sections = Section.queue;
   response.queueLength = 0;
   response.retryAfterMs = LIMITS.retryAfterMs;
-  if (why !== '') {
-    response.sections |= Section.detail;
-    response.detailBytes = encoder.encode(why);
-    response.detailAt = 0;
-    response.detailLength = response.detailBytes.length;
-  }
+  if (why !== '') explain(why);
   return writeResponse(round.responses, response);
+}
+
+function explain(why: string): void {
+  if (why !== explained.why) explained = { why, bytes: encoder.encode(why) };
+  response.sections |= Section.detail;
+  response.detailBytes = explained.bytes;
+  response.detailAt = 0;
+  response.detailLength = explained.bytes.length;
 }
 
 /** Describes an op that succeeded. Returns ResponseFlags. */
@@ -240,14 +237,12 @@ function describeRejection(slot: Slot, op: Op): number {
   if (code === CODES.mode_conflict.wire) {
     const flags = outcome.row === 0 ? 0 : describeHolder(response, slot, outcome.row);
     response.sections &= ~Section.queue;
-    response.sections |= Section.detail;
-    response.detailBytes = encoder.encode(describeConflict(outcome, op));
-    response.detailAt = 0;
-    response.detailLength = response.detailBytes.length;
+    explain(describeConflict(outcome, op));
     timeAt = HOLDER_EXPIRES_AT;
     return flags;
   }
   if (CODES[codeOfWire(code)!].retryable) response.sections = Section.queue;
+  if (code === CODES.overloaded.wire) explain(SLOT_FULL);
   // A release that finds no claim still ends its token.
   return op.kind === Kind.release && outcome.changed ? ResponseFlag.hasEffect : 0;
 }

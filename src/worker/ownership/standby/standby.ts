@@ -27,6 +27,9 @@ import { Follower, followerHost } from './follower.ts';
 /** How often a standby warns that it lacks memory. */
 const STANDBY_WARN_MS = 3_600_000;
 
+/** Locks at their watermark count as this part of the memory, so that copies are dropped before an op is rejected. */
+const WATERMARK_SHARE = 0.8;
+
 export type StandbyShard = ShardWith<'store' | 'index' | 'regions' | 'report' | 'loseTerm'>;
 export type StandbyHost = WorkerWith<
   'clock' | 'counters' | 'process' | 'slots' | 'requestTimeoutMs' | 'standbyMemory'
@@ -260,7 +263,7 @@ export class Standby {
   /** Returns undefined if it can't be measured. The copies then stay, and no more are loaded. */
   private usedMemoryShare(): number | undefined {
     try {
-      const share = this.memory.usedShare();
+      const share = Math.max(this.memory.usedShare(), WATERMARK_SHARE * this.host.counters.memoryUse.ratio);
       this.isMemoryKnown = true;
       return share;
     } catch (error) {

@@ -181,6 +181,7 @@ export class Checkpoints {
 
   /** True when a commit should be made only for checkpoints. */
   isUrgent(now: number): boolean {
+    if (this.space.state === 'tight') return this.writing !== undefined;
     if (this.writing !== undefined || (this.inherited.length > 0 && now >= this.inheritedDueAt)) return true;
     if (this.space.state === 'low') return this.dirty.size > 0 || this.deletedTo < this.unneededTo;
     // A term that has given its slots away may never commit an op again. Checkpoints and deletions each lag
@@ -210,6 +211,7 @@ export class Checkpoints {
    */
   plan(seq: number, entryBytes: number, spareBytes: number, now: number, changing: Changing): Change[] {
     this.written += entryBytes;
+    this.space.unmeasuredBytes += entryBytes;
     this.lastSeq = seq;
     this.budget.beginCommit(now);
     this.buffers.beginCommit(seq);
@@ -272,6 +274,7 @@ export class Checkpoints {
     const arriving = this.arriving.shift();
     if (arriving !== undefined) return this.beginArriving(arriving, seq, now);
     const leaving = this.nextLeaving();
+    if (leaving === undefined && this.space.state === 'tight') return undefined;
     const owned = leaving?.owned ?? this.nextInherited(now) ?? this.nextDirty(seq, now);
     if (owned === undefined) return undefined;
     const { counter, claims } = owned.slot;

@@ -17,7 +17,7 @@
 import { LIMITS } from '../../../platform/limits.ts';
 import type { StorageSpace } from '../../shard/storage-space.ts';
 
-export type Space = Pick<StorageSpace, 'state' | 'shareBytes' | 'slots'>;
+export type Space = Pick<StorageSpace, 'state' | 'shareBytes' | 'slots' | 'unmeasuredBytes'>;
 
 const PACED_SHARE = 0.8;
 

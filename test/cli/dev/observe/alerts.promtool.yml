@@ -284,6 +284,20 @@ tests:
           - { labels: '{alertname="HoldfastSinkBehind", severity="warning"}', value: 1 }
           - { labels: '{alertname="HoldfastSinkFailing", severity="warning"}', value: 1 }
 
+  - name: a container fills up on a machine with free memory
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_space_used_ratio{job="holdfast", resource="memory"}', values: '0.81x10' }
+      - { series: 'holdfast_space_used_ratio{job="holdfast", resource="disk"}', values: '0.79x10' }
+      - { series: 'holdfast_memory_used_bytes{job="holdfast"}', values: '86x10' }
+      - { series: 'holdfast_memory_limit_bytes{job="holdfast"}', values: '100x10' }
+    promql_expr_test:
+      - expr: group by (alertname, resource) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="HoldfastFillingUp", resource="memory"}', value: 1 }
+          - { labels: '{alertname="MemoryFull"}', value: 1 }
+
   - name: a queue that stays, and one that comes and goes
     interval: 1m
     input_series:

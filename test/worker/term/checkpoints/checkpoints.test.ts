@@ -22,7 +22,7 @@ const SLOT = 7;
 it('writes the record of a slot from another shard only once in a commit', () => {
   const checkpoints = new Checkpoints(
     'here',
-    { state: 'low', shareBytes: Infinity, slots: 0 },
+    { state: 'low', shareBytes: Infinity, slots: 0, unmeasuredBytes: 0 },
     () => undefined,
   );
   const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
@@ -41,7 +41,7 @@ it('writes the record of a slot from another shard only once in a commit', () =>
 it('writes no checkpoint of an inherited slot until the takeover has been over for a while', () => {
   const checkpoints = new Checkpoints(
     'here',
-    { state: 'enough', shareBytes: Infinity, slots: 0 },
+    { state: 'enough', shareBytes: Infinity, slots: 0, unmeasuredBytes: 0 },
     () => undefined,
   );
   const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
@@ -64,7 +64,7 @@ it.each([
 ])('paces inherited slots by the size of the checkpoints that they need: %o', ({ isChanged, left }) => {
   const checkpoints = new Checkpoints(
     'here',
-    { state: 'enough', shareBytes: Infinity, slots: 0 },
+    { state: 'enough', shareBytes: Infinity, slots: 0, unmeasuredBytes: 0 },
     () => undefined,
   );
   const record = { epoch: 2, shard: 's1', term: 'dead', checkpoint: null, pending: true };
@@ -92,7 +92,12 @@ const CYCLE = LIMITS.checkpointCycleMs / 8;
 
 /** A worker's checkpoints, and what its commits delete. */
 class Commits {
-  readonly space = { state: 'enough' as 'enough' | 'low', shareBytes: Infinity, slots: 0 };
+  readonly space = {
+    state: 'enough' as 'enough' | 'low',
+    shareBytes: Infinity,
+    slots: 0,
+    unmeasuredBytes: 0,
+  };
   readsGroups = false;
   readonly checkpoints = new Checkpoints(
     'here',
