@@ -6,7 +6,6 @@ import dev.holdfast.HeldLock;
 import dev.holdfast.Holdfast;
 import dev.holdfast.LockRequest;
 import java.time.Duration;
-import java.util.UUID;
 import java.util.function.UnaryOperator;
 import org.springframework.integration.support.locks.DistributedLock;
 import org.springframework.integration.support.locks.ExpirableLockRegistry;
@@ -22,6 +21,7 @@ public class HoldfastLockRegistry
   private final Holdfast client;
   private final String prefix;
   private final UnaryOperator<LockRequest<HeldLock>> options;
+  private final LockKeys keys = new LockKeys();
 
   /** A lock's name is the prefix and then its key. */
   public HoldfastLockRegistry(Holdfast client, String prefix) {
@@ -36,7 +36,7 @@ public class HoldfastLockRegistry
     this.options = requireNonNull(options, "options");
   }
 
-  /** The key is a string, a number or a UUID. All objects for one key are equal. */
+  /** The key's toString must be the same in every JVM. All objects for one key are equal. */
   @Override
   public DistributedLock obtain(Object lockKey) {
     return new RegistryLock(requestOf(lockKey));
@@ -66,26 +66,6 @@ public class HoldfastLockRegistry
   public void expireUnusedOlderThan(long age) {}
 
   private LockRequest<HeldLock> requestOf(Object key) {
-    requireNonNull(key, "lockKey");
-    if (!hasStableText(key)) {
-      throw new IllegalArgumentException(
-          "A lock key must be a string, a UUID, or a number with the same text in every JVM, not the "
-              + key.getClass().getName()
-              + " "
-              + key
-              + ": pass a string such as an id");
-    }
-    return options.apply(client.lock(prefix + key));
-  }
-
-  /** JVMs that wrote a key differently would not exclude each other. */
-  private static boolean hasStableText(Object key) {
-    if (key instanceof Double || key instanceof Float) {
-      // Java 17 writes 2.0E23 as 1.9999999999999998E23, which later versions have corrected.
-      return !key.toString().contains("E");
-    }
-    return key instanceof CharSequence
-        || key instanceof UUID
-        || (key instanceof Number && !key.toString().contains("@"));
+    return options.apply(client.lock(prefix + keys.textOf(key)));
   }
 }

@@ -169,7 +169,7 @@ class HoldfastLockRegistryTest {
     assertThrows(ConcurrentModificationException.class, lock::unlock);
     assertThrows(IllegalMonitorStateException.class, () -> registry.renewLock(7));
     assertThrows(IllegalArgumentException.class, () -> registry.obtain(new Object()));
-    assertThrows(IllegalArgumentException.class, () -> registry.obtain(1e20));
+    assertEquals(registry.obtain("1.0E20"), registry.obtain(1e20));
     assertEquals(registry.obtain("1.5"), registry.obtain(1.5));
   }
 }
