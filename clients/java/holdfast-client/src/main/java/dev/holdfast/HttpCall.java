@@ -26,14 +26,26 @@ import java.util.stream.Collectors;
  *
  * <p>A forced release has the lock's name in its path, which a proxy may change. So a GET of the
  * same path comes first. It has no effect, and its response names the lock that the server has
- * understood.
+ * understood. A proxy may also reject that path itself, but it does the same while it has no route
+ * to the service. So that counts only if it happens before and after a plain path gets through.
  */
 final class HttpCall {
   private enum Step {
-    LIST,
-    PROBE,
-    FORCE
+    LIST("locks"),
+    PROBE("name"),
+    PLAIN_PROBE("name"),
+    FORCE("released");
+
+    /** Holdfast's response has this field. */
+    final String field;
+
+    Step(String field) {
+      this.field = field;
+    }
   }
+
+  /** No normalization changes it. */
+  private static final String PLAIN_PATH = "/v1/locks/holdfast-path-check";
 
   private final Connection connection;
   private final String forced;
@@ -110,12 +122,19 @@ final class HttpCall {
       return send(link, Step.LIST);
     }
     if (link != probed) {
-      send(link, Step.PROBE);
+      if (send(link, Step.PROBE).has("status")) {
+        send(link, Step.PLAIN_PROBE);
+        Message second = send(link, Step.PROBE);
+        if (second.has("status")) {
+          throw changedPath(link, second.status());
+        }
+      }
       probed = link;
     }
     return send(link, Step.FORCE);
   }
 
+  /** If a proxy rejects the path of a probe, the result has only its status. */
   private Message send(Link link, Step step) throws InterruptedException {
     // A silent read is sent again, but the second half of the time is left to one attempt.
     long leftMs = giveUpAt - now();
@@ -154,13 +173,18 @@ final class HttpCall {
             ? new String[] {"Connection: close"}
             : new String[] {"Connection: close", "Holdfast-Cluster: " + cluster};
     String method = step == Step.FORCE ? "DELETE" : "GET";
-    String target = step == Step.PROBE ? path : path + query;
+    String target =
+        switch (step) {
+          case PROBE -> path;
+          case PLAIN_PROBE -> PLAIN_PATH;
+          case LIST, FORCE -> path + query;
+        };
     HttpResponse response = link.endpoint.request(socket, method, target, key, headers);
     if (response.status() == 200) {
       Message body = Message.of(Json.read(response.readBody()));
       if (step == Step.PROBE && !body.string("name").equals(forced)) {
-        throw changedPath(link, response);
-      } else if (step != Step.PROBE && !body.has(step == Step.LIST ? "locks" : "released")) {
+        throw changedPath(link, 200);
+      } else if (!body.has(step.field)) {
         throw new ProtocolException("that is not Holdfast's response");
       }
       return body;
@@ -173,7 +197,13 @@ final class HttpCall {
     if (step == Step.FORCE) {
       isUnaccountedFor = rejection instanceof UnavailableException || status == 504;
     } else if (step == Step.PROBE && isAboutPath && !isInvalid) {
-      throw changedPath(link, response);
+      if (rejection instanceof UnavailableException) {
+        return new Message(Map.of("status", status));
+      }
+      throw changedPath(link, status);
+    } else if (step == Step.PLAIN_PROBE && !(rejection instanceof UnavailableException)) {
+      // The key may have no right to that name, but the request got through.
+      return new Message(Map.of());
     }
     if (rejection.code().equals("wrong_cluster")) {
       var reported =
@@ -185,14 +215,14 @@ final class HttpCall {
     throw rejection;
   }
 
-  private HoldfastException changedPath(Link link, HttpResponse response) {
+  private HoldfastException changedPath(Link link, long status) {
     return HoldfastException.badRequest(
         "A proxy at "
             + link.endpoint
             + " changes the path of the lock "
             + Json.write(forced)
             + " (status "
-            + response.status()
+            + status
             + "). Nothing was done."
             + " Make it pass paths on unchanged, as deploy/nginx/nginx.conf does");
   }

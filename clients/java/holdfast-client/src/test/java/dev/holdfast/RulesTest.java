@@ -168,9 +168,10 @@ class RulesTest extends Scripted {
   }
 
   @Test
-  void aForcedReleaseIsNotSentOnAPathThatDoesNotArrive() {
+  void aProxyWithoutARouteIsNotBlamedForChangingThePath() {
+    client = Holdfast.builder(server.url()).timeout(Duration.ofSeconds(2)).connect();
     // The scripted server responds to HTTP as a proxy without a route would.
-    assertEquals("bad_request", call(() -> client.forceRelease("a", "stuck")).error().code());
+    assertEquals("unavailable", call(() -> client.forceRelease("a", "stuck")).error().code());
   }
 
   @Test
