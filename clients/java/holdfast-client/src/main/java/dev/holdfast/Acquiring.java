@@ -2,6 +2,7 @@ package dev.holdfast;
 
 import static dev.holdfast.internal.EventLoop.now;
 
+import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import java.util.Map;
 import java.util.UUID;
@@ -12,8 +13,10 @@ import java.util.function.Consumer;
  * the next event about it is read.
  *
  * <pre>
- * sent ─ granted ─► the caller gets the lock
- *   ▲ ├─ granted, but its time is over ─► released, and sent again
+ * held back by {@link LongQueues} or {@link NewSessions}, if at all
+ *   ▲ ▼
+ *   │ sent ─ granted ─► the caller gets the lock
+ *   │ ├─ granted, but its time is over ─► released, and sent again
  *   └─┴─ rejected, and time is left to wait
  *        rejected, interrupted, no response ─► an exception, and whatever may be held is released
  * </pre>
@@ -24,28 +27,40 @@ final class Acquiring<T> {
     T create(Grant grant, Moment sentAt, Message response);
   }
 
+  /** The order in which the client's acquires were made. */
+  final long sequence;
+
+  private final Keeper keeper;
   private final Connection connection;
   private final Call call;
   private final Claim session;
   private final Factory<T> factory;
   private final Consumer<T> discard;
   private final Outcome<T> outcome;
-  private T created;
+  private volatile T created;
   private boolean isDelivered;
+
+  /** Whether the current token has had a response or an event. */
+  private boolean hasResponse;
+
+  /** Ends a pause, or the wait in a local queue. */
+  private EventLoop.Timer timer;
 
   /**
    * An empty name opens a session. {@code session} is null unless the lock is bound to one. {@code
    * discard} releases a result whose caller has left.
    */
   Acquiring(
-      Connection connection,
+      Keeper keeper,
       String name,
       Map<String, Object> fields,
       long waitMs,
       Claim session,
       Factory<T> factory,
       Consumer<T> discard) {
-    this.connection = connection;
+    this.keeper = keeper;
+    this.connection = keeper.connection;
+    this.sequence = keeper.acquires.incrementAndGet();
     this.session = session;
     this.factory = factory;
     this.discard = discard;
@@ -58,22 +73,132 @@ final class Acquiring<T> {
     call.fields = fields;
     call.waitUntil = waitMs > 0 ? now() + waitMs : 0;
     call.handler = this::done;
+    call.accepted = this::queued;
     outcome = new Outcome<>(call.giveUpAt);
   }
 
+  String name() {
+    return call.name;
+  }
+
+  /** Runs on the caller's thread. */
   T await() {
     return connection.await(call, outcome, () -> start(0));
   }
 
+  /** Starts one of a group's acquires, whose caller then asks for the {@link #result}. */
+  void startInBatch(boolean isAlone) {
+    call.failsAtRateLimit = !isAlone;
+    connection.guard(call, () -> start(0));
+  }
+
+  /** Runs on the caller's thread. */
+  T result() {
+    return outcome.awaitInterruptibly(this::cancel);
+  }
+
+  /**
+   * Returns what was granted so far, or null, and has a later grant discarded. It runs on the
+   * caller's thread, and needs no memory.
+   */
+  T leave() {
+    outcome.settle(null, null);
+    return created;
+  }
+
+  /** Any thread may call it. */
+  void cancel(HoldfastException reason) {
+    outcome.settle(null, reason);
+    connection.loop.post(() -> connection.fail(call, reason));
+  }
+
+  /** Keeps the call open without sending it. */
+  void hold() {
+    call.isHeldBack = true;
+    if (session != null) {
+      session.locks.heldBack.add(call);
+    }
+    connection.submit(call);
+  }
+
+  /** Like {@link #hold}, and fails with this error when the wait is over. */
+  void holdUntilItsEnd(HoldfastException error) {
+    holdFor(call.waitUntil - now(), () -> connection.fail(call, error));
+  }
+
+  void leaveLocalQueue() {
+    connection.guard(call, this::submit);
+  }
+
+  void send() {
+    stopHolding();
+    connection.guard(call, () -> connection.submit(call));
+  }
+
   private void start(long pauseMs) {
-    if (hasSessionEnded() && !connection.isClosed()) {
-      outcome.settle(
-          null, new HoldfastException("session_ended", "The session has ended", false, null));
+    if (!beginAttempt()) {
       return;
+    }
+    if (pauseMs > 0) {
+      holdFor(pauseMs, this::enqueue);
+    } else {
+      enqueue();
+    }
+  }
+
+  /** Returns false if the acquire has ended instead. */
+  private boolean beginAttempt() {
+    if (connection.isClosed() || hasSessionEnded()) {
+      outcome.settle(
+          null,
+          connection.isClosed() ? HoldfastException.closed() : HoldfastException.sessionEnded());
+    }
+    if (outcome.isSettled()) {
+      return false;
     }
     call.token = UUID.randomUUID().toString();
     call.sends = 0;
-    connection.submit(call, pauseMs);
+    hasResponse = false;
+    return true;
+  }
+
+  private void enqueue() {
+    if (call.waitUntil == 0 || keeper.longQueues.admits(this)) {
+      submit();
+    }
+  }
+
+  private void submit() {
+    if (session == null) {
+      send();
+    } else {
+      keeper.newSessions.submit(this, session.locks.progress);
+    }
+  }
+
+  private void holdFor(long ms, Runnable next) {
+    timer = connection.loop.after(ms, () -> connection.guard(call, next));
+    hold();
+  }
+
+  private void stopHolding() {
+    connection.loop.cancel(timer);
+    if (call.isHeldBack && session != null) {
+      session.locks.heldBack.remove(call);
+    }
+    call.isHeldBack = false;
+  }
+
+  private void queued() {
+    reportToSession(true);
+    keeper.longQueues.remove(this, true);
+  }
+
+  private void reportToSession(boolean isResponse) {
+    if (session != null && !hasResponse) {
+      hasResponse = isResponse;
+      keeper.newSessions.remove(this, session.locks.progress, isResponse);
+    }
   }
 
   private boolean hasSessionEnded() {
@@ -81,6 +206,13 @@ final class Acquiring<T> {
   }
 
   private void done(Message response, HoldfastException error) {
+    stopHolding();
+    reportToSession(response.status() != 0);
+    if (response.code().equals("queue_full") && now() < call.waitUntil) {
+      waitLocally(response, error);
+      return;
+    }
+    keeper.longQueues.remove(this, error == null);
     if (created != null) {
       // The task that was handing over the grant has failed.
       outcome.settle(null, error);
@@ -92,6 +224,17 @@ final class Acquiring<T> {
       start(Limits.BACKOFF_MIN_MS);
     } else {
       rejected(response, error);
+    }
+  }
+
+  private void waitLocally(Message response, HoldfastException error) {
+    if (call.isUnaccountedFor(response)) {
+      abandon();
+    }
+    if (beginAttempt()) {
+      keeper.longQueues.rejected(this, error);
+    } else {
+      keeper.longQueues.remove(this, false);
     }
   }
 
@@ -128,7 +271,7 @@ final class Acquiring<T> {
     if (call.isUnaccountedFor(response)) {
       abandon();
     }
-    // The service ends a long wait that was not continued in time. A full queue may shrink.
+    // The service ends a long wait that was not continued in time. A quota may get room.
     boolean isHeld = response.code().equals("lock_held") || response.code().equals("wait_timeout");
     long pauseMs =
         isHeld

@@ -27,6 +27,15 @@ final class Call {
   Map<String, Object> fields = Map.of();
   Handler handler;
 
+  /** Runs whenever the service has queued the wait, or has put the watch in place. */
+  Runnable accepted = () -> {};
+
+  /** Whether the call is open, so that it can time out or fail, but must not be sent yet. */
+  boolean isHeldBack;
+
+  /** Whether "rate_limited" is a final response. */
+  boolean failsAtRateLimit;
+
   /** 0 if the call does not wait. */
   long waitUntil;
 
@@ -54,8 +63,8 @@ final class Call {
   /** Whether the last copy has had no response or event. */
   boolean isInFlight;
 
-  /** The time since the last copy was sent, counted in ticks. */
-  long inFlightMs;
+  /** When the last copy was sent, in the time that {@link Leaving} counts in ticks. */
+  long sentAtTickMs;
 
   int retries;
   long resendAt = NEVER;

@@ -1,6 +1,8 @@
 package dev.holdfast;
 
+import dev.holdfast.internal.Daemons;
 import dev.holdfast.internal.Limits;
+import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicReference;
@@ -42,7 +44,10 @@ final class Claim {
   private final Thread acquirer;
 
   /** Null unless this is a session. */
-  private final SessionLocks locks;
+  final SessionLocks locks;
+
+  /** Null unless the lock is one of a group. */
+  private volatile Claims group;
 
   private final AtomicReference<End> end = new AtomicReference<>();
   private final Queue<LossObservers> observers = new ConcurrentLinkedQueue<>();
@@ -95,7 +100,7 @@ final class Claim {
     long leftMs = session == null ? ownMs : Math.min(ownMs, session.msLeft());
     if (leftMs <= 0 && end.get() == null) {
       String reason = ownMs <= 0 ? "expired" : "session_ended";
-      if (end.compareAndSet(null, endFor(reason))) {
+      if (endWith(endFor(reason))) {
         connection.loop.post(() -> lose(reason));
       }
     }
@@ -111,9 +116,17 @@ final class Claim {
 
   /** Like {@link #error}, but null if the holder ended the claim itself. */
   LockLostException loss() {
-    return msLeft() > 0 || RELEASED.equals(end.get()) || DETACHED.equals(end.get())
-        ? null
-        : error();
+    return msLeft() == 0 && isLost() ? error() : null;
+  }
+
+  /** From now on, the claim reports its deadline and its end to the group. */
+  void join(Claims claims) {
+    group = claims;
+    if (end.get() != null) {
+      claims.ended(this, isLost());
+    } else if (!followsSession) {
+      claims.setDeadline(this, deadline);
+    }
   }
 
   void addObservers(LossObservers more) {
@@ -125,9 +138,23 @@ final class Claim {
     return isObserved || (!acquirer.equals(closer) && acquirer.isAlive());
   }
 
-  void signalLoss(String reason) {
-    end.compareAndSet(null, endFor(reason));
-    observers.forEach(LossObservers::signal);
+  /** Each signal wakes a thread, which for a large session would hold up the loop for seconds. */
+  static void signalLosses(List<Claim> claims, String reason) {
+    claims.forEach(claim -> claim.endWith(claim.endFor(reason)));
+    if (claims.stream().anyMatch(claim -> claim.isObserved)) {
+      Daemons.runDespiteFullHeap(() -> claims.forEach(Claim::signalObservers));
+    }
+  }
+
+  private void signalLoss(String reason) {
+    endWith(endFor(reason));
+    signalObservers();
+  }
+
+  private void signalObservers() {
+    if (isLost()) {
+      observers.forEach(LossObservers::signal);
+    }
   }
 
   void lose(String reason) {
@@ -143,7 +170,7 @@ final class Claim {
 
   /** Unless {@code keepMs} is 0, a claim that is still held gets a last renewal instead. */
   void release(long keepMs, Outcome<Void> outcome) {
-    boolean wasHeld = msLeft() > 0 && end.compareAndSet(null, RELEASED);
+    boolean wasHeld = msLeft() > 0 && endWith(RELEASED);
     // After a close the JVM may exit next, so that release is awaited too.
     if (!needsRelease || !(wasHeld || end.get().reason().equals("closed"))) {
       discard();
@@ -167,7 +194,7 @@ final class Claim {
     } else {
       grant.release(done);
     }
-    needsRelease = false;
+    skipRelease();
     stopRenewing();
   }
 
@@ -175,15 +202,30 @@ final class Claim {
   void discard() {
     if (needsRelease) {
       grant.abandon(Limits.RELEASE_RETRY_MS);
-      needsRelease = false;
+      skipRelease();
     }
     stopRenewing();
+  }
+
+  /** Leaves a session's lock to the session's end, unless that would start a lock delay. */
+  void discardAtClose() {
+    if (session == null || grant.hasLockDelay) {
+      discard();
+    }
+  }
+
+  /** A request that ends the claim is on its way, so it needs no other. */
+  void skipRelease() {
+    needsRelease = false;
+    if (locks != null) {
+      locks.releasedTogether();
+    }
   }
 
   void detach(Outcome<Handle> outcome) {
     if (outcome.isSettled()) {
       return;
-    } else if (msLeft() == 0 || !end.compareAndSet(null, DETACHED)) {
+    } else if (msLeft() == 0 || !endWith(DETACHED)) {
       outcome.settle(null, error());
       return;
     }
@@ -208,7 +250,7 @@ final class Claim {
   void recovered() {
     renewals.recovered();
     if (!followsSession) {
-      expiry.set(deadline);
+      expireAt(deadline);
     }
     if (isDropped || RELEASED.equals(end.get()) || DETACHED.equals(end.get())) {
       drop();
@@ -231,7 +273,7 @@ final class Claim {
 
   void discardIfDropped() {
     if (isDropped) {
-      end.compareAndSet(null, RELEASED);
+      endWith(RELEASED);
       discard();
     }
   }
@@ -239,14 +281,14 @@ final class Claim {
   /** Limits the deadline, because the service may set this TTL at any moment from now on. */
   void expectTtl(long expectedMs) {
     deadline = deadline.orEarlier(Moment.now().deadline(expectedMs));
-    expiry.set(deadline);
+    expireAt(deadline);
   }
 
   /** Gives a lock its session's deadline, unless its own has passed. */
   void followSession() {
     if (deadline.msLeft() > 0) {
       followsSession = true;
-      expiry.cancel();
+      expireAt(null);
     }
   }
 
@@ -263,7 +305,7 @@ final class Claim {
       deadline = promised;
     }
     renewedAt = Math.max(renewedAt, sentAt.monotonicMs());
-    expiry.set(deadline);
+    expireAt(deadline);
     renewals.scheduleAfter(response);
     if (locks != null) {
       locks.renewed(sentAt);
@@ -271,7 +313,7 @@ final class Claim {
   }
 
   void stopRenewing() {
-    expiry.cancel();
+    expireAt(null);
     renewals.stop();
     if (session != null) {
       session.locks.remove(this);
@@ -280,6 +322,33 @@ final class Claim {
     }
     // This comes last, so that a recovery finds the claim if a step above fails.
     keeper.remove(this);
+  }
+
+  /** With null, the claim has no deadline of its own any more. */
+  private void expireAt(Moment moment) {
+    if (moment == null) {
+      expiry.cancel();
+    } else {
+      expiry.set(moment);
+    }
+    if (group != null) {
+      group.setDeadline(this, moment);
+    }
+  }
+
+  /** Returns false if the claim had ended before. */
+  private boolean endWith(End first) {
+    boolean isFirst = end.compareAndSet(null, first);
+    if (group != null) {
+      group.ended(this, isLost());
+    }
+    return isFirst;
+  }
+
+  /** The claim must have ended. */
+  private boolean isLost() {
+    String reason = end.get().reason();
+    return !reason.equals(RELEASED.reason()) && !reason.equals(DETACHED.reason());
   }
 
   private End endFor(String reason) {

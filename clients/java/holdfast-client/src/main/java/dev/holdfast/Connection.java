@@ -6,11 +6,12 @@ import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
+import java.util.ArrayDeque;
 import java.util.HashSet;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Queue;
 import java.util.Set;
 import java.util.function.Function;
 
@@ -47,6 +48,9 @@ final class Connection implements Dialer.Listener {
     /** A task has failed halfway, and the link was dropped. */
     void recovered();
 
+    /** All open calls have failed, because the client closes or every server rejects it. */
+    void failed(HoldfastException error);
+
     /** The client has given up its cluster, and with it all locks. */
     void startedOver();
   }
@@ -59,7 +63,7 @@ final class Connection implements Dialer.Listener {
   private final Listener listener;
   private final Dialer dialer;
   private final Leaving leaving;
-  private final Map<Long, Call> open = new LinkedHashMap<>();
+  private final OpenCalls open = new OpenCalls();
   private final Set<Link> replaced = new HashSet<>();
   private long lastId = Link.UNUSED_ID;
 
@@ -114,11 +118,11 @@ final class Connection implements Dialer.Listener {
 
   void submit(Call call, long pauseMs) {
     if (isClosed && !call.outlivesClose) {
-      call.handler.done(NO_RESPONSE, HoldfastException.closed());
+      finish(call, NO_RESPONSE, HoldfastException.closed());
       return;
     } else if (pauseMs > 0) {
       register(call);
-      call.resendAt = now() + pauseMs;
+      open.resendAt(call, now() + pauseMs);
     } else {
       send(call);
     }
@@ -129,11 +133,13 @@ final class Connection implements Dialer.Listener {
   }
 
   void forget(Call call) {
-    open.remove(call.id);
+    if (open.remove(call)) {
+      leaving.forget(call);
+    }
   }
 
   boolean isOpen(Call call) {
-    return open.containsKey(call.id);
+    return open.get(call.id) != null;
   }
 
   /** Sends a request that concerns only the current socket, and ignores the response. */
@@ -175,8 +181,7 @@ final class Connection implements Dialer.Listener {
   private void register(Call call) {
     forget(call);
     call.id = ++lastId;
-    call.resendAt = Call.NEVER;
-    open.put(call.id, call);
+    open.add(call);
   }
 
   private void send(Call call) {
@@ -184,18 +189,18 @@ final class Connection implements Dialer.Listener {
     if (link == null) {
       dialer.start();
       return;
-    } else if (!link.flow.admits(call)) {
+    } else if (call.isHeldBack || !link.flow.admits(call)) {
       return;
     }
     call.sentAt = Moment.now();
     call.isInFlight = true;
-    call.inFlightMs = 0;
     if (call.sends++ == 0) {
       call.firstSentAt = call.sentAt.monotonicMs();
     }
+    leaving.sent(call);
     long waitMs = Math.min(call.waitUntil - call.sentAt.monotonicMs(), Limits.WAIT_MAX_MS);
     if (waitMs > settings.continueAfterMs()) {
-      call.resendAt = now() + settings.continueAfterMs();
+      open.resendAt(call, now() + settings.continueAfterMs());
     }
     link.send(call.toRequest(waitMs, link.knowsSentOnce));
   }
@@ -216,7 +221,12 @@ final class Connection implements Dialer.Listener {
   }
 
   private void resend(Call call) {
-    loop.guard(() -> send(call), () -> abort(call));
+    guard(call, () -> send(call));
+  }
+
+  /** Runs a step of the call, which ends if the step fails halfway. */
+  void guard(Call call, Runnable step) {
+    loop.guard(step, () -> abort(call));
   }
 
   /** Ends a call whose task has failed halfway. Its handler may have begun to run before. */
@@ -234,15 +244,11 @@ final class Connection implements Dialer.Listener {
     leaving.stop();
     dropLink();
     loop.repair();
+    open.recovered();
     listener.recovered();
     if (hasCalls()) {
       dialer.start();
     }
-  }
-
-  /** Returns a copy, because handlers submit and forget calls. */
-  private List<Call> calls() {
-    return List.copyOf(open.values());
   }
 
   private void dispatch(Message message) {
@@ -268,6 +274,7 @@ final class Connection implements Dialer.Listener {
         || (call.op.equals("watch") && (isSuccess || message.code().equals("cancelled")))) {
       call.retries = 0;
       call.rejection = null;
+      call.accepted.run();
     } else if (isSuccess || !retry(call, message)) {
       finish(call, message, isSuccess ? null : message.toException());
     }
@@ -276,8 +283,9 @@ final class Connection implements Dialer.Listener {
   /** Schedules another copy if the error concerns the server and not the call. */
   private boolean retry(Call call, Message response) {
     String code = response.code();
+    boolean isThrottled = code.equals("rate_limited") && !call.failsAtRateLimit;
     // A wait is "cancelled" when a late copy from an earlier link replaces it.
-    if (response.status() <= 502 && !code.equals("rate_limited") && !code.equals("cancelled")) {
+    if (response.status() <= 502 && !isThrottled && !code.equals("cancelled")) {
       return false;
     }
     long leftMs = call.giveUpAt - now();
@@ -290,7 +298,7 @@ final class Connection implements Dialer.Listener {
       return false;
     }
     call.rejection = response.toException();
-    call.resendAt = now() + pauseMs;
+    open.resendAt(call, now() + pauseMs);
     Log.write(Level.DEBUG, "Retrying " + call.op + " after " + call.rejection.getMessage());
     return true;
   }
@@ -305,8 +313,7 @@ final class Connection implements Dialer.Listener {
   @Override
   public long pauseMaxMs() {
     long longestMs = Math.max(Limits.RETRY_MIN_MS, lockMsLeft / 3);
-    boolean isUrgent = open.values().stream().anyMatch(Call::needsShortPauses);
-    return isUrgent ? Math.min(longestMs, Limits.BACKOFF_WAITING_MAX_MS) : longestMs;
+    return open.needShortPauses() ? Math.min(longestMs, Limits.BACKOFF_WAITING_MAX_MS) : longestMs;
   }
 
   @Override
@@ -321,7 +328,7 @@ final class Connection implements Dialer.Listener {
     quietMs = 0;
     trouble = null;
     found.start(messages -> received(found, messages), error -> disconnected(found, error));
-    calls().forEach(this::resend);
+    open.all().forEach(this::resend);
     listener.linked();
   }
 
@@ -337,7 +344,8 @@ final class Connection implements Dialer.Listener {
   @Override
   public void rejected(HoldfastException error) {
     replaceLink(null);
-    calls().forEach(call -> fail(call, error));
+    open.all().forEach(call -> fail(call, error));
+    listener.failed(error);
   }
 
   @Override
@@ -359,21 +367,27 @@ final class Connection implements Dialer.Listener {
     link = next;
     if (old != null) {
       replaced.add(old);
-      loop.after(Limits.OVERLAP_MS, () -> retire(old, next));
+      Queue<Call> moving = new ArrayDeque<>(open.all());
+      loop.after(Limits.OVERLAP_MS, () -> retire(old, next, moving));
     }
   }
 
   /** Closes a replaced link once the next one has queued its waits. */
-  private void retire(Link old, Link next) {
-    boolean hasMovingWaits =
-        open.values().stream()
-            .anyMatch(call -> call.waitUntil > 0 && call.sends > 1 && call.isUnconfirmed());
-    if (next != null && next == link && (hasMovingWaits || next.flow.hasBacklog())) {
-      loop.after(Limits.OVERLAP_MS, () -> retire(old, next));
+  private void retire(Link old, Link next, Queue<Call> moving) {
+    boolean hasBacklog = next != null && next.flow.hasBacklog();
+    while (!hasBacklog && !moving.isEmpty() && !isMovingWait(moving.element())) {
+      moving.remove();
+    }
+    if (next != null && next == link && !moving.isEmpty()) {
+      loop.after(Limits.OVERLAP_MS, () -> retire(old, next, moving));
     } else {
       replaced.remove(old);
       old.close();
     }
+  }
+
+  private boolean isMovingWait(Call call) {
+    return isOpen(call) && call.waitUntil > 0 && call.sends > 1 && call.isUnconfirmed();
   }
 
   private void received(Link from, List<Message> messages) {
@@ -435,15 +449,11 @@ final class Connection implements Dialer.Listener {
     if (lockMsLeft < Limits.TICK_MS) {
       scheduleTick(Math.max(0, now + lockMsLeft - now()));
     }
-    for (Call call : calls()) {
+    for (Call call : open.takeDue(now)) {
       if (now >= call.giveUpAt) {
         fail(call, timeoutOf(call));
       } else if (now >= call.resendAt && isOpen(call)) {
         resend(call);
-      }
-      call.inFlightMs += elapsedMs;
-      if (link != null && call.isRenewal() && call.sends > 0 && isOpen(call)) {
-        leaving.checkRenewal(link, call);
       }
     }
     if (trouble != null && now >= warnAt && hasCalls()) {
@@ -458,7 +468,7 @@ final class Connection implements Dialer.Listener {
     if (hasCalls() || lockMsLeft < Limits.FOREVER_MS) {
       idleAt = now + Limits.LINGER_MS;
       if (link != null) {
-        leaving.checkDelays(link, open.values());
+        leaving.checkCalls(link, elapsedMs);
         checkLink(elapsedMs);
       }
     } else if (isClosed || now > idleAt) {
@@ -495,9 +505,10 @@ final class Connection implements Dialer.Listener {
 
   void beginClosing() {
     isClosed = true;
-    calls().stream()
+    open.all().stream()
         .filter(call -> !call.outlivesClose)
         .forEach(call -> fail(call, HoldfastException.closed()));
+    listener.failed(HoldfastException.closed());
   }
 
   /** Lets all threads end. A later release connects again, for as long as it takes. */
@@ -505,6 +516,6 @@ final class Connection implements Dialer.Listener {
     rest();
     failures.flush();
     loop.cancelAll();
-    calls().forEach(call -> fail(call, HoldfastException.closed()));
+    open.all().forEach(call -> fail(call, HoldfastException.closed()));
   }
 }

@@ -16,6 +16,7 @@ final class Grant {
   /** Null unless the lock is bound to a session. */
   final Claim session;
 
+  final boolean hasLockDelay;
   private final boolean wasSentOnce;
 
   Grant(Connection connection, Call call, Claim session, boolean wasSentOnce) {
@@ -23,6 +24,7 @@ final class Grant {
     this.name = call.name;
     this.token = call.token;
     this.session = session;
+    this.hasLockDelay = call.fields.get("lockDelayMs") instanceof Long ms && ms > 0;
     this.wasSentOnce = wasSentOnce;
   }
 

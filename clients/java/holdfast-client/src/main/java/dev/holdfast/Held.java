@@ -11,13 +11,13 @@ import java.util.concurrent.CompletableFuture;
  * lost it stays lost. It belongs to no thread, and is thread-safe.
  */
 public abstract class Held implements AutoCloseable {
-  private final List<Claim> claims;
+  private final Claims claims;
   private final LossObservers observers;
 
-  Held(List<Claim> claims) {
-    this.claims = claims;
+  Held(List<Claim> all) {
+    claims = new Claims(all);
     observers = new LossObservers(claims);
-    claims.forEach(claim -> claim.addObservers(observers));
+    all.forEach(claim -> claim.addObservers(observers));
   }
 
   /**
@@ -28,7 +28,7 @@ public abstract class Held implements AutoCloseable {
    * affected. Keep a reference to a future that you combine with others, as with {@code anyOf}.
    */
   public CompletableFuture<LockLostException> lost() {
-    claims.forEach(claim -> claim.isObserved = true);
+    claims.observe();
     return observers.add();
   }
 
@@ -49,12 +49,8 @@ public abstract class Held implements AutoCloseable {
 
   /** Returns for how long it can be trusted without another renewal, or zero. */
   public Duration remaining() {
-    long leastMs = Limits.FOREVER_MS;
-    for (Claim claim : claims) {
-      claim.isObserved = true;
-      leastMs = Math.min(leastMs, claim.msLeft());
-    }
-    return Duration.ofMillis(leastMs);
+    claims.observe();
+    return Duration.ofMillis(claims.msLeft());
   }
 
   /** Returns whether it can be trusted now. This reads the clock, and sends no request. */
@@ -65,7 +61,7 @@ public abstract class Held implements AutoCloseable {
   /** Throws {@link LockLostException} unless {@link #isHeld}. */
   public void assertHeld() {
     if (!isHeld()) {
-      throwIfEnded(claims);
+      claims.throwIfEnded();
     }
   }
 
@@ -82,7 +78,7 @@ public abstract class Held implements AutoCloseable {
   void keepFor(Duration time) {
     if (time.isZero()) {
       release();
-    } else if (claims.get(0).session != null) {
+    } else if (claims.all.get(0).session != null) {
       throw HoldfastException.sessionBound("kept");
     } else {
       end(Checks.millis("keep", time, Limits.TTL_MIN_MS, Limits.TTL_MAX_MS));
@@ -91,9 +87,9 @@ public abstract class Held implements AutoCloseable {
 
   private void end(long keepMs) {
     try {
-      awaitAll(beginRelease(claims, keepMs));
+      awaitAll(beginRelease(claims.all, keepMs));
     } catch (OutOfMemoryError e) {
-      drop(claims);
+      drop(claims.all);
       throw e;
     }
   }
@@ -120,11 +116,11 @@ public abstract class Held implements AutoCloseable {
   }
 
   void warn(String warning) {
-    claims.get(0).grant.connection.warn(warning);
+    claims.all.get(0).grant.connection.warn(warning);
   }
 
   /** Has the next tick release the claims. It needs no memory, which an iterator would. */
-  static void drop(List<Claim> claims) {
+  private static void drop(List<Claim> claims) {
     for (int i = 0; i < claims.size(); i++) {
       claims.get(i).drop();
     }

@@ -89,6 +89,10 @@ public class HoldfastException extends RuntimeException implements Cloneable {
     }
   }
 
+  static HoldfastException sessionEnded() {
+    return new HoldfastException("session_ended", "The session has ended", false, null);
+  }
+
   static HoldfastException closed() {
     return new HoldfastException("closed", "The client was closed", false, null);
   }

@@ -4,6 +4,7 @@ import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
@@ -11,6 +12,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import java.util.function.Predicate;
@@ -20,10 +22,13 @@ final class Keeper implements Connection.Listener {
   final Connection connection;
   final Watches watches;
   final OpenLeases leases;
+  final LongQueues longQueues;
+  final NewSessions newSessions;
+  final AtomicLong acquires = new AtomicLong();
   final Schedule expiries = new Schedule();
   final Schedule renewals = new Schedule();
 
-  /** The observers that have enough futures to be worth a tick. Any thread may add to it. */
+  /** The observers with many futures, which get the ticks in turn. Any thread may add to it. */
   final Queue<LossObservers> crowdedObservers = new ConcurrentLinkedQueue<>();
 
   /** Whether {@link Claim#drop} was called since the last tick. */
@@ -47,12 +52,14 @@ final class Keeper implements Connection.Listener {
     connection = new Connection(settings, this);
     watches = new Watches(connection);
     leases = new OpenLeases(connection.loop);
+    longQueues = new LongQueues(connection.loop);
+    newSessions = new NewSessions(connection.loop);
     // A class that is first used while the heap is full may stay unusable for good.
     Log.initialize();
   }
 
-  /** Runs on the caller's thread, like {@code wrap}. An empty name opens a session. */
-  <T> T acquire(String name, Terms terms, Function<Claim, T> wrap) {
+  /** Prepares an acquire, on the caller's thread. An empty name opens a session. */
+  Acquiring<Claim> acquiring(String name, Terms terms) {
     Thread caller = Thread.currentThread();
     Acquiring.Factory<Claim> keep =
         (grant, sentAt, response) -> {
@@ -60,16 +67,13 @@ final class Keeper implements Connection.Listener {
           return new Claim(this, grant, Limits.FOREVER_MS, renewUntil, caller)
               .begin(sentAt, response);
         };
-    Claim claim =
-        new Acquiring<>(
-                connection,
-                name,
-                terms.fields(),
-                terms.waitMs(),
-                terms.session(),
-                keep,
-                Claim::discard)
-            .await();
+    return new Acquiring<>(
+        this, name, terms.fields(), terms.waitMs(), terms.session(), keep, Claim::discard);
+  }
+
+  /** Runs on the caller's thread, like {@code wrap}. */
+  <T> T acquire(String name, Terms terms, Function<Claim, T> wrap) {
+    Claim claim = acquiring(name, terms).await();
     try {
       return wrap.apply(claim);
     } catch (OutOfMemoryError e) {
@@ -135,7 +139,13 @@ final class Keeper implements Connection.Listener {
       hasDropped = false;
       List.copyOf(claims.values()).forEach(Claim::discardIfDropped);
     }
-    crowdedObservers.removeIf(observers -> !observers.tick());
+    LossObservers crowded = crowdedObservers.peek();
+    if (crowded != null) {
+      if (crowded.tick()) {
+        crowdedObservers.add(crowded);
+      }
+      crowdedObservers.remove();
+    }
     Moment now = Moment.now();
     renewals.run(now);
     return expiries.run(now);
@@ -147,6 +157,11 @@ final class Keeper implements Connection.Listener {
   }
 
   @Override
+  public void failed(HoldfastException error) {
+    watches.endAll(error);
+  }
+
+  @Override
   public void startedOver() {
     List.copyOf(claims.values()).forEach(claim -> claim.lose("not_held"));
     watches.startedOver();
@@ -155,6 +170,7 @@ final class Keeper implements Connection.Listener {
   @Override
   public void recovered() {
     claims.values().forEach(Claim::recovered);
+    longQueues.recovered();
     if (closingStep != null) {
       connection.loop.cancel(closingTimer);
       closingTimer = connection.loop.after(0, closingStep);
@@ -192,20 +208,29 @@ final class Keeper implements Connection.Listener {
     // The newest come first, so a session ends after its locks.
     List<Claim> all = new ArrayList<>(claims.values());
     Collections.reverse(all);
-    List<Claim> awaited = all.stream().filter(isAwaited).toList();
-    all.forEach(claim -> claim.signalLoss("closed"));
+    Queue<Claim> awaited = new ArrayDeque<>(all.stream().filter(isAwaited).toList());
+    Claim.signalLosses(all, "closed");
     connection.beginClosing();
     poll(
-        () -> awaited.stream().anyMatch(claim -> claims.containsKey(claim.grant.token)),
+        () -> anyLeft(awaited, claim -> claims.containsKey(claim.grant.token)),
         EventLoop.now() + graceMs,
         () -> {
-          all.forEach(release ? Claim::discard : Claim::stopRenewing);
+          all.forEach(release ? Claim::discardAtClose : Claim::stopRenewing);
           next.run();
         });
   }
 
   private void awaitLeases(Thread closer, long giveUpAt) {
-    poll(() -> leases.areInUse(closer), giveUpAt, this::awaitResponses);
+    Queue<Lease> awaited = leases.inUse();
+    poll(() -> anyLeft(awaited, lease -> lease.isInUse(closer)), giveUpAt, this::awaitResponses);
+  }
+
+  /** Drops the first items while they are done, so that no later poll visits them again. */
+  private static <T> boolean anyLeft(Queue<T> items, Predicate<T> isBusy) {
+    while (!items.isEmpty() && !isBusy.test(items.element())) {
+      items.remove();
+    }
+    return !items.isEmpty();
   }
 
   private void awaitResponses() {

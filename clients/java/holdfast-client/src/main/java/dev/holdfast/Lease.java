@@ -62,7 +62,7 @@ public final class Lease {
         (grant, sentAt, response) -> new Lease(keeper, grant, response, durationMs);
     try {
       return Optional.of(
-          new Acquiring<>(connection, Checks.name(name), fields, 0, null, factory, Lease::expire)
+          new Acquiring<>(keeper, Checks.name(name), fields, 0, null, factory, Lease::expire)
               .await());
     } catch (LockHeldException e) {
       return Optional.empty();
@@ -131,7 +131,7 @@ public final class Lease {
   }
 
   boolean isInUse(Thread closer) {
-    return !isOver() && !holder.equals(closer) && holder.isAlive();
+    return unlocking == null && !isOver() && !holder.equals(closer) && holder.isAlive();
   }
 
   void warn(String event) {

@@ -5,7 +5,6 @@ import static dev.holdfast.internal.EventLoop.now;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
-import java.util.Collection;
 import java.util.Set;
 
 /** Decides when to look for another server although the link responds. It runs on the loop. */
@@ -30,6 +29,18 @@ final class Leaving {
   private long lastDelayAt;
   private long overloadedAt = -Limits.FOREVER_MS;
 
+  /** The sum of the ticks' intervals, in which a pause of this process does not count. */
+  private long tickMs;
+
+  /** The renewals that were sent, by the time before which they can't be overdue. */
+  private final Timetable<Call> renewals = new Timetable<>();
+
+  /** The renewals in flight, by the start of the second half of their time. */
+  private final Timetable<Call> finishing = new Timetable<>();
+
+  /** The other calls in flight, by the {@code tickMs} before which they can't be delayed. */
+  private final Timetable<Call> others = new Timetable<>();
+
   Leaving(Dialer dialer, Settings settings) {
     this.dialer = dialer;
     hasOthers = settings.endpoints().size() > 1;
@@ -46,8 +57,30 @@ final class Leaving {
     cause = null;
   }
 
+  void sent(Call call) {
+    call.sentAtTickMs = tickMs;
+    if (call.isRenewal()) {
+      renewals.put(call, call.firstSentAt + overdueMs(call));
+      finishing.put(call, (call.firstSentAt + call.giveUpAt) / 2);
+    } else {
+      others.put(call, tickMs + patienceMs(call));
+    }
+  }
+
+  void forget(Call call) {
+    renewals.remove(call);
+    finishing.remove(call);
+    others.remove(call);
+  }
+
   /** Takes the code of a response, which is empty after a success. {@code call} may be null. */
   void responded(Link link, Call call, String code) {
+    if (call != null) {
+      forget(call);
+      if (call.isRenewal() && !code.isEmpty()) {
+        renewals.put(call, now());
+      }
+    }
     boolean isCutOff =
         CUT_OFF.contains(code) || (code.equals("internal") && call != null && call.isRenewal());
     if (code.isEmpty() && call == cause) {
@@ -68,12 +101,26 @@ final class Leaving {
     }
   }
 
+  /** Runs at each tick with a link. */
+  void checkCalls(Link link, long elapsedMs) {
+    tickMs += elapsedMs;
+    checkRenewals(link, now());
+    checkDelays(link);
+  }
+
   /** A server may hold a renewal for longer than its lock lasts, and still respond to pings. */
-  void checkRenewal(Link link, Call renewal) {
-    long waitedMs = now() - Math.max(renewal.firstSentAt, Math.max(link.openedAt, lastLeftAt));
-    if (waitedMs >= overdueMs(renewal) && !mustFinishHere(renewal)) {
-      // Even a single URL may lead to another process next time.
-      leave(link, renewal, "a renewal is overdue");
+  private void checkRenewals(Link link, long now) {
+    while (!dialer.isDialing() && renewals.firstTime() <= now) {
+      Call renewal = renewals.takeDue(now);
+      long overdueAt =
+          Math.max(renewal.firstSentAt, Math.max(link.openedAt, lastLeftAt)) + overdueMs(renewal);
+      if (!mustFinishHere(renewal)) {
+        renewals.put(renewal, Math.max(overdueAt, now + 1));
+        if (now >= overdueAt) {
+          // Even a single URL may lead to another process next time.
+          leave(link, renewal, "a renewal is overdue");
+        }
+      }
     }
   }
 
@@ -82,7 +129,7 @@ final class Leaving {
    * way. So each one doubles the client's patience, and a service that is slow everywhere can still
    * respond.
    */
-  void checkDelays(Link link, Collection<Call> calls) {
+  private void checkDelays(Link link) {
     // A move would only carry the load to the next server.
     if (now() - overloadedAt < Limits.OVERLOAD_MEMORY_MS) {
       return;
@@ -90,13 +137,18 @@ final class Leaving {
     if (now() - lastDelayAt > Limits.DELAY_MEMORY_MS) {
       delayMoves = 0;
     }
-    Call delayed = calls.stream().filter(this::isDelayed).findFirst().orElse(null);
-    if (delayed != null
-        && !dialer.isDialing()
-        && calls.stream().noneMatch(call -> call.isRenewal() && mustFinishHere(call))) {
-      delayMoves++;
-      lastDelayAt = now();
-      leave(link, delayed, "a response is overdue");
+    while (!dialer.isDialing() && finishing.firstTime() >= now() && others.firstTime() <= tickMs) {
+      Call call = others.takeDue(tickMs);
+      long leftMs = call.sentAtTickMs + (patienceMs(call) << delayMoves) - tickMs;
+      if (!mustFinishHere(call)) {
+        long untilResetMs = lastDelayAt + Limits.DELAY_MEMORY_MS - now();
+        others.put(call, tickMs + Math.max(1, Math.min(leftMs, untilResetMs)));
+        if (leftMs <= 0) {
+          delayMoves++;
+          lastDelayAt = now();
+          leave(link, call, "a response is overdue");
+        }
+      }
     }
   }
 
@@ -112,12 +164,8 @@ final class Leaving {
     }
   }
 
-  private boolean isDelayed(Call call) {
-    long patienceMs = Math.min(Limits.DELAY_MS, overdueMs(call)) << delayMoves;
-    return call.isInFlight
-        && call.inFlightMs >= patienceMs
-        && !call.isRenewal()
-        && !mustFinishHere(call);
+  private static long patienceMs(Call call) {
+    return Math.min(Limits.DELAY_MS, overdueMs(call));
   }
 
   private static long overdueMs(Call call) {

@@ -6,11 +6,11 @@ import static java.util.Objects.requireNonNull;
 import dev.holdfast.internal.Limits;
 import java.time.Duration;
 import java.util.Collection;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 
 /**
  * The options of an acquire. A request is immutable: each option returns a new one. Threads may
@@ -44,7 +44,7 @@ public final class LockRequest<T extends Held> {
   private record All(Keeper keeper, List<String> names) implements Target<LockGroup> {
     @Override
     public LockGroup acquire(Terms terms) {
-      return LockGroup.acquire(keeper, names, terms);
+      return new GroupAcquiring(keeper, names, terms).await();
     }
   }
 
@@ -62,7 +62,7 @@ public final class LockRequest<T extends Held> {
 
   static LockRequest<LockGroup> ofAll(Keeper keeper, Claim session, Collection<String> given) {
     List<String> names = given.stream().map(Checks::name).toList();
-    if (names.isEmpty() || Set.copyOf(names).size() < names.size()) {
+    if (names.isEmpty() || new HashSet<>(names).size() < names.size()) {
       throw badRequest("lockAll needs at least one name, and none twice");
     }
     return of(keeper, session, new All(keeper, names));

@@ -3,7 +3,6 @@ package dev.holdfast;
 import dev.holdfast.internal.Daemons;
 import dev.holdfast.internal.Limits;
 import java.lang.ref.WeakReference;
-import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -30,7 +29,7 @@ final class LossObservers {
     }
   }
 
-  private final List<Claim> claims;
+  private final Claims claims;
   private final Queue<Entry> entries = new ConcurrentLinkedQueue<>();
   private final AtomicLong added = new AtomicLong();
   private final AtomicBoolean isSweeping = new AtomicBoolean();
@@ -42,19 +41,16 @@ final class LossObservers {
   /** Only a sweep uses it. */
   private boolean getsTicks;
 
-  LossObservers(List<Claim> claims) {
+  /** All claims of a group may signal. */
+  private volatile boolean isSignalled;
+
+  LossObservers(Claims claims) {
     this.claims = claims;
   }
 
   /** Returns the loss of the first claim that is lost, or null. */
   LockLostException loss() {
-    for (Claim claim : claims) {
-      LockLostException loss = claim.loss();
-      if (loss != null) {
-        return loss;
-      }
-    }
-    return null;
+    return claims.loss();
   }
 
   LossFuture add() {
@@ -79,20 +75,18 @@ final class LossObservers {
     if (hasGarbage() && !isSweeping.get()) {
       Daemons.POOL.execute(this::sweep);
     }
-    return claims.stream().anyMatch(claim -> claim.msLeft() > 0);
+    return claims.msLeft() > 0;
   }
 
-  /** Completes the futures in the background. */
+  /** Completes the futures in the background. Those that are added later complete themselves. */
   void signal() {
-    if (!entries.isEmpty()) {
+    if (!isSignalled && !entries.isEmpty()) {
       Daemons.runDespiteFullHeap(this::completeAll);
+      isSignalled = true;
     }
   }
 
   private void completeAll() {
-    if (loss() == null) {
-      return;
-    }
     // Callbacks may block, so each future with dependents gets a thread.
     entries.removeIf(
         entry -> {
@@ -129,7 +123,7 @@ final class LossObservers {
       int kept = entries.size();
       canary = kept > 2 * Limits.RECENT_OBSERVERS ? next : null;
       if (canary != null && !getsTicks) {
-        getsTicks = claims.get(0).keeper.crowdedObservers.add(this);
+        getsTicks = claims.all.get(0).keeper.crowdedObservers.add(this);
       }
       // The more entries stay, the rarer the sweeps, so the cost per call is constant.
       sweepAt = newest + Math.max(Limits.RECENT_OBSERVERS, kept / 4);

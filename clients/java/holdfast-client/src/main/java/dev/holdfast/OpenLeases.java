@@ -7,7 +7,9 @@ import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
+import java.util.ArrayDeque;
 import java.util.HashSet;
+import java.util.Queue;
 import java.util.Set;
 
 /**
@@ -48,7 +50,12 @@ final class OpenLeases {
     updateHook();
   }
 
-  boolean areInUse(Thread closer) {
+  /** Returns a copy. */
+  Queue<Lease> inUse() {
+    return new ArrayDeque<>(inUse);
+  }
+
+  private boolean areInUse(Thread closer) {
     return inUse.stream().anyMatch(lease -> lease.isInUse(closer));
   }
 

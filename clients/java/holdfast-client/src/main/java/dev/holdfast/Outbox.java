@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
@@ -19,18 +20,34 @@ import java.util.Set;
  * order.
  */
 final class Outbox {
+  /** Gives a request an identity, because all pings are equal. */
+  private static final class Work {
+    final Map<String, Object> request;
+
+    Work(Map<String, Object> request) {
+      this.request = request;
+    }
+  }
+
   private static final Set<String> UPKEEP =
       Set.of("renew", "release", "downgrade", "session.keepalive", "session.end");
 
   private final List<Map<String, Object>> upkeep = new ArrayList<>();
-  private final Queue<Map<String, Object>> work = new ArrayDeque<>();
+  private final Set<Work> work = new LinkedHashSet<>();
+  private final Map<Object, Queue<Work>> workBySubject = new HashMap<>();
 
   /** The requests whose order is decided. */
   private final Queue<Map<String, Object>> next = new ArrayDeque<>();
 
   /** The ids must rise, except for those of pings. */
   void add(Map<String, Object> request) {
-    (isUpkeep(request) ? upkeep : work).add(request);
+    if (isUpkeep(request)) {
+      upkeep.add(request);
+    } else {
+      var added = new Work(request);
+      work.add(added);
+      workBySubject.computeIfAbsent(subjectOf(request), key -> new ArrayDeque<>(1)).add(added);
+    }
   }
 
   boolean isEmpty() {
@@ -42,7 +59,7 @@ final class Outbox {
     if (next.isEmpty()) {
       advanceUpkeep();
       for (int i = 0; i < Limits.FRAME_REQUESTS_MAX && !work.isEmpty(); i++) {
-        next.add(work.remove());
+        next.add(takeWork(subjectOf(work.iterator().next().request)));
       }
     }
     List<Map<String, Object>> frame = new ArrayList<>();
@@ -60,19 +77,31 @@ final class Outbox {
     if (upkeep.isEmpty()) {
       return;
     }
-    Map<Object, Long> lastIds = new HashMap<>();
-    upkeep.forEach(request -> lastIds.put(subjectOf(request), idOf(request)));
     List<Map<String, Object>> ordered = new ArrayList<>();
-    for (int left = work.size(); left > 0; left--) {
-      Map<String, Object> request = work.remove();
-      (idOf(request) < lastIds.getOrDefault(subjectOf(request), 0L) ? ordered : work).add(request);
-    }
     Set<Object> busy = new HashSet<>();
-    ordered.forEach(request -> busy.add(subjectOf(request)));
-    upkeep.forEach(request -> (busy.contains(subjectOf(request)) ? ordered : next).add(request));
+    for (Map<String, Object> request : upkeep) {
+      Object subject = subjectOf(request);
+      Queue<Work> same = workBySubject.get(subject);
+      while (same != null && !same.isEmpty() && idOf(same.element().request) < idOf(request)) {
+        ordered.add(takeWork(subject));
+        busy.add(subject);
+      }
+      (busy.contains(subject) ? ordered : next).add(request);
+    }
     upkeep.clear();
     ordered.sort(Comparator.comparingLong(Outbox::idOf));
     next.addAll(ordered);
+  }
+
+  /** Removes the oldest work on this lock or session. */
+  private Map<String, Object> takeWork(Object subject) {
+    Queue<Work> same = workBySubject.get(subject);
+    Work first = same.remove();
+    work.remove(first);
+    if (same.isEmpty()) {
+      workBySubject.remove(subject);
+    }
+    return first.request;
   }
 
   private static boolean isUpkeep(Map<String, Object> request) {

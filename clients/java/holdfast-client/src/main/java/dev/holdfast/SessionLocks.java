@@ -13,6 +13,11 @@ import java.util.Set;
 
 /** The locks that one session's keep-alives renew. It runs on the event loop. */
 final class SessionLocks {
+  final NewSessions.Progress progress = new NewSessions.Progress();
+
+  /** The acquires that wait in the client, so that the service can't end them with the session. */
+  final Set<Call> heldBack = new HashSet<>();
+
   private final Connection connection;
   private final Set<Claim> all = new HashSet<>();
 
@@ -43,8 +48,16 @@ final class SessionLocks {
     withoutEvents.addAll(all);
   }
 
+  /** The request that ends the session also releases its locks. */
+  void releasedTogether() {
+    all.forEach(Claim::skipRelease);
+  }
+
   void loseAll() {
-    List.copyOf(all).forEach(lock -> lock.lose("session_ended"));
+    List.copyOf(heldBack).forEach(call -> connection.fail(call, HoldfastException.sessionEnded()));
+    List<Claim> locks = List.copyOf(all);
+    Claim.signalLosses(locks, "session_ended");
+    locks.forEach(Claim::stopRenewing);
   }
 
   void renewed(Moment sentAt) {

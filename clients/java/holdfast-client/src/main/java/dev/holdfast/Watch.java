@@ -10,7 +10,6 @@ import java.util.concurrent.LinkedTransferQueue;
 
 /** The state of a lock now and after each change. A slow reader gets only the newest state. */
 public final class Watch implements AutoCloseable {
-  /** It stays open, so each new link sends it again. */
   final Call call;
 
   private final Keeper keeper;
@@ -19,8 +18,10 @@ public final class Watch implements AutoCloseable {
   private final BlockingQueue<Object> newest = new LinkedTransferQueue<>();
 
   // These belong to the event loop.
-  private long revision;
   private boolean hasEnded;
+
+  /** False while the call of an older watch of the name serves this one too. */
+  boolean needsCall = true;
 
   Watch(Keeper keeper, String name) {
     this.keeper = keeper;
@@ -54,28 +55,16 @@ public final class Watch implements AutoCloseable {
         () -> end(new HoldfastException("closed", "The watch was closed", false, null)));
   }
 
-  void changed(Message state) {
-    // After a reconnect the state arrives again, perhaps from a server that is slightly behind.
-    if (state.number("revision") >= revision) {
-      revision = state.number("revision");
-      replace(state);
-    }
-  }
-
-  /** The revisions of two clusters can't be compared. */
-  void forgetRevision() {
-    revision = 0;
-  }
-
   void end(HoldfastException error) {
     if (!hasEnded) {
-      replace(error);
+      put(error);
       hasEnded = true;
       keeper.watches.remove(this);
     }
   }
 
-  private void replace(Object item) {
+  /** Replaces what the reader has not taken yet. */
+  void put(Object item) {
     newest.clear();
     newest.add(item);
   }

@@ -51,6 +51,13 @@ abstract class Scripted {
     return granted(expiresInMs, client.lock("a")::acquire);
   }
 
+  /** Makes a round trip, after which the client has also read all earlier responses. */
+  void assertNothingElseIsSent() throws Exception {
+    var reading = call(() -> client.get("other"));
+    server.next("get").respond(200);
+    reading.result();
+  }
+
   @AfterEach
   void stop() throws InterruptedException {
     client.closeLeavingLocks(Duration.ZERO);

@@ -13,6 +13,7 @@ public final class Limits {
   public static final int METADATA_BYTES_MAX = 1_024;
   public static final int JSON_DEPTH_MAX = 520;
   public static final int PAGE_LOCKS_MAX = 1_000;
+  public static final int QUEUE_LENGTH_MAX = 1_000;
 
   /** The longest wait of one request. The client continues a longer wait. */
   public static final long WAIT_MAX_MS = 300_000;
@@ -184,6 +185,29 @@ public final class Limits {
 
   /** So many of a lock's newest loss futures are kept even without dependents. */
   public static final int RECENT_OBSERVERS = 1_024;
+
+  // The pause before a full queue is tried again doubles within this range.
+  public static final long QUEUE_PAUSE_MIN_MS = 10;
+  public static final long QUEUE_PAUSE_MAX_MS = 250;
+
+  /** A waiting group requests only so many locks after a conflict, which keeps its work linear. */
+  public static final int GROUP_BATCH_AFTER_CONFLICT = 16;
+
+  /** A group without a wait gives up after so many conflicts. */
+  public static final int GROUP_CONFLICTS_MAX = 16;
+
+  // From its second conflict on, its longest pause doubles within this range.
+  public static final long GROUP_PAUSE_MIN_MS = 10;
+  public static final long GROUP_PAUSE_MAX_MS = 500;
+
+  /** A session is new until so many acquires had a response, and has no more in flight. */
+  public static final int NEW_SESSION_ACQUIRES = 100;
+
+  /** The acquires that all new sessions together have in flight. */
+  public static final int NEW_SESSIONS_ACQUIRES_MAX = 256;
+
+  /** An acquire counts for only so long, so that one unavailable shard can't block the others. */
+  public static final long NEW_SESSION_PATIENCE_MS = 2_000;
 
   private Limits() {}
 }

@@ -31,6 +31,7 @@ public final class Log {
   /** Loads the classes that report an error. */
   public static void initialize() {
     var unused = Daemons.POOL;
+    var unusedLevel = Level.ERROR;
   }
 
   public static void write(Level level, String message) {

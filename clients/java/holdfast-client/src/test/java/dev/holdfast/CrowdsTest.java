@@ -1,0 +1,154 @@
+package dev.holdfast;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import dev.holdfast.ScriptedServer.Request;
+import dev.holdfast.internal.EventLoop;
+import dev.holdfast.internal.Limits;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.List;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.Test;
+
+/** Many calls that share a name or a session. */
+class CrowdsTest extends Scripted {
+  /** Returns once the call has been posted to the client's thread. */
+  private static <T extends Held> Caller<T> waiting(LockRequest<T> request) throws Exception {
+    var caller = call(request::elect);
+    while (caller.thread().isAlive() && caller.thread().getState() != Thread.State.TIMED_WAITING) {
+      Thread.sleep(1);
+    }
+    return caller;
+  }
+
+  private Request nextOf(String owner) throws Exception {
+    var request = server.next("acquire");
+    assertEquals(owner, request.message().string("owner"));
+    return request;
+  }
+
+  private Session session() throws Exception {
+    var opening = call(() -> client.session(HOUR));
+    server.next("session.open").grant(HOUR_MS);
+    return opening.result();
+  }
+
+  /** Returns the retry of the first wait, which has found the queue of "a" full. */
+  private Request fillQueue() throws Exception {
+    waiting(client.lock("a").owner("first"));
+    nextOf("first").reject(429, "queue_full");
+    return nextOf("first");
+  }
+
+  @Test
+  void surplusWaitsAreRetriedInOrderAndInGrowingRounds() throws Exception {
+    var first = fillQueue();
+    for (String owner : List.of("second", "third", "fourth")) {
+      waiting(client.lock("a").owner(owner));
+    }
+    assertNothingElseIsSent();
+    first.send("{'event':'queued','id':" + first.message().number("id") + "}");
+    var second = nextOf("second");
+    nextOf("third").reject(429, "queue_full");
+    second.reject(429, "queue_full");
+    second = nextOf("second");
+    assertNothingElseIsSent();
+    second.grant(HOUR_MS);
+    nextOf("third");
+    nextOf("fourth");
+  }
+
+  @Test
+  void aSurplusWaitEndsWithoutARequest() throws Exception {
+    var session = session();
+    var first = fillQueue();
+    var late = waiting(client.lock("a").waitUpTo(Duration.ofMillis(50)));
+    var interrupted = waiting(client.lock("a"));
+    var inSession = waiting(session.lock("a"));
+    var closed = waiting(client.lock("a"));
+    assertEquals("queue_full", late.error().code());
+    interrupted.thread().interrupt();
+    assertEquals("cancelled", interrupted.error().code());
+    var ending = run(session::release);
+    server.next("session.end").respond(204);
+    ending.result();
+    assertEquals("session_ended", inSession.error().code());
+    first.socket().close();
+    nextOf("first");
+    assertNothingElseIsSent();
+    client.close();
+    assertEquals("closed", closed.error().code());
+  }
+
+  @Test
+  void aNewSessionsSurplusAcquiresWaitButNotForEver() throws Exception {
+    var names = IntStream.range(0, 150).mapToObj(Integer::toString).toList();
+    call(session().lockAll(names)::acquire);
+    var lead = server.next("acquire");
+    long startedAt = EventLoop.now();
+    lead.grant(HOUR_MS);
+    // The client changes servers because of the delay, and sends the same tokens again.
+    var tokens = new HashSet<String>();
+    while (tokens.size() <= Limits.NEW_SESSION_ACQUIRES) {
+      var request = server.next();
+      if (request.op().equals("acquire")) {
+        tokens.add(request.token());
+      }
+    }
+    assertTrue(EventLoop.now() - startedAt >= Limits.NEW_SESSION_PATIENCE_MS);
+  }
+
+  @Test
+  void aLockOfAnEndedSessionNeedsNoRelease() throws Exception {
+    var session = session();
+    var lock = granted(HOUR_MS, session.lock("a")::acquire);
+    run(session::release);
+    server.next("session.end").respond(204);
+    assertThrows(LockLostException.class, lock::close);
+    assertNothingElseIsSent();
+  }
+
+  @Test
+  void closingReleasesASessionsLockAloneOnlyToAvoidItsDelay() throws Exception {
+    var session = session();
+    var delayed = granted(HOUR_MS, session.lock("a").lockDelay(Duration.ofMinutes(1))::acquire);
+    granted(HOUR_MS, session.lock("b")::acquire);
+    run(() -> client.close(Duration.ZERO));
+    assertEquals(delayed.lockToken(), server.next("release").token());
+    server.next("session.end");
+  }
+
+  private Request confirmWatch(int revision, int queueLength) throws Exception {
+    var request = server.next("watch");
+    request.respond(200);
+    String state = "'revision':%d,'queueLength':%d,'holders':[{'expiresInMs':%1$d}]";
+    request.send("{'event':'changed','name':'a'," + state.formatted(revision, queueLength) + "}");
+    return request;
+  }
+
+  @Test
+  void aNewWatchWakesTheOthersOnlyIfTheLockHasChanged() throws Exception {
+    var first = client.watch("a");
+    confirmWatch(1, 0);
+    assertEquals(1, first.next().revision());
+    var second = client.watch("a");
+    confirmWatch(2, 0);
+    assertEquals(2, second.next().revision());
+    assertTrue(first.next(Duration.ZERO).isEmpty());
+    var third = client.watch("a");
+    confirmWatch(3, 1);
+    for (Watch watch : List.of(first, second, third)) {
+      assertEquals(3, watch.next().revision());
+    }
+    first.close();
+    confirmWatch(3, 1).socket().close();
+    confirmWatch(4, 2);
+    assertEquals(4, third.next().revision());
+    assertNothingElseIsSent();
+    client.close();
+    assertEquals("closed", assertThrows(HoldfastException.class, third::next).code());
+  }
+}
