@@ -193,6 +193,12 @@ export const STAGES: readonly Stage[] = [
     env: () => ({ HOLDFAST_TEST_RELEASES: 'older' }),
   },
   {
+    name: 'previous-release',
+    level: 'full',
+    purpose: "the latest release's own tests of public behaviour, against this version",
+    script: 'test:previous-release',
+  },
+  {
     name: 'client-builds',
     level: 'full',
     purpose: 'the unit tests and guides of the Python, Go and Java clients, and the oldest and newest Python',

@@ -19,7 +19,7 @@ export function summaryOf(results: readonly StageResult[]): string {
   const stageLine = (result: StageResult): string => {
     const counts = result.files.length > 0 ? totalsOf(result.files) : '';
     const failure = result.failure === undefined ? '' : `FAILED: ${result.failure}`;
-    return timed(result.ms, [result.name.padEnd(14), counts, failure].filter(Boolean).join('  ').trimEnd());
+    return timed(result.ms, [result.name.padEnd(16), counts, failure].filter(Boolean).join('  ').trimEnd());
   };
   const section = (title: string, lines: string[]) => (lines.length > 0 ? [`== ${title}`, ...lines] : []);
   const fileLine = ({ ms, path, stage }: (typeof files)[number]): string => timed(ms, `${path} (${stage})`);
