@@ -27,6 +27,7 @@ import { ownOrigins } from './platform/config/urls/address.ts';
 import { defaultShards, readShardsFile, type ShardsFile } from './platform/config/shards.ts';
 import { Authenticator } from './api/identity/auth.ts';
 import { Balancer } from './api/balance/balancer.ts';
+import type { RouteLayout } from './api/transports/sockets/routes-event.ts';
 import { Front } from './api/wiring/front.ts';
 import { atEndOfTurn } from './api/transports/listeners/turn.ts';
 import { FrontCore } from './api/wiring/front-core.ts';
@@ -285,6 +286,12 @@ function createCore({ settings, port, cluster, list, secrets, pool, outages, log
   });
 }
 
+function routeLayoutOf({ settings, cluster, core }: Services): RouteLayout | undefined {
+  if (!settings.directRouting || settings.role === 'gateway') return undefined;
+  const places = cluster.places ?? [{ name: '', slots: cluster.slots }];
+  return { process: core.settings.identity.id, hashKey: core.settings.layout.hashKey, places };
+}
+
 function createFront(services: Services): Front {
   const { settings, port, cluster, list, core, counters, listener, hosts, auth, traces } = services;
   const audit = trailOf(services);
@@ -304,7 +311,7 @@ function createFront(services: Services): Front {
   return new Front({
     core,
     clusterId: cluster.id,
-    settings: { allowOrigins, hosts },
+    settings: { allowOrigins, hosts, routes: routeLayoutOf(services) },
     listener,
     auth,
     keyedTokens: new KeyedTokens(Buffer.from(cluster.secret, 'hex')),

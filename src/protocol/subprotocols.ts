@@ -19,6 +19,10 @@ export interface Subprotocol {
 /** For a client that offers none. */
 export const DEFAULT_SUBPROTOCOL = 'holdfast.v1.json';
 
+/** `ROUTED_BASE` with the event `routes`. Only callers that may route directly can select it. */
+export const ROUTED_SUBPROTOCOL = 'holdfast.v1.3.routed.bin';
+export const ROUTED_BASE = 'holdfast.v1.3.bin';
+
 const VERSIONS = ['v1', 'v1.1', 'v1.2', 'v1.3'];
 
 export const SUBPROTOCOLS: ReadonlyMap<string, Subprotocol> = new Map(

@@ -225,7 +225,7 @@ export const ALL_GRANTS: Grants = {
   principal: '',
   namespace: DEFAULT_NAMESPACE,
   prefixes: undefined,
-  rights: ['admin', 'operate'],
+  rights: ['admin', 'operate', 'route'],
 };
 
 /** The identity of every client of a service without keys and limits. */

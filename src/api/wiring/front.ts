@@ -22,6 +22,7 @@ import type { HostCheck } from '../transports/http/host-check.ts';
 import type { Listener } from '../transports/listeners/listener.ts';
 import { serveAuditCall } from '../relay/audit-calls.ts';
 import { PeerSocket } from '../transports/sockets/peer-socket.ts';
+import type { RouteLayout } from '../transports/sockets/routes-event.ts';
 import { SilentWaiters } from '../transports/sockets/silent-waiters.ts';
 import { WebSockets } from '../transports/sockets/web-sockets.ts';
 import type { SocketContext } from '../transports/sockets/socket-context.ts';
@@ -32,6 +33,8 @@ export interface FrontSettings {
   readonly allowOrigins: readonly string[];
   /** If undefined, the Host header is not checked. */
   readonly hosts?: HostCheck;
+  /** undefined without direct routing. */
+  readonly routes?: RouteLayout | undefined;
 }
 
 export interface FrontDependencies {
@@ -161,7 +164,10 @@ export class Front {
         if (!this.isDraining()) this.dependencies.balancer?.sweep(now, this.webSockets);
         this.silentWaiters.sweep(this.core.stalls.ranMs);
       },
-      sweepConnections: () => this.webSockets.reauthenticate(),
+      sweepConnections: () => {
+        this.webSockets.reauthenticate();
+        this.webSockets.sendRoutes();
+      },
     });
   }
 
@@ -219,6 +225,7 @@ export class Front {
       quotas: core.socketQuotas,
       http: this.httpSettings,
       context,
+      routes: this.dependencies.settings.routes,
       acceptPeer: (writer, address, certificate) => new PeerSocket(peerContext, writer, address, certificate),
       acceptsPeers,
       logError: (error, requestId) =>

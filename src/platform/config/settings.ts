@@ -58,6 +58,7 @@ export interface Settings extends FoundTraces {
   readonly memoryLimitBytes?: number | undefined;
   /** Whether the process asks clients to move while it has more than its share of them. */
   readonly balanceConnections: 'on' | 'off';
+  readonly directRouting: boolean;
   /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */
   readonly clusterId: string | undefined;
   /** Where this process runs, if the shards file has places. */
@@ -155,6 +156,12 @@ const hostNames = z.preprocess(
   (value) => [value].flat().flatMap((one) => (typeof one === 'string' ? one.trim().split(/\s*,\s*/) : one)),
   z.array(z.string(HOST_NAMES).refine(isHost, HOST_NAMES), HOST_NAMES).max(ORIGINS_MAX, HOST_NAMES),
 );
+
+/** A flag without a value arrives as true. */
+function asOnOrOff(value: unknown): unknown {
+  if (/^(true|1)$/.test(String(value))) return 'on';
+  return /^(false|0)$/.test(String(value)) ? 'off' : value;
+}
 
 function isOrigin(value: string): boolean {
   if (!URL.canParse(value) || /[\p{Cc}\s?#@]/u.test(value)) return false;
@@ -287,6 +294,13 @@ const TABLE: readonly Setting[] = [
     oneOf(['on', 'off'], 'on or off'),
     'move clients to processes of the same region that have fewer',
     'on',
+  ),
+  setting(
+    'direct-routing',
+    '[on|off]',
+    z.preprocess(asOnOrOff, oneOf(['on', 'off'], 'on or off')),
+    "give clients the cluster's hash key, so that they can send requests to the owners",
+    'off',
   ),
   setting(
     'region',
@@ -567,6 +581,7 @@ export function readSettings(
     standby: value<Settings['standby']>('standby', 'on'),
     memoryLimitBytes: value<number | undefined>('memory-limit', undefined),
     balanceConnections: value<Settings['balanceConnections']>('balance-connections', 'on'),
+    directRouting: value<string>('direct-routing', 'off') === 'on',
     clusterId: value<string | undefined>('cluster-id', undefined),
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),

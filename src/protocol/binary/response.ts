@@ -65,6 +65,8 @@ export const Event = {
   contended: 105,
   /** The client should move to a process with fewer sockets than `queueLength`. It belongs to no request. */
   move: 106,
+  /** For direct routing: `detail` has the slots of this process, as JSON. */
+  routes: 107,
 } as const;
 /** The lowest status of a final response. Final statuses mean the same as in HTTP. */
 export const FINAL_STATUS_MIN = 200;

@@ -152,6 +152,7 @@ describe('rights', () => {
     ],
     admin: [Kind.force],
     operate: [],
+    route: [],
   };
   const CLIENTS = [...Object.values(KINDS).flat(), Kind.cancel];
 

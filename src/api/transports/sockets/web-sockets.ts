@@ -2,7 +2,12 @@
 import { randomInt } from 'node:crypto';
 import { sleep } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { DEFAULT_SUBPROTOCOL, SUBPROTOCOLS } from '../../../protocol/subprotocols.ts';
+import {
+  DEFAULT_SUBPROTOCOL,
+  ROUTED_BASE,
+  ROUTED_SUBPROTOCOL,
+  SUBPROTOCOLS,
+} from '../../../protocol/subprotocols.ts';
 import { authorizationOf } from '../../identity/auth.ts';
 import { ANY_LOAD, moveEvent } from './move-event.ts';
 import { authenticate } from '../http/authenticate.ts';
@@ -22,6 +27,7 @@ import type {
 import { countMessage } from '../listeners/turn.ts';
 import { JsonSocket } from './json-socket.ts';
 import { PEER_FRAME_BYTES_MAX } from './peer-socket.ts';
+import { ownedSlots, type RouteLayout, routesEvent } from './routes-event.ts';
 import { Backlog, SocketWriter } from './socket-writer.ts';
 import type { SocketQuotas } from '../../admission/socket-quotas.ts';
 import type { SocketContext } from './socket-context.ts';
@@ -49,6 +55,8 @@ export interface WebSocketsSettings {
   readonly quotas: SocketQuotas;
   readonly http: HttpSettings;
   readonly context: SocketContext;
+  /** undefined without direct routing. */
+  readonly routes?: RouteLayout | undefined;
   /** undefined if the process runs alone. */
   readonly acceptPeer?: AcceptPeer | undefined;
   /** False while all shards are local folders, in which case there can be no peers. */
@@ -75,6 +83,7 @@ interface SocketData {
   readonly requestId: string;
   /** Whether a frame has arrived. Until then, a client would take an event for the response to its first ping. */
   isHeard: boolean;
+  readonly isRouted?: boolean;
   socket: Socket | undefined;
   writer: SocketWriter | undefined;
 }
@@ -91,6 +100,8 @@ const UNOPENED = { isHeard: false, socket: undefined, writer: undefined };
 export class WebSockets {
   /** Client sockets whose handshake is complete. */
   private readonly open = new Set<SocketData>();
+  /** The open sockets with direct routing, each with the slots that it was sent last. */
+  private readonly routed = new Map<SocketData, string | undefined>();
   private peers = 0;
   private readonly settings: WebSocketsSettings;
   private readonly backlog = new Backlog();
@@ -116,6 +127,7 @@ export class WebSockets {
       close: (data) => {
         this.settings.quotas.count(data.identity, -1);
         this.open.delete(data);
+        this.routed.delete(data);
         this.closed(data);
       },
     });
@@ -150,9 +162,20 @@ export class WebSockets {
     return this.clients + this.peers;
   }
 
+  /** Call this regularly. Only new sockets and changed slots cause an event. */
+  sendRoutes(): void {
+    if (this.routed.size === 0) return;
+    const owned = ownedSlots(this.settings.http.routing);
+    for (const [data, sent] of this.routed) {
+      if (sent === owned || !data.isHeard) continue;
+      this.routed.set(data, owned);
+      data.writer?.send(routesEvent(this.settings.routes!, data.identity.namespace, owned), true);
+    }
+  }
+
   /** Asks random clients to move to a process with fewer than `below` sockets. Returns how many it has asked. */
   askToMove(count: number, below: number): number {
-    const movable = [...this.open].filter(canMove);
+    const movable = [...this.open].filter((data) => canMove(data) && !data.isRouted);
     const asked = Math.min(count, movable.length);
     for (let i = 0; i < asked; i++) sendMove(movable.splice(randomInt(movable.length), 1)[0], below);
     return asked;
@@ -220,6 +243,10 @@ export class WebSockets {
     if (identity.principal !== principal || identity.namespace !== namespace) {
       return data.writer?.end(1012, `the ${credential.kind} has another principal or namespace; reconnect`);
     }
+    if (data.isRouted && !identity.can('route')) {
+      this.routed.delete(data);
+      return data.writer?.end(1012, `the ${credential.kind} has lost the right route; reconnect`);
+    }
     data.identity = identity;
     this.guard(data, () => data.socket?.changeIdentity?.(identity));
   }
@@ -246,7 +273,6 @@ export class WebSockets {
     const offered = request.getHeader('sec-websocket-protocol');
     const protocols = offered.split(',').map((protocol) => protocol.trim());
     const authorization = authorizationOf(request.getHeader('authorization'), protocols);
-    const protocol = offered === '' ? DEFAULT_SUBPROTOCOL : protocols.find((one) => SUBPROTOCOLS.has(one));
     if (exchange.origin !== '' && !http.originAllowed(exchange.origin)) {
       http.auth.rejections.count('origin');
       return exchange.fault('forbidden', UNKNOWN_ORIGIN);
@@ -254,6 +280,10 @@ export class WebSockets {
     if (!exchange.isForThisCluster(request)) return;
     authenticate(http, exchange, authorization, () => {
       exchange.identity.rate.take(1, http.clock.now());
+      const mayRoute = this.settings.routes !== undefined && exchange.identity.can('route');
+      const isKnown = (one: string): boolean =>
+        SUBPROTOCOLS.has(one) || (mayRoute && one === ROUTED_SUBPROTOCOL);
+      const protocol = offered === '' ? '' : protocols.find(isKnown);
       if (exchange.query !== '') exchange.problem('query', 'this path has no query parameters');
       else if (protocol === undefined)
         exchange.problem(
@@ -264,13 +294,14 @@ export class WebSockets {
       const rejection = http.gate.rejectionOfSocket(exchange.identity);
       if (rejection !== undefined) return exchange.reject(rejection);
       this.settings.quotas.count(exchange.identity, 1);
-      const from = protocol ?? DEFAULT_SUBPROTOCOL;
+      const isRouted = protocol === ROUTED_SUBPROTOCOL;
+      const from = isRouted ? ROUTED_BASE : protocol || DEFAULT_SUBPROTOCOL;
       const { identity, requestId, recordedAddress: address } = exchange;
       const token = identity.credential.issuer && authorization;
       const { remoteAddress } = handshake;
       const data = { from, remoteAddress, address, identity, authorization: token, requestId, ...UNOPENED };
       // Respond with the protocol, never with a key that was offered next to it.
-      handshake.accept(data, offered === '' ? '' : from, requestId);
+      handshake.accept({ ...data, isRouted }, protocol!, requestId);
     });
   }
 
@@ -310,6 +341,7 @@ export class WebSockets {
       }),
     );
     this.open.add(data);
+    if (data.isRouted) this.routed.set(data, undefined);
   }
 
   private received(ws: WebSocket<SocketData>, message: Payload, isBinary: boolean): void {

@@ -6,7 +6,7 @@ import * as z from 'zod';
 import { oneOf } from '../schema.ts';
 
 /** The rights that keys and tokens can be granted, as written in the keys file. */
-export const RIGHTS = ['lock', 'read', 'admin', 'operate'] as const;
+export const RIGHTS = ['lock', 'read', 'admin', 'operate', 'route'] as const;
 export type Right = (typeof RIGHTS)[number];
 
 const ALLOWED = `a list of one or more of ${RIGHTS.join(', ')}, each once`;
@@ -31,6 +31,8 @@ const ABILITIES = {
   audit: [],
   /** Change the shards of the cluster, which all namespaces share. */
   operate: ['operate'],
+  /** Get the hash key, which all namespaces share, for direct routing. */
+  route: ['route'],
 } as const satisfies Record<string, readonly Right[]>;
 export type Ability = keyof typeof ABILITIES;
 
@@ -40,8 +42,8 @@ const NAMES = Object.keys(ABILITIES) as Ability[];
 export const Bit = Object.fromEntries(NAMES.map((name, i) => [name, 1 << i])) as Readonly<
   Record<Ability, number>
 >;
-/** `admin` has every ability except `operate`, which affects all namespaces. */
-export const ADMIN_BITS = (2 ** NAMES.length - 1) & ~Bit.operate;
+/** `admin` has every ability except `operate` and `route`, which affect all namespaces. */
+export const ADMIN_BITS = (2 ** NAMES.length - 1) & ~(Bit.operate | Bit.route);
 
 /** The abilities that these rights allow. */
 export function bitsOf(given: readonly Right[]): number {
@@ -51,5 +53,5 @@ export function bitsOf(given: readonly Right[]): number {
 
 /** The rights that grant an ability, weakest first. */
 export function rightsFor(ability: Ability): readonly Right[] {
-  return ability === 'operate' ? ABILITIES[ability] : [...ABILITIES[ability], 'admin'];
+  return Bit[ability] & ADMIN_BITS ? [...ABILITIES[ability], 'admin'] : ABILITIES[ability];
 }
