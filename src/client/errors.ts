@@ -157,6 +157,10 @@ export function sessionBound(): HoldfastError {
   return new HoldfastError('session_bound', "A lock in a session can't be detached or kept");
 }
 
+export function sessionEnded(): HoldfastError {
+  return new HoldfastError('session_ended', 'The session has ended');
+}
+
 /** Formats a user's string for a message: quoted, on one line. */
 export function quote(text: string): string {
   return JSON.stringify(text);

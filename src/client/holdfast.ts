@@ -8,7 +8,7 @@ import * as Op from './protocol/ops.ts';
 import { badRequest, quote } from './errors.ts';
 import { adopt, renewByToken } from './locks/by-token.ts';
 import type { CloseOptions } from './locks/closing.ts';
-import { FOREVER, HeldLock } from './locks/held-lock.ts';
+import { SessionLease } from './locks/session-lease.ts';
 import { systemHost } from './host.ts';
 import type { Host } from './transport/host.ts';
 import type { HttpServer } from './transport/http.ts';
@@ -162,12 +162,12 @@ export class Holdfast extends Locks implements AsyncDisposable {
       ttlMs: ttlOf(options.ttlMs) ?? ttlMs,
       owner,
     };
-    const held = await callOnce(
+    const lease = await callOnce(
       this.#keeper,
       query,
-      (response, call) => new HeldLock(this.#keeper, call, response, FOREVER),
+      (response, call) => new SessionLease(this.#keeper, call, response),
     );
-    return new Session(this.#keeper, held, { ...this.#defaults, terms: { ...terms, owner } });
+    return new Session(lease, { ...this.#defaults, terms: { ...terms, owner } });
   }
 
   /**

@@ -11,6 +11,7 @@ export const LOCK_DELAY_MS_MAX = 300_000;
 /** The client resends a longer wait before this time is over. */
 export const WAIT_MS_MAX = 300_000;
 export const SEMAPHORE_LIMIT_MAX = 10_000;
+export const WAITERS_MAX = 1_000;
 export const NAME_CHARACTERS_MAX = 512;
 export const TOKEN_CHARACTERS_MIN = 22;
 export const TOKEN_CHARACTERS_MAX = 64;
@@ -59,6 +60,31 @@ export const JITTER = 0.1;
 export const PENDING_TOKENS_MAX = 10_000;
 /** How many locks of a session are verified after one keep-alive, if they get no events. */
 export const VERIFIES_MAX = 100;
+
+// ---- contention
+
+/** Up to this many holders of a lock each hear of every waiter. */
+export const FEW_HOLDERS = 8;
+/** The most locks that a group requests at once, because they share one timeout. */
+export const GROUP_BATCH_LOCKS_MAX = 4_096;
+/** After a conflict, a waiting group requests this many locks at once, so that its total work stays linear. */
+export const GROUP_BATCH_LOCKS = 16;
+/** A group without a wait gives up after this many conflicts. */
+export const CONFLICTS_MAX = 16;
+/** Its longest pause after the second conflict, which doubles with each further one. */
+export const CONFLICT_PAUSE_MS = 10;
+export const CONFLICT_PAUSE_MS_MAX = 500;
+/** The longest pause after `queue_full`, which doubles while the queue stays full. */
+export const QUEUE_PAUSE_MS = 10;
+export const QUEUE_PAUSE_MS_MAX = 250;
+/** Over HTTP, a wait that has not been rejected for this long is taken to be queued. */
+export const PRESUME_QUEUED_MS = 100;
+/** A session is new until this many acquires have had a response, and has at most as many without one. */
+export const NEW_SESSION_ACQUIRES = 100;
+/** The most acquires without a response in all new sessions together. */
+export const NEW_ACQUIRES_MAX = 256;
+/** How long an acquire counts against those two bounds. */
+export const NEW_ACQUIRE_MS = 2_000;
 
 // ---- the connection
 
@@ -165,7 +191,6 @@ export const REQUEST_MS_MAX = 70_000;
 
 // ---- the fake service; except for SETTLE_TURNS, these are the values of the real one
 
-export const WAITERS_MAX = 1_000;
 export const LIST_LIMIT = 100;
 export const LIST_LIMIT_MAX = 1_000;
 export const RETRY_AFTER_MS = 250;

@@ -1,4 +1,5 @@
 /** Reports the changes of a lock as they happen. */
+import { offAbort, onAbort } from './aborts.ts';
 import type { OpResponse, LockState } from './protocol/response.ts';
 import { Call } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
@@ -36,13 +37,13 @@ export async function* watch(
       wake();
     },
     failed,
+    aborted() {
+      // The reader may never come back for the next state.
+      connection.forget(call);
+      wake();
+    },
   });
-  const aborted = (): void => {
-    // The reader may never come back for the next state.
-    connection.forget(call);
-    wake();
-  };
-  signal?.addEventListener('abort', aborted);
+  onAbort(signal, call);
   try {
     connection.submit(call);
     for (;;) {
@@ -54,7 +55,7 @@ export async function* watch(
       else await new Promise<void>((resolve) => (wake = resolve));
     }
   } finally {
-    signal?.removeEventListener('abort', aborted);
+    offAbort(signal, call);
     connection.forget(call);
   }
 }

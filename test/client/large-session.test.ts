@@ -2,6 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import type { Lock } from '../../src/client/index.ts';
 import { VERIFIES_MAX } from '../../src/client/limits.ts';
+import type { HeldLock } from '../../src/client/locks/held-lock.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { settled } from './model-world.ts';
 import { Stage } from './stage.ts';
@@ -20,9 +21,9 @@ test('neither the timer nor a keep-alive visits a lock, and its loss is still si
   const stage = new Stage({});
   const [lock] = await holdInSession(stage, 1);
   const visit = vi.fn<() => number>(() => Infinity);
-  Object.defineProperty(lock, 'dueAt', { get: visit, set: visit });
   let isLost = false;
   lock.signal.addEventListener('abort', () => (isLost = true));
+  Object.defineProperty((lock as HeldLock).hold, 'deadline', { get: visit, set: visit });
   await stage.pass(3 * TTL_MS);
   expect([visit.mock.calls.length, isLost]).toEqual([0, false]);
   stage.server.kill();

@@ -7,6 +7,7 @@
  *     └─── rejected, and time is left to wait
  *          rejected, aborted, no response ─► rejected, and whatever may be held is released
  */
+import { offAbort, onAbort } from '../aborts.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import { Call, type Terms } from '../transport/call.ts';
 import * as Op from '../protocol/ops.ts';
@@ -14,13 +15,16 @@ import { deadlineOf } from './deadline.ts';
 import {
   badRequest,
   errorOf,
-  HoldfastError,
+  type HoldfastError,
   located,
+  sessionEnded,
   UnavailableError,
   WaitTimeoutError,
 } from '../errors.ts';
-import { HeldLock, type HoldTerms } from './held-lock.ts';
+import { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
+import { Lease } from './lease.ts';
+import { Member, type SessionLease } from './session-lease.ts';
 import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
 import type { AcquireOptions } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, termsOf, ttlOf, warnOnce } from '../options.ts';
@@ -31,36 +35,22 @@ export interface AcquireDefaults {
   readonly terms: Terms;
   /** 0 in a session, whose TTL applies instead. */
   readonly ttlMs: number;
-  readonly session: HeldLock | undefined;
+  readonly session: SessionLease | undefined;
 }
 
-export function acquire(
-  keeper: Keeper,
-  defaults: AcquireDefaults,
-  name: string,
-  options: AcquireOptions,
-): Promise<HeldLock> {
-  return new Promise((resolve) => new Acquiring(keeper, defaults, name, options, resolve).start());
-}
-
-class Acquiring extends Call implements HoldTerms {
+export class Acquiring extends Call {
   readonly maxHoldMs: number;
-  readonly session: HeldLock | undefined;
+  declare session: SessionLease | undefined;
   readonly #keeper: Keeper;
   readonly #options: AcquireOptions;
-  readonly #resolve: (lock: HeldLock | Promise<never>) => void;
+  #resolve!: (lock: HeldLock | Promise<never>) => void;
 
-  constructor(
-    keeper: Keeper,
-    { terms, ttlMs, session }: AcquireDefaults,
-    name: string,
-    options: AcquireOptions,
-    resolve: (lock: HeldLock | Promise<never>) => void,
-  ) {
+  constructor(keeper: Keeper, defaults: AcquireDefaults, name: string, options: AcquireOptions) {
     checkAcquireOptions(options);
     const now = keeper.host.now();
     const waitMs = durationOf('waitMs', options.waitMs, 0);
     super(Op.acquire, keeper.nameOf(name), '', now + waitMs + keeper.timeoutMs);
+    const { terms, ttlMs, session } = defaults;
     if (session && options.ttlMs !== undefined) {
       throw badRequest("a lock in a session has the session's ttlMs");
     }
@@ -72,38 +62,35 @@ class Acquiring extends Call implements HoldTerms {
     this.session = session;
     this.#keeper = keeper;
     this.#options = options;
-    this.#resolve = resolve;
   }
 
-  start(): void {
+  start(resolve: (lock: HeldLock | Promise<never>) => void): void {
+    this.#resolve = resolve;
     const { signal } = this.#options;
     if (signal?.aborted) return this.#fail(signal.reason);
-    signal?.addEventListener('abort', this);
+    onAbort(signal, this);
     this.#request();
   }
 
   override responded(response: OpResponse): void {
     const { status, code, receivedAt, retryAfterMs } = response;
+    if (code !== 'queue_full') this.#keeper.longQueues.leave(this);
     if (status < 200) return;
     if (code === '') return this.#granted(response);
     // An earlier copy of the request was granted, and that claim ended before the client learned of it.
     if (code === 'not_held' && receivedAt < this.giveUpAt) return this.#request(BACKOFF_MS);
-    // This request, or an earlier copy that is still in flight, may yet acquire the lock, so release
-    // it.
+    // This request, or an earlier copy that is still in flight, may yet acquire the lock, so release it.
     if (this.sends > 1 || status >= 500) this.#releaseInBackground();
     const isHeld = code === 'wait_timeout' || (code === 'lock_held' && this.waitUntil > 0);
-    // The service ends a long wait that was not resent in time. Other rejections may clear after a
-    // pause.
+    // The service ends a long wait that was not resent in time. Other rejections may clear after a pause.
     const pauseMs = isHeld ? BACKOFF_MS : Math.min(retryAfterMs, BACKOFF_MS_MAX);
     if (pauseMs > 0 && receivedAt + pauseMs < this.waitUntil) {
+      if (code === 'queue_full') return this.#request(0, response);
       this.rejection = errorOf(response, this.name);
       return this.#request(pauseMs);
     }
-    this.#fail(
-      isHeld
-        ? new WaitTimeoutError(this.name, response, this.#options.waitMs!)
-        : errorOf(response, this.name),
-    );
+    if (isHeld) return this.#fail(new WaitTimeoutError(this.name, response, this.#options.waitMs!));
+    this.#fail(errorOf(response, this.name));
   }
 
   override failed(error: HoldfastError): void {
@@ -111,8 +98,11 @@ class Acquiring extends Call implements HoldTerms {
     this.#fail(error);
   }
 
-  /** The caller's signal was aborted. */
-  handleEvent(): void {
+  override presumedQueued(): void {
+    this.#keeper.longQueues.leave(this);
+  }
+
+  aborted(): void {
     if (this.#keeper.connection.forget(this)) this.#releaseInBackground();
     this.#fail(this.#options.signal!.reason);
   }
@@ -123,20 +113,27 @@ class Acquiring extends Call implements HoldTerms {
     const hasSessionEnded = this.session?.leftMs() === 0;
     if (!hasSessionEnded && receivedAt < deadlineOf(this.sentAt, waitedMs, expiresInMs)) {
       this.#end();
-      return this.#resolve(new HeldLock(this.#keeper, this, response, this));
+      const hold = this.session
+        ? new Member(this.session, this, response)
+        : new Lease(this.#keeper, this, response, this.maxHoldMs);
+      return this.#resolve(new HeldLock(hold, response.fencingToken));
     }
     this.#releaseInBackground();
-    if (hasSessionEnded) return this.#fail(new HoldfastError('session_ended', 'The session has ended'));
+    if (hasSessionEnded) return this.#fail(sessionEnded());
     // This process was paused for longer than the TTL, so somebody else may hold the lock by now.
     if (receivedAt < this.giveUpAt) return this.#request();
     this.#fail(new UnavailableError('The lock was granted, but its TTL had passed when the response came'));
   }
 
-  #request(pauseMs = 0): void {
+  #request(pauseMs = 0, queueFull?: OpResponse): void {
+    const { connection, longQueues } = this.#keeper;
     this.token = makeToken();
     this.sends = 0;
     this.waitMs = 0;
-    this.#keeper.connection.submit(this, pauseMs);
+    if (queueFull) longQueues.rejected(this, queueFull);
+    else if (pauseMs > 0 || !longQueues.join(this)) connection.submit(this, pauseMs);
+    if (this.isDeferred && this.session?.isOver) connection.fail(this, sessionEnded());
+    else if (this.isDeferred) this.session?.deferred.add(this);
   }
 
   #releaseInBackground(): void {
@@ -146,10 +143,12 @@ class Acquiring extends Call implements HoldTerms {
 
   #fail(reason: unknown): void {
     this.#end();
+    this.#keeper.longQueues.leave(this);
     this.#resolve(located(reason));
   }
 
   #end(): void {
-    this.#options.signal?.removeEventListener('abort', this);
+    offAbort(this.#options.signal, this);
+    this.session?.deferred.delete(this);
   }
 }

@@ -6,8 +6,9 @@ import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { Call } from '../transport/call.ts';
 import { callOnce, type Query } from './single-call.ts';
-import { FOREVER, HeldLock } from './held-lock.ts';
+import { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
+import { Lease } from './lease.ts';
 import type { LockHandle } from './lock.ts';
 
 /** `query.name` is the full name. */
@@ -19,7 +20,7 @@ export function renewByToken<T>(
   const { name, token, ttlMs } = query;
   if (ttlMs) {
     keeper.pendingTtls.add(token, ttlMs);
-    for (const lock of keeper.find((lock) => lock.lockToken === token)) lock.expectTtl(ttlMs);
+    for (const hold of keeper.byToken.get(token)) if (hold instanceof Lease) hold.expectTtl(ttlMs);
   }
   const ended = (call: Call, status?: number): void => keeper.pendingTtls.settle(call, status);
   return callOnce(keeper, { ...query, op: Op.renew, ended }, read, name);
@@ -35,7 +36,7 @@ export async function adopt(keeper: Keeper, handle: LockHandle, maxHoldMs: numbe
   if (pendingMs) keeper.pendingTtls.add(token, pendingMs);
   const query = { name, token, maxHoldMs, giveUpAt: keeper.host.now() + keeper.timeoutMs };
   const hold = (response: OpResponse, call: Call): HeldLock =>
-    new HeldLock(keeper, call, response, { ...FOREVER, maxHoldMs });
+    new HeldLock(new Lease(keeper, call, response, maxHoldMs), response.fencingToken);
   // The TTL is sent only if it differs: should this call fail, the next adopter can't know of its copies.
   const lock = await renewByToken(keeper, query, (response, call) =>
     !ttlMs || ttlMs === response.ttlMs
@@ -45,6 +46,6 @@ export async function adopt(keeper: Keeper, handle: LockHandle, maxHoldMs: numbe
     throw error.code === 'not_held' ? new LockLostError(name, error.code) : error;
   });
   // This process may have been paused for longer than the TTL.
-  lock.throwIfOver();
+  lock.hold.throwIfOver();
   return lock;
 }

@@ -3,13 +3,12 @@
  *
  *   calls fail, signals abort ─► grace: holders release ─► the rest is released or left ─► disconnected
  */
+import { Multimap } from '../collections/multimap.ts';
+import type { LossReason } from '../errors.ts';
 import type { Host } from '../transport/host.ts';
 import { GRACE_MS, TTL_MS } from '../limits.ts';
-import * as Op from '../protocol/ops.ts';
-import type { Timer } from '../timers.ts';
-import { type Call, FinalCall } from '../transport/call.ts';
+import { FinalCall } from '../transport/call.ts';
 import type { Connection } from '../transport/connection.ts';
-import type { KeptLock } from './kept-lock.ts';
 
 export interface CloseOptions {
   /** If false, locks and sessions that their holders don't release expire with their TTL. Default true. */
@@ -22,61 +21,70 @@ export interface CloseOptions {
   readonly graceMs?: number | undefined;
 }
 
+/** What a closing client needs of a `Hold`. */
+export interface Closable {
+  readonly name: string;
+  readonly token: string;
+  /** What keeps it alive: its session, or itself. `trustedTtlMs` is limited by the TTLs of late renewals. */
+  readonly lease: Closable & Readonly<{ renewOp: number; renewsItself: boolean; trustedTtlMs: number }>;
+  /** Whether work runs under the lock in `using`, or its holder has ever checked for a loss. */
+  readonly isInUse: boolean;
+  readonly isReleased: boolean;
+  /** Whether the end of its session is as good as a release. */
+  readonly needsNoRelease?: boolean;
+  /** Calls no listener. */
+  lose(reason: LossReason): void;
+  release(): Promise<void>;
+}
+
 export class Closing {
   readonly done: Promise<void>;
   readonly #host: Host;
   readonly #connection: Connection;
-  /** The locks whose holders have yet to release them. */
-  #awaited = new Set<KeptLock>();
+  /** The locks whose holders have yet to release them, by their leases. */
+  readonly #awaited = new Multimap<Closable['lease'], Closable>();
   #endGrace: (() => void) | undefined;
-  #renewals: Call[] = [];
-  #renewalTimer: Timer | undefined;
+  #stopRenewing: (() => void) | undefined;
 
   /** The caller must signal the loss of `held` in the same turn. */
-  constructor(host: Host, connection: Connection, held: readonly KeptLock[], options: CloseOptions) {
+  constructor(host: Host, connection: Connection, held: readonly Closable[], options: CloseOptions) {
     this.#host = host;
     this.#connection = connection;
     this.done = Promise.resolve().then(() => this.#run(held, options));
   }
 
-  released(lock: KeptLock): void {
-    if (this.#awaited.delete(lock) && this.#awaited.size === 0) this.#endGrace?.();
+  released(lock: Closable): void {
+    this.#awaited.delete(lock.lease, lock);
+    if (this.#awaited.size === 0) this.#endGrace?.();
   }
 
-  async #run(held: readonly KeptLock[], { release, graceMs }: CloseOptions): Promise<void> {
+  async #run(held: readonly Closable[], { release, graceMs }: CloseOptions): Promise<void> {
     const waitMs = graceMs ?? (release === false ? 0 : GRACE_MS);
-    this.#awaited = new Set(held.filter((lock) => !lock.isReleased && (graceMs || lock.isInUse)));
-    if (waitMs > 0 && this.#awaited.size > 0) await this.#awaitHolders(waitMs);
-    if (release !== false) for (const lock of held) void lock[Symbol.asyncDispose]();
+    for (const lock of held)
+      if (!lock.isReleased && (graceMs || lock.isInUse)) this.#awaited.add(lock.lease, lock);
+    if (waitMs > 0 && this.#awaited.size > 0) {
+      const timer = (this.#host.afterGrace ?? this.#host.after)(waitMs, () => this.#endGrace?.());
+      this.#renew();
+      await new Promise<void>((resolve) => (this.#endGrace = resolve));
+      timer.cancel();
+      this.#stopRenewing?.();
+    }
+    if (release !== false) for (const lock of held) if (!lock.needsNoRelease) void lock.release();
     await this.#connection.finish();
-  }
-
-  async #awaitHolders(waitMs: number): Promise<void> {
-    const host = this.#host;
-    const timer = (host.afterGrace ?? host.after)(waitMs, () => this.#endGrace?.());
-    this.#renew();
-    await new Promise<void>((resolve) => (this.#endGrace = resolve));
-    timer.cancel();
-    this.#stopRenewing();
   }
 
   /** A TTL may be shorter than the grace. Responses are ignored, because the locks are lost already. */
   #renew(): void {
-    this.#stopRenewing();
-    const claims = new Set([...this.#awaited].map((lock) => lock.session ?? lock));
-    const renewed = [...claims].filter((claim) => claim.renewsItself);
-    const ttlMs = renewed.reduce((least, claim) => Math.min(least, claim.trustedTtlMs), TTL_MS);
+    this.#stopRenewing?.();
+    const renewed = this.#awaited.keys().filter((lease) => lease.renewsItself);
+    const ttlMs = renewed.reduce((least, lease) => Math.min(least, lease.trustedTtlMs), TTL_MS);
     const giveUpAt = this.#host.now() + ttlMs;
-    this.#renewals = renewed.map(
-      ({ name, lockToken }) =>
-        new FinalCall(name ? Op.renew : Op.sessionKeepAlive, name, lockToken, giveUpAt),
-    );
-    for (const call of this.#renewals) this.#connection.submit(call);
-    this.#renewalTimer = this.#host.after(ttlMs / 3, () => this.#renew());
-  }
-
-  #stopRenewing(): void {
-    this.#renewalTimer?.cancel();
-    for (const call of this.#renewals) this.#connection.forget(call);
+    const calls = renewed.map(({ renewOp, name, token }) => new FinalCall(renewOp, name, token, giveUpAt));
+    for (const call of calls) this.#connection.submit(call);
+    const timer = this.#host.after(ttlMs / 3, () => this.#renew());
+    this.#stopRenewing = () => {
+      timer.cancel();
+      for (const call of calls) this.#connection.forget(call);
+    };
   }
 }

@@ -1,4 +1,7 @@
 /** Several locks that are held together. */
+import { Queue } from '../collections/heap.ts';
+import type { HeldLock } from './held-lock.ts';
+import type { Hold } from './hold.ts';
 import type { Lock, ReleaseOptions } from './lock.ts';
 import { lossSignal, refresh } from './loss-signal.ts';
 
@@ -15,32 +18,51 @@ export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
 }
 
 export function groupOf(locks: readonly Lock[]): LockGroup {
-  const group = Object.assign([...locks], {
-    remainingMs: () => locks.reduce((least, lock) => Math.min(least, lock.remainingMs()), Infinity),
-    assertHeld: () => locks.forEach((lock) => lock.assertHeld()),
-    release: (options?: ReleaseOptions) => allSettled(locks.map((lock) => lock.release(options))),
-    [Symbol.asyncDispose]: () => disposeAll(locks),
+  let made: Checks | undefined;
+  // Created on demand, because checking a lock makes `close` wait for its holder.
+  const checks = (): Checks => (made ??= checksOf(locks as HeldLock[]));
+  const release = (options?: ReleaseOptions) => allSettled(locks.map((lock) => lock.release(options)));
+  const group: Omit<LockGroup, 'signal'> = Object.assign([...locks], {
+    remainingMs: () => checks().weakest()?.leftMs() ?? Infinity,
+    assertHeld: () => checks().weakest()?.throwIfOver(),
+    release,
+    [Symbol.asyncDispose]: () => release().catch(() => undefined),
   });
+  const get = (): AbortSignal => checks().signal();
+  return Object.defineProperty(group, 'signal', { get, enumerable: true, configurable: true }) as LockGroup;
+}
+
+interface Checks {
+  /** Returns the lock that has ended first, or will. */
+  weakest(): Hold | undefined;
+  signal(): AbortSignal;
+}
+
+/** Keeps the locks sorted by deadline, so that a check needs to look at only one. */
+function checksOf(locks: readonly HeldLock[]): Checks {
+  const held = new Queue<Hold>();
+  let ended: Hold | undefined;
+  let lost: Hold | undefined;
   let signal: AbortSignal | undefined;
-  // Created on demand, because reading the signal of a lock makes `close` wait for its holder.
-  const get = (): AbortSignal => refresh((signal ??= firstLossOf(locks)));
-  return Object.defineProperty(group as Omit<LockGroup, 'signal'>, 'signal', {
-    get,
-    enumerable: true,
-    configurable: true,
-  }) as LockGroup;
-}
-
-function firstLossOf(locks: readonly Lock[]): AbortSignal {
-  const signals = locks.map(({ signal }) => signal);
-  const first = lossSignal(() => signals.find(({ aborted }) => aborted)?.reason);
-  for (const signal of signals) signal.addEventListener('abort', () => refresh(first));
-  return first;
-}
-
-/** Releases all locks, ignoring errors from locks that were already lost. */
-export async function disposeAll(locks: readonly AsyncDisposable[]): Promise<void> {
-  await Promise.all(locks.map((lock) => lock[Symbol.asyncDispose]()));
+  const notify = (): unknown => lost && signal && refresh(signal);
+  const changed = (hold: Hold): void => {
+    if (!hold.isOver) return void held.set(hold, hold.deadline);
+    held.delete(hold);
+    ended ??= hold;
+    if (!lost && hold.loss) (lost = hold).keeper.notifySoon({ notify });
+  };
+  for (const { hold } of locks) changed(Object.assign(hold, { isInUse: true, changed }));
+  const findLoss = (): unknown => {
+    if (!lost) held.first?.leftMs();
+    return lost?.loss;
+  };
+  return {
+    weakest() {
+      if (findLoss()) notify();
+      return ended ?? held.first;
+    },
+    signal: () => refresh((signal ??= lossSignal(findLoss))),
+  };
 }
 
 /** Waits until all have ended, then rejects with the first error. */

@@ -1,17 +1,15 @@
-/**
- * Manages all locks that a client holds: renews them, and ends them at their deadlines. One timer
- * serves all of them. The locks are not sorted, because most are released before anything is due. They are
- * scanned only when one is due, and renewals share a grid of times.
- */
+/** Manages what a client holds through one connection: one timer for all deadlines, and indexes for events. */
+import { type Entry, Heap } from '../collections/heap.ts';
+import { Multimap } from '../collections/multimap.ts';
+import { Contended, type ContendedHolder } from '../contention/contended.ts';
+import { LongQueues } from '../contention/long-queues.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import { Connection, type ConnectionEvents, type ConnectionSettings } from '../transport/connection.ts';
 import type { LossReason } from '../errors.ts';
 import type { Host } from '../transport/host.ts';
 import type { Link } from '../transport/link.ts';
-import { type CloseOptions, Closing } from './closing.ts';
-import type { KeptLock } from './kept-lock.ts';
+import { type Closable, type CloseOptions, Closing } from './closing.ts';
 import { PendingTtls } from './pending-ttls.ts';
-import { startVerifying, stopVerifying } from './verifying.ts';
 import { CLOCK_CHECK_MS, NAME_CHARACTERS_MAX } from '../limits.ts';
 import { textOf } from '../options.ts';
 import type { Timer } from '../timers.ts';
@@ -20,30 +18,43 @@ import { CONTENDED, EXPIRED } from '../protocol/wire.ts';
 /** Ordered by status number, starting at EXPIRED. */
 const LOSSES: readonly LossReason[] = ['expired', 'forced', 'session_ended'];
 
+/** Calls the program's listeners. */
+interface Notifier {
+  notify(): void;
+}
+
+/** What the keeper needs of a `Hold`. */
+export interface Kept extends Closable, ContendedHolder {
+  readonly due: Entry<Kept>;
+  /** Called at the scheduled time. It must schedule a later one, or end the hold. */
+  act(now: number): void;
+  linked(): void;
+}
+
 export class Keeper implements ConnectionEvents {
   readonly host: Host;
   readonly connection: Connection;
   /** How long a call may take, in milliseconds. */
   readonly timeoutMs: number;
-  readonly pendingTtls = new PendingTtls(() => [...this.#locks].map((lock) => lock.lockToken));
+  readonly byToken = new Multimap<string, Kept>();
+  readonly contended = new Contended();
+  readonly longQueues: LongQueues;
+  readonly pendingTtls = new PendingTtls((token) => this.byToken.get(token).length > 0);
   /** Whether the transport delivers events. */
   hasEvents = false;
+  closing: Closing | undefined;
   /** `@eu-west:`, or empty. */
   readonly #prefix: string;
-  /** The locks and sessions that have a deadline of their own. */
-  readonly #locks = new Set<KeptLock>();
-  /** The locks that have their session's deadline. Neither the timer nor a keep-alive visits them. */
-  readonly #followers = new Set<KeptLock>();
-  /** No lock is due before this time. */
-  #dueAt = Infinity;
-  readonly #toNotify = new Set<KeptLock>();
+  readonly #schedule = new Heap<Kept>();
+  readonly #toNotify = new Set<Notifier>();
+  #grants = 0;
   #timer: Timer | undefined;
   #timerAt = Infinity;
-  #closing: Closing | undefined;
 
   constructor(host: Host, settings: ConnectionSettings, timeoutMs: number, place: string) {
     this.host = host;
     this.connection = new Connection(host, settings, this);
+    this.longQueues = new LongQueues(host, this.connection);
     this.timeoutMs = timeoutMs;
     this.#prefix = place && `@${place}:`;
   }
@@ -55,127 +66,96 @@ export class Keeper implements ConnectionEvents {
   }
 
   isNeeded(): boolean {
-    return this.#locks.size > 0;
+    return this.byToken.size > 0;
   }
 
-  /** Starts managing a lock. Call it again whenever `dueAt` changes. */
-  keep(lock: KeptLock): void {
-    this.#locks.add(lock);
-    this.#dueAt = Math.min(this.#dueAt, lock.dueAt);
-    if (lock.dueAt < this.#timerAt) this.#arm();
+  /** Returns the hold's serial number. */
+  add(hold: Kept): number {
+    this.byToken.add(hold.token, hold);
+    return ++this.#grants;
   }
 
-  /** Stops timing the locks that `follows` has given their session's deadline. */
-  addFollowers(follows: (lock: KeptLock) => boolean): void {
-    for (const lock of this.#locks) {
-      if (!follows(lock)) continue;
-      this.#locks.delete(lock);
-      this.#followers.add(lock);
-    }
+  schedule({ due }: Kept, at: number): void {
+    this.#schedule.set(due, at);
+    if (at < this.#timerAt) this.#arm();
   }
 
-  drop(lock: KeptLock): void {
-    this.#locks.delete(lock);
-    if (!lock.session) return;
-    this.#followers.delete(lock);
-    stopVerifying(lock);
+  drop(hold: Kept): void {
+    this.#schedule.delete(hold.due);
+    this.byToken.delete(hold.token, hold);
+    if (hold.events) this.contended.listeners.delete(hold.name, hold);
   }
 
   /** Listeners may block, so they run only when all losses of a timer or frame have been recorded. */
-  notifySoon(lock: KeptLock): void {
+  notifySoon(notifier: Notifier): void {
     if (this.#toNotify.size === 0) void Promise.resolve().then(() => this.notify());
-    this.#toNotify.add(lock);
+    this.#toNotify.add(notifier);
+  }
+
+  notifyNow(notifier: Notifier): void {
+    if (this.#toNotify.delete(notifier)) notifier.notify();
   }
 
   /** Sends the renewals that are due, and then calls the listeners. */
   notify(): void {
     if (this.#toNotify.size > 0) this.connection.flush();
-    for (const lock of this.#toNotify) {
-      this.#toNotify.delete(lock);
-      lock.notify();
-    }
+    for (const notifier of this.#toNotify) this.notifyNow(notifier);
   }
 
-  /** The holder is done with the lock, which may have been lost before. */
-  released(lock: KeptLock): void {
-    this.drop(lock);
-    this.#closing?.released(lock);
-  }
-
-  /**
-   * The service sends events about a claim to the connection that last acquired or
-   * renewed it. So a new connection renews all locks.
-   */
   linked(link: Link): void {
     this.hasEvents = !link.lacksEvents;
-    for (const lock of this.find(() => true)) startVerifying(lock);
-    for (const lock of this.#locks) lock.renewSoon();
+    for (const hold of this.#all()) hold.linked();
   }
 
   startedOver(): void {
     // Sessions come last, so that their locks have the same reason.
-    for (const lock of this.find(() => true).reverse()) lock.lose('not_held');
+    for (const hold of this.#all().reverse()) hold.lose('not_held');
   }
 
   /** An event that the service sent without a request. */
   event({ status, detail, token }: OpResponse): void {
     if (status === CONTENDED) {
-      for (const lock of this.find((lock) => lock.name === detail)) lock.emit('contended');
-      return;
+      this.contended.record(detail, this.#grants);
+      return this.notifySoon(this.contended);
     }
     const reason = LOSSES[status - EXPIRED];
-    // There is no index by token. Maintaining one for every lock would cost more than
-    // searching for the few that are lost.
-    for (const lock of this.find((lock) => lock.lockToken === token)) {
-      // This event arrives for each lock of a session. The first one ends the session and all its locks.
-      if (reason) (lock.session ?? lock).lose(reason);
-    }
+    // This event arrives for each lock of a session. The first one ends the session and all its locks.
+    if (reason) for (const { lease } of this.byToken.get(token)) lease.lose(reason);
   }
 
   /** Ends all locks, and then the connection. */
   close(options: CloseOptions): Promise<void> {
-    if (this.#closing) return this.#closing.done;
+    if (this.closing) return this.closing.done;
     // Sessions come last, so that their locks are lost as `closed` too.
-    const held = this.find(() => true).reverse();
+    const held = this.#all().reverse();
     // Set before any listener runs, because it may call the client again.
-    this.#closing = new Closing(this.host, this.connection, held, options);
+    this.closing = new Closing(this.host, this.connection, held, options);
     this.connection.beginClosing();
-    for (const lock of held) lock.lose('closed');
+    for (const hold of held) hold.lose('closed');
     this.#arm();
     this.notify();
-    return this.#closing.done;
+    return this.closing.done;
   }
 
-  /** Returns a snapshot, which is unaffected by later acquires and releases. */
-  find(isWanted: (lock: KeptLock) => boolean): KeptLock[] {
-    return [...this.#locks, ...this.#followers].filter(isWanted);
+  /** Returns a snapshot, oldest first. */
+  #all(): Kept[] {
+    return this.byToken.keys().flatMap((token) => this.byToken.get(token));
   }
 
   #arm(): void {
-    if (!this.isNeeded()) return this.#setTimer(undefined, Infinity);
     const now = this.host.now();
-    const at = Math.min(now + CLOCK_CHECK_MS, this.#dueAt);
-    this.#setTimer(
-      this.host.after(at - now, () => this.#act()),
-      at,
-    );
-  }
-
-  #setTimer(timer: Timer | undefined, at: number): void {
+    const { first } = this.#schedule;
     this.#timer?.cancel();
-    this.#timer = timer;
-    this.#timerAt = at;
+    this.#timerAt = first ? Math.min(now + CLOCK_CHECK_MS, first.key) : Infinity;
+    this.#timer = first && this.host.after(this.#timerAt - now, () => this.#act());
   }
 
   #act(): void {
     // A program may survive an uncaught exception of this call, and its locks still need their timer.
     this.#timer = this.host.after(CLOCK_CHECK_MS, () => this.#act());
     const now = this.host.now();
-    if (this.#dueAt <= now) {
-      for (const lock of this.#locks) if (lock.dueAt <= now) lock.act(now);
-      this.#dueAt = Infinity;
-      for (const { dueAt } of this.#locks) this.#dueAt = Math.min(this.#dueAt, dueAt);
-    }
+    const schedule = this.#schedule;
+    while (schedule.first && schedule.first.key <= now) schedule.first.value.act(now);
     this.#arm();
     this.notify();
   }

@@ -1,7 +1,8 @@
 /** The methods that acquire locks. Clients and sessions both have them. */
-import { acquire, type AcquireDefaults } from './acquiring.ts';
+import { type AcquireDefaults, Acquiring } from './acquiring.ts';
+import { acquireEmptyHanded, acquireInOrder } from '../contention/all-or-none.ts';
 import { badRequest, LockHeldError } from '../errors.ts';
-import { allSettled, disposeAll, groupOf, type LockGroup } from './group.ts';
+import { groupOf, type LockGroup } from './group.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
@@ -43,10 +44,10 @@ export class Locks {
    */
   acquire(name: string, options: AcquireOptions = NO_OPTIONS): Promise<Lock> {
     const tracer = tracerOf(this.#defaults.tracer);
-    if (!tracer) return acquire(this.#keeper, this.#defaults, name, options);
+    if (!tracer) return this.#acquire(name, options);
     let lock: Lock | undefined;
     return traced(tracer, 'holdfast.acquire', name, async (span) => {
-      lock = await acquire(this.#keeper, this.#defaults, name, options);
+      lock = await this.#acquire(name, options);
       span.setAttribute('holdfast.fencing_token', lock.fencingToken);
       return lock;
     }).catch(async (error: unknown) => {
@@ -54,6 +55,12 @@ export class Locks {
       await lock?.[Symbol.asyncDispose]();
       throw error;
     });
+  }
+
+  #acquire(name: string, options: AcquireOptions): Promise<Lock> {
+    return new Promise((resolve) =>
+      new Acquiring(this.#keeper, this.#defaults, name, options).start(resolve),
+    );
   }
 
   /** Like `acquire`, but returns null instead of throwing `LockHeldError` or `WaitTimeoutError`. */
@@ -85,36 +92,25 @@ export class Locks {
   }
 
   /**
-   * Acquires all these locks or none. They are acquired in sorted order, so callers that
-   * want the same locks in different orders can't block each other. `waitMs` is the
+   * Acquires all these locks or none. Callers whose groups overlap can't
+   * deadlock, and one of them succeeds. `waitMs` is the
    * limit for all of them together. The result is in the order of `names`.
    */
   async acquireAll(names: readonly string[], options: AcquireOptions = {}): Promise<LockGroup> {
     if (!Array.isArray(names)) throw wrong('the names of acquireAll', 'an array', names);
     checkAcquireOptions(options);
     if (new Set(names).size < names.length) throw badRequest('a lock was named twice');
-    const { now } = this.#keeper.host;
-    const waitUntil = now() + durationOf('waitMs', options.waitMs, 0);
-    const locks = new Map<string, Lock>();
-    try {
-      if (options.waitMs) {
-        for (const name of names.toSorted()) {
-          const waitMs = Math.max(1, waitUntil - now());
-          locks.set(name, await this.acquire(name, { ...options, waitMs }));
-        }
-      } else {
-        // No call waits, so all locks can be requested at once.
-        await allSettled(
-          names.toSorted().map(async (name) => locks.set(name, await this.acquire(name, options))),
-        );
-      }
-      // One lock may have been lost while the client waited for another.
-      for (const lock of locks.values()) (lock as HeldLock).throwIfOver();
-    } catch (error) {
-      await disposeAll([...locks.values()]);
-      throw error;
-    }
-    return groupOf(names.map((name) => locks.get(name)!));
+    const waitMs = durationOf('waitMs', options.waitMs, 0);
+    const locks = await (waitMs > 0 ? acquireInOrder : acquireEmptyHanded)({
+      host: this.#keeper.host,
+      timeoutMs: this.#keeper.timeoutMs,
+      signal: options.signal,
+      names,
+      waitMs,
+      acquire: (name, leftMs) => this.acquire(name, waitMs > 0 ? { ...options, waitMs: leftMs } : options),
+      check: (lock) => (lock as HeldLock).hold.throwIfOver(),
+    });
+    return groupOf(locks);
   }
 
   /**

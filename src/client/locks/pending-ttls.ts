@@ -9,11 +9,11 @@ import type { Call } from '../transport/call.ts';
 export class PendingTtls {
   /** One TTL per request, and the oldest token first. */
   readonly #byToken = new Map<string, number[]>();
-  readonly #heldTokens: () => string[];
+  readonly #isHeld: (token: string) => boolean;
   #trimAtSize = 2 * PENDING_TOKENS_MAX;
 
-  constructor(heldTokens: () => string[]) {
-    this.#heldTokens = heldTokens;
+  constructor(isHeld: (token: string) => boolean) {
+    this.#isHeld = isHeld;
   }
 
   /** Infinity if no TTL is pending. */
@@ -36,10 +36,9 @@ export class PendingTtls {
   }
 
   #trim(): void {
-    const held = new Set(this.#heldTokens());
     for (const token of [...this.#byToken.keys()].slice(0, -PENDING_TOKENS_MAX)) {
-      if (!held.has(token)) this.#byToken.delete(token);
+      if (!this.#isHeld(token)) this.#byToken.delete(token);
     }
-    this.#trimAtSize = this.#byToken.size + PENDING_TOKENS_MAX;
+    this.#trimAtSize = 2 * this.#byToken.size;
   }
 }

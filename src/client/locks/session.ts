@@ -1,7 +1,6 @@
 /** A session: any number of locks that live and end together. One keep-alive renews all of them. */
-import type { HeldLock } from './held-lock.ts';
-import type { Keeper } from './keeper.ts';
 import { type LockDefaults, Locks } from './locks.ts';
+import type { SessionLease } from './session-lease.ts';
 
 export interface SessionOptions {
   /**
@@ -18,27 +17,28 @@ export interface SessionOptions {
  * `await using session = …` ends it at the end of the block.
  */
 export class Session extends Locks implements AsyncDisposable {
-  readonly #held: HeldLock;
+  readonly #lease: SessionLease;
 
-  constructor(keeper: Keeper, held: HeldLock, defaults: LockDefaults) {
-    const terms = { ...defaults.terms, sessionId: held.lockToken };
-    super(keeper, { ...defaults, terms, ttlMs: 0, session: held });
-    this.#held = held;
+  constructor(lease: SessionLease, defaults: LockDefaults) {
+    const terms = { ...defaults.terms, sessionId: lease.token };
+    super(lease.keeper, { ...defaults, terms, ttlMs: 0, session: lease });
+    this.#lease = lease;
   }
 
   /** The secret that renews and ends the session. Don't log it. */
   get sessionId(): string {
-    return this.#held.lockToken;
+    return this.#lease.token;
   }
 
   /** Aborts when the session and all its locks can't be trusted any more. */
   get signal(): AbortSignal {
-    return this.#held.signal;
+    return this.#lease.signal;
   }
 
   /** Milliseconds for which the session can be trusted if no renewal succeeds. */
   remainingMs(): number {
-    return this.#held.remainingMs();
+    this.#lease.isInUse = true;
+    return this.#lease.leftMs();
   }
 
   /**
@@ -46,11 +46,11 @@ export class Session extends Locks implements AsyncDisposable {
    * session was lost before.
    */
   end(): Promise<void> {
-    return this.#held.release();
+    return this.#lease.release();
   }
 
   /** Like `end`, but never rejects. */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#held[Symbol.asyncDispose]();
+    return this.end().catch(() => undefined);
   }
 }

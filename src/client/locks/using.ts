@@ -10,6 +10,7 @@ import { PLAIN_TERMS } from '../transport/call.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
+import { Member } from './session-lease.ts';
 
 export interface UsingOptions extends AcquireOptions {
   /**
@@ -35,7 +36,6 @@ export interface LockSource {
 
 /** One acquired lock, and the calls that work under it. */
 interface Use {
-  readonly keeper: Keeper;
   readonly lock: HeldLock;
   readonly options: AcquireOptions;
   /** The longest `keepMs` of the calls that succeeded. */
@@ -60,18 +60,14 @@ export async function using<T>(
   const reentrant = given?.reentrant ?? false;
   if (typeof reentrant !== 'boolean') throw wrong('reentrant', 'true or false', reentrant);
   const options = (given?.keepMs ?? given?.reentrant) === undefined ? given : acquireOptionsOf(given);
+  const inherited = (reentrant && contextOf().getStore()) || [];
   // A task can outlive the call that started it, and still has that call's context.
-  const around =
-    (reentrant &&
-      contextOf()
-        .getStore()
-        ?.filter(({ lock }) => lock.users > 0)) ||
-    [];
-  let use = around.find((one) => one.keeper === keeper && one.lock.name === keeper.nameOf(name));
-  if (keepMs > 0 && (use ? use.lock.session : isSession)) throw sessionBound();
+  const around = inherited.filter(({ lock }) => lock.hold.users > 0);
+  let use = around.find(({ lock }) => lock.hold.keeper === keeper && lock.name === keeper.nameOf(name));
+  if (keepMs > 0 && (use ? use.lock.hold instanceof Member : isSession)) throw sessionBound();
   if (use) checkNested(use, options);
   else {
-    use = { keeper, lock: (await acquire(options)) as HeldLock, options, keepMs: 0 };
+    use = { lock: (await acquire(options)) as HeldLock, options, keepMs: 0 };
     around.push(use);
   }
   return run(use, keepMs, reentrant ? (lock) => context!.run(around, () => work(lock)) : work);
@@ -101,7 +97,7 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
   termsOf(options, PLAIN_TERMS);
   options.signal?.throwIfAborted();
   lock.assertHeld();
-  const isShared = outer.mode === 'shared' || (lock.mayBeDowngraded && outer.mode !== 'semaphore');
+  const isShared = outer.mode === 'shared' || (lock.hold.mayBeDowngraded && outer.mode !== 'semaphore');
   if (options.limit !== outer.limit || (isShared && options.mode !== 'shared')) {
     throw new HoldfastError('mode_conflict', `The outer call holds ${quote(lock.name)} in another mode`);
   }
@@ -113,20 +109,21 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
 async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   const { lock } = use;
   let hasSucceeded = false;
-  lock.users++;
+  lock.hold.isInUse = true;
+  lock.hold.users++;
   try {
     const result = await work(lock);
-    if (!lock.isDetached) lock.assertHeld();
+    if (!lock.hold.isDetached) lock.assertHeld();
     use.keepMs = Math.max(use.keepMs, keepMs);
     hasSucceeded = true;
     return result;
   } catch (error) {
     // If `work` failed because the lock was lost, report the loss.
-    if (!lock.signal.aborted || error instanceof LockLostError) throw error;
-    const { reason } = lock.signal.reason as LockLostError;
-    throw new LockLostError(lock.name, reason, { cause: error });
+    const loss = lock.remainingMs() === 0 && lock.hold.loss;
+    if (!loss || error instanceof LockLostError) throw error;
+    throw new LockLostError(lock.name, loss.reason, { cause: error });
   } finally {
-    if (--lock.users === 0) await end(use, hasSucceeded);
+    if (--lock.hold.users === 0) await end(use, hasSucceeded);
   }
 }
 

@@ -15,6 +15,7 @@ export const PING_ID = 0xffff_fffe;
 export const HEAD_BYTES = 8;
 
 // ---- status numbers of events
+export const QUEUED = 100;
 export const CHANGED = 101;
 export const EXPIRED = 102;
 export const FORCED = 103;

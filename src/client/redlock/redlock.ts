@@ -9,9 +9,10 @@ import { brand } from '../brand.ts';
 import { inspect } from 'node:util';
 import { deadlineOf } from '../locks/deadline.ts';
 import { allSettled, groupOf } from '../locks/group.ts';
-import { type Holdfast, type LockGroup, LockHeldError } from '../index.ts';
-import { TTL_MS_MIN } from '../limits.ts';
-import { acquireAllOrNone } from './all-or-none.ts';
+import { type Holdfast, type LockGroup, LockHeldError, UnavailableError } from '../index.ts';
+import { TIMEOUT_MS, TTL_MS_MIN } from '../limits.ts';
+import { acquireEmptyHanded } from '../contention/all-or-none.ts';
+import { systemHost } from '../host.ts';
 import { type Settings, settingsOf, waitMsOf } from './settings.ts';
 
 export type { Settings };
@@ -123,6 +124,7 @@ export default class Redlock extends EventEmitter {
   readonly clients: Set<Holdfast>;
   readonly settings: Settings;
   readonly #holdfast: Holdfast;
+  readonly #host = systemHost();
 
   /** Accepts one client, alone or in a list, because the service needs no quorum of clients. */
   constructor(holdfast: Holdfast | Iterable<Holdfast>, settings: Partial<Settings> = {}) {
@@ -220,6 +222,7 @@ export default class Redlock extends EventEmitter {
     }
   }
 
+  /** Holding some locks while waiting for another could deadlock programs that are safe with redlock. */
   #acquire(
     resources: string[],
     duration: number,
@@ -227,8 +230,20 @@ export default class Redlock extends EventEmitter {
     maxHoldMs: number,
   ): Promise<[LockGroup, ExecutionResult]> {
     const waitMs = waitMsOf({ ...this.settings, ...settings });
-    const options = { ttlMs: ttlOf(duration), maxHoldMs };
-    return this.#execute(() => acquireAllOrNone(this.#holdfast, namesOf(resources), options, waitMs));
+    const ttlMs = ttlOf(duration);
+    return this.#execute(() =>
+      acquireEmptyHanded({
+        host: this.#host,
+        names: namesOf(resources),
+        waitMs,
+        timeoutMs: TIMEOUT_MS,
+        acquire: (name, leftMs) => this.#holdfast.acquire(name, { ttlMs, maxHoldMs, waitMs: leftMs }),
+        check(lock) {
+          if (lock.remainingMs() === 0)
+            throw new UnavailableError('A lock had expired when the others were granted');
+        },
+      }).then(groupOf),
+    );
   }
 
   /** Returns for how many milliseconds the lock can be trusted now. */

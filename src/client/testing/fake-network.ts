@@ -2,9 +2,11 @@
  * Connects one client to the in-memory service. An outage is a network partition: links stay open but
  * silent, and what they carry is delivered when the outage ends.
  */
-import type { HoldTerms } from '../locks/held-lock.ts';
+import { Queue } from '../collections/heap.ts';
+import { Multimap } from '../collections/multimap.ts';
+import * as Op from '../protocol/ops.ts';
 import { DECODER, ENCODER } from '../protocol/utf8.ts';
-import { NO_REQUEST } from '../protocol/wire.ts';
+import { NO_REQUEST, QUEUED } from '../protocol/wire.ts';
 import type { Call } from '../transport/call.ts';
 import { responseOf } from '../transport/http.ts';
 import type { Link, LinkEvents } from '../transport/link.ts';
@@ -42,7 +44,8 @@ export class FakeNetwork {
   get dependsOnTime(): boolean {
     if (this.#isDown || [...this.links].some((link) => link.isWaiting)) return true;
     for (const [token, name] of this.limitedClaims) {
-      if (this.service.lock(name).holders.some((claim) => claim.token === token)) return true;
+      if (this.service.lock(name).claimOf(token)) return true;
+      this.limitedClaims.delete(token);
     }
     return false;
   }
@@ -64,12 +67,19 @@ function asReceived(text: string): string {
   return DECODER.decode(ENCODER.encode(text));
 }
 
+interface Packet {
+  /** Only a request has it. */
+  readonly call: Call | undefined;
+  readonly arrive: () => void;
+}
+
 class FakeLink implements Link {
   readonly url: string;
   readonly #network: FakeNetwork;
   readonly #events: LinkEvents;
-  /** What is in transit in either direction, oldest first. Requests have their call. */
-  #packets: { readonly call?: Call | undefined; readonly arrive: () => void }[] = [];
+  /** What is in transit in either direction, oldest first. */
+  #packets = new Queue<Packet>();
+  readonly #requests = new Multimap<Call | undefined, Packet>();
   /** The functions that withdraw open waits and watches, by request id. */
   readonly #withdrawals = new Map<number, () => void>();
   readonly #silence = new Silence();
@@ -94,7 +104,7 @@ class FakeLink implements Link {
   }
 
   forget(call: Call): void {
-    this.#packets = this.#packets.filter((packet) => packet.call !== call);
+    for (const packet of this.#requests.get(call)) this.#remove(packet);
     this.#withdrawals.get(call.id)?.();
     this.#withdrawals.delete(call.id);
   }
@@ -107,7 +117,7 @@ class FakeLink implements Link {
 
   close(): void {
     this.#network.links.delete(this);
-    this.#packets = [];
+    this.#packets = new Queue();
     // From the end of the queues, so that one withdrawal does not grant a later wait of this link.
     for (const withdraw of [...this.#withdrawals.values()].reverse()) withdraw();
     this.#withdrawals.clear();
@@ -115,22 +125,34 @@ class FakeLink implements Link {
 
   /** Delivers the packets, unless there is an outage. */
   carry(): void {
-    for (let count = this.#packets.length; count > 0; count--) this.#carryOne();
+    for (let count = this.#packets.size; count > 0; count--) this.#carryOne();
   }
 
   #carryOne(): void {
-    this.#network.scheduler.soon(() => this.#network.isDown || this.#packets.shift()?.arrive());
+    this.#network.scheduler.soon(() => {
+      const packet = this.#packets.first;
+      if (!packet || this.#network.isDown) return;
+      this.#remove(packet);
+      packet.arrive();
+    });
+  }
+
+  #remove(packet: Packet): void {
+    this.#packets.delete(packet);
+    this.#requests.delete(packet.call, packet);
   }
 
   #post(arrive: () => void, call?: Call): void {
     if (!this.#network.links.has(this)) return;
-    this.#packets.push({ call, arrive });
+    const packet = { call, arrive };
+    this.#packets.set(packet);
+    if (call) this.#requests.add(call, packet);
     this.#carryOne();
   }
 
   readonly #listener: Respond = (event) => this.#post(() => this.#network.deliver(NO_REQUEST, event));
 
-  #serve(id: number, call: Call & Partial<HoldTerms>): void {
+  #serve(id: number, call: Call & { readonly maxHoldMs?: number }): void {
     const { op, token, ttlMs, waitMs, maxHoldMs = Infinity } = call;
     const name = asReceived(call.name);
     const terms = { ...call.terms, owner: asReceived(call.terms.owner) };
@@ -144,5 +166,6 @@ class FakeLink implements Link {
     if (maxHoldMs < Infinity) this.#network.limitedClaims.set(token, name);
     const withdraw = this.#network.service.handle(request, respond);
     if (withdraw) this.#withdrawals.set(id, withdraw);
+    if (withdraw && op === Op.acquire) respond({ status: QUEUED });
   }
 }

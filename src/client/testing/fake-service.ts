@@ -81,12 +81,12 @@ export class FakeService implements AsyncDisposable {
   async expire(name: string, options: ExpireOptions = {}): Promise<number> {
     checkOptions('expire', options, ['fencingToken']);
     const fencingToken = integerOf('fencingToken', options.fencingToken, 1, Number.MAX_SAFE_INTEGER);
-    const { holders } = this.#service.lock(textOf('the name of a lock', name, NAME_CHARACTERS_MAX));
+    const lock = this.#service.lock(textOf('the name of a lock', name, NAME_CHARACTERS_MAX));
     // Calls that were made before this one take effect first.
     this.#scheduler.flush();
-    const claims = holders.filter((claim) => (fencingToken ?? claim.fencingToken) === claim.fencingToken);
+    const claims = lock.claimsWith(fencingToken);
     for (const claim of claims) {
-      if (!holders.includes(claim)) continue;
+      if (!lock.claimOf(claim.token)) continue;
       // A real holder notices an expiry on its own clock, so an outage must not hide this one.
       const event = { status: claim.terms.sessionId ? SESSION_ENDED : EXPIRED, token: claim.token };
       for (const network of this.#networks.values()) network.deliver(NO_REQUEST, event);

@@ -15,13 +15,10 @@ export function listLocks(service: MemoryService, query: URLSearchParams): HttpR
     const problem = { type: 'urn:holdfast:error:bad_request', code: 'bad_request', detail };
     return { status: 400, text: JSON.stringify(problem) };
   }
-  const owner = query.get('owner');
+  const owner = query.get('owner') ?? '';
   const after = query.get('cursor')?.slice(CURSOR.length) ?? '';
-  const found = service
-    .heldLocks()
-    .filter(({ name }) => name.startsWith(query.get('prefix') ?? '') && name > after)
-    .filter(({ holders }) => !owner || holders.some(({ terms }) => terms.owner === owner))
-    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const prefix = query.get('prefix') ?? '';
+  const found = service.heldLocks({ after, prefix, owner, count: limit + 1 });
   const locks = found.slice(0, limit).map((lock) => ({ ...lock.state(), source: 'shard', ageMs: 0 }));
   const nextCursor = found.length > limit ? CURSOR + locks[limit - 1].name : undefined;
   return { status: 200, text: JSON.stringify({ locks, nextCursor }) };

@@ -1,6 +1,8 @@
 /** One lock of the in-memory service: its holders and waiters, who may join them, and what readers see. */
-import { RETRY_AFTER_MS } from '../limits.ts';
+import { Queue } from '../collections/heap.ts';
+import { FEW_HOLDERS, RETRY_AFTER_MS } from '../limits.ts';
 import { type Holder, type LockState, MODES } from '../protocol/response.ts';
+import { CONTENDED } from '../protocol/wire.ts';
 import type { Timer } from '../timers.ts';
 import type { Terms } from '../transport/call.ts';
 import { type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
@@ -14,6 +16,7 @@ export interface Lease {
 }
 
 export interface Claim {
+  readonly lock: MemoryLock;
   readonly token: string;
   terms: Terms;
   readonly fencingToken: number;
@@ -31,23 +34,71 @@ export interface Waiter {
 
 export class MemoryLock {
   readonly name: string;
-  /** In the order of their grants. */
-  readonly holders: Claim[] = [];
+  /** At most WAITERS_MAX. */
   readonly queue: Waiter[] = [];
   readonly watchers = new Set<Respond>();
   revision = 0;
   /** The end of the lock delay. */
   delayedUntil = 0;
   readonly #now: () => number;
+  readonly #byToken = new Map<string, Claim>();
+  readonly #byFencingToken = new Map<number, Claim>();
+  readonly #byAge = new Queue<Claim>();
+  /** The claims that were granted or renewed since the last waiter came. */
+  readonly #untold = new Set<Claim>();
+  #permits = 0;
 
   constructor(name: string, now: () => number) {
     this.name = name;
     this.#now = now;
   }
 
+  /** A snapshot, in the order of their grants. */
+  get holders(): Claim[] {
+    return [...this.#byToken.values()];
+  }
+
+  claimOf(token: string, fencingToken = 0): Claim | undefined {
+    return this.#byToken.get(token) ?? this.#byFencingToken.get(fencingToken);
+  }
+
+  /** All claims, unless a fencing token selects one. */
+  claimsWith(fencingToken: number | undefined): Claim[] {
+    return fencingToken ? [this.#byFencingToken.get(fencingToken) ?? []].flat() : this.holders;
+  }
+
+  add(claim: Claim): void {
+    this.#byToken.set(claim.token, claim);
+    this.#byFencingToken.set(claim.fencingToken, claim);
+    this.#byAge.set(claim);
+    this.#untold.add(claim);
+    this.#permits += permitsOf(claim.terms);
+  }
+
+  remove(claim: Claim): void {
+    this.#byToken.delete(claim.token);
+    this.#byFencingToken.delete(claim.fencingToken);
+    this.#byAge.delete(claim);
+    this.#untold.delete(claim);
+    this.#permits -= permitsOf(claim.terms);
+  }
+
+  subscribe(claim: Claim, listener: Respond | undefined): void {
+    claim.listener = listener;
+    this.#untold.add(claim);
+  }
+
+  /** Tells of a new waiter, with one event per connection. Of many holders, only those hear who haven't yet. */
+  contended(): void {
+    const claims = this.#byToken.size > FEW_HOLDERS ? [...this.#untold] : this.holders;
+    this.#untold.clear();
+    for (const tell of new Set(claims.map(({ listener }) => listener)))
+      tell?.({ status: CONTENDED, detail: this.name });
+  }
+
   /** Describes the conflict, if any. Exclusive and shared claims can mix; a semaphore needs the same limit. */
   conflictWith({ limit }: Terms): string | undefined {
-    const inForce = this.holders[0]?.terms ?? this.queue[0]?.request.terms;
+    const inForce = this.#byAge.first?.terms ?? this.queue[0]?.request.terms;
     if (inForce === undefined || inForce.limit === limit) return undefined;
     if (!inForce.limit) return 'The lock is in use as an exclusive or shared lock.';
     const asked = limit ? `, but this request has limit ${limit}` : '';
@@ -57,11 +108,10 @@ export class MemoryLock {
   /** Whether a claim with these terms can join the holders now. Ignores the queue. */
   admits(terms: Terms): boolean {
     const { mode, limit } = terms;
-    const { holders } = this;
+    const oldest = this.#byAge.first;
     if (this.#delayMs() > 0) return false;
-    if (MODES[mode] === 'semaphore')
-      return holders.reduce((sum, claim) => sum + permitsOf(claim.terms), permitsOf(terms)) <= limit;
-    return holders.length === 0 || (MODES[mode] === 'shared' && holders[0].terms.mode === mode);
+    if (MODES[mode] === 'semaphore') return this.#permits + permitsOf(terms) <= limit;
+    return !oldest || (MODES[mode] === 'shared' && oldest.terms.mode === mode);
   }
 
   /** Call this after each change that readers can see. */
@@ -76,7 +126,7 @@ export class MemoryLock {
       ...this.#holderOf(claim),
       ...(claim.metadata && { metadata: JSON.parse(claim.metadata) as Record<string, unknown> }),
     }));
-    const terms = this.holders[0]?.terms;
+    const terms = this.#byAge.first?.terms;
     const delayEndsInMs = this.#delayMs();
     return {
       name,
@@ -92,7 +142,7 @@ export class MemoryLock {
 
   /** The response to an acquire that did not get the lock. */
   heldResponse(code: 'lock_held' | 'wait_timeout' | 'queue_full'): MemoryResponse {
-    const [oldest] = this.holders;
+    const oldest = this.#byAge.first;
     const delayEndsInMs = this.#delayMs();
     return rejection(code, {
       ...(oldest && { holder: this.#holderOf(oldest) }),

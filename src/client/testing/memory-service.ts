@@ -4,11 +4,12 @@
  *
  * Unlike the real service it forgets no name and no token, because it lives only as long as a test.
  */
+import { Multimap } from '../collections/multimap.ts';
 import type { Host } from '../transport/host.ts';
 import { TTL_MS, WAITERS_MAX } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import { MODES } from '../protocol/response.ts';
-import { CONTENDED, EXPIRED, FORCED, SESSION_ENDED } from '../protocol/wire.ts';
+import { EXPIRED, FORCED, SESSION_ENDED } from '../protocol/wire.ts';
 import { type Claim, type Lease, leftMsOf, MemoryLock, type Waiter } from './memory-lock.ts';
 import { isOnSession, type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
 
@@ -23,6 +24,11 @@ export class MemoryService {
   readonly #clock: ServiceClock;
   readonly #locks = new Map<string, MemoryLock>();
   readonly #sessions = new Map<string, Lease>();
+  /** The claims and waits of each session, by its id. */
+  readonly #claims = new Multimap<string, Claim>();
+  readonly #waiters = new Multimap<string, Waiter>();
+  /** The locks by name, as of the last listing. */
+  #sorted: MemoryLock[] = [];
   /** The tokens of ended claims and sessions, which a late request must not revive. */
   readonly #ended = new Set<string>();
   #fencingToken = 0;
@@ -37,8 +43,25 @@ export class MemoryService {
     return lock;
   }
 
-  heldLocks(): MemoryLock[] {
-    return [...this.#locks.values()].filter(({ holders }) => holders.length > 0);
+  /** Returns the first `count` held locks that match, in the order of their names. */
+  heldLocks({ after = '', prefix = '', owner = '', count = Infinity } = {}): MemoryLock[] {
+    if (this.#sorted.length < this.#locks.size) {
+      this.#sorted = [...this.#locks.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+    }
+    let [low, high] = [0, this.#sorted.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      const { name } = this.#sorted[middle];
+      if (name <= after || name < prefix) low = middle + 1;
+      else high = middle;
+    }
+    const found: MemoryLock[] = [];
+    while (found.length < count && low < this.#sorted.length) {
+      const lock = this.#sorted[low++];
+      if (!lock.name.startsWith(prefix)) break;
+      if (lock.holders.some(({ terms }) => !owner || terms.owner === owner)) found.push(lock);
+    }
+    return found;
   }
 
   /** Returns a function that withdraws the request, if it is a wait or a watch. */
@@ -72,10 +95,10 @@ export class MemoryService {
   #acquire(lock: MemoryLock, waiter: Waiter): (() => void) | void {
     const { request, respond } = waiter;
     const { token, terms, waitMs } = request;
-    const { holders, queue } = lock;
-    const claim = holders.find((one) => one.token === token);
+    const { queue } = lock;
+    const claim = lock.claimOf(token);
     if (claim) {
-      claim.listener = request.listener;
+      lock.subscribe(claim, request.listener);
       return respond(this.#grantOf(200, claim));
     }
     if (this.#ended.has(token)) return respond(rejection('not_held'));
@@ -91,34 +114,37 @@ export class MemoryService {
     if (position >= 0) {
       // A retry keeps the position of the earlier request.
       const [earlier] = queue.splice(position, 1, waiter);
-      earlier.timer?.cancel();
+      this.#dequeue(lock, earlier);
       earlier.respond(rejection('cancelled'));
     } else {
       if (queue.length >= WAITERS_MAX) return respond(lock.heldResponse('queue_full'));
       queue.push(waiter);
-      for (const { listener } of holders) listener?.({ status: CONTENDED, detail: lock.name });
+      lock.contended();
       lock.changed();
     }
+    this.#waiters.add(terms.sessionId, waiter);
     waiter.timer = this.#clock.after(waitMs, () => this.#withdraw(lock, waiter, 'wait_timeout'));
     return () => this.#withdraw(lock, waiter, 'cancelled');
   }
 
-  #grant(lock: MemoryLock, { request, respond, receivedAt, timer }: Waiter): void {
+  #grant(lock: MemoryLock, waiter: Waiter): void {
+    const { request, respond, receivedAt } = waiter;
     const { token, ttlMs, terms, listener } = request;
-    timer?.cancel();
+    this.#dequeue(lock, waiter);
     const lease =
       this.#sessions.get(terms.sessionId) ?? this.#lease(ttlMs, () => this.#end(lock, [claim], EXPIRED));
     const fencingToken = ++this.#fencingToken;
-    const claim: Claim = { token, terms, fencingToken, lease, metadata: terms.metadata, listener };
-    lock.holders.push(claim);
+    const claim: Claim = { lock, token, terms, fencingToken, lease, metadata: terms.metadata, listener };
+    lock.add(claim);
+    this.#claims.add(terms.sessionId, claim);
     respond({ ...this.#grantOf(201, claim), waitedMs: Math.floor(this.#clock.now() - receivedAt) });
   }
 
   #renew(lock: MemoryLock, { token, ttlMs, terms, listener }: MemoryRequest): MemoryResponse {
-    const claim = lock.holders.find((one) => one.token === token);
+    const claim = lock.claimOf(token);
     if (!claim) return rejection('not_held');
     if (claim.terms.sessionId) return rejection('session_bound');
-    claim.listener = listener;
+    lock.subscribe(claim, listener);
     claim.lease.ttlMs = ttlMs || claim.lease.ttlMs;
     this.#restart(claim.lease);
     if (terms.metadata) {
@@ -129,7 +155,7 @@ export class MemoryService {
   }
 
   #downgrade(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
-    const claim = lock.holders.find((one) => one.token === token);
+    const claim = lock.claimOf(token);
     if (!claim) return rejection('not_held');
     if (MODES[claim.terms.mode] === 'semaphore') return rejection('mode_conflict');
     if (MODES[claim.terms.mode] === 'exclusive') {
@@ -140,34 +166,34 @@ export class MemoryService {
   }
 
   #release(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
-    const claim = lock.holders.find((one) => one.token === token);
-    const waiter = lock.queue.find((one) => one.request.token === token);
+    const claim = lock.claimOf(token);
+    const waiter = !claim && lock.queue.find((one) => one.request.token === token);
     if (claim) this.#end(lock, [claim], RELEASED);
     else if (waiter) this.#withdraw(lock, waiter, 'cancelled');
     this.#ended.add(token);
     return claim || waiter ? { status: 204 } : rejection('not_held');
   }
 
-  #verify({ holders }: MemoryLock, { token, terms }: MemoryRequest): MemoryResponse {
-    const claim = holders.find((one) => one.token === token || one.fencingToken === terms.fencingToken);
+  #verify(lock: MemoryLock, { token, terms }: MemoryRequest): MemoryResponse {
+    const claim = lock.claimOf(token, terms.fencingToken);
     return claim ? { ...this.#grantOf(200, claim), current: true } : { status: 200, current: false };
   }
 
   #force(lock: MemoryLock, { terms: { fencingToken } }: MemoryRequest): MemoryResponse {
-    const claims = lock.holders.filter((one) => fencingToken === 0 || one.fencingToken === fencingToken);
+    const claims = lock.claimsWith(fencingToken);
     if (claims.length === 0 && fencingToken > 0) return rejection('not_held');
-    this.#end(lock, claims, FORCED);
+    if (claims.length > 0) this.#end(lock, claims, FORCED);
     return { status: 200, released: claims.length };
   }
 
   /** Ends the claims, then serves the queue. `status` is that of the `lost` event, or RELEASED. */
   #end(lock: MemoryLock, claims: readonly Claim[], status: number): void {
-    if (claims.length === 0) return;
     for (const claim of claims) {
       const { token, terms } = claim;
       this.onFreed(token);
       this.#ended.add(token);
-      lock.holders.splice(lock.holders.indexOf(claim), 1);
+      lock.remove(claim);
+      this.#claims.delete(terms.sessionId, claim);
       if (!terms.sessionId) claim.lease.timer?.cancel();
       if (status === RELEASED) continue;
       claim.listener?.({ status, token, detail: lock.name });
@@ -191,12 +217,13 @@ export class MemoryService {
     const position = queue.indexOf(waiter);
     if (position >= 0) queue.splice(position, 1);
     waiter.timer?.cancel();
+    this.#waiters.delete(waiter.request.terms.sessionId, waiter);
     return position >= 0;
   }
 
   #serveQueue(lock: MemoryLock): void {
     const { queue } = lock;
-    while (queue.length > 0 && lock.admits(queue[0].request.terms)) this.#grant(lock, queue.shift()!);
+    while (queue.length > 0 && lock.admits(queue[0].request.terms)) this.#grant(lock, queue[0]);
     lock.changed();
   }
 
@@ -223,17 +250,17 @@ export class MemoryService {
     this.#sessions.get(id)?.timer?.cancel();
     this.#sessions.delete(id);
     this.#ended.add(id);
-    for (const lock of this.#locks.values()) {
-      // All its waiters leave before the queue is served, so that none of them is granted the lock.
-      const waiters = lock.queue.filter(({ request }) => request.terms.sessionId === id);
-      for (const waiter of waiters) {
-        this.#dequeue(lock, waiter);
-        waiter.respond(rejection('session_ended'));
-      }
-      const claims = lock.holders.filter(({ terms }) => terms.sessionId === id);
-      if (claims.length > 0) this.#end(lock, claims, SESSION_ENDED);
-      else if (waiters.length > 0) this.#serveQueue(lock);
+    const claims = new Multimap<MemoryLock, Claim>();
+    for (const claim of this.#claims.get(id)) claims.add(claim.lock, claim);
+    const locks = new Set(claims.keys());
+    // All its waiters leave before a queue is served, so that none of them is granted the lock.
+    for (const waiter of this.#waiters.get(id)) {
+      const lock = this.lock(waiter.request.name);
+      locks.add(lock);
+      this.#dequeue(lock, waiter);
+      waiter.respond(rejection('session_ended'));
     }
+    for (const lock of locks) this.#end(lock, claims.get(lock), SESSION_ENDED);
   }
 
   #lease(ttlMs: number, expire: () => void): Lease {

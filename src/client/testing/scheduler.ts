@@ -6,12 +6,11 @@
  *   `advanceTimersByTime`, which runs no microtasks.
  * - Time follows `Date`, which all fake timers replace, and never goes back.
  */
+import { Queue } from '../collections/heap.ts';
 import { onRealClock, type Timer } from '../timers.ts';
 
 interface Task {
-  readonly dueAt: number;
   readonly run: () => void;
-  keepsProcess: boolean;
 }
 
 /** The one timer of the runtime, with the functions that started it and can stop it. */
@@ -24,9 +23,10 @@ interface Alarm {
 
 export class Scheduler {
   readonly #mayKeepProcess: () => boolean;
-  readonly #ready: (() => void)[] = [];
-  /** Sorted by `dueAt`, then by age. */
-  readonly #tasks: Task[] = [];
+  readonly #ready = new Queue<Task>();
+  /** By the times when they are due. */
+  readonly #tasks = new Queue<Task>();
+  readonly #keepingProcess = new Set<Task>();
   #now = 0;
   #date = Date;
   #wall = Date.now();
@@ -49,21 +49,22 @@ export class Scheduler {
   }
 
   soon(run: () => void): void {
-    this.#ready.push(run);
+    this.#ready.set({ run });
     this.#flushSoon();
   }
 
   after(delayMs: number, run: () => void): Required<Timer> {
-    const tasks = this.#tasks;
-    const task = { dueAt: this.now() + Math.max(0, delayMs), run, keepsProcess: true };
-    tasks.splice(tasks.findLastIndex(({ dueAt }) => dueAt <= task.dueAt) + 1, 0, task);
+    const task = { run };
+    this.#tasks.set(task, this.now() + Math.max(0, delayMs));
+    this.#keepingProcess.add(task);
     this.#flushSoon();
     return {
       cancel: () => {
-        if (tasks.includes(task)) tasks.splice(tasks.indexOf(task), 1);
+        this.#tasks.delete(task);
+        this.#keepingProcess.delete(task);
         this.#flushSoon();
       },
-      unref: () => void (task.keepsProcess = false),
+      unref: () => void this.#keepingProcess.delete(task),
     };
   }
 
@@ -86,10 +87,10 @@ export class Scheduler {
     const tasks = this.#tasks;
     for (;;) {
       // Tasks come first, so that a request does not find a claim whose time is over.
-      const isDue = tasks.length > 0 && tasks[0].dueAt <= this.now();
-      const run = isDue ? tasks.shift()!.run : this.#ready.shift();
-      if (!run) return this.#setAlarm();
-      run();
+      const task = (tasks.firstKey <= this.now() ? tasks : this.#ready).shift();
+      if (!task) return this.#setAlarm();
+      this.#keepingProcess.delete(task);
+      task.run();
     }
   }
 
@@ -104,20 +105,20 @@ export class Scheduler {
   }
 
   #setAlarm(): void {
-    const dueAt = this.#tasks[0]?.dueAt;
+    const dueAt = this.#tasks.firstKey;
     if (this.#alarm && (this.#alarm.dueAt !== dueAt || this.#alarm.start !== setTimeout)) {
       const { stop, timer } = this.#alarm;
       stop(timer);
       this.#alarm = undefined;
     }
-    if (dueAt === undefined) return;
+    if (dueAt === Infinity) return;
     const { timer } = (this.#alarm ??= {
       dueAt,
       start: setTimeout,
       stop: clearTimeout,
       timer: setTimeout(() => this.#ring(dueAt), Math.ceil(dueAt - this.now())),
     });
-    if (this.#tasks.some((task) => task.keepsProcess) && this.#mayKeepProcess()) timer.ref?.();
+    if (this.#keepingProcess.size > 0 && this.#mayKeepProcess()) timer.ref?.();
     else timer.unref?.();
   }
 

@@ -31,7 +31,11 @@ export const PLAIN_TERMS: Terms = {
   reason: '',
 };
 
+let calls = 0;
+
 export class Call {
+  /** Later calls have higher numbers. */
+  readonly serial = ++calls;
   /** One of client/protocol/ops.ts. */
   readonly op: number;
   /** The name of the lock; empty for sessions. */
@@ -49,10 +53,14 @@ export class Call {
   wasAcquireSentOnce = false;
   /** For a renewal that the program did not ask for: it need not keep its order with the program's calls. */
   isAutomatic = false;
+  /** For an acquire in a session: the same object for all of them. */
+  session: object | undefined;
 
   // ---- set by the connection
   /** Unique among the open calls. */
   id = 0;
+  /** Whether the call waits in the client for its turn, so that not even a new link sends it. */
+  isDeferred = false;
   /** Time on the client's clock just before the request was last sent. */
   sentAt = 0;
   firstSentAt = 0;
@@ -74,6 +82,9 @@ export class Call {
 
   /** Called with the final response, and with events before it. `response` is valid only during the call. */
   responded(_response: OpResponse): void {}
+
+  /** Called when a wait has probably been queued, on a link that does not report it. */
+  presumedQueued(): void {}
 
   /** Called if there is no response: the call timed out, or no server can be used. */
   failed(_error: HoldfastError): void {}

@@ -32,12 +32,15 @@ import {
   LINGER_MS,
   NEW_KEY_MS,
   OVERLAP_MS,
+  PRESUME_QUEUED_MS,
   REST_MS,
   TICK_MS,
   WAIT_MS_MAX,
 } from '../limits.ts';
 import { cannotServe, Delays, isOverdue, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
+import { NewSessions } from './calls/new-sessions.ts';
+import { OpenCalls } from './calls/open-calls.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Timer } from '../timers.ts';
 import { CHANGED, MOVE, NO_REQUEST, PING_ID } from '../protocol/wire.ts';
@@ -78,8 +81,9 @@ export class Connection {
   readonly #delays = new Delays();
   /** When the link was found to be silent; Infinity if it is not. */
   #silentSince = Infinity;
-  /** By id, in the order in which the calls were made. */
-  readonly #open = new Map<number, Call>();
+  readonly #open = new OpenCalls();
+  readonly #newSessions: NewSessions;
+  /** At most FRAME_CALLS. */
   #unsent: Call[] = [];
   #flow = new FlowControl();
   /** Open calls that pause before they are sent again. */
@@ -106,6 +110,7 @@ export class Connection {
     this.#host = host;
     this.#settings = settings;
     this.#events = events;
+    this.#newSessions = new NewSessions(host, (call) => this.#queue(call));
     this.#nextId = host.lastRequestId ?? 0;
     this.#dialer = new Dialer(host, settings, {
       found: (link) => this.#linked(link),
@@ -121,7 +126,10 @@ export class Connection {
     this.cluster = this.#dialer.cluster;
   }
 
-  /** Sends a call, which gets exactly one result. Calls of one event-loop turn are sent together. */
+  /**
+   * Sends a call, which gets exactly one result. Calls of one event-loop turn are sent together. With an infinite
+   * pause, the call is deferred until `resume`, but can fail like any other.
+   */
   submit(call: Call, pauseMs = 0): void {
     if (this.#isClosed || (this.#isClosing && !isRelease(call))) {
       this.#host.atTurnEnd(() => call.failed(closedError()));
@@ -129,15 +137,28 @@ export class Connection {
     }
     if (this.#open.size === 0) this.#hangUpIfStale(this.#host.now());
     this.#add(call);
-    if (pauseMs > 0) this.#pause(call, pauseMs);
-    else this.#queue(call);
+    if (pauseMs === Infinity) call.isDeferred = true;
+    else if (pauseMs > 0) this.#pause(call, pauseMs);
+    else this.#newSessions.submit(call);
     if (!this.#ticker) this.#wake(LINGER_MS);
+  }
+
+  resume(call: Call): void {
+    if (this.#open.has(call)) this.#newSessions.submit(call);
+  }
+
+  /** Ends a call with this error, if it is still open. */
+  fail(call: Call, error: HoldfastError): void {
+    if (!this.#open.has(call)) return;
+    this.forget(call);
+    call.failed(error);
   }
 
   /** Drops a call whose caller no longer needs the result. Returns whether it may have taken effect. */
   forget(call: Call): boolean {
-    if (this.#open.get(call.id) !== call) return false;
-    this.#open.delete(call.id);
+    if (!this.#open.has(call)) return false;
+    this.#open.delete(call);
+    this.#newSessions.settle(call);
     this.#unsent = this.#unsent.filter((one) => one !== call);
     this.#flow.forget(call);
     this.#paused.get(call)?.cancel();
@@ -176,7 +197,7 @@ export class Connection {
   /** Fails all open and later calls except releases. */
   beginClosing(): void {
     this.#isClosing = true;
-    for (const call of this.#calls()) if (!isRelease(call)) this.#fail(call, closedError());
+    for (const call of this.#open.all()) if (!isRelease(call)) this.fail(call, closedError());
   }
 
   /** Closes when the releases have their responses, or after a short time. */
@@ -193,27 +214,16 @@ export class Connection {
     this.#ticker?.cancel();
     this.#restTimer?.cancel();
     this.#hangUp();
-    for (const call of this.#calls()) this.#fail(call, closedError());
+    for (const call of this.#open.all()) this.fail(call, closedError());
   }
 
   // ---- calls
 
-  /** Returns a snapshot, because result handlers may add and remove calls. */
-  #calls(): Call[] {
-    return [...this.#open.values()];
-  }
-
   #add(call: Call): void {
     do this.#nextId = (this.#nextId + 1) % PING_ID;
-    while (this.#open.has(this.#nextId));
+    while (this.#open.get(this.#nextId));
     call.id = this.#nextId;
-    this.#open.set(call.id, call);
-  }
-
-  #fail(call: Call, error: HoldfastError): void {
-    if (this.#open.get(call.id) !== call) return;
-    this.forget(call);
-    call.failed(error);
+    this.#open.add(call);
   }
 
   #pause(call: Call, pauseMs: number): void {
@@ -246,6 +256,7 @@ export class Connection {
   #write(calls: readonly Call[], link: Link): void {
     const now = this.#host.now();
     for (const call of calls) {
+      this.#open.activate(call);
       call.sentAt = now;
       if (call.sends++ === 0) call.firstSentAt = now;
       if (call.waitUntil > 0) {
@@ -271,6 +282,7 @@ export class Connection {
     this.#dialer.worked();
     if (response.status < 200) {
       call.rejection = undefined;
+      this.#newSessions.settle(call, true);
       return call.responded(response);
     }
     if (response.code === '') {
@@ -280,7 +292,8 @@ export class Connection {
       if (cannotServe(call, response.code)) this.#leaveForRejection(call);
       if (this.#retry(call, response)) return;
     }
-    this.#open.delete(id);
+    this.#open.delete(call);
+    this.#newSessions.settle(call, true);
     call.responded(response);
     this.#callEnded?.();
   }
@@ -321,7 +334,8 @@ export class Connection {
     this.#linkedAt = this.#host.now();
     this.#unsent = [];
     link.keepProcess(this.#ticker !== undefined);
-    this.#send(this.#calls(), link);
+    const calls = this.#open.all().filter((call) => !call.isDeferred);
+    this.#send(calls, link);
     this.#events.linked(link);
   }
 
@@ -331,7 +345,7 @@ export class Connection {
     // No server is at fault, so the next call fails without a backoff.
     if (error.code === 'unsupported_runtime') this.#dialer.stop();
     if (!error.retryable && !this.#mayGetNewKey(error)) {
-      for (const call of this.#calls()) this.#fail(call, error);
+      for (const call of this.#open.all()) this.fail(call, error);
     } else if (this.#open.size > 0 || this.#events.isNeeded()) this.#dialer.dial();
     else this.#dialer.stop();
   }
@@ -364,7 +378,7 @@ export class Connection {
   #keepReplaced(link: Link): void {
     const isMoving = (call: Call): boolean => call.waitUntil > 0 && call.sends > 1 && isUnconfirmed(call);
     const timer = this.#host.after(OVERLAP_MS, () => {
-      const isNeeded = this.#flow.hasBacklog || this.#calls().some(isMoving);
+      const isNeeded = this.#flow.hasBacklog || this.#open.all().some(isMoving);
       if (isNeeded && link.reportsQueued) this.#keepReplaced(link);
       else this.#closeReplaced();
     });
@@ -390,7 +404,7 @@ export class Connection {
     if (!link || this.#isClosing || (link.lacksEvents && this.#settings.urls.length < 2)) return;
     // A second copy of a forced release could end the claim of the next holder.
     this.#dialer.move((candidates) =>
-      this.#calls().some(({ op }) => op === Op.force) ? undefined : lightest(candidates, link, below),
+      this.#open.active().some(({ op }) => op === Op.force) ? undefined : lightest(candidates, link, below),
     );
   }
 
@@ -425,7 +439,7 @@ export class Connection {
         this.#stay();
       this.#silentSince = Infinity;
       this.#dialer.error = undefined;
-      const delayed = !this.#leavingFor && this.#delays.reasonToLeave(this.#calls(), now);
+      const delayed = !this.#leavingFor && this.#delays.reasonToLeave(this.#open.active(), now);
       if (delayed) return this.#leave(delayed);
       return this.#dialer.measure();
     }
@@ -456,15 +470,15 @@ export class Connection {
     this.#tickLater();
     const now = this.#host.now();
     this.#hangUpIfStale(now);
-    const calls = this.#calls();
-    for (const call of calls) this.#checkCall(call, now);
+    // Calls that time out now count too: their callers may retry, so a slow connect should continue.
+    const wasAwaited = this.#open.awaited > 0;
+    this.#open.activateDue(now);
+    for (const call of this.#open.active()) this.#checkCall(call, now);
+    this.#newSessions.tick(now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
     this.#warnOfOutage(now);
-    // Calls that just timed out count too: their callers may retry, so a slow connect should continue.
-    const isNeeded =
-      this.#events.isNeeded() ||
-      [...calls, ...this.#calls()].some((call) => !(call instanceof BackgroundCall));
+    const isNeeded = this.#events.isNeeded() || wasAwaited || this.#open.awaited > 0;
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
     if (isNeeded || (isExpecting && now < this.#restAt)) return;
     this.#ticker?.cancel();
@@ -489,7 +503,7 @@ export class Connection {
   /** A wait or a watch may retry for ever, so a wrong URL would otherwise look like a busy lock. */
   #warnOfOutage(now: number): void {
     const { error } = this.#dialer;
-    if (!error || !this.#calls().some((call) => call.op === Op.watch || call.waitUntil > now)) {
+    if (!error || !this.#open.hasWaits(now)) {
       this.#warnAt = undefined;
       return;
     }
@@ -502,23 +516,38 @@ export class Connection {
   }
 
   #checkCall(call: Call, now: number): void {
-    if (now >= call.giveUpAt) return this.#fail(call, this.timeoutOf(call));
-    if (call.silentMs !== undefined) call.silentMs += TICK_MS;
+    if (now >= call.giveUpAt) return this.fail(call, this.timeoutOf(call));
+    if (!this.#open.has(call)) return;
+    if (call.silentMs !== undefined) {
+      // A parked wait has missed ticks, so the clock tells how much of it is left.
+      call.silentMs = Math.max(call.silentMs + TICK_MS, Math.min(0, now - call.sentAt - call.waitMs));
+    }
     // A late renewal loses the lock, so the reconnect delay shrinks with the lock's remaining time.
     if (isRenewal(call)) {
       this.#dialer.hurry(Math.max(TICK_MS, (call.giveUpAt - now) / 2));
       // Even a single URL may lead to another process next time.
       if (isOverdue(call, Math.max(this.#linkedAt, this.#leftAt), now)) this.#leave(call);
+    } else if (call.op !== Op.force) this.#continueOrPark(call, now);
+  }
+
+  #continueOrPark(call: Call, now: number): void {
+    if (!this.#link) return this.#open.park(call, now, Infinity);
+    const isLong = call.waitMs > CONTINUE_AFTER_MS && now < call.waitUntil;
+    const continueAt = isLong ? call.sentAt + CONTINUE_AFTER_MS : Infinity;
+    if (now > continueAt) return this.#continue(call);
+    if (call.silentMs !== undefined) {
+      if (call.silentMs >= 0 || now - call.sentAt < PRESUME_QUEUED_MS) return;
+      this.#newSessions.settle(call, true);
+      call.presumedQueued();
     }
-    const isOld = call.waitMs > CONTINUE_AFTER_MS && now - call.sentAt > CONTINUE_AFTER_MS;
-    if (isOld && this.#link && now < call.waitUntil && this.#open.get(call.id) === call) this.#continue(call);
+    this.#open.park(call, now, continueAt);
   }
 
   /** Sends a long wait again before the service ends it. */
   #continue(call: Call): void {
     if (this.#paused.has(call) || this.#unsent.includes(call)) return;
     // The call gets a new id, because the earlier request gets `cancelled` when this one replaces it.
-    this.#open.delete(call.id);
+    this.#open.delete(call);
     this.#add(call);
     this.#queue(call);
   }

@@ -1,0 +1,200 @@
+/**
+ * What the client has from the service until a deadline: a `Lease`, which renews itself, or a `Member` of a session.
+ *
+ *   held ─release─► released: the claim ends now, or after `keepMs`
+ *     ├─ detach ─► detached: the claim goes on without this client
+ *     └─ deadline, `lost` event, 410 ─► lost: the signal aborts
+ */
+import { Entry } from '../collections/heap.ts';
+import { errorOf, type HoldfastError, located, LockLostError, type LossReason } from '../errors.ts';
+import * as Op from '../protocol/ops.ts';
+import type { OpResponse } from '../protocol/response.ts';
+import { type Call, FinalCall } from '../transport/call.ts';
+import type { Keeper, Kept } from './keeper.ts';
+import { lossSignal, refresh } from './loss-signal.ts';
+import { callOnce } from './single-call.ts';
+
+/** The result of releasing a detached lock. */
+const DETACHED = Promise.resolve();
+
+export abstract class Hold implements Kept {
+  readonly keeper: Keeper;
+  /** Empty for a session. */
+  readonly name: string;
+  readonly token: string;
+  readonly serial: number;
+  readonly due: Entry<Kept> = new Entry(this);
+  deadline = 0;
+  isInUse = false;
+  /** How many calls of `using` are working under the lock. */
+  users = 0;
+  mayBeDowngraded = false;
+  events: EventTarget | undefined;
+  /** Tells a group that the deadline or the state has changed. */
+  changed: ((hold: Hold) => void) | undefined;
+  /** Why the last renewal failed. */
+  protected cause: HoldfastError | undefined;
+  protected readonly releaseOp: number = Op.release;
+  protected wasAcquireSentOnce = false;
+  #reason: LossReason | undefined;
+  #loss: LockLostError | undefined;
+  #release: Promise<void> | undefined;
+  #signal: AbortSignal | undefined;
+  #isDangerDue = false;
+
+  constructor(keeper: Keeper, { name, token }: Call) {
+    this.keeper = keeper;
+    this.name = name;
+    this.token = token;
+    this.serial = keeper.add(this);
+  }
+
+  abstract readonly lease: Hold & Kept['lease'];
+  abstract act(now: number): void;
+  abstract linked(): void;
+  abstract renew(ttlMs: number, metadata: string): Promise<void>;
+  /** Called when the hold is lost, released or detached. */
+  protected abstract stop(): void;
+
+  get isOver(): boolean {
+    return (this.#reason ?? this.#release) !== undefined;
+  }
+
+  get isReleased(): boolean {
+    return this.#release !== undefined;
+  }
+
+  get isDetached(): boolean {
+    return this.#release === DETACHED;
+  }
+
+  /** Created on demand, because a session may lose 100,000 locks at once. */
+  get loss(): LockLostError | undefined {
+    const { name, cause } = this;
+    return this.#reason && (this.#loss ??= new LockLostError(name, this.#reason, cause && { cause }));
+  }
+
+  get signal(): AbortSignal {
+    this.isInUse = true;
+    return refresh((this.#signal ??= lossSignal(() => this.leftMs() === 0 && this.loss)));
+  }
+
+  /** Reads the clock, so it finds a loss even before the timer does. 0 if the hold is over. */
+  leftMs(now = this.keeper.host.now()): number {
+    const leftMs = Math.min(this.deadline, this.lease.deadline) - now;
+    if (leftMs <= 0) this.lose('expired');
+    if (now >= this.lease.deadline) this.lease.lose('expired');
+    if (this.#reason) this.keeper.notifyNow(this);
+    return this.isOver ? 0 : leftMs;
+  }
+
+  throwIfOver(): void {
+    if (this.leftMs() > 0) return;
+    throw this.loss ?? new LockLostError(this.name, this.isDetached ? 'detached' : 'released');
+  }
+
+  /** Sends a request about the claim. Rejects if it fails, or if the claim is lost meanwhile. */
+  async request(op: number): Promise<void> {
+    const { keeper, name, token } = this;
+    const error = await callOnce(keeper, { op, name, token }, () => {}, name).catch(
+      (why: HoldfastError) => why,
+    );
+    if (error && isGone(error.code)) this.lose(error.code);
+    this.leftMs();
+    if (this.loss ?? error) throw this.loss ?? error;
+  }
+
+  lose(reason: LossReason): void {
+    if (this.isOver) return;
+    this.#reason = reason;
+    if (this.#signal) this.keeper.notifySoon(this);
+    this.#end();
+  }
+
+  release(keepMs = 0): Promise<void> {
+    if (this.#release) return this.#release;
+    const now = this.keeper.host.now();
+    const giveUpAt = now + this.keeper.timeoutMs;
+    if (this.leftMs(now) === 0) {
+      this.abandon(giveUpAt);
+      this.#release ??= quietly(Promise.reject(this.loss));
+    } else {
+      const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, giveUpAt);
+      call.ttlMs = keepMs;
+      call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
+      this.#release = call.result;
+      this.#end();
+      this.keeper.connection.submit(call);
+    }
+    this.keeper.closing?.released(this);
+    return this.#release;
+  }
+
+  detach(): void {
+    this.#release = DETACHED;
+    this.#end();
+  }
+
+  /** Emits `danger`. */
+  warn(): void {
+    if (!this.events) return;
+    this.#isDangerDue = true;
+    this.keeper.notifySoon(this);
+  }
+
+  notify(): void {
+    const isDangerDue = this.#isDangerDue && !this.#release;
+    this.#isDangerDue = false;
+    if (isDangerDue) this.events!.dispatchEvent(new Event('danger'));
+    if (this.#signal) refresh(this.#signal);
+  }
+
+  #end(): void {
+    this.keeper.drop(this);
+    this.changed?.(this);
+    this.stop();
+  }
+
+  /** Releases in the background, because the service may keep the claim for longer than this client trusts it. */
+  abandon(giveUpAt: number): void {
+    const session = this.lease === (this as Hold) ? undefined : this.lease;
+    // The end of a session releases all its locks.
+    if (session?.isReleased) return;
+    this.keeper.connection.abandon(this.releaseOp, this.name, this.token, giveUpAt, session);
+  }
+}
+
+/** A release, or a last renewal if the lock is kept. */
+class Releasing extends FinalCall {
+  readonly #hold: Hold;
+  #resolve!: (result?: Promise<never>) => void;
+  readonly result = new Promise<void>((resolve) => (this.#resolve = resolve));
+
+  constructor(hold: Hold, op: number, giveUpAt: number) {
+    super(op, hold.name, hold.token, giveUpAt);
+    this.#hold = hold;
+  }
+
+  override responded(response: OpResponse): void {
+    const { code } = response;
+    // If the release was sent more than once, an earlier copy may have ended the claim.
+    if (code === '' || (isGone(code) && this.sends > 1 && this.op !== Op.renew)) return this.#resolve();
+    this.failed(isGone(code) ? new LockLostError(this.name, code) : errorOf(response, this.name));
+  }
+
+  override failed(error: HoldfastError): void {
+    this.#resolve(located(error));
+    void quietly(this.result);
+    if (error.retryable && this.op !== Op.renew) this.#hold.abandon(this.#hold.lease.deadline);
+  }
+}
+
+export function isGone(code: string): code is 'not_held' | 'session_ended' {
+  return code === 'not_held' || code === 'session_ended';
+}
+
+/** Prevents an unhandled rejection, which would end the process, when nobody waits for the release. */
+function quietly<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => undefined);
+  return promise;
+}
