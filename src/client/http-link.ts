@@ -4,6 +4,9 @@
  * can't push events, so a watch polls once per second, and the client notices a lost lock at the next
  * renewal.
  *
+ * A batch's response must not wait for a failed shard, so the server is asked to give up on its stragglers. If it
+ * is too old for that, late upkeep is resent in separate requests.
+ *
  * Only waits and forced releases have their lock's name in the path, which a proxy may change. A read of the
  * same path comes first, and shows which lock the service would act on.
  *
@@ -12,15 +15,16 @@
 import { INTEGER_OPTIONS } from './acquire-options.ts';
 import { MODES } from './protocol/response.ts';
 import { type ApiKey, currentKey } from './transport/api-key.ts';
+import { BatchQueue } from './transport/batch-queue.ts';
 import type { Call } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { MOVE, NO_REQUEST } from './protocol/wire.ts';
 import { type HoldfastError, UnavailableError } from './errors.ts';
 import { callHttp, responseOf, type JsonResponse } from './transport/http.ts';
 import {
-  BATCH_OPS_MAX,
   CHECKED_NAMES_MAX,
   DELAY_MS,
+  OVERDUE_MS_MIN,
   REQUEST_MS,
   REQUEST_MS_MAX,
   SESSIONS_ALONE_MAX,
@@ -32,7 +36,7 @@ import type { Host } from './transport/host.ts';
 import { changedPathMessage, isPlainName, lockPath, wellFormed } from './transport/lock-path.ts';
 import { Silence } from './transport/silence.ts';
 import { isProblem, jsonOf, rejectionOf } from './transport/socket.ts';
-import { upkeepFirst } from './transport/upkeep.ts';
+import { isUpkeep } from './transport/upkeep.ts';
 import type { ClusterReport } from './transport/web-socket.ts';
 import type { Timer } from './timers.ts';
 
@@ -56,9 +60,14 @@ type Receiver = (status: number, json: JsonResponse) => void;
 interface Flight {
   readonly aborter: AbortController;
   readonly receive: Receiver;
-  /** Counted down by ticks, so that a pause of this process does not use it up. */
-  leftMs: number;
+  /** The tick at which it counts as lost. Ticks leave out the pauses of this process. */
+  dueAt: number;
 }
+
+/** How long a batch's first result waits for the others. After DELAY_MS, the client would resend them all. */
+const STRAGGLER_MS = 1_000;
+/** The most open requests into which late batches are split. Each needs a connection. */
+const SPLIT_REQUESTS_MAX = 512;
 
 const JSON_HEADERS = { 'content-type': 'application/json' };
 const PING: HttpRequest = { method: 'GET', path: '/readyz', field: 'ready' };
@@ -75,13 +84,10 @@ const BATCHED: Readonly<Record<number, string>> = {
   [Op.downgrade]: 'downgrade',
   [Op.get]: 'get',
   [Op.verify]: 'verify',
+  [Op.sessionOpen]: 'session.open',
+  [Op.sessionKeepAlive]: 'session.keepalive',
+  [Op.sessionEnd]: 'session.end',
 };
-
-const SESSION_OPS: ReadonlyMap<number, string> = new Map([
-  [Op.sessionKeepAlive, 'session.keepalive'],
-  [Op.sessionOpen, 'session.open'],
-  [Op.sessionEnd, 'session.end'],
-]);
 
 class HttpLink implements Link {
   readonly url: string;
@@ -96,21 +102,23 @@ class HttpLink implements Link {
   readonly #host: Host;
   readonly #events: LinkEvents;
   readonly #silence = new Silence();
-  /**
-   * Names in the batches that are being sent. Batches may overtake each other, but calls
-   * on the same lock must not.
-   */
-  readonly #busy = new Set<string>();
-  readonly #delayed = new Set<Call>();
-  /** The calls in batches of sessions that have not been forgotten. */
-  readonly #sessions = new Set<Call>();
+  readonly #queue = new BatchQueue();
+  /** The calls that are in the queue or in a batch, unless they were forgotten. */
+  readonly #batched = new Set<Call>();
   readonly #flights = new Set<Flight>();
+  /** The same flights, by `dueAt`. */
+  readonly #due = new Map<number, Set<Flight>>();
+  #ticks = 0;
   /** The latest request of each call that is not in a batch. */
   readonly #alone = new Map<Call, Flight>();
   /** The timers of watches that are between two polls. */
   readonly #pauses = new Map<Call, Timer>();
   /** Names whose paths have reached the service unchanged. */
   readonly #checked = new Set<string>();
+  /** What a call's probe has found. Another probe would use up the rate limit for which a retry has waited. */
+  readonly #probed = new WeakMap<Call, 'unchanged' | 'bad name'>();
+  /** Servers up to 0.8.0 reject `stragglerMs`. */
+  #limitsStragglers = true;
   /** Servers up to 0.7.0 reject a batch of sessions. */
   #batchesSessions = true;
   #isOpen = false;
@@ -129,18 +137,20 @@ class HttpLink implements Link {
   }
 
   send(calls: readonly Call[]): void {
-    for (const op of SESSION_OPS.keys()) this.#sendSessions(calls.filter((call) => call.op === op));
+    const batchesSessions = this.#batchesSessions && calls.filter(isForSession).length > SESSIONS_ALONE_MAX;
     for (const call of calls) {
-      if (call.op in BATCHED && call.waitMs === 0) this.#delayed.add(call);
-      else if (!SESSION_OPS.has(call.op)) this.#sendAlone(call);
+      if (isForSession(call) && !batchesSessions) this.#sendToPath(call);
+      else if (call.op in BATCHED && call.waitMs === 0) {
+        this.#batched.add(call);
+        this.#queue.add(call);
+      } else this.#sendAlone(call);
     }
-    this.#sendDelayed();
+    this.#sendQueued();
   }
 
   /** A batch is not aborted: the release that follows an abandoned acquire must not overtake it. */
   forget(call: Call): void {
-    this.#delayed.delete(call);
-    this.#sessions.delete(call);
+    if (this.#batched.delete(call)) this.#queue.delete(call);
     this.#pauses.get(call)?.cancel();
     this.#pauses.delete(call);
     const flight = this.#alone.get(call);
@@ -149,10 +159,8 @@ class HttpLink implements Link {
   }
 
   check(isExpecting: boolean): boolean {
-    for (const flight of [...this.#flights]) {
-      flight.leftMs -= TICK_MS;
-      if (flight.leftMs <= 0 && this.#abort(flight)) flight.receive(504, LOST);
-    }
+    for (const flight of this.#due.get(++this.#ticks) ?? [])
+      if (this.#abort(flight)) flight.receive(504, LOST);
     return this.#silence.check(isExpecting, () => this.#request(PING, REQUEST_MS, () => {}));
   }
 
@@ -161,7 +169,7 @@ class HttpLink implements Link {
     if (isWanted) return;
     for (const flight of this.#flights) this.#abort(flight);
     for (const timer of this.#pauses.values()) timer.cancel();
-    for (const calls of [this.#busy, this.#delayed, this.#sessions, this.#alone, this.#pauses]) calls.clear();
+    for (const calls of [this.#queue, this.#batched, this.#alone, this.#pauses]) calls.clear();
   }
 
   close(): void {
@@ -169,72 +177,75 @@ class HttpLink implements Link {
     this.keepProcess(false);
   }
 
-  #sendDelayed(): void {
-    const ready = [...this.#delayed].filter(({ name }) => !this.#busy.has(name));
-    const batch = upkeepFirst(ready)[0].slice(0, BATCH_OPS_MAX);
-    if (batch.length === 0) return;
+  #sendQueued(): void {
+    for (const batch of this.#queue.take()) this.#sendOrSplit(batch);
+  }
+
+  #sendOrSplit(batch: readonly Call[]): void {
+    const rest: Call[] = [];
     for (const call of batch) {
-      this.#delayed.delete(call);
-      this.#busy.add(call.name);
+      const maySplit = !this.#limitsStragglers && this.#flights.size - this.#alone.size < SPLIT_REQUESTS_MAX;
+      if (maySplit && mayBeHeldUp(call) && this.#queue.isIndependent(call)) this.#sendBatch([call]);
+      else rest.push(call);
     }
-    const request = batchRequest(batch.map((call) => ({ op: BATCHED[call.op], ...fieldsOf(call) })));
+    if (rest.length > 0) this.#sendBatch(rest);
+  }
+
+  #sendBatch(batch: readonly Call[]): void {
+    const stragglerMs = this.#limitsStragglers && batch.length > 1 ? STRAGGLER_MS : undefined;
+    const request = batchRequest(batch.map(itemOf), stragglerMs);
     this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchCompleted(batch, status, json));
-    if (ready.length > batch.length) this.#sendDelayed();
   }
 
   #batchCompleted(batch: readonly Call[], status: number, json: JsonResponse): void {
-    const wrong = new Map(json.errors?.map(({ pointer, detail }) => [Number(pointer.split('/')[2]), detail]));
-    const isItemWrong = batch.some((_, i) => wrong.has(i));
-    const later = [...this.#delayed];
+    const errors = json.errors ?? [];
+    const isFieldUnknown = errors.some(({ pointer }) => pointer === '/stragglerMs');
+    if (isFieldUnknown) this.#limitsStragglers = false;
+    if (errors.some(({ pointer }) => pointer.endsWith('/op'))) this.#batchesSessions = false;
+    const wrong = new Map(errors.map(({ pointer, detail }) => [Number(pointer.split('/')[2]), detail]));
     // One invalid op fails the whole batch. The other ops are sent again, before later calls.
-    if (isItemWrong) this.#delayed.clear();
-    for (const [i, call] of batch.entries()) if (isItemWrong && !wrong.has(i)) this.#delayed.add(call);
-    for (const call of later) this.#delayed.add(call);
-    for (const [i, { id }] of batch.entries()) {
-      const result = json.results?.[i];
-      if (result) this.#respond(id, result.status ?? 0, result);
-      else if (wrong.has(i)) this.#respond(id, status, { ...json, detail: wrong.get(i)! });
-      else if (!isItemWrong) this.#respond(id, json.results ? 504 : status, json.results ? LOST : json);
-    }
-    for (const { name } of batch) this.#busy.delete(name);
-    this.#sendDelayed();
-  }
-
-  /** All calls have the same op, so that no keep-alive waits with new work. */
-  #sendSessions(calls: readonly Call[]): void {
-    if (calls.length <= SESSIONS_ALONE_MAX || !this.#batchesSessions)
-      return calls.forEach((call) => this.#sendToPath(call));
-    const batch = calls.slice(0, BATCH_OPS_MAX);
-    for (const call of batch) this.#sessions.add(call);
-    const items = batch.map((call) => ({ op: SESSION_OPS.get(call.op), ...sessionFieldsOf(call) }));
-    this.#request(batchRequest(items), limitMsOf(batch[0]), (status, json) => {
-      if (json.errors?.some(({ pointer }) => pointer.endsWith('/op'))) this.#batchesSessions = false;
-      for (const [i, call] of batch.entries()) {
-        if (!this.#sessions.delete(call)) continue;
-        const result = json.results ? (json.results[i] ?? { ...LOST, status: 504 }) : json;
-        // An older server takes this upkeep for new work, and applies the rate limit first.
-        if (status === 400 || (status === 429 && call.op !== Op.sessionOpen)) this.#sendToPath(call);
-        else this.#respond(call.id, result.status ?? status, result);
+    const isItemWrong = batch.some((_, i) => wrong.has(i));
+    const again: Call[] = [];
+    for (const [i, call] of batch.entries()) {
+      // A server that batches no sessions takes their upkeep for new work, and applies the rate limit first.
+      const needsPath = isForSession(call) && (status === 400 || (status === 429 && isUpkeep(call)));
+      if (this.#batched.has(call) && (isFieldUnknown || (isItemWrong && !wrong.has(i) && !needsPath))) {
+        again.push(call);
+        continue;
       }
-    });
-    this.#sendSessions(calls.slice(BATCH_OPS_MAX));
+      this.#queue.completed(call);
+      if (!this.#batched.delete(call)) continue;
+      const result = json.results ? (json.results[i] ?? { ...LOST, status: 504 }) : { ...json, status };
+      if (needsPath) this.#sendToPath(call);
+      else
+        this.#respond(
+          call.id,
+          result.status ?? 0,
+          wrong.has(i) ? { ...json, detail: wrong.get(i)! } : result,
+        );
+    }
+    if (this.#isClosed) return;
+    this.#sendOrSplit(again);
+    this.#sendQueued();
   }
 
   #sendAlone(call: Call): void {
     // A long wait gets a new id when it is continued. The response to its earlier request is then ignored.
     const { id, op, name } = call;
     if (op === Op.ping) return void this.#request(PING, REQUEST_MS, () => this.#respond(id, 200, {}));
-    if (op < Op.sessionOpen && /^\.{0,2}$/.test(name)) {
+    if (/^\.{0,2}$/.test(name)) {
       // In a path these would name another resource.
       return this.#host.atTurnEnd(() => this.#respond(id, 400, BAD_NAME));
     }
     if (op === Op.watch) return this.#watch(call, -1);
     // The earlier request keeps the position in the queue until this one has arrived.
     const earlier = this.#alone.get(call);
-    if (earlier) earlier.leftMs = REQUEST_MS;
+    if (earlier && this.#remove(earlier)) this.#add(earlier, REQUEST_MS);
+    const probed = this.#probed.get(call);
     const needsProbe =
       op === Op.force || (op === Op.acquire && !isPlainName(name) && !this.#checked.has(name));
-    if (needsProbe) this.#probe(call);
+    if (probed === 'bad name') this.#explainBadName(call);
+    else if (needsProbe && !probed) this.#probe(call);
     else this.#sendToPath(call);
   }
 
@@ -247,6 +258,7 @@ class HttpLink implements Link {
       if (status === 200 && json.name === wellFormed(name)) {
         if (this.#checked.size >= CHECKED_NAMES_MAX) this.#checked.clear();
         this.#checked.add(name);
+        this.#probed.set(call, 'unchanged');
         if (call.id === id) this.#sendToPath(call);
       } else if (status === 400) this.#explainBadName(call);
       else if ([200, 404, 405, 410].includes(status)) this.#rejectPath(id, name);
@@ -257,6 +269,7 @@ class HttpLink implements Link {
   /** The service has rejected the name in a path. The same name in a body shows whether a proxy is the cause. */
   #explainBadName(call: Call): void {
     const { id, name } = call;
+    this.#probed.set(call, 'bad name');
     this.#read(call, (status, json) =>
       json.code ? this.#respond(id, status, json) : this.#rejectPath(id, name),
     );
@@ -318,12 +331,12 @@ class HttpLink implements Link {
 
   /** `receive` is not called if the request is aborted, or if it fails and so closes the link. */
   #request(request: HttpRequest, limitMs: number, receive: Receiver): Flight {
-    const flight = { aborter: new AbortController(), receive, leftMs: limitMs };
-    this.#flights.add(flight);
+    const flight = { aborter: new AbortController(), receive, dueAt: 0 };
+    this.#add(flight, limitMs);
     const { signal } = flight.aborter;
     (request.isProbe ? this.#fetchProbe(request, signal) : this.#fetch(request, signal)).then(
-      ([status, json]) => this.#flights.delete(flight) && receive(status, json),
-      (error: HoldfastError) => this.#flights.delete(flight) && this.#fail(error),
+      ([status, json]) => this.#remove(flight) && receive(status, json),
+      (error: HoldfastError) => this.#remove(flight) && this.#fail(error),
     );
     return flight;
   }
@@ -374,9 +387,21 @@ class HttpLink implements Link {
     if (mismatch) throw mismatch;
   }
 
-  /** Returns whether the request was still open. */
+  #add(flight: Flight, limitMs: number): void {
+    flight.dueAt = this.#ticks + Math.ceil(limitMs / TICK_MS);
+    this.#flights.add(flight);
+    this.#due.set(flight.dueAt, (this.#due.get(flight.dueAt) ?? new Set<Flight>()).add(flight));
+  }
+
+  /** Returns whether the request was still open, and so does `#abort`. */
+  #remove(flight: Flight): boolean {
+    const due = this.#due.get(flight.dueAt);
+    if (due?.delete(flight) && due.size === 0) this.#due.delete(flight.dueAt);
+    return this.#flights.delete(flight);
+  }
+
   #abort(flight: Flight): boolean {
-    const wasOpen = this.#flights.delete(flight);
+    const wasOpen = this.#remove(flight);
     if (wasOpen) flight.aborter.abort();
     return wasOpen;
   }
@@ -392,8 +417,22 @@ function limitMsOf({ waitMs, sends, rejection }: Call): number {
   return waitMs + Math.min(REQUEST_MS_MAX, (rejection?.code === LOST.code ? sends : 1) * REQUEST_MS);
 }
 
-function batchRequest(ops: readonly object[]): HttpRequest {
-  return { method: 'POST', path: '/v1/batch', body: { ops }, field: 'results' };
+function isForSession({ op }: Call): boolean {
+  return op === Op.sessionOpen || op === Op.sessionKeepAlive || op === Op.sessionEnd;
+}
+
+/** Whether this is urgent, and was resent because it is late. More requests would not help an overloaded server. */
+function mayBeHeldUp(call: Call): boolean {
+  const isLate = call.sentAt - call.firstSentAt >= OVERDUE_MS_MIN && call.rejection?.code !== 'overloaded';
+  return isLate && (isUpkeep(call) || isForSession(call));
+}
+
+function batchRequest(ops: readonly object[], stragglerMs?: number): HttpRequest {
+  return { method: 'POST', path: '/v1/batch', body: { ops, stragglerMs }, field: 'results' };
+}
+
+function itemOf(call: Call): object {
+  return { op: BATCHED[call.op], ...(isForSession(call) ? sessionFieldsOf(call) : fieldsOf(call)) };
 }
 
 /** The fields of a call for JSON, which omits undefined values. */

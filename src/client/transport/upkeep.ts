@@ -5,7 +5,7 @@
 import * as Op from '../protocol/ops.ts';
 import type { Call } from './call.ts';
 
-function isUpkeep({ op }: Call): boolean {
+export function isUpkeep({ op }: Call): boolean {
   return (
     op === Op.release ||
     op === Op.renew ||

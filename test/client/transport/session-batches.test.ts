@@ -50,3 +50,30 @@ test("an older server's rate limit holds up no keep-alive", async () => {
   const { rejected } = await keepSessions('session.keepalive', { status: 429, code: 'rate_limited' });
   expect(rejected).toBeGreaterThan(0);
 });
+
+test.each(['sessions', 'locks'])(
+  "an older server's silent shard ends no %s on the other one",
+  async (what) => {
+    const stage = new Stage({});
+    const host = stage.machine.host();
+    const rejection = {
+      type: 'urn:holdfast:error:bad_request',
+      code: 'bad_request',
+      errors: [{ pointer: '/stragglerMs' }],
+    };
+    let silent: string[] = [];
+    const sendHttp: SendHttp = async (url, request) => {
+      const text = url + (request.body as string);
+      if (text.includes('stragglerMs')) return { status: 400, text: JSON.stringify(rejection) };
+      return silent.some((one) => text.includes(one)) ? new Promise(() => {}) : host.sendHttp(url, request);
+    };
+    const holdfast = new Holdfast({ url: 'http://a', transport: http, ttlMs: TTL_MS }, { ...host, sendHttp });
+    const hold = async (i: number) => (what === 'locks' ? holdfast.acquire(`lock-${i}`) : holdfast.session());
+    const held = await settled(stage.world, Promise.all(Array.from({ length: 100 }, (_, i) => hold(i))));
+    silent = held
+      .filter((_, i) => i % 2 === 0)
+      .map((one) => ('name' in one ? `"${one.name}"` : one.sessionId));
+    await stage.pass(2 * TTL_MS);
+    expect(held.map(({ signal }) => signal.aborted)).toEqual(held.map((_, i) => i % 2 === 0));
+  },
+);

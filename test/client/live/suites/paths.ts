@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { systemHost } from '../../../../src/client/host.ts';
 import { http } from '../../../../src/client/http-link.ts';
-import { Holdfast } from '../../../../src/client/index.ts';
+import { Holdfast, type HoldfastError } from '../../../../src/client/index.ts';
 import type { HttpResponse, SendHttp } from '../../../../src/client/transport/web-socket.ts';
 import { useServer } from '../server.ts';
 
@@ -65,6 +65,20 @@ describe.concurrent('behind a proxy', () => {
       code: 'bad_request',
       message: expect.not.stringContaining('proxy'),
     });
+  });
+
+  test.for([
+    ['limited', 1],
+    ['limited\nand invalid', 'bad_request'],
+  ] as const)('the check of %j leaves a rate limit to the forced release', async ([name, outcome]) => {
+    const code = 'rate_limited';
+    const limited = { status: 429, text: JSON.stringify({ type: `urn:holdfast:error:${code}`, code }) };
+    let requests = 0;
+    // With a burst of 1, only the first request after each pause passes.
+    await using holdfast = clientBehind((path) => (path !== '/readyz' && requests++ % 2 ? limited : path));
+    if (outcome === 1) await live.client().acquire(name);
+    const forced = holdfast.forceRelease(name, { reason: 'test' });
+    expect(await forced.catch((error: HoldfastError) => error.code)).toBe(outcome);
   });
 
   test('a listing outlasts a connection that was silently dropped', async () => {
