@@ -20,9 +20,9 @@ import { boundFor, isUpkeep, Kind, KIND_MAX, type Op, PING } from '../../platfor
 import type { Connections } from '../connections/connections.ts';
 import type { Identity } from '../identity/identity.ts';
 import type { Rejections } from '../identity/rejections.ts';
-import { type Verdict, WorkFlow } from './overload/flows.ts';
+import { ADMIT, CHECK, shedFor, type Verdict, WorkFlow } from './overload/flows.ts';
 import { MISS_STATUS } from './overload/upkeep.ts';
-import { dependsOnRoom, type Overload } from './overload/overload.ts';
+import type { Overload } from './overload/overload.ts';
 import { MAYBE_STALE, type Restriction } from './restrictions.ts';
 import type { SocketQuotas } from './socket-quotas.ts';
 
@@ -58,7 +58,7 @@ export class Arrival {
   /** How many of them step 1 has let pass as upkeep, and as new work. */
   upkeep = 0;
   work = 0;
-  verdict: Verdict = 'admit';
+  verdict: Verdict = ADMIT;
   restriction: Restriction | undefined = undefined;
   /** Whether any request of their socket has got `draining`. */
   wasTurnedAway = false;
@@ -95,8 +95,9 @@ export class Gate {
   /** Step 1, as of the request's arrival. If it is `excess`, respond with `rate_limited` and the rate's `waitMs`. */
   classify(kind: number, arrival: Arrival): number {
     if (arrival.part !== undefined) return arrival.part;
-    const isTrusted = arrival.flow.misses.received(kind, arrival.receivedAt);
-    if ((!isTrusted || kind === Kind.downgrade) && !arrival.identity.admit(arrival.receivedAt))
+    const { misses } = arrival.flow;
+    const isTrusted = misses.admit(kind, arrival.receivedAt);
+    if (misses.countsTowardRate(kind, isTrusted) && !arrival.identity.admit(arrival.receivedAt))
       return Part.excess;
     if (isTrusted) arrival.upkeep++;
     else arrival.work++;
@@ -127,7 +128,7 @@ export class Gate {
 
   /** Whether `shedsUnparsed` can be true for any request of the frame. */
   mayShed(arrival: Arrival): boolean {
-    const isShed = arrival.verdict !== 'admit' || this.isFull(Kind.acquire, arrival);
+    const isShed = arrival.verdict !== ADMIT || this.isFull(Kind.acquire, arrival);
     return isShed && arrival.restriction === undefined;
   }
 
@@ -136,9 +137,9 @@ export class Gate {
     if (kind > KIND_MAX || kind === PING || kind === Kind.cancel) return false;
     if (!arrival.identity.permitsAll(kind)) return false;
     const { verdict, flow } = arrival;
-    const isShed = verdict !== 'admit' && !dependsOnRoom(verdict) && !flow.misses.trusts(kind);
+    const isShed = verdict.action === 'shed' && !flow.misses.trusts(kind);
     if (!isShed && !this.isFull(kind, arrival)) return false;
-    this.overload.report.countOp(kind, isShed ? verdict : 'open_requests', flow.name);
+    this.overload.report.countOp(kind, isShed ? verdict.reason : 'open_requests', flow.name);
     return true;
   }
 
@@ -166,14 +167,14 @@ export class Gate {
     if (isJudged && this.classify(kind, arrival) === Part.excess) return undefined;
     if (!overload.isShedding || (isUpkeep(kind) && arrival.work === 0)) return arrival;
     overload.count(arrival.flow, 1, receivedAt);
-    arrival.verdict = 'worker_busy';
+    arrival.verdict = CHECK;
     return arrival;
   }
 
   /** Call this with the status of the response to such a request. */
-  responded({ flow, upkeep, work }: Arrival, status: number): void {
+  responded({ flow, upkeep, work }: Arrival, kind: number, status: number): void {
     if (status === MISS_STATUS) this.httpMissAt = this.overload.settings.clock.now();
-    if (upkeep + work > 0) flow.misses.responded(status);
+    if (upkeep + work > 0) flow.misses.responded(kind, status);
   }
 
   /**
@@ -182,9 +183,11 @@ export class Gate {
    */
   verdictOfBatch(flow: WorkFlow, count: number, upkeep: number, now: number): Verdict | 'full' | undefined {
     if (this.connections.full(count, upkeep > 0 ? Kind.release : Kind.acquire)) return 'full';
-    if (upkeep === count) return 'worker_busy';
+    if (upkeep === count) return CHECK;
     this.overload.count(flow, count - upkeep, now);
-    return this.connections.full(count) ? 'open_requests' : this.overload.decide(flow, count - upkeep);
+    return this.connections.full(count)
+      ? shedFor('open_requests')
+      : this.overload.decide(flow, count - upkeep);
   }
 
   /** For a WebSocket's handshake. Its rate is no reason, because the client may have locks to renew. */

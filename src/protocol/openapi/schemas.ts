@@ -137,6 +137,10 @@ export const batchBody = z
       description:
         'Acquire all locks or none. The ops must be acquires of distinct locks; the status is 409 if one is rejected',
     }),
+    stragglerMs: z.int().min(1).max(LIMITS.requestTimeoutMsMax).optional().meta({
+      description:
+        'How long the first result waits for the others, which then get outcome_unknown. An atomic batch ignores it',
+    }),
     ops: z.array(batchItem).max(LIMITS.batchOpsMax),
   })
   .meta(conditional(has('atomic', true), { properties: { ops: { items: has('op', 'acquire') } } }));

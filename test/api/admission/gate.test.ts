@@ -64,7 +64,7 @@ function cause(reasons: readonly string[]): () => void {
       fill > 2 ? 0 : 1 / 2,
     );
     vi.spyOn(core.overload.settings.backlogs, 'fillAt').mockReturnValue(2);
-    vi.spyOn(WaitingFlows.prototype, 'excuses').mockReturnValue(false);
+    vi.spyOn(WaitingFlows.prototype, 'takeAllowance').mockReturnValue(false);
     core.overload.load.name = 'shedding';
   }
   const open = reasons.includes('caps') ? LIMITS.processRequestsMax : 0;

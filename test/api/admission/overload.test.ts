@@ -2,8 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { Registry } from 'prom-client';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Limits } from '../../../src/platform/config/limit-relations.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { addOverloadMetrics } from '../../../src/platform/metrics/overload.ts';
 import { Kind, PING } from '../../../src/platform/op.ts';
 import { until } from '../../../harness/patience.ts';
@@ -172,6 +173,31 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     expect(await registry.metrics()).toContain('holdfast_overloaded_total{reason="queue_full"} 2');
     expect(await registry.metrics()).toContain('holdfast_admission_state{state="shedding"} 1');
   });
+
+  test.each(['release', 'renew'] as const)(
+    'if every other %s fails, the next ones need room, but the other kind of upkeep does not',
+    async (op) => {
+      const rig = await busyRig({ backlogOpsMax: 1_000, queuedOpsMax: 0 });
+      const { flows, settings } = rig.front.core.overload;
+      // However slow the test is, no 410 lapses.
+      vi.spyOn(flows.excess, 'sweep').mockReturnValue();
+      rig.worker.speak();
+      const socket = await SOCKETS[protocol](rig);
+      for (let i = 0; i < 2 * LIMITS.missesMax; i++) {
+        socket.send(
+          { id: 1, op: 'acquire', name: `c${i}` },
+          { id: 2, op, name: `c${i}` },
+          { id: 3, op, name: 'x' },
+        );
+        expect(await socket.statuses(3)).toMatchObject({ 1: 201, 3: 410 });
+      }
+      vi.spyOn(settings.backlogs, 'shareFilledTo').mockReturnValue(1);
+      vi.spyOn(settings.backlogs, 'fillAt').mockReturnValue(LIMITS.upkeepHeadroom);
+      const misses = Array.from({ length: 20 }, (_, id) => ({ id, op, name: `x${id}` }));
+      socket.send(...misses, { id: 20, op: op === 'renew' ? 'release' : 'renew', name: 'a' });
+      expect(await socket.statuses(21)).toMatchObject({ 19: 503, 20: op === 'renew' ? 204 : 200 });
+    },
+  );
 
   test('after it has closed, its waiting releases are executed, and its acquires are not', async () => {
     const rig = await busyRig();

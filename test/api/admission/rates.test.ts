@@ -193,6 +193,17 @@ describe('rate limits', () => {
       },
     );
 
+    test.each(['HTTP', 'batch'])(
+      "%s: one connection's failed renewals don't limit another's",
+      async (transport) => {
+        const [failing, holder] = [await senderOver(transport), await senderOver(transport)];
+        for (let i = 0; i < 3; i++) {
+          while ((await failing('renew', 'unknown')) === 410);
+          expect(await holder('renew', 'leader')).toBe(200);
+        }
+      },
+    );
+
     test('a batch executes only its renewals and releases', async () => {
       const batch = (...ops: object[]) => call(rig, 'POST', '/v1/batch', { ops }, bearer(one));
       const get = { op: 'get', name: 'leader' };

@@ -6,7 +6,7 @@
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import type { Connection } from '../../../src/api/connections/connections.ts';
 import type { Coordinator } from '../../../src/api/multi-step/coordination.ts';
-import { WorkFlow, type Verdict } from '../../../src/api/admission/overload/flows.ts';
+import { ADMIT, WorkFlow, type Verdict } from '../../../src/api/admission/overload/flows.ts';
 import { coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
 import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -121,7 +121,7 @@ export class ClientConnection implements Connection {
     const { overload, settings, restriction } = this.core;
     const receivedAt = settings.clock.now();
     overload.count(this.flow, count, receivedAt);
-    const verdict = restriction === undefined ? overload.decide(this.flow, count) : 'admit';
+    const verdict = restriction === undefined ? overload.decide(this.flow, count) : ADMIT;
     if (verdict !== undefined) return take(receivedAt, verdict);
     overload.hold(this.flow, {
       count,

@@ -4,7 +4,7 @@
  * rejection; a worker decides a fixed number of ops per ms; and commits take as long as a test says.
  */
 import { Backlogs } from '../../../src/api/admission/overload/backlogs.ts';
-import type { Verdict, WorkFlow } from '../../../src/api/admission/overload/flows.ts';
+import { ADMIT, type Verdict, type WorkFlow } from '../../../src/api/admission/overload/flows.ts';
 import { Overload } from '../../../src/api/admission/overload/overload.ts';
 import { BacklogReporter, LinkBacklog } from '../../../src/cluster/peers/backlog.ts';
 import { NOBODY } from '../../../src/cluster/routing/local-ownership.ts';
@@ -351,7 +351,7 @@ export class Caller {
     const receivedAt = this.model.now;
     const take = (verdict: Verdict): void => this.take(count, sentAt, verdict);
     entry.gate.count(flow, count, receivedAt);
-    const verdict = entry.isOlder ? 'admit' : entry.gate.decide(flow, count);
+    const verdict = entry.isOlder ? ADMIT : entry.gate.decide(flow, count);
     if (verdict !== undefined) take(verdict);
     else
       entry.gate.hold(flow, {
@@ -377,7 +377,7 @@ export class Caller {
     for (let i = 0; i < ops; i++) {
       op.hash++;
       op.slot = owner ?? this.sent++ % admitted.length;
-      if (verdict === 'admit' || entry.gate.admits(op, this.flow, verdict)) admitted[op.slot]++;
+      if (verdict === ADMIT || entry.gate.admits(op, this.flow, verdict)) admitted[op.slot]++;
       else respond(false, 1);
     }
     for (const [slot, count] of admitted.entries()) if (count > 0) entry.send(slot, { count, kind, respond });

@@ -2,13 +2,25 @@
  * Ranks callers by their demand, so that light ones are served first. Each connection has two flows, its new work and
  * its upkeep, which are measured and queued apart. Shed requests count too, so a caller that backs off is served sooner.
  */
+import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { OverloadReason } from '../../../platform/metrics/overload-reasons.ts';
 import { Demand, RecentCallers } from '../../../platform/tables/demand.ts';
 import { ExcessUpkeep, Misses } from './upkeep.ts';
 
-/** What to do with some requests: admit them, or shed them for this reason as far as `Overload.admits` allows. */
-export type Verdict = 'admit' | OverloadReason;
+/** What to do with the new work among some requests. Their upkeep passes, unless it is in excess (upkeep.ts). */
+export interface Verdict {
+  /** `check` admits the ops whose destinations have room. `hurry` lets them use the room of upkeep too. */
+  readonly action: 'admit' | 'check' | 'hurry' | 'shed';
+  /** Reported for the ops that are rejected. */
+  readonly reason: OverloadReason;
+}
+
+/** Only the caps can still reject these. */
+export const ADMIT: Verdict = { action: 'admit', reason: 'open_requests' };
+export const CHECK: Verdict = { action: 'check', reason: 'worker_busy' };
+export const HURRY: Verdict = { action: 'hurry', reason: 'before_renewal' };
+export const shedFor = (reason: OverloadReason): Verdict => ({ action: 'shed', reason });
 
 /** A frame or batch that waits for admission. */
 export interface Waiting {
@@ -60,6 +72,9 @@ class Rate {
 }
 
 export class Flow {
+  readonly queue: 'upkeep' | 'work' = 'upkeep';
+  /** The flow whose earlier requests go first: an acquire must not overtake the release before it. */
+  readonly upkeep: Flow | undefined = undefined;
   /** Its waiting requests, oldest first, and how many of these frames have renewals (waiting-flows.ts). */
   first: Waiting | undefined = undefined;
   last: Waiting | undefined = undefined;
@@ -90,7 +105,8 @@ export class Flow {
 /** The new work of a connection. */
 export class WorkFlow extends Flow {
   readonly name: FlowName;
-  readonly upkeep = new Flow();
+  override readonly queue = 'work';
+  override readonly upkeep = new Flow();
   readonly misses: Misses;
 
   constructor(name: FlowName, excess?: ExcessUpkeep, group?: Rate) {
@@ -114,6 +130,16 @@ export class Flows {
   ofHttp(principal: string, address: string, port: number): WorkFlow {
     const key = `${address} ${port} ${principal}`;
     return this.overHttp.get(key, () => this.inGroup({ principal, address, connection: 'http' }));
+  }
+
+  /**
+   * Stands in for an HTTP connection where the listener reports no ports, and some connection of the `shared` flow
+   * keeps finding no claim. Each claim is then judged by its own responses, so that the others keep their locks.
+   */
+  ofClaim(shared: WorkFlow, claim: string): WorkFlow {
+    const flow = this.ofHttp(shared.name.principal, shared.name.address, -1 - crc32(claim));
+    flow.misses.parent = shared.misses;
+    return flow;
   }
 
   private inGroup(name: FlowName): WorkFlow {

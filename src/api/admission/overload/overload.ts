@@ -20,7 +20,8 @@ import type { OverloadReason } from '../../../platform/metrics/overload-reasons.
 import type { OverloadState } from '../../../platform/metrics/overload.ts';
 import { isUpkeep, type Op } from '../../../platform/op.ts';
 import type { Backlogs } from './backlogs.ts';
-import { type Flow, type FlowName, Flows, type Verdict, type Waiting, WorkFlow } from './flows.ts';
+import type { Flow, FlowName, Verdict, Waiting, WorkFlow } from './flows.ts';
+import { ADMIT, CHECK, Flows, HURRY, shedFor } from './flows.ts';
 import { LoadState } from './load-state.ts';
 import { ShedReport } from './shed-report.ts';
 import { WaitingFlows } from './waiting-flows.ts';
@@ -42,17 +43,17 @@ const QUANTUM_OPS = 256;
 /** In one sweep. A process that sheds takes only a turn's worth at a time, or light callers would wait for it. */
 const EXPIRED_OPS_MAX = 32_768;
 
-/** Whether this verdict spares the ops whose destinations have room. */
-export const dependsOnRoom = (verdict: Verdict): boolean =>
-  verdict === 'worker_busy' || verdict === 'before_renewal';
-
 export class Overload {
   readonly flows = new Flows();
   readonly report: ShedReport;
   readonly load: LoadState;
   readonly settings: OverloadSettings;
-  private readonly work = new WaitingFlows();
-  private readonly upkeep = new WaitingFlows();
+  private readonly work = new WaitingFlows({ headroom: 1, lighterHeadroom: 2, isShed: true });
+  private readonly upkeep = new WaitingFlows({
+    headroom: LIMITS.upkeepHeadroom,
+    lighterHeadroom: LIMITS.upkeepHeadroom,
+    isShed: false,
+  });
   /** Ops admitted in this event-loop turn. */
   private turnOps = 0;
   /** Since the last sweep. */
@@ -102,12 +103,12 @@ export class Overload {
 
   /** Decides on requests that have just arrived and been counted. If undefined, the caller must pass them to `hold`. */
   decide(flow: Flow, count: number): Verdict | undefined {
-    if (flow instanceof WorkFlow && flow.upkeep.first !== undefined) return undefined;
-    return this.queueOf(flow).isAhead(flow) ? this.reserve(flow, count) : undefined;
+    const isNext = flow.upkeep?.first === undefined && this[flow.queue].isAhead(flow);
+    return isNext ? this.reserve(flow, count) : undefined;
   }
 
   hold(flow: Flow, requests: Waiting): void {
-    const queue = this.queueOf(flow);
+    const queue = this[flow.queue];
     const wasOverfull = queue.isOverfull;
     queue.add(flow, requests);
     this.pollLater();
@@ -117,7 +118,7 @@ export class Overload {
 
   /** Applies a verdict to one op. If false, the caller responds with `overloaded`. */
   admits(op: Op, flow: WorkFlow, verdict: Verdict): boolean {
-    const reason = verdict === 'admit' ? undefined : this.rejectionOf(op, flow, verdict);
+    const reason = verdict === ADMIT ? undefined : this.rejectionOf(op, flow, verdict);
     if (reason !== undefined) this.report.countOp(op.kind, reason, flow.name);
     return reason === undefined;
   }
@@ -132,7 +133,7 @@ export class Overload {
   /** Sheds what waits, of one caller or of all. */
   shedWaiting(flow?: WorkFlow): void {
     for (const one of flow ? [flow.upkeep, flow] : [...this.upkeep.all(), ...this.work.all()])
-      while (one.first !== undefined) this.serve(one, 'closing');
+      while (one.first !== undefined) this.serve(one, shedFor('closing'));
   }
 
   /** Called at least ten times per second. */
@@ -147,8 +148,8 @@ export class Overload {
       queue.sweep();
       for (const flow of queue.all())
         while (flow.renewals > 0 && flow.first!.receivedAt <= now - LIMITS.renewalWaitMs)
-          this.serve(flow, 'before_renewal');
-      const oldest = now - (this.isShedding && queue === work ? LIMITS.shedAgeMs : load.patienceMs);
+          this.serve(flow, HURRY);
+      const oldest = now - (this.isShedding && queue.policy.isShed ? LIMITS.shedAgeMs : load.patienceMs);
       const opsMin = queue.ops - (this.isShedding ? LIMITS.turnOpsMax : EXPIRED_OPS_MAX);
       this.shed(queue, 'queue_timeout', ({ receivedAt }) => receivedAt < oldest && queue.ops > opsMin);
     }
@@ -156,27 +157,17 @@ export class Overload {
     this.report.sweep(now);
   }
 
-  private rejectionOf(op: Op, flow: WorkFlow, verdict: OverloadReason): OverloadReason | undefined {
+  private rejectionOf(op: Op, flow: WorkFlow, { action, reason }: Verdict): OverloadReason | undefined {
     const isTrusted = flow.misses.trusts(op.kind);
-    if (!isTrusted && !dependsOnRoom(verdict)) return verdict;
+    if (!isTrusted && action === 'shed') return reason;
     this.settings.routing.locator.place(op);
-    const headroom = this.headroom(isTrusted || verdict === 'before_renewal' ? flow.upkeep : flow);
+    const headroom = isTrusted || action === 'hurry' ? LIMITS.upkeepHeadroom : this.work.headroomOf(flow);
     if (this.settings.backlogs.fillAt(op.slot) < headroom) return undefined;
     if (isTrusted) return this.flows.excess.rejectionOf(op, flow.misses);
-    if (this.work.excuses(flow, 1)) return undefined;
+    if (this.work.takeAllowance(flow, 1)) return undefined;
     this.work.foundNoRoom(flow);
-    this.hasShed ||= verdict === 'worker_busy';
-    return verdict;
-  }
-
-  private queueOf(flow: Flow): WaitingFlows {
-    return flow instanceof WorkFlow ? this.work : this.upkeep;
-  }
-
-  /** The multiple of each bound up to which the flow is admitted. */
-  private headroom(flow: Flow): number {
-    if (!(flow instanceof WorkFlow)) return LIMITS.upkeepHeadroom;
-    return this.work.hasMuchHeavier(flow) ? 2 : 1;
+    this.hasShed ||= action === 'check';
+    return reason;
   }
 
   /** If the main thread is the bottleneck, no worker has a backlog. Short turns let it read all sockets anyway. */
@@ -191,11 +182,12 @@ export class Overload {
 
   /** Takes room for `count` requests. Returns undefined if there is none. */
   private reserve(flow: Flow, count: number): Verdict | undefined {
-    const fullShare = this.fullShare(this.headroom(flow));
-    const hasRoom = fullShare === 0 || this.queueOf(flow).excuses(flow, count);
-    if (!hasRoom && !(this.isShedding && fullShare <= 1 / 2 && flow instanceof WorkFlow)) return undefined;
+    const queue = this[flow.queue];
+    const fullShare = this.fullShare(queue.headroomOf(flow));
+    const hasRoom = fullShare === 0 || queue.takeAllowance(flow, count);
+    if (!hasRoom && !(this.isShedding && queue.policy.isShed && fullShare <= 1 / 2)) return undefined;
     this.addToTurn(count);
-    return hasRoom ? 'admit' : 'worker_busy';
+    return hasRoom ? ADMIT : CHECK;
   }
 
   private drain(): void {
@@ -220,7 +212,7 @@ export class Overload {
       const { count, receivedAt } = flow.first;
       // It could time out on its way, which costs far more than a rejection.
       const isTooOld = this.isShedding && receivedAt < this.sweptAt - this.load.patienceMs;
-      const verdict = isTooOld ? 'queue_timeout' : this.reserve(flow, count);
+      const verdict = isTooOld ? shedFor('queue_timeout') : this.reserve(flow, count);
       if (verdict === undefined) break;
       served += count;
       this.serve(flow, verdict);
@@ -237,20 +229,18 @@ export class Overload {
   /** Sheds each caller's oldest requests while they are in excess, beginning with the heaviest caller. */
   private shed(queue: WaitingFlows, reason: OverloadReason, isExcess: (first: Waiting) => boolean): void {
     // Only routing and the workers know which error an outage gives.
-    const verdict = reason === 'queue_timeout' && this.load.name === 'outage' ? 'admit' : reason;
+    const verdict = reason === 'queue_timeout' && this.load.name === 'outage' ? ADMIT : shedFor(reason);
     for (const flow of queue.all().reverse())
       while (flow.first !== undefined && isExcess(flow.first)) {
-        this.hasShed ||= queue === this.work;
+        this.hasShed ||= queue.policy.isShed;
         this.serve(flow, verdict);
       }
   }
 
   private serve(flow: Flow, verdict: Verdict): void {
-    const requests = this.queueOf(flow).shift(flow);
-    // An acquire must not overtake the release before it.
-    if (flow instanceof WorkFlow)
-      while ((flow.upkeep.first?.receivedAt ?? Infinity) <= requests.receivedAt)
-        this.serve(flow.upkeep, 'worker_busy');
+    const requests = this[flow.queue].shift(flow);
+    while (flow.upkeep?.first && flow.upkeep.first.receivedAt <= requests.receivedAt)
+      this.serve(flow.upkeep, CHECK);
     try {
       requests.take(verdict);
     } catch (err) {

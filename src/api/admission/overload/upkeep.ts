@@ -10,11 +10,13 @@ export const MISS_STATUS = 410;
 const PROBES = { perSecond: 2, burst: 8 };
 /** Shorter than the 3.3 s between two renewals of a lock with a TTL of 10 s. */
 const PERIOD_MS = 2_000;
+/** Many, because all misses may go to one of many workers: the one whose acquires are being shed. */
+const SUCCESSES_PER_MISS = 100;
 
 /** Decides which upkeep is passed on although upkeep has already filled its destination. */
 export class ExcessUpkeep {
   /** Counts the periods. */
-  private period = 0;
+  period = 0;
   private missedIn = -Infinity;
   /** The hashes of renewed claims, each combined with its period. A collision only hides a repetition. */
   private renewed: Int32Array | undefined;
@@ -31,7 +33,8 @@ export class ExcessUpkeep {
   /** The op must have been placed. */
   rejectionOf(op: Op, misses: Misses): OverloadReason | undefined {
     // Thousands of such connections can each send a frame before their first response.
-    if (this.period <= this.missedIn + 1 && !misses.hasSucceeded && !misses.probe(op.receivedAt))
+    const isUnproven = this.period <= this.missedIn + 1 && !misses.hasSucceeded;
+    if ((isUnproven || misses.debtOf(op.kind) >= PROBES.burst) && !misses.probe(op.receivedAt))
       return 'worker_busy';
     if (!isRenewal(op.kind)) return undefined;
     const renewed = (this.renewed ??= new Int32Array(2 ** 20));
@@ -42,46 +45,85 @@ export class ExcessUpkeep {
   }
 }
 
+/** The 410s of one kind of upkeep. */
+class Tally {
+  inRow = 0;
+  /** Those that successes have not made up for. It lapses after a whole period without a 410. */
+  debt = 0;
+  missedIn = 0;
+}
+
 /**
- * Upkeep that finds no claim is new work. Only a worker can tell, so a connection is judged by its responses: after
- * many 410s in a row, its releases count as new work until one succeeds. Its renewals are judged separately, so that
- * cleaning up after failed calls never costs a lock.
+ * Upkeep that finds no claim is new work. Only a worker can tell, so a connection is judged by its responses. Its
+ * renewals are judged apart from its releases, so that cleaning up after failed calls never costs a lock.
+ *
+ * - After many 410s in a row, either kind is new work and counts toward the rate limit, until one succeeds.
+ * - After as many among successes, releases are new work too. A late renewal loses a lock, so renewals remain upkeep,
+ *   but need room (`ExcessUpkeep`).
  */
 export class Misses {
   hasSucceeded = false;
-  private readonly excess: ExcessUpkeep | undefined;
-  private renewals = 0;
-  private releases = 0;
-  /** At least the open requests other than renewals. Responses don't name their op, so these get the blame first. */
-  private others = 0;
+  /** Is told of the same responses. */
+  parent: Misses | undefined = undefined;
+  private readonly excess: ExcessUpkeep;
+  private readonly renewals = new Tally();
+  private readonly releases = new Tally();
   private probes: TokenBucket | undefined;
 
-  constructor(excess?: ExcessUpkeep) {
+  constructor(excess = new ExcessUpkeep()) {
     this.excess = excess;
+  }
+
+  /** Whether any 410 is still held against the connection. */
+  get hasAny(): boolean {
+    return this.renewals.debt > 0 || this.debtOf(Kind.release) > 0;
   }
 
   /** Whether the connection's requests of this kind count as upkeep. */
   trusts(kind: number): boolean {
-    if (!isUpkeep(kind)) return false;
-    return (isRenewal(kind) ? this.renewals : this.releases) < LIMITS.missesMax || kind === Kind.cancel;
+    return this.findsClaims(kind) && (isRenewal(kind) || this.debtOf(kind) < LIMITS.missesMax);
   }
 
-  /** Call this once for each request. Returns whether it counts as upkeep. */
-  received(kind: number, now: number): boolean {
-    if (!isRenewal(kind) && this.others < LIMITS.queuedOpsMax) this.others++;
-    return this.trusts(kind) || (isUpkeep(kind) && this.probe(now));
+  /** Whether one request counts as upkeep, if only as a probe. */
+  admit(kind: number, now: number): boolean {
+    return isUpkeep(kind) && (this.trusts(kind) || this.probe(now));
+  }
+
+  /** @param isAdmitted what `admit` has returned */
+  countsTowardRate(kind: number, isAdmitted: boolean): boolean {
+    return kind === Kind.downgrade || !(isAdmitted || this.findsClaims(kind));
   }
 
   probe(now: number): boolean {
     return (this.probes ??= new TokenBucket(PROBES)).take(1, now) > 0;
   }
 
-  responded(status: number): void {
-    if (status === 200) this.renewals = 0;
-    else if (status === 204) this.releases = 0;
-    else if (status === MISS_STATUS && (this.others > 0 ? ++this.releases : ++this.renewals) >= PROBES.burst)
-      this.excess?.missed();
+  debtOf(kind: number): number {
+    const { debt, missedIn } = this.tallyOf(kind);
+    return debt > 0 && this.excess.period <= missedIn + 1 && kind !== Kind.cancel ? debt : 0;
+  }
+
+  responded(kind: number, status: number): void {
+    this.parent?.responded(kind, status);
     if (status >= 200 && status <= 204) this.hasSucceeded = true;
-    if (status > 200 && status <= MISS_STATUS && this.others > 0) this.others--;
+    if (!isUpkeep(kind)) return;
+    const tally = this.tallyOf(kind);
+    if (status === MISS_STATUS) {
+      tally.debt = Math.min(this.debtOf(kind) + 1, 2 * LIMITS.missesMax);
+      tally.missedIn = this.excess.period;
+      if (++tally.inRow >= PROBES.burst) this.excess.missed();
+    } else if (tally.debt > 0 && status === (isRenewal(kind) ? 200 : 204)) {
+      tally.inRow = 0;
+      tally.debt = Math.max(0, this.debtOf(kind) - 1 / SUCCESSES_PER_MISS);
+    }
+  }
+
+  /** False for new work, and after many 410s in a row. */
+  findsClaims(kind: number): boolean {
+    return isUpkeep(kind) && (this.tallyOf(kind).inRow < LIMITS.missesMax || kind === Kind.cancel);
+  }
+
+  private tallyOf(kind: number): Tally {
+    return isRenewal(kind) ? this.renewals : this.releases;
   }
 }

@@ -11,7 +11,16 @@ interface Line {
   readonly flows: Flow[];
 }
 
+export interface QueuePolicy {
+  /** The multiple of each bound up to which a flow is admitted, and a flow much lighter than one without room. */
+  readonly headroom: number;
+  readonly lighterHeadroom: number;
+  /** Whether this queue starts the state `shedding`, and is kept short in it. */
+  readonly isShed: boolean;
+}
+
 export class WaitingFlows {
+  readonly policy: QueuePolicy;
   /** The number and size of all waiting requests. */
   ops = 0;
   private bytes = 0;
@@ -24,6 +33,10 @@ export class WaitingFlows {
   private heaviestBefore = 0;
   /** Sorted by rank. */
   private readonly lines: Line[] = [];
+
+  constructor(policy: QueuePolicy) {
+    this.policy = policy;
+  }
 
   get isOverfull(): boolean {
     return this.ops > LIMITS.queuedOpsMax || this.bytes > LIMITS.queuedBytesMax;
@@ -49,16 +62,17 @@ export class WaitingFlows {
     return flow.first === undefined && isMuchLighter(flow.rank, this.lineAt(0)!.rank);
   }
 
-  hasMuchHeavier(flow: Flow): boolean {
-    return !this.isCalm && isMuchLighter(flow.rank, Math.max(this.heaviest, this.heaviestBefore));
+  headroomOf(flow: Flow): number {
+    const isLighter = !this.isCalm && isMuchLighter(flow.rank, Math.max(this.heaviest, this.heaviestBefore));
+    return isLighter ? this.policy.lighterHeadroom : this.policy.headroom;
   }
 
   foundNoRoom(flow: Flow): void {
     this.heaviest = Math.max(this.heaviest, flow.rank);
   }
 
-  /** Whether these requests need no room. Those of light callers don't, unless there are very many. */
-  excuses(flow: Flow, count: number): boolean {
+  /** Spends the allowance of light callers, or owed ops, on requests without room. False if neither covers them. */
+  takeAllowance(flow: Flow, count: number): boolean {
     if (flow.isLight && this.lightOps + count <= LIMITS.lightOpsMax) this.lightOps += count;
     else if (this.owedOps > 0) this.owedOps -= count;
     else return false;

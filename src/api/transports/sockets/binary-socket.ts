@@ -9,7 +9,8 @@
  */
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
+import { isRenewal, Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
+import { IntMap } from '../../../platform/tables/int-map.ts';
 import {
   OpResponse,
   RESPONSE_CODE_AT,
@@ -78,6 +79,11 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly untracked: UntrackedWaits;
   /** Open multi-op requests by client id. `open` does not include them. */
   private readonly coordinated = new Map<number, BinaryRequest>();
+  /**
+   * Responses don't name their op. To keep the usual path free, the kinds of open renewals are recorded, by id, only
+   * after a 410. Any other 410 counts as that of a release.
+   */
+  private readonly renewals = new IntMap();
   /** Counters for detecting overdue requests: see `sweep`. */
   private received = 0;
   private responded = 0;
@@ -181,7 +187,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     const { misses } = this.arrival.flow;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
       const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
-      if (status < FAILURE_STATUS_MIN) misses.responded(status);
+      const kind = this.renewals.size > 0 && this.renewals.delete(view.getInt32(next + RESPONSE_ID_AT, true));
+      if (status < FAILURE_STATUS_MIN) misses.responded(kind || Kind.release, status);
       else if (!this.context.failures.skips()) this.failed(view, next);
     }
     if (this.spans?.isEmpty === false) this.endSpans(this.spans, view, at, end);
@@ -325,6 +332,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     connections.open += count;
     arrival.socketOpen = this.open;
     const mayShed = gate.mayShed(arrival);
+    const hasMisses = arrival.flow.misses.hasAny;
     let done = 0;
     for (let i = 0, at = 0, next = 0; i < count; i++, at = next) {
       // Read the size first, because parsing may change the bytes of the request.
@@ -347,6 +355,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       } else if (this.isRejected()) {
         done++;
       } else {
+        if (hasMisses && isRenewal(op.kind)) this.renewals.set(op.id, op.kind);
         op.connection = this.number;
         op.setAddress(this.address);
         if (op.flags & OpFlag.events) op.origin = this.number;

@@ -76,6 +76,7 @@ export class JsonSocket implements Connection, RequestHost {
   private readonly held: HeldFrames;
   private readonly number: number;
   readonly queued: QueuedWaits;
+  readonly misses: WorkFlow['misses'];
   /** Open single-op requests. */
   private readonly requests = new RequestTable();
   /** The waits among the single-op requests. */
@@ -103,6 +104,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.writer = writer;
     this.outbox = new JsonOutbox(writer);
     this.arrival = new Arrival(identity, flow, 1);
+    this.misses = flow.misses;
     this.address = address;
     this.requestId = requestId;
     this.held = new HeldFrames(context, this.arrival, JSON_FRAMES, (frame) => this.take(frame));
@@ -155,6 +157,7 @@ export class JsonSocket implements Connection, RequestHost {
   /** Renders the response that was read last. */
   private pass(source: ResponseBytes, open: KeptRequest): void {
     const { clientId, inArray } = open;
+    this.misses.responded(open.kind, response.status);
     if (!open.isFrequent(response))
       return this.respond(
         clientId,
@@ -163,7 +166,6 @@ export class JsonSocket implements Connection, RequestHost {
         inArray,
       );
     this.spans?.end(clientId, response.status);
-    this.arrival.flow.misses.responded(response.status);
     open.writeFrequent(this.outbox.begin(FREQUENT_BYTES_MAX, inArray), response);
   }
 
@@ -438,7 +440,6 @@ export class JsonSocket implements Connection, RequestHost {
   /** Renders a response, which is sent with the next flush. */
   respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void {
     this.spans?.end(clientId, status, CODE_IN_MEMBERS.exec(members)?.[1]);
-    this.arrival.flow.misses.responded(status);
     const separator = members === '' ? '' : ',';
     this.outbox.add(`{"id":${quoted(clientId)},"status":${status}${separator}${members}}`, inArray);
     this.flushLater();

@@ -42,6 +42,8 @@ export class Application {
   readonly failures: Failure[] = [];
   /** The long-lived claims that it was granted. */
   readonly claims: { readonly name: string; readonly lockToken: string }[] = [];
+  /** The longest time that a request without a wait took. */
+  slowestMs = 0;
   private readonly name: string;
   private readonly wire: Wire;
   private readonly leases = new Set<Lease>();
@@ -130,6 +132,7 @@ export class Application {
     const { op, waitMs } = task.request;
     const from = this.now;
     const onResponse = (outcome: string): void => {
+      if (waitMs === undefined) this.slowestMs = Math.max(this.slowestMs, this.now - from);
       if (outcome === 'ok' || outcome === 'wait_timeout') return task.done(from);
       this.failures.push({ op, isUpkeep: UPKEEP.includes(op), outcome, from, to: this.now });
       if (outcome === 'not_held' || outcome === 'session_ended') return;

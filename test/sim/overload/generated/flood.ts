@@ -5,10 +5,14 @@ import { type Call, type OnResponse, type Request, tokenOf, type Wire } from './
 const BACKOFF_MS = 250;
 /** A flood that renews has this many locks, so that renewing them when they are due would be no overload. */
 const LOCKS_MAX = 10_000;
+/** In a flood of mostly unknown locks, one in this many requests finds its claim. */
+const HIT_EVERY = 7;
 
 interface Connection {
   readonly wire: Wire;
   readonly onResponse: OnResponse;
+  /** The releases of the acquires that have ended, with any outcome. */
+  readonly releases: Request[];
   open: number;
   resumesAt: number;
 }
@@ -34,7 +38,7 @@ export class Flood {
         if (outcome === 'closed' || (kind.backsOff && outcome === 'overloaded'))
           connection.resumesAt = this.now + BACKOFF_MS;
       };
-      const connection = { wire: connect(), onResponse, open: 0, resumesAt: 0 };
+      const connection = { wire: connect(), onResponse, releases: [], open: 0, resumesAt: 0 };
       return connection;
     });
   }
@@ -50,28 +54,41 @@ export class Flood {
       busy = -1;
       this.credit -= kind.frameOps;
       connection.open += kind.frameOps;
-      connection.wire(
-        Array.from({ length: kind.frameOps }, (): Call => [this.next(), connection.onResponse]),
-      );
+      connection.wire(Array.from({ length: kind.frameOps }, () => this.nextCall(connection)));
     }
+  }
+
+  private nextCall({ releases, onResponse }: Connection): Call {
+    // They come on top of the flood's rate.
+    if (releases.length > 0) this.credit++;
+    const request = releases.pop() ?? this.next();
+    if (this.kind.op !== 'acquire, finally release' || request.op === 'release') return [request, onResponse];
+    const release = { op: 'release', name: request.name!, lockToken: request.lockToken! };
+    return [request, (outcome) => (releases.push(release), onResponse(outcome))];
   }
 
   private next(): Request {
     const { op, connections, frameOps } = this.kind;
     const locks = Math.min(LOCKS_MAX, connections * frameOps);
     const i = this.sent++;
-    const id = `${this.prefix}-${op === 'renew' ? i % locks : op === 'acquire and release' ? i >> 1 : i}`;
+    const id = `${this.prefix}-${this.lockOf(i, locks)}`;
     const [name, lockToken, ttlMs] = [id, tokenOf(id), 1_000];
     switch (op) {
       case 'acquire':
-        return { op, name, lockToken, ttlMs };
+      case 'acquire, finally release':
+        return { op: 'acquire', name, lockToken, ttlMs };
       case 'acquire and release':
         return i % 2 === 0 ? { op: 'acquire', name, lockToken, ttlMs } : { op: 'release', name, lockToken };
+      case 'mostly unknown release':
+        return i % HIT_EVERY === 0
+          ? { op: 'acquire', name, lockToken, ttlMs }
+          : { op: 'release', name, lockToken };
       case 'permit':
         return { op: 'acquire', name, lockToken, ttlMs, mode: 'semaphore', limit: 2 };
       case 'wait':
         return { op: 'acquire', name: `${this.prefix}-${i % LOCKS_MAX}`, lockToken, ttlMs, waitMs: 100 };
       case 'renew':
+      case 'mostly unknown renew':
         return { op: i < locks ? 'acquire' : 'renew', name, lockToken, ttlMs: 10_000 };
       case 'get':
       case 'watch':
@@ -85,5 +102,13 @@ export class Flood {
         return op.includes('session') ? { op: plain, sessionId: lockToken } : { op: plain, name, lockToken };
       }
     }
+  }
+
+  /** The number of the lock that request `i` names. */
+  private lockOf(i: number, locks: number): number {
+    const { op } = this.kind;
+    if (op === 'renew' || (op === 'mostly unknown renew' && i % HIT_EVERY === 0)) return i % locks;
+    if (op === 'mostly unknown release' && i % HIT_EVERY === 1) return i - 1;
+    return op === 'acquire and release' ? i >> 1 : i;
   }
 }

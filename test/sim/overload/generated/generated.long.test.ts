@@ -4,11 +4,13 @@
  */
 import { expect, test } from 'vitest';
 import { TEST_SEED } from '../../../../harness/seed.ts';
-import { drawScenario, runScenario } from './scenario.ts';
+import { drawScenario, runScenario, type Scenario } from './scenario.ts';
 
 const length = Number(process.env['HOLDFAST_OVERLOAD_SEEDS'] ?? 24);
 /** Ends a scenario that hangs. The largest take seven minutes of a slow core. */
 const SCENARIO_MS = 2_400_000;
+/** In virtual time. The slower worker below needs 1.6 s for the backlog that upkeep may cause. */
+const REQUEST_MS_MAX = 2_500;
 
 test.each(Array.from({ length }, (_, i) => TEST_SEED + i))(
   'seed %i',
@@ -16,5 +18,22 @@ test.each(Array.from({ length }, (_, i) => TEST_SEED + i))(
   async (seed) => {
     const scenario = drawScenario(seed);
     expect(await runScenario(scenario), JSON.stringify(scenario)).toEqual({});
+  },
+);
+
+test.each(['acquire, finally release', 'mostly unknown release', 'mostly unknown renew'] as const)(
+  'through gateways, a flood of "%s" fills one owner, and has successes at the other',
+  { timeout: SCENARIO_MS },
+  async (op) => {
+    const scenario: Scenario = {
+      ...drawScenario(TEST_SEED),
+      ...{ owners: 2, hasGateways: true, opsPerMs: 30, othersSpeedup: 5, access: 'open', event: 'none' },
+      applications: [
+        { transport: 'binary', holds: 'locks', locks: 200, ttlMs: 10_000, waiters: 0, jobRate: 10 },
+      ],
+      flood: { transport: 'binary', op, connections: 24, frameOps: 64, isOpenLoop: true, backsOff: false },
+      floodAtMs: 2_000,
+    };
+    expect(await runScenario(scenario, REQUEST_MS_MAX)).toEqual({});
   },
 );

@@ -30,6 +30,7 @@ const USUAL: Scenario = {
   event: 'none',
   eventAtMs: 3_000,
   opsPerMs: 30,
+  othersSpeedup: 1,
 };
 
 test.each<[string, Partial<Scenario>]>([

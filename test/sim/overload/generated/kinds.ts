@@ -19,6 +19,7 @@ export interface ApplicationKind {
 const FLOOD_OPS = [
   'acquire',
   'acquire and release',
+  'acquire, finally release',
   'permit',
   'wait',
   'get',
@@ -28,6 +29,8 @@ const FLOOD_OPS = [
   'session.open',
   'session.get',
   'renew',
+  'mostly unknown renew',
+  'mostly unknown release',
   'unknown renew',
   'unknown release',
   'unknown downgrade',

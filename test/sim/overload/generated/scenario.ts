@@ -30,6 +30,8 @@ export interface Scenario {
   readonly eventAtMs: number;
   /** The speed of one worker, or of two together. Real ones reach 150 and more, which is slow to simulate. A flood is twice as fast. */
   readonly opsPerMs: number;
+  /** How many times faster all workers but the first are. A flood then fills only that one. */
+  readonly othersSpeedup: number;
 }
 
 const FLOOD_MS = 14_000;
@@ -53,11 +55,15 @@ export function drawScenario(seed: number): Scenario {
     event,
     eventAtMs: floodAtMs + 100 * random.below(70),
     opsPerMs: random.pick([30, 30, 50, 50, 150]),
+    othersSpeedup: random.pick([1, 5]),
   };
 }
 
 /** Returns the broken promises, each with its count. */
-export async function runScenario(scenario: Scenario): Promise<Record<string, number>> {
+export async function runScenario(
+  scenario: Scenario,
+  requestMsMax = Infinity,
+): Promise<Record<string, number>> {
   const { access, floodAtMs } = scenario;
   const world = await World.start(scenario);
   const connect = (name: string, { transport }: ApplicationKind | FloodKind, rate?: typeof RATE): Wire =>
@@ -76,7 +82,8 @@ export async function runScenario(scenario: Scenario): Promise<Record<string, nu
   const problems: Record<string, number> = {};
   const add = (text: string): void => void (problems[text] = (problems[text] ?? 0) + 1);
   if (flood.outcomes['bad_request'] > 0) add('the flood is malformed');
-  for (const [i, { kind, failures, claims }] of applications.entries()) {
+  for (const [i, { kind, failures, claims, slowestMs }] of applications.entries()) {
+    if (slowestMs > requestMsMax) add(`app${i} waited for ${slowestMs} ms`);
     if (claims.length === 0 && floodAtMs > 0) add(`app${i} got no lock`);
     for (const one of failures)
       if (!isPromised(one, kind, scenario)) add(`app${i} ${one.op}: ${one.outcome}`);
@@ -106,12 +113,14 @@ class World {
   readonly cluster: Cluster;
   private readonly owners: number;
   private readonly opMs: number;
+  private readonly othersSpeedup: number;
   private readonly entrances = new Map<SimProcess, Entrance>();
   private connections = 0;
 
-  private constructor({ seed, owners, hasGateways, opsPerMs }: Scenario) {
+  private constructor({ seed, owners, hasGateways, opsPerMs, othersSpeedup }: Scenario) {
     const random = new Random(seed).fork('cluster');
     this.owners = owners;
+    this.othersSpeedup = othersSpeedup;
     this.opMs = Math.min(2, owners) / opsPerMs;
     this.cluster = new Cluster(new Scheduler(random.fork('scheduler')), random, {
       ...{ machines: owners + 1, machinesAtFirst: owners, workers: 1, shards: 2, slots: 64 },
@@ -176,11 +185,12 @@ class World {
     if (workers === undefined) return;
     const send = workers.send.bind(workers);
     const [worker] = process.workers;
+    const opMs = this.opMs / (process === this.cluster.machines[0] ? 1 : this.othersSpeedup);
     let sent = 0;
     workers.send = (...batch) => {
       const ops = core.collector.added[0] - sent;
       sent += ops;
-      worker.inboxAt = Math.max(worker.inboxAt, this.cluster.scheduler.now) + ops * this.opMs;
+      worker.inboxAt = Math.max(worker.inboxAt, this.cluster.scheduler.now) + ops * opMs;
       send(...batch);
     };
   }

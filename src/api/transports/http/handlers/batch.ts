@@ -7,9 +7,13 @@
  * but an acquire in a session takes several steps. Later items with its name are sent
  * when it is done.
  *
+ * The ops for a failed shard would hold up the response until their timeout, and with it the renewals on healthy shards.
+ * So a batch with `stragglerMs`, or of nothing but upkeep, gives up on them in time.
+ *
  * Results stay in memory until the last one has arrived, so the total size of large lock states (locks with
  * many holders) is limited per batch and per process.
  */
+import type { Timer } from '../../../../platform/clock.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
 import { isRenewal, Kind, type Op } from '../../../../platform/op.ts';
@@ -24,13 +28,15 @@ import { FAILURE_STATUS_MIN } from '../../failures.ts';
 import { coordinatorOf } from '../../../multi-step/coordinators.ts';
 import type { Exchange } from '../exchange.ts';
 import { originOf } from '../../../admission/expensive-reads.ts';
-import type { Verdict } from '../../../admission/overload/flows.ts';
+import { shedFor, type Verdict } from '../../../admission/overload/flows.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import type { Responder } from '../../../connections/open-request.ts';
 import { Arrival } from '../../../admission/gate.ts';
 
-const BATCH_FIELDS = ['ops', 'atomic'];
+const BATCH_FIELDS = ['ops', 'atomic', 'stragglerMs'];
+/** A successful renewal waits for this share of its TTL. Clients resend it after two fifteenths. */
+const RENEWAL_WAIT = 1 / 10;
 const ITEM_SKIPPED = ['op'];
 const TOO_LARGE = `The states of locks with many holders may take ${LIMITS.requestLargeStatesBytesMax} bytes of one response. Read this lock in another request.`;
 const builder = new OpBuilder();
@@ -40,24 +46,27 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   for (const field of Object.keys(fields)) {
     if (!BATCH_FIELDS.includes(field)) exchange.problem(`/${field.slice(0, 64)}`, 'unknown field');
   }
-  const { ops, atomic } = fields;
+  const { ops, atomic, stragglerMs } = fields;
   const { identity } = exchange;
-  const arrival = new Arrival(identity, flowOf(context, exchange), 0);
-  const now = (arrival.receivedAt = context.clock.now());
   // Each item of new work counts toward the rate limit. An empty batch counts as one request.
-  const all = (Array.isArray(ops) && ops.length > 0 ? ops : [undefined]).map((item) => kindOf(item) ?? 0);
-  const isUpkeep = all.map((kind) => arrival.flow.misses.received(kind, now));
-  const isCounted = all.map((kind, i) => !isUpkeep[i] || kind === Kind.downgrade);
+  const items: readonly unknown[] = Array.isArray(ops) ? ops : [];
+  const all = items.length > 0 ? items.map((item) => kindOf(item) ?? 0) : [0];
+  const flow = flowOf(context, exchange, all, (i) => JSON.stringify(items[i]));
+  const arrival = new Arrival(identity, flow, 0);
+  const now = (arrival.receivedAt = context.clock.now());
+  const isUpkeep = all.map((kind) => flow.misses.admit(kind, now));
+  const isCounted = all.map((kind, i) => flow.misses.countsTowardRate(kind, isUpkeep[i]));
   const counted = isCounted.filter(Boolean).length;
   const isWithinRate = counted === 0 || identity.admit(now);
   if (!isWithinRate && counted === all.length) return exchange.rateLimited(identity.rate.waitMs);
   if (atomic !== undefined && typeof atomic !== 'boolean')
     exchange.problem('/atomic', 'must be true or false');
+  if (stragglerMs !== undefined && !isStragglerMs(stragglerMs))
+    exchange.problem('/stragglerMs', `must be an integer from 1 to ${LIMITS.requestTimeoutMsMax}`);
   if (!Array.isArray(ops)) exchange.problem('/ops', 'must be an array of ops');
   else if (ops.length > LIMITS.batchOpsMax)
     exchange.problem('/ops', `must have at most ${LIMITS.batchOpsMax} ops`);
   if (exchange.problems.length > 0) return exchange.malformed();
-  const items = ops as readonly unknown[];
   builder.clear();
   const names = new Set<string>();
   for (const [i, item] of items.entries()) {
@@ -76,7 +85,13 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   // The first item has already been charged.
   if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
   const isOverRate = isWithinRate ? [] : isCounted;
-  const sender = { arrival, origin: originOf(exchange), address: exchange.recordedAddress, isOverRate };
+  const sender = {
+    arrival,
+    origin: originOf(exchange),
+    address: exchange.recordedAddress,
+    isOverRate,
+    stragglerMs: (stragglerMs as number | undefined) ?? (isUpkeep.every(Boolean) ? Infinity : undefined),
+  };
   const upkeep = all.filter((_, i) => isUpkeep[i]);
   admit(context, exchange, items.length, upkeep, arrival, (verdict) => {
     arrival.verdict = verdict;
@@ -92,6 +107,14 @@ interface Sender {
   readonly address: Uint8Array;
   /** By item. */
   readonly isOverRate: readonly boolean[];
+  /** Undefined if not even a renewal ends the wait for the other results. */
+  readonly stragglerMs: number | undefined;
+}
+
+function isStragglerMs(value: unknown): boolean {
+  return (
+    typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= LIMITS.requestTimeoutMsMax
+  );
 }
 
 /** Calls `take` now or after a wait. `upkeep` has the kinds of the items that are upkeep. */
@@ -113,7 +136,7 @@ function admit(
     receivedAt,
     hasRenewal: upkeep.some(isRenewal),
     next: undefined,
-    take: (late) => exchange.guard(() => take(exchange.waiting ? late : 'closing')),
+    take: (late) => exchange.guard(() => take(exchange.waiting ? late : shedFor('closing'))),
   });
 }
 
@@ -191,6 +214,9 @@ class Batch implements Connection {
    * rendered.
    */
   private limitReached: 'too_large' | 'overloaded' | undefined;
+  /** The shortest time that any result so far may wait, and the timers that enforce these times. */
+  private patienceMs = Infinity;
+  private readonly timers: Timer[] = [];
 
   constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[], sender: Sender) {
     this.context = context;
@@ -318,16 +344,30 @@ class Batch implements Connection {
     if (this.limitReached === 'overloaded') return this.reject(id, connections.overloaded('expensive_read'));
     this.largeBytes += bytes;
     connections.largeStateBytes += bytes;
+    this.limitWait(Infinity);
     this.result(id, response.status, members);
   }
 
   private responded(id: number, source: ResponseBytes): void {
     if (this.results[id] !== '') return;
     const { status } = response;
-    this.sender.arrival.flow.misses.responded(status);
+    const { kind } = this.requests[id];
+    this.sender.arrival.flow.misses.responded(kind, status);
+    if (status < FAILURE_STATUS_MIN)
+      this.limitWait(status === 200 && isRenewal(kind) ? response.ttlMs : Infinity);
     if (mayHoldLock(response)) this.acquires.push(this.requests[id]);
     const members = renderOutcome(source, response, this.requests[id]);
     this.result(id, status, members, codeOfWire(response.code));
+  }
+
+  /** A shard has returned a result, which is useful for `ttlMs`. */
+  private limitWait(ttlMs: number): void {
+    const { stragglerMs } = this.sender;
+    if (stragglerMs === undefined || this.left === 1) return;
+    const patienceMs = Math.min(stragglerMs, Math.max(LIMITS.stallMs, RENEWAL_WAIT * ttlMs));
+    if (patienceMs >= this.patienceMs) return;
+    this.patienceMs = patienceMs;
+    this.timers.push(this.context.clock.after(patienceMs, () => this.exchange.guard(() => this.giveUp())));
   }
 
   private unknown(id: number): void {
@@ -349,6 +389,7 @@ class Batch implements Connection {
     this.left--;
     this.context.connections.open--;
     if (this.left > 0) return;
+    for (const timer of this.timers) timer.cancel();
     this.context.connections.remove(this.number);
     this.context.connections.largeStateBytes -= this.largeBytes;
     const { coordinators } = this.context;

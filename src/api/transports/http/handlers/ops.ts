@@ -5,7 +5,7 @@
  */
 import type { Routing } from '../../../../cluster/routing/routing.ts';
 import { codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
-import { Kind, type Op, OpFlag } from '../../../../platform/op.ts';
+import { isUpkeep, Kind, type Op, OpFlag } from '../../../../platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
@@ -82,7 +82,7 @@ export function submitOne(
   const { gate, staleRequests, clock } = context;
   const now = (op.receivedAt = clock.now());
   const arrival = gate.arrivalOfRequest(op, exchange.identity, staleRequests.mayHaveWaited(now), () =>
-    flowOf(context, exchange),
+    flowOf(context, exchange, [op.kind], () => builder.quotedName + builder.sessionId + request.lockToken),
   );
   if (arrival === undefined) return exchange.rateLimited(exchange.identity.rate.waitMs);
   const rejection = gate.rejectionOf(op, arrival);
@@ -97,9 +97,18 @@ export function submitOne(
   }
 }
 
-/** The exchange must still be waiting for its response. */
-export function flowOf({ gate }: HttpContext, { identity, remoteEnd }: Exchange): WorkFlow {
-  return gate.overload.flows.ofHttp(identity.principal, remoteEnd.address, remoteEnd.port);
+/** The exchange must still be waiting for its response. `claimOf` names the claim of the op with this index. */
+export function flowOf(
+  { gate }: HttpContext,
+  { identity, remoteEnd }: Exchange,
+  kinds: readonly number[],
+  claimOf: (i: number) => string,
+): WorkFlow {
+  const { flows } = gate.overload;
+  const flow = flows.ofHttp(identity.principal, remoteEnd.address, remoteEnd.port);
+  const doubted =
+    remoteEnd.port === 0 ? kinds.findIndex((kind) => isUpkeep(kind) && !flow.misses.findsClaims(kind)) : -1;
+  return doubted < 0 ? flow : flows.ofClaim(flow, claimOf(doubted));
 }
 
 function buildOne(
@@ -162,7 +171,7 @@ function finish(
   at: number,
 ): void {
   readResponse(source, at, response);
-  gate.responded(arrival, response.status);
+  gate.responded(arrival, request.kind, response.status);
   const members = renderOutcome(source, response, request);
   if (!request.madeToken || !mayHoldLock(response)) reply(exchange, members);
   else orphans.respondOrRelease(exchange, [request], laterReply(exchange, members));
