@@ -18,7 +18,7 @@ func (c *Client) Acquire(ctx context.Context, name string, options ...AcquireOpt
 	if err != nil {
 		return nil, err
 	}
-	return c.acquire(ctx, name, t)
+	return c.claim(ctx, c.newAcquire(name, t))
 }
 
 // TryAcquire is like [Client.Acquire], but returns false instead of [ErrLockHeld].
@@ -35,28 +35,22 @@ func (c *Client) Elect(ctx context.Context, name string, options ...AcquireOptio
 	return c.Acquire(ctx, name, append([]AcquireOption{Wait(Forever)}, options...)...)
 }
 
-func (c *Client) acquire(ctx context.Context, name string, t terms) (*Lock, error) {
+func (c *Client) newAcquire(name string, t terms) *acquiring {
 	now := time.Now()
 	k := call{request: t.request, giveUpAt: now.Add(t.wait + c.conn.timeout)}
 	k.Op, k.Name = "acquire", name
 	if t.wait > 0 {
 		k.waitUntil = now.Add(t.wait)
 	}
-	return c.claim(ctx, &acquiring{call: k, session: t.session, maxHold: t.maxHold})
+	return &acquiring{call: k, session: t.session, maxHold: t.maxHold}
 }
 
 func (c *Client) claim(ctx context.Context, a *acquiring) (*Lock, error) {
 	if err := checkName(a.Name); err != nil && a.Op != "session.open" {
 		return nil, err
 	}
-	a.client, a.ctx, a.done = c, context.WithoutCancel(ctx), a.responded
-	err := c.await(ctx, func(finish func(*Error)) {
-		a.finish = finish
-		a.start(0)
-	}, func() {
-		c.conn.forget(&a.call)
-		a.letGo()
-	})
+	values := context.WithoutCancel(ctx)
+	err := c.await(ctx, func(finish func(*Error)) { a.begin(c, values, finish) }, a.cancel)
 	return a.lock, err
 }
 
@@ -67,6 +61,9 @@ func (c *Client) claim(ctx context.Context, a *acquiring) (*Lock, error) {
 //	  ▲ ├─ granted, but its time is over ─► released, and sent again
 //	  └─┴─ rejected, and time is left to wait
 //	       rejected, cancelled, no response ─► an error, and whatever may be held is released
+//
+// Before it is sent, it may be parked: for a pause, then in its lock's [localQueue], and then in its
+// session's [warmup].
 type acquiring struct {
 	call
 	client  *Client
@@ -76,6 +73,33 @@ type acquiring struct {
 	session *Lock          // of an acquire, or nil
 	maxHold *time.Duration // nil: no limit
 	handle  adoption
+
+	ranked               // in the queue or the warmup
+	order  time.Duration // its rank there, which rises with each call
+	// These are set until the first response of an attempt.
+	queue     *localQueue
+	isInRound bool
+	warmup    *warmup
+	counted   *time.Timer // set while it counts against the warmup's bounds
+}
+
+// firstResponse says how an attempt has left its queue and its warmup.
+type firstResponse int
+
+const (
+	withdrawn firstResponse = iota // before any response
+	accepted                       // granted, or queued by the service
+	rejected
+)
+
+// begin takes the context whose values the lock gets.
+func (a *acquiring) begin(c *Client, values context.Context, finish func(*Error)) {
+	c.lastOrder++
+	a.client, a.ctx, a.finish, a.done, a.order = c, values, finish, a.responded, c.lastOrder
+	if !a.waitUntil.IsZero() {
+		a.queued = func() { a.makeRoom(accepted, func() {}) }
+	}
+	a.start(0)
 }
 
 // pendingTTL returns the shortest TTL that a late renewal may still set, or Forever.
@@ -83,19 +107,79 @@ func (a *acquiring) pendingTTL() time.Duration {
 	return min(a.client.pending.of(a.LockToken), cmp.Or(millis(a.handle.PendingTTLMs), Forever))
 }
 
+// start begins an attempt.
 func (a *acquiring) start(pause time.Duration) {
-	if a.hasSessionEnded() && !a.client.conn.isClosing {
-		a.finish(&Error{Code: "session_ended", Message: "the session has ended"})
-		return
+	a.sends = 0
+	a.unpark()
+	switch queue := a.client.queues[a.Name]; {
+	case a.client.conn.isClosing:
+		a.end(closedError())
+	case a.hasSessionEnded():
+		a.end(sessionEnded())
+	case pause > 0:
+		a.park(time.Now().Add(pause), func() { a.start(0) })
+	case queue != nil && !a.waitUntil.IsZero():
+		queue.add(a)
+	default:
+		a.pace()
 	}
+}
+
+func (a *acquiring) pace() {
+	if a.session != nil && !a.session.members.warmup.isOver() {
+		a.session.members.warmup.add(a)
+	} else {
+		a.send()
+	}
+}
+
+func (a *acquiring) send() {
+	a.unpark()
 	switch a.Op {
 	case "acquire":
 		a.LockToken = newToken()
 	case "session.open":
 		a.SessionID = newToken()
 	}
-	a.sends = 0
-	a.client.conn.submit(&a.call, pause)
+	a.client.conn.submit(&a.call, 0)
+}
+
+func (a *acquiring) park(until time.Time, wake func()) {
+	if a.session != nil {
+		a.session.members.parked[a] = true
+	}
+	a.client.conn.park(&a.call, until, wake)
+}
+
+func (a *acquiring) unpark() {
+	if a.session != nil {
+		delete(a.session.members.parked, a)
+	}
+}
+
+// makeRoom lets the acquires behind this attempt go on. Its queue does so only after next, which may put
+// the wait back at the head.
+func (a *acquiring) makeRoom(how firstResponse, next func()) {
+	if queue := a.queue; queue != nil {
+		queue.remove(a, how)
+		defer queue.advance()
+	}
+	if a.warmup != nil {
+		a.warmup.remove(a, how)
+	}
+	next()
+}
+
+// cancel withdraws the acquire without telling the caller.
+func (a *acquiring) cancel() {
+	a.client.conn.forget(&a.call)
+	a.unpark()
+	a.makeRoom(withdrawn, a.letGo)
+}
+
+func (a *acquiring) end(err *Error) {
+	a.cancel()
+	a.finish(err)
 }
 
 func (a *acquiring) hasSessionEnded() bool {
@@ -119,8 +203,16 @@ func (a *acquiring) letGo() {
 func (a *acquiring) responded(m *message, err *Error) {
 	switch {
 	case err != nil:
-		a.letGo()
-		a.finish(err)
+		a.end(err)
+	case m.Code == "":
+		a.makeRoom(accepted, func() { a.decide(m) })
+	default:
+		a.makeRoom(rejected, func() { a.decide(m) })
+	}
+}
+
+func (a *acquiring) decide(m *message) {
+	switch {
 	case m.Code == "" && a.Op == "renew":
 		a.adopted(m)
 	case m.Code == "":
@@ -179,7 +271,14 @@ func (a *acquiring) rejected(m *message) {
 	if a.sends > 1 || m.Status >= 500 {
 		a.letGo()
 	}
-	// The service ends a long wait that was not continued in time. A full queue may have room later.
+	if m.Code == "queue_full" && time.Now().Before(a.waitUntil) {
+		queue := a.client.queueWasFull(a.Name, m)
+		a.start(0)
+		// A new queue is empty if the wait's session has ended.
+		queue.advance()
+		return
+	}
+	// The service ends a long wait that was not continued in time. A quota may have room later.
 	err, pause := errorOf(m), min(millis(m.RetryAfterMs), backoffMax)
 	if m.Code == "lock_held" || m.Code == "wait_timeout" {
 		err, pause = heldError(m, a.Name, !a.waitUntil.IsZero()), backoffMin

@@ -3,7 +3,6 @@ package holdfast
 import (
 	"context"
 	"reflect"
-	"slices"
 	"time"
 )
 
@@ -55,7 +54,7 @@ func (l *Lock) sendChange() {
 		} else {
 			break
 		}
-		l.changes = slices.Delete(l.changes, 0, 1)
+		l.changes = l.changes[1:]
 	}
 	if len(l.changes) == 0 {
 		return
@@ -87,7 +86,7 @@ func (l *Lock) changed(m *message, err *Error) {
 		// The end of the lock has told the caller.
 		return
 	}
-	l.changes = slices.Delete(l.changes, 0, 1)
+	l.changes = l.changes[1:]
 	l.recordPendingTTL(c, m)
 	l.renewed(&c.call, m, err)
 	if l.check(time.Now()) == 0 {
@@ -99,11 +98,8 @@ func (l *Lock) changed(m *message, err *Error) {
 }
 
 func (l *Lock) cancelChange(c *change) {
-	if i := slices.Index(l.changes, c); i > 0 {
-		l.changes = slices.Delete(l.changes, i, i+1)
-		return
-	}
-	c.finish = func(*Error) {}
+	// A change that still waits for its turn is dropped then, like one whose time is over.
+	c.finish, c.giveUpAt = func(*Error) {}, time.Time{}
 	l.client.conn.finish(&c.call, nil, l.client.conn.timeoutOf(&c.call))
 }
 

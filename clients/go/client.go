@@ -14,10 +14,13 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,12 +34,15 @@ type Client struct {
 	closeOnce    sync.Once
 
 	// These are guarded by conn.mu.
-	held     map[string]*Lock // by lock token or session id
-	pending  pendingTTLs
-	expiries schedule
-	renewals schedule
-	// The service keeps one watch per name and socket, and its events serve all watches of the name.
-	watches map[string][]*watch
+	held          map[string]*Lock // what renews itself, by lock token or session id
+	bound         map[string]*Lock // the locks in sessions, by lock token
+	pending       pendingTTLs
+	expiries      schedule
+	renewals      schedule
+	subscriptions map[string]*subscription // by name
+	queues        map[string]*localQueue   // by name
+	warmups       warmups
+	lastOrder     time.Duration // of an acquire
 }
 
 // New returns a client for the service at url. It connects at its first call, and reconnects by itself.
@@ -51,12 +57,14 @@ func New(url string, options ...Option) (*Client, error) {
 			return nil, err
 		}
 	}
-	c := &Client{held: map[string]*Lock{}, watches: map[string][]*watch{}}
+	c := &Client{held: map[string]*Lock{}, bound: map[string]*Lock{}}
+	c.subscriptions, c.queues = map[string]*subscription{}, map[string]*localQueue{}
 	c.pending.byToken = map[string]time.Duration{}
 	c.expiries.readAt, c.renewals.readAt = time.Now(), time.Now()
 	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
 	c.conn.cluster = cluster{id: s.clusterID, isPinned: s.clusterID != "", log: &s.log, warnings: map[string]string{}}
+	c.conn.agenda.moving = map[*call]bool{}
 	c.conn.leftAt = map[string]time.Time{}
 	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())
 	return c, nil
@@ -137,18 +145,17 @@ func (c *Client) linked() {
 	}
 }
 
+// allHeld returns each session after its locks, so that all can end with the same reason.
+func (c *Client) allHeld() []*Lock {
+	return slices.AppendSeq(slices.Collect(maps.Values(c.bound)), maps.Values(c.held))
+}
+
 func (c *Client) startedOver() {
-	// A session comes after its locks, so that all have the same reason.
-	for _, lock := range c.held {
-		if lock.name != "" {
-			lock.end("not_held")
-		}
+	for _, lock := range c.allHeld() {
+		lock.end("not_held")
 	}
-	for _, session := range c.held {
-		session.end("not_held")
-	}
-	for _, watches := range c.watches {
-		for _, w := range watches {
+	for _, s := range c.subscriptions {
+		for w := range s.all {
 			w.revision = 0
 		}
 	}
@@ -162,21 +169,21 @@ func (c *Client) tick(now time.Time) time.Duration {
 func (c *Client) event(m *message) {
 	switch {
 	case m.Event == "lost":
-		if lock := c.held[m.LockToken]; lock != nil {
+		if lock := cmp.Or(c.held[m.LockToken], c.bound[m.LockToken]); lock != nil {
 			lock.end(m.Reason)
 			if lock.session != nil && m.Reason != "forced" {
 				lock.session.end(m.Reason)
 			}
 		}
 	case m.Event == "changed" || (m.Code != "" && m.Name != ""):
-		for _, w := range c.watches[m.Name] {
-			w.received(m, nil)
+		if s := c.subscriptions[m.Name]; s != nil {
+			s.received(m, nil)
 		}
 	case m.Code != "":
 		// A watch that was in place has failed, and the service does not say which.
 		c.conn.log.add(slog.LevelWarn, "the service reported an error without a request", "error", errorOf(m))
-		for _, watches := range c.watches {
-			watches[0].resendAt = time.Now().Add(retryMin)
+		for _, s := range c.subscriptions {
+			c.conn.resendLater(&s.call, retryMin)
 		}
 	}
 }

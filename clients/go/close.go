@@ -1,7 +1,7 @@
 package holdfast
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 	"time"
 )
@@ -56,7 +56,7 @@ func (c *Client) shutDown(t closeTerms) {
 	c.beginClosing()
 	c.conn.mu.Lock()
 	c.conn.beginClosing()
-	held := slices.Collect(maps.Values(c.held))
+	held := c.allHeld()
 	for _, lock := range held {
 		lock.end("closed")
 	}
@@ -76,25 +76,29 @@ func (c *Client) shutDown(t closeTerms) {
 // may be shorter than the grace.
 func (c *Client) awaitHolders(awaited []*Lock, giveUpAt time.Time) {
 	renewals := map[*Lock]*call{}
+	due := schedule{readAt: time.Now()}
+	for _, l := range awaited {
+		l = cmp.Or(l.session, l)
+		due.set(&l.nextRenewal, l.nextRenewal.at)
+	}
 	for now := time.Now(); len(awaited) > 0 && now.Before(giveUpAt); now = time.Now() {
-		for _, l := range awaited {
-			if l.session != nil {
-				l = l.session
-			}
-			if now.Before(l.nextRenewal.at) || !l.renewsItself(now) {
-				continue
+		due.run(now, func(l *Lock) {
+			if l.isReleaseSent || !l.renewsItself(now) {
+				return
 			}
 			if renewals[l] == nil {
 				// The lock is lost already, so the response changes nothing.
 				renewals[l] = &call{request: l.renewRequest(), giveUpAt: giveUpAt, isFinal: true, done: func(*message, *Error) {}}
 			}
-			l.nextRenewal.at = now.Add(min(l.ttl, l.pendingTTL) / 3)
+			due.set(&l.nextRenewal, now.Add(max(gracePoll, min(l.ttl, l.pendingTTL)/3)))
 			c.conn.submit(renewals[l], 0)
-		}
+		})
 		c.conn.mu.Unlock()
 		time.Sleep(gracePoll)
 		c.conn.mu.Lock()
-		awaited = slices.DeleteFunc(awaited, func(l *Lock) bool { return l.isReleaseSent })
+		for len(awaited) > 0 && awaited[0].isReleaseSent {
+			awaited = awaited[1:]
+		}
 	}
 	for _, k := range renewals {
 		c.conn.forget(k)

@@ -18,7 +18,13 @@ type call struct {
 	isFinal   bool      // a closing client still sends it
 	// done gets the final response, which may have an error code, or why there is none.
 	// It is called with the connection's mutex held.
-	done func(*message, *Error)
+	done           func(*message, *Error)
+	queued         func() // if set, it is told that the wait is in the service's queue
+	failsIfLimited bool   // "rate_limited" is its final response
+
+	// A parked call times out and closes like any other, but is not sent. At resendAt, wake is called instead.
+	isParked bool
+	wake     func()
 
 	sentAt      time.Time
 	firstSentAt time.Time
@@ -28,8 +34,10 @@ type call struct {
 	resendAt  time.Time // zero: never
 	rejection *Error    // the last response that caused a retry
 
-	isInFlight  bool          // the last copy has had no response or event
-	inFlightFor time.Duration // counted in ticks
+	isInFlight bool          // the last copy has had no response or event
+	sentAtTick time.Duration // the connection's tickTime
+
+	timer, overdue, halfway, delay callEntry // in the agenda
 }
 
 // listener is the part of the client that keeps locks and watches. It is called with the mutex held.
@@ -65,6 +73,7 @@ type connection struct {
 	// mu also guards the client's locks and watches.
 	mu      sync.Mutex
 	open    map[uint64]*call
+	agenda  agenda
 	lastID  uint64
 	unread  int      // acquires and reads that the server may not have read yet
 	backlog []uint64 // the ids of those that wait to be sent
@@ -90,6 +99,7 @@ type connection struct {
 	moveBelow    int // 0 unless the server has asked for this search
 
 	isTicking    bool
+	tickTime     time.Duration // the sum of all ticks, which leaves out pauses of this process
 	idleAt       time.Time
 	hangUp       *time.Timer // set while the ticks rest
 	lockTimeLeft time.Duration
@@ -105,6 +115,15 @@ func (c *connection) spawn(run func()) {
 	}()
 }
 
+// after calls run with the mutex held, more punctually than a tick.
+func (c *connection) after(delay time.Duration, run func()) *time.Timer {
+	return time.AfterFunc(delay, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		run()
+	})
+}
+
 // ---- calls
 
 func (c *connection) submit(k *call, pause time.Duration) {
@@ -114,10 +133,27 @@ func (c *connection) submit(k *call, pause time.Duration) {
 	}
 	if pause > 0 {
 		c.register(k)
-		k.resendAt = time.Now().Add(pause)
+		c.resendLater(k, pause)
 	} else {
 		c.send(k)
 	}
+	c.startTicks()
+}
+
+// park keeps a call open without sending it. Unless until is zero, wake must then send, park or end it.
+func (c *connection) park(k *call, until time.Time, wake func()) {
+	c.register(k)
+	k.isParked, k.resendAt, k.wake = true, until, wake
+	c.agenda.update(k)
+	c.startTicks()
+}
+
+func (c *connection) resendLater(k *call, pause time.Duration) {
+	k.resendAt = time.Now().Add(pause)
+	c.agenda.update(k)
+}
+
+func (c *connection) startTicks() {
 	if !c.isTicking {
 		c.isTicking, c.idleAt = true, time.Now().Add(linger)
 		c.stopHangUp()
@@ -128,6 +164,7 @@ func (c *connection) submit(k *call, pause time.Duration) {
 // send gives each copy a new id, so a response is never taken for that of a later copy.
 func (c *connection) send(k *call) {
 	c.register(k)
+	defer c.agenda.update(k)
 	if c.link == nil {
 		c.dial()
 		return
@@ -135,7 +172,7 @@ func (c *connection) send(k *call) {
 	if !c.admits(k) {
 		return
 	}
-	k.sentAt, k.isInFlight, k.inFlightFor = time.Now(), true, 0
+	k.sentAt, k.isInFlight, k.sentAtTick = time.Now(), true, c.tickTime
 	if k.sends++; k.sends == 1 {
 		k.firstSentAt = k.sentAt
 	}
@@ -153,14 +190,18 @@ func (c *connection) send(k *call) {
 func (c *connection) register(k *call) {
 	c.forget(k)
 	c.lastID++
-	k.ID, k.resendAt = c.lastID, time.Time{}
+	k.ID, k.resendAt, k.isParked = c.lastID, time.Time{}, false
 	c.open[k.ID] = k
+	c.agenda.add(k)
 }
 
 // forget reports whether the call was open.
 func (c *connection) forget(k *call) bool {
 	_, wasOpen := c.open[k.ID]
-	delete(c.open, k.ID)
+	if wasOpen {
+		delete(c.open, k.ID)
+		c.agenda.remove(k)
+	}
 	return wasOpen
 }
 
@@ -241,6 +282,10 @@ func (c *connection) responded(k *call, m *message) {
 	// A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
 	if m.Event != "" || (k.Op == "watch" && (m.Code == "" || m.Code == "cancelled")) {
 		k.retries, k.rejection = 0, nil
+		c.agenda.update(k)
+		if k.queued != nil {
+			k.queued()
+		}
 	} else if m.Code == "" || !c.retry(k, m) {
 		c.finish(k, m, nil)
 	}
@@ -249,11 +294,10 @@ func (c *connection) responded(k *call, m *message) {
 // retry schedules another copy if the error concerns the server and not the call.
 func (c *connection) retry(k *call, m *message) bool {
 	// A wait is "cancelled" when a late copy from an earlier link replaces it.
-	if m.Status <= 502 && m.Code != "rate_limited" && m.Code != "cancelled" {
+	if m.Status <= 502 && (m.Code != "rate_limited" || k.failsIfLimited) && m.Code != "cancelled" {
 		return false
 	}
-	now := time.Now()
-	left := k.giveUpAt.Sub(now)
+	left := time.Until(k.giveUpAt)
 	pause := min(left/3, backoff(k.retries))
 	if !k.waitUntil.IsZero() {
 		pause = min(pause, backoffWaitingMax)
@@ -262,7 +306,8 @@ func (c *connection) retry(k *call, m *message) bool {
 	if pause+tick >= left {
 		return false
 	}
-	k.rejection, k.resendAt = errorOf(m), now.Add(pause)
+	k.rejection = errorOf(m)
+	c.resendLater(k, pause)
 	k.retries++
 	c.log.add(slog.LevelDebug, "retrying", "op", k.Op, "lock", k.Name, "error", k.rejection)
 	return true
@@ -323,7 +368,9 @@ func (c *connection) dialed(ctx context.Context, d *dialer, rejection *Error) *l
 	c.spawn(func() { found.write(ctx) })
 	c.spawn(func() { c.read(ctx, found) })
 	for _, k := range c.calls() {
-		c.send(k)
+		if !k.isParked {
+			c.send(k)
+		}
 	}
 	c.listener.linked()
 	return found
@@ -362,10 +409,8 @@ func (c *connection) nextRound() (pause, roundMax time.Duration) {
 	defer c.mu.Unlock()
 	// A lock is lost if its renewal is late, so the pauses shrink with its time.
 	longest := max(retryMin, c.lockTimeLeft/3)
-	for _, k := range c.open {
-		if !k.waitUntil.IsZero() {
-			longest = min(longest, backoffWaitingMax)
-		}
+	if c.agenda.waits > 0 {
+		longest = min(longest, backoffWaitingMax)
 	}
 	if c.tries > 0 {
 		pause = min(longest, backoff(c.tries-1))
@@ -464,22 +509,12 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 	defer c.mu.Unlock()
 	now := time.Now()
 	c.lockTimeLeft = c.listener.tick(now)
-	for _, k := range c.calls() {
-		if !now.Before(k.giveUpAt) {
-			c.finish(k, nil, c.timeoutOf(k))
-			continue
-		}
-		if !k.resendAt.IsZero() && !now.Before(k.resendAt) {
-			c.send(k)
-		}
-		k.inFlightFor += elapsed
-		if k.isRenewal() && k.sends > 0 {
-			c.checkRenewal(k, now)
-		}
-	}
+	c.runTimers(now)
+	c.tickTime += elapsed
 	if len(c.open) > 0 || c.lockTimeLeft < Forever {
 		c.idleAt = now.Add(linger)
 		if c.link != nil {
+			c.checkRenewals(now)
 			c.checkDelays(now)
 			c.checkLink(elapsed)
 		}
@@ -492,14 +527,32 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 	return max(0, min(tick, c.lockTimeLeft-time.Since(now))), true
 }
 
+// runTimers visits the calls that are due in the order in which they were sent, as a new link does.
+func (c *connection) runTimers(now time.Time) {
+	var ids []uint64
+	for timers := &c.agenda.timers; timers.hasDue(rankOf(now)); timers.remove((*timers)[0]) {
+		ids = append(ids, (*timers)[0].call.ID)
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		switch k := c.open[id]; {
+		case k == nil:
+		case !now.Before(k.giveUpAt):
+			c.finish(k, nil, c.timeoutOf(k))
+		case k.isParked:
+			k.wake()
+		default:
+			c.send(k)
+		}
+	}
+}
+
 // hangUpLater exists because the goroutines of a link keep alive a client that the program has dropped.
 func (c *connection) hangUpLater() {
 	if c.link == nil {
 		return
 	}
-	c.hangUp = time.AfterFunc(hangUpAfter, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
+	c.hangUp = c.after(hangUpAfter, func() {
 		if !c.isTicking {
 			c.stopDialing()
 			c.dropLink()

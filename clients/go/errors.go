@@ -126,6 +126,10 @@ func badRequest(format string, args ...any) *Error {
 	return &Error{Code: "bad_request", Message: fmt.Sprintf(format, args...)}
 }
 
+func sessionEnded() *Error {
+	return &Error{Code: "session_ended", Message: "the session has ended"}
+}
+
 func sessionBound(action string) *Error {
 	return &Error{Code: "session_bound", Message: "a lock in a session can't be " + action}
 }

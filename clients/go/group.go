@@ -5,48 +5,55 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 	"unicode/utf16"
 )
 
 // Group is several locks that are held together.
 type Group struct {
-	locks  []*Lock
-	ctx    context.Context
-	cancel context.CancelCauseFunc
+	locks     []*Lock
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	markInUse func()
+
+	// These are guarded by the connection's mutex. They spare a check from visiting every lock.
+	byMonotonic, byWall minHeap[*entry] // the locks with a deadline of their own, by either clock
+	follower            *Lock           // any lock that has its session's deadline
+	firstEnded          int             // an index of locks, or their number
 }
 
-// AcquireAll acquires all locks or none, in an order that prevents deadlocks. [Wait] is the total time.
+// groupMember tells a group about one of its locks.
+type groupMember struct {
+	group           *Group
+	index           int
+	monotonic, wall entry
+}
+
+// AcquireAll acquires all locks or none, without deadlocks. Free locks take two round trips, and of callers
+// whose groups overlap, one succeeds. [Wait] is the total time.
 func (c *Client) AcquireAll(ctx context.Context, names []string, options ...AcquireOption) (*Group, error) {
 	t, err := c.conn.defaults.resolve(options)
 	if err != nil {
 		return nil, err
 	}
-	// All clients use JavaScript's order of strings, so no two callers wait for each other.
-	sorted := slices.SortedFunc(slices.Values(names), func(a, b string) int {
-		return slices.Compare(utf16.Encode([]rune(a)), utf16.Encode([]rune(b)))
-	})
-	if len(names) == 0 || len(slices.Compact(slices.Clone(sorted))) < len(names) {
-		return nil, badRequest("AcquireAll needs at least one name, and none twice")
+	sorted, err := sortNames(names)
+	if err != nil {
+		return nil, err
 	}
-	g := &Group{}
-	byName := map[string]*Lock{}
-	waitUntil := time.Now().Add(t.wait)
-	for _, name := range sorted {
-		if t.wait > 0 {
-			t.wait = max(time.Millisecond, time.Until(waitUntil))
-		}
-		if byName[name], err = c.acquire(ctx, name, t); err != nil {
-			break
-		}
-		g.locks = append(g.locks, byName[name])
+	g := &gathering{client: c, terms: t, names: sorted, locks: make([]*Lock, len(names))}
+	if t.wait > 0 {
+		err = g.inOrder(ctx)
+	} else {
+		err = g.atOnce(ctx)
 	}
 	// One lock may have been lost during the wait for another.
-	for i := 0; err == nil && i < len(g.locks); i++ {
-		err = g.locks[i].err()
+	byName := make(map[string]*Lock, len(names))
+	for i := 0; err == nil && i < len(names); i++ {
+		byName[sorted[i]], err = g.locks[i], g.locks[i].err()
 	}
 	if err != nil {
-		if results := g.beginRelease(0); !errors.Is(err, ErrUnavailable) {
+		if results := g.release(0, len(names)); !errors.Is(err, ErrUnavailable) {
 			// The error that matters is that of the acquire.
 			_ = awaitRelease(ctx, results...)
 		}
@@ -55,26 +62,77 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, options ...Acqu
 	for i, name := range names {
 		g.locks[i] = byName[name]
 	}
-	g.join(ctx)
-	return g, nil
+	return c.newGroup(ctx, g.locks), nil
 }
 
-// join makes the end of any lock cancel the group's context.
-func (g *Group) join(ctx context.Context) {
+// sortNames uses JavaScript's order of strings, as all clients do, so no two callers wait for each other.
+func sortNames(names []string) ([]string, error) {
+	keys := make(map[string][]uint16, len(names))
+	for _, name := range names {
+		if err := checkName(name); err != nil {
+			return nil, err
+		}
+		keys[name] = utf16.Encode([]rune(name))
+	}
+	if len(names) == 0 || len(keys) < len(names) {
+		return nil, badRequest("AcquireAll needs at least one name, and none twice")
+	}
+	return slices.SortedFunc(slices.Values(names), func(a, b string) int { return slices.Compare(keys[a], keys[b]) }), nil
+}
+
+func (c *Client) newGroup(ctx context.Context, locks []*Lock) *Group {
+	g := &Group{locks: locks, firstEnded: len(locks)}
 	g.ctx, g.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	g.markInUse = sync.OnceFunc(func() {
+		for _, lock := range locks {
+			lock.isInUse.Store(true)
+		}
+	})
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	for i, lock := range locks {
+		lock.inGroup = &groupMember{g, i, entry{lock: lock}, entry{lock: lock}}
+		lock.inGroup.update()
+	}
+	return g
+}
+
+// update follows each change of the lock's deadline, and its end. It needs the mutex, and m may be nil.
+func (m *groupMember) update() {
+	if m == nil {
+		return
+	}
+	switch g, l := m.group, m.group.locks[m.index]; {
+	case l.ended != "":
+		g.firstEnded = min(g.firstEnded, m.index)
+		g.cancel(context.Cause(l.ctx))
+	case l.followsSession:
+		g.follower = l
+		g.byMonotonic.remove(&m.monotonic)
+		g.byWall.remove(&m.wall)
+	default:
+		g.byMonotonic.set(&m.monotonic, rankOf(l.deadline))
+		g.byWall.set(&m.wall, rankOf(l.deadline.Round(0)))
+	}
+}
+
+// check returns the time left, or the first lock that has ended.
+func (g *Group) check() (time.Duration, *Lock) {
+	g.markInUse()
 	conn := g.locks[0].client.conn
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
-	for _, lock := range g.locks {
-		cancelLock := lock.cancel
-		lock.cancel = func(cause error) {
-			cancelLock(cause)
-			g.cancel(cause)
-		}
-		if lock.ended != "" {
-			g.cancel(ErrLockLost)
-		}
+	now, left := time.Now(), Forever
+	if g.follower != nil {
+		left = g.follower.check(now)
 	}
+	if len(g.byWall) > 0 {
+		left = min(left, g.byMonotonic[0].lock.check(now), g.byWall[0].lock.check(now))
+	}
+	if g.firstEnded < len(g.locks) {
+		return 0, g.locks[g.firstEnded]
+	}
+	return left, nil
 }
 
 // Locks returns the locks in the order in which they were named.
@@ -87,27 +145,20 @@ func (g *Group) Format(f fmt.State, _ rune) {
 
 // Context is like [Lock.Context]. It is cancelled as soon as one of the locks ends.
 func (g *Group) Context() context.Context {
-	for _, lock := range g.locks {
-		lock.isInUse.Store(true)
-	}
+	g.markInUse()
 	return checkedContext{g.ctx, g.Remaining}
 }
 
 // Remaining returns the smallest [Lock.Remaining].
 func (g *Group) Remaining() time.Duration {
-	least := Forever
-	for _, lock := range g.locks {
-		least = min(least, lock.Remaining())
-	}
-	return least
+	left, _ := g.check()
+	return left
 }
 
 // Err returns the first [Lock.Err] that is not nil.
 func (g *Group) Err() error {
-	for _, lock := range g.locks {
-		if err := lock.Err(); err != nil {
-			return err
-		}
+	if _, ended := g.check(); ended != nil {
+		return ended.err()
 	}
 	return nil
 }

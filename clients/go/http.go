@@ -98,6 +98,7 @@ type httpResult struct {
 	Name       string    `json:"name"`
 	Locks      []message `json:"locks"`
 	NextCursor string    `json:"nextCursor"`
+	Ready      *bool     `json:"ready"`
 	Released   *int      `json:"released"`
 }
 
@@ -211,20 +212,31 @@ func (c *connection) sendHTTP(ctx context.Context, k *httpCall, socketURL string
 // httpAttempt is one try of a call, at one address.
 type httpAttempt struct {
 	*httpCall
-	conn      *connection
-	client    *http.Client
-	socketURL string
-	header    http.Header
-	status    int // of the last complete response
+	conn          *connection
+	client        *http.Client
+	socketURL     string
+	header        http.Header
+	status        int  // of the last exchange; 0 without a complete response
+	isFromService bool // that response was a lock's state or a problem document
 }
 
 // probe finds out whether a proxy changes the lock's path. A GET has no effect, and its response names the
 // lock that the server has understood.
 func (a *httpAttempt) probe(ctx context.Context, path string) *Error {
-	_, failure := a.read(ctx, path, func(r *httpResult) bool { return r.Name == a.forced })
-	isInvalid := strings.ContainsFunc(a.forced, unicode.IsControl)
-	isAboutPath := (a.status > 0 && a.status <= 400) || a.status == 404 || a.status == 405
-	if failure == nil || !isAboutPath || (failure.Code == "bad_request" && isInvalid) {
+	isNamed := func(r *httpResult) bool { return r.Name == a.forced }
+	isAboutPath := func(failure *Error) bool {
+		return failure != nil && ((a.status > 0 && a.status <= 400) || a.status == 404 || a.status == 405)
+	}
+	_, failure := a.read(ctx, path, isNamed)
+	// A proxy also responds by itself while the service restarts. So that counts only if it happens both
+	// before and after a request that gets through.
+	if isAboutPath(failure) && !a.isFromService {
+		if _, failure = a.read(ctx, "/readyz", func(r *httpResult) bool { return r.Ready != nil }); failure != nil {
+			return failure
+		}
+		_, failure = a.read(ctx, path, isNamed)
+	}
+	if !isAboutPath(failure) || (failure.Code == "bad_request" && strings.ContainsFunc(a.forced, unicode.IsControl)) {
 		return failure
 	}
 	return badRequest("a proxy at %s changes the path of the lock %q (status %d). Nothing was done. "+
@@ -257,6 +269,7 @@ func (a *httpAttempt) force(ctx context.Context, path string) (*httpResult, *Err
 
 func (a *httpAttempt) exchange(ctx context.Context, method, path string, isExpected func(*httpResult) bool) (*httpResult, *Error) {
 	server := httpURLOf(a.socketURL)
+	a.status = 0
 	request, err := http.NewRequestWithContext(ctx, method, server+path, nil)
 	if err != nil {
 		return nil, badRequest("%v", err)
@@ -280,7 +293,9 @@ func (a *httpAttempt) exchange(ctx context.Context, method, path string, isExpec
 	a.status = response.StatusCode
 	var result httpResult
 	if json.Unmarshal(body, &result) != nil || !isExpected(&result) {
-		return nil, rejectionOf(server, response)
+		failure := rejectionOf(server, response)
+		a.isFromService = result.Name != "" || failure.Code != "unavailable"
+		return nil, failure
 	}
 	return &result, nil
 }

@@ -5,7 +5,6 @@ package holdfast
 import (
 	"log/slog"
 	"maps"
-	"slices"
 	"time"
 )
 
@@ -44,13 +43,20 @@ func (c *connection) reconsider(k *call, code string) {
 	}
 }
 
-// checkRenewal exists because a server may hold a renewal for longer than its lock lasts, and still
+// checkRenewals exists because a server may hold a renewal for longer than its lock lasts, and still
 // respond to pings.
-func (c *connection) checkRenewal(k *call, now time.Time) {
-	waited := min(now.Sub(k.firstSentAt), now.Sub(c.linkedAt), now.Sub(c.lastLeftAt))
-	if waited >= k.overdueAfter() && !k.mustFinishHere(now) {
-		// Even a single URL may lead to another process next time.
-		c.leave(k, "a renewal is overdue")
+func (c *connection) checkRenewals(now time.Time) {
+	for overdue := &c.agenda.overdue; c.cancelDial == nil && overdue.hasDue(rankOf(now)); {
+		k := (*overdue)[0].call
+		if due := max(rankOf(c.linkedAt), rankOf(c.lastLeftAt)) + k.overdueAfter(); due > rankOf(now) {
+			overdue.set(&k.overdue, due)
+		} else if k.mustFinishHere(now) {
+			overdue.remove(&k.overdue)
+		} else {
+			// Even a single URL may lead to another process next time.
+			c.leave(k, "a renewal is overdue")
+			return
+		}
 	}
 }
 
@@ -64,19 +70,22 @@ func (c *connection) checkDelays(now time.Time) {
 	if now.Sub(c.delayedAt) > delayMemory {
 		c.delayMoves = 0
 	}
-	var delayed *call
-	for _, k := range c.open {
-		if k.isRenewal() && k.mustFinishHere(now) {
+	// A renewal must finish here.
+	if c.agenda.halfways.hasDue(rankOf(now)) {
+		return
+	}
+	for delays := &c.agenda.delays; c.cancelDial == nil && delays.hasDue(c.tickTime); {
+		k := (*delays)[0].call
+		if due := k.delayedAt(c.delayMoves); due > c.tickTime {
+			// The added patience may end before that.
+			delays.set(&k.delay, min(due, c.tickTime+max(tick, delayMemory-now.Sub(c.delayedAt))))
+		} else if k.mustFinishHere(now) {
+			delays.remove(&k.delay)
+		} else {
+			c.delayMoves, c.delayedAt = c.delayMoves+1, now
+			c.leave(k, "a response is overdue")
 			return
 		}
-		isDelayed := k.isInFlight && k.inFlightFor >= min(delayMax, k.overdueAfter())<<c.delayMoves
-		if isDelayed && !k.isRenewal() && !k.mustFinishHere(now) {
-			delayed = k
-		}
-	}
-	if delayed != nil && c.cancelDial == nil {
-		c.delayMoves, c.delayedAt = c.delayMoves+1, now
-		c.leave(delayed, "a response is overdue")
 	}
 }
 
@@ -99,11 +108,10 @@ func (c *connection) endMove() {
 // retire closes a replaced link once the new one has queued its waits. It locks the mutex itself.
 func (c *connection) retire(replaced, next *link) {
 	defer replaced.close()
-	isMoving := func(k *call) bool { return !k.waitUntil.IsZero() && k.sends > 1 && k.isUnconfirmed() }
 	for isNeeded := true; isNeeded && c.ctx.Err() == nil; {
 		sleep(c.ctx, overlap)
 		c.mu.Lock()
-		isNeeded = next != nil && c.link == next && (len(c.backlog) > 0 || slices.ContainsFunc(c.calls(), isMoving))
+		isNeeded = next != nil && c.link == next && (len(c.backlog) > 0 || len(c.agenda.moving) > 0)
 		c.mu.Unlock()
 	}
 }

@@ -9,6 +9,7 @@ const (
 	lockDelayMax      = 5 * time.Minute
 	waitMax           = 5 * time.Minute // of one request; the client continues a longer wait
 	semaphoreLimitMax = 10_000
+	waitersMax        = 1_000
 	nameBytesMax      = 512
 	tokenBytesMax     = 64
 	ownerBytesMax     = 256
@@ -41,6 +42,25 @@ const (
 	pendingTokensMax = 10_000
 	// So many locks of a session are verified after one keep-alive, if they get no events.
 	verifiesMax = 100
+)
+
+// Groups, long queues and new sessions. All clients have the same numbers.
+const (
+	// After a rejection, the batches of a group start again at groupBatchMin names, so its work stays linear.
+	groupBatchMin = 16
+	// A group without a wait gives up after groupConflictsMax, and its pauses double between these bounds.
+	groupConflictsMax = 16
+	groupPauseMin     = 10 * time.Millisecond
+	groupPauseMax     = 500 * time.Millisecond
+	// The pauses of a local queue double between these bounds while the service accepts none of its waits.
+	queuePauseMin = 10 * time.Millisecond
+	queuePauseMax = 250 * time.Millisecond
+	// A session is new until warmupAcquires have had a response, and has at most as many open.
+	warmupAcquires = 100
+	// warmupsOpenMax bounds the open acquires of all new sessions together.
+	warmupsOpenMax = 256
+	// An acquire counts for warmupPatience at most, so that an unavailable shard can't block the others.
+	warmupPatience = 2 * time.Second
 )
 
 // The connection.

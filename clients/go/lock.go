@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -34,9 +35,10 @@ type Lock struct {
 	failure        *Error    // of the last renewal
 	ended          string    // the reason; empty while the lock is held
 	isReleaseSent  bool
-	members        *members // nil unless this is a session
-	followsSession bool     // it has its session's deadline
-	lacksEvents    bool     // it is in its session's toVerify
+	members        *members      // nil unless this is a session
+	followsSession bool          // it has its session's deadline
+	inSession      *list.Element // in one of its session's two lists
+	inGroup        *groupMember  // nil unless it belongs to a group
 }
 
 // Name returns the name of the lock.

@@ -3,57 +3,76 @@ package holdfast
 // The locks of a session. The methods need the connection's mutex.
 
 import (
+	"container/list"
 	"log/slog"
-	"slices"
 	"time"
 )
 
 // members are the held locks of a session. Once a keep-alive has renewed a lock, it has the session's
 // deadline, so later keep-alives and ticks don't visit it.
 type members struct {
-	all    map[*Lock]bool
 	recent map[*Lock]bool // those that still have a deadline of their own
 	// The event of a forced release goes to the socket that acquired the lock, and a keep-alive succeeds
-	// without that lock. So the locks of earlier sockets are verified in turn. Some may have ended.
-	toVerify []*Lock
+	// without that lock. So the locks of earlier sockets are verified in turn. Each lock is in one list.
+	withEvents, toVerify list.List
+
+	warmup warmup
+	parked map[*acquiring]bool // the acquires that the service can't tell of the session's end
+}
+
+func newMembers(c *Client) *members {
+	return &members{recent: map[*Lock]bool{}, warmup: warmup{client: c}, parked: map[*acquiring]bool{}}
 }
 
 func (m *members) add(l *Lock) {
-	m.all[l], m.recent[l] = true, true
+	l.inSession, m.recent[l] = m.withEvents.PushBack(l), true
 }
 
 func (m *members) remove(l *Lock) {
-	delete(m.all, l)
+	m.withEvents.Remove(l.inSession)
+	m.toVerify.Remove(l.inSession)
 	delete(m.recent, l)
 }
 
-func (m *members) relinked() {
-	m.toVerify = slices.DeleteFunc(m.toVerify, func(l *Lock) bool { return l.ended != "" })
-	for l := range m.all {
-		if !l.lacksEvents {
-			l.lacksEvents = true
-			m.toVerify = append(m.toVerify, l)
+func (m *members) end(reason string) {
+	for _, locks := range []*list.List{&m.withEvents, &m.toVerify} {
+		for locks.Len() > 0 {
+			locks.Front().Value.(*Lock).end(reason)
 		}
+	}
+	for a := range m.parked {
+		a.end(sessionEnded())
+	}
+}
+
+func (m *members) relinked() {
+	for m.withEvents.Len() > 0 {
+		l := m.withEvents.Remove(m.withEvents.Front()).(*Lock)
+		l.inSession = m.toVerify.PushBack(l)
 	}
 }
 
 func (m *members) keptAlive(sentAt, now time.Time) {
-	for l := range m.recent {
-		// A keep-alive that was sent before a lock was acquired did not renew it.
-		if l.check(now) > 0 && sentAt.After(l.grantedAt) {
+	// A map never shrinks, and a loop over it takes as long as when it was full.
+	recent := m.recent
+	m.recent = map[*Lock]bool{}
+	for l := range recent {
+		switch {
+		case l.check(now) == 0:
+		case sentAt.After(l.grantedAt):
 			l.followsSession = true
 			l.client.expiries.remove(&l.expiry)
-			delete(m.recent, l)
+			l.inGroup.update()
+		default:
+			// A keep-alive that was sent before a lock was acquired did not renew it.
+			m.recent[l] = true
 		}
 	}
-	var verified []*Lock
-	for ; len(m.toVerify) > 0 && len(verified) < verifiesMax; m.toVerify = m.toVerify[1:] {
-		if l := m.toVerify[0]; l.ended == "" {
-			l.verify()
-			verified = append(verified, l)
-		}
+	for range min(m.toVerify.Len(), verifiesMax) {
+		next := m.toVerify.Front()
+		m.toVerify.MoveToBack(next)
+		next.Value.(*Lock).verify()
 	}
-	m.toVerify = append(m.toVerify, verified...)
 }
 
 func (l *Lock) verify() {
@@ -71,6 +90,10 @@ func (l *Lock) verify() {
 // abandonMember releases a lock of this session in the background. Its claim has no TTL of its own, so
 // the release is retried for as long as the session lives. It needs the mutex.
 func (l *Lock) abandonMember(name, token string) {
+	// The end of the session releases all its locks.
+	if l.isReleaseSent {
+		return
+	}
 	k := &call{request: releaseOf(name, token), giveUpAt: time.Now().Add(l.ttl), isFinal: true}
 	k.done = func(m *message, err *Error) {
 		if err == nil && m.Retryable {

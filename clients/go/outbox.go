@@ -9,7 +9,20 @@ import (
 // because an overloaded server makes frames with new work wait. Requests for one lock stay in order.
 type outbox struct {
 	upkeep []request
-	work   []request
+	// The upkeep that must follow earlier work on its lock, with that work, and the subjects of both.
+	ordered   []request
+	isOrdered map[string]bool
+
+	// Work is numbered from 1, so that upkeep finds the work on its lock without a search.
+	work     []unsent
+	taken    int            // the number before that of work[0]
+	lastWork map[string]int // by subject
+}
+
+type unsent struct {
+	request
+	previous int  // the number of the previous work on the subject
+	isMoved  bool // to ordered
 }
 
 // isUpkeep reports whether the request keeps or frees what the client already has.
@@ -28,50 +41,49 @@ func (r *request) subject() string {
 
 // add needs rising ids, except for those of pings.
 func (o *outbox) add(r request) {
-	if r.isUpkeep() {
+	if o.lastWork == nil {
+		o.lastWork, o.isOrdered = map[string]int{}, map[string]bool{}
+	}
+	subject := r.subject()
+	last := o.lastWork[subject]
+	switch {
+	case !r.isUpkeep():
+		o.work = append(o.work, unsent{request: r, previous: last})
+		o.lastWork[subject] = o.taken + len(o.work)
+	case last == 0 && !o.isOrdered[subject]:
 		o.upkeep = append(o.upkeep, r)
-	} else {
-		o.work = append(o.work, r)
+	default:
+		for last > o.taken {
+			earlier := &o.work[last-o.taken-1]
+			o.ordered, earlier.isMoved, last = append(o.ordered, earlier.request), true, earlier.previous
+		}
+		delete(o.lastWork, subject)
+		o.ordered, o.isOrdered[subject] = append(o.ordered, r), true
 	}
 }
 
 // take moves the requests to write next into buffer: all upkeep, and one frame of new work.
 func (o *outbox) take(buffer []request) []request {
-	buffer = buffer[:0]
-	if len(o.upkeep) > 0 && len(o.work) > 0 {
-		buffer = o.appendWithEarlierWork(buffer)
-	} else {
-		buffer = append(buffer, o.upkeep...)
+	slices.SortFunc(o.ordered, func(a, b request) int { return cmp.Compare(a.ID, b.ID) })
+	buffer = append(append(buffer[:0], o.upkeep...), o.ordered...)
+	for _, r := range o.ordered {
+		delete(o.isOrdered, r.subject())
 	}
-	count := min(len(o.work), frameRequests)
-	buffer = append(buffer, o.work[:count]...)
-	o.upkeep, o.work = o.upkeep[:0], slices.Delete(o.work, 0, count)
+	o.upkeep, o.ordered = o.upkeep[:0], nil
+	emptied := o.work[:0]
+	for full := len(buffer) + frameRequests; len(o.work) > 0 && len(buffer) < full; o.work = o.work[1:] {
+		next := &o.work[0]
+		if o.taken++; o.lastWork[next.subject()] == o.taken {
+			delete(o.lastWork, next.subject())
+		}
+		if !next.isMoved {
+			buffer = append(buffer, next.request)
+		}
+	}
+	if len(o.work) == 0 {
+		o.work = emptied
+	}
 	return buffer
-}
-
-// appendWithEarlierWork appends the upkeep, and takes along the earlier work on the same locks.
-func (o *outbox) appendWithEarlierWork(buffer []request) []request {
-	lastIDs, isBusy := make(map[string]uint64, len(o.upkeep)), map[string]bool{}
-	for _, r := range o.upkeep {
-		lastIDs[r.subject()] = r.ID
-	}
-	var ordered []request
-	o.work = slices.DeleteFunc(o.work, func(r request) bool {
-		isEarlier := r.ID < lastIDs[r.subject()]
-		if isEarlier {
-			ordered, isBusy[r.subject()] = append(ordered, r), true
-		}
-		return isEarlier
-	})
-	for _, r := range o.upkeep {
-		if isBusy[r.subject()] {
-			ordered = append(ordered, r)
-		} else {
-			buffer = append(buffer, r)
-		}
-	}
-	slices.SortFunc(ordered, func(a, b request) int { return cmp.Compare(a.ID, b.ID) })
-	return append(buffer, ordered...)
 }
 
 // cutFrame returns the first frame of at least one request, and the rest.

@@ -41,10 +41,13 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 		l.renewUntil = a.sentAt.Add(millis(m.WaitedMs) + *a.maxHold)
 	}
 	l.prolong(&a.call, m)
-	c.held[l.token] = l
 	if l.name == "" {
-		l.members = &members{all: map[*Lock]bool{}, recent: map[*Lock]bool{}}
-	} else if l.session != nil {
+		l.members = newMembers(c)
+	}
+	if l.session == nil {
+		c.held[l.token] = l
+	} else {
+		c.bound[l.token] = l
 		l.session.members.add(l)
 	}
 	return l
@@ -71,6 +74,7 @@ func (l *Lock) prolong(k *call, m *message) {
 func (l *Lock) setDeadline(deadline time.Time) {
 	l.deadline = deadline
 	l.client.expiries.set(&l.expiry, deadline)
+	l.inGroup.update()
 }
 
 func (l *Lock) renewAt(at time.Time) {
@@ -122,7 +126,9 @@ func (l *Lock) end(reason string) {
 	} else {
 		l.cancel(nil)
 	}
+	l.inGroup.update()
 	if l.session != nil {
+		delete(l.client.bound, l.token)
 		l.session.members.remove(l)
 	}
 	if l.members == nil {
@@ -131,9 +137,7 @@ func (l *Lock) end(reason string) {
 	if reason != "closed" {
 		reason = "session_ended"
 	}
-	for member := range l.members.all {
-		member.end(reason)
-	}
+	l.members.end(reason)
 }
 
 // discard releases in the background. The service may keep a claim for longer than it was trusted.

@@ -43,7 +43,7 @@ type received struct {
 // newService grants everything, except the manual ops.
 func newService(t *testing.T, manual ...string) *service {
 	s := &service{t: t, manual: manual, requests: map[string]chan received{}}
-	for _, op := range []string{"acquire", "renew", "release", "watch", "unwatch", "ping", "session.open", "session.keepalive", "session.end", "verify"} {
+	for _, op := range []string{"acquire", "renew", "release", "watch", "unwatch", "ping", "session.open", "session.keepalive", "session.end", "verify", "get"} {
 		s.requests[op] = make(chan received, 10_000)
 	}
 	server := httptest.NewServer(s)

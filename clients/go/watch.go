@@ -1,9 +1,9 @@
 package holdfast
 
 import (
+	"container/list"
 	"context"
 	"iter"
-	"slices"
 	"time"
 )
 
@@ -34,45 +34,92 @@ func (c *Client) Watch(ctx context.Context, name string) iter.Seq2[State, error]
 	}
 }
 
-// watch is a call that stays open, so each new link sends it again.
-type watch struct {
+// subscription serves all watches of a name, because the service keeps one per name and socket. It is a
+// call that stays open, so each new link sends it again.
+type subscription struct {
 	call
-	revision uint64
-	newest   chan *message
-	failure  chan *Error
+	client   *Client
+	watches  list.List
+	hasState bool
+}
+
+// watch is one loop over [Client.Watch].
+type watch struct {
+	subscription *subscription
+	element      *list.Element
+	firstRead    call // only if it has missed the subscription's first state
+	hasState     bool
+	revision     uint64
+	newest       chan *message
+	failure      chan *Error
 }
 
 func (c *Client) startWatch(name string) *watch {
 	w := &watch{newest: make(chan *message, 1), failure: make(chan *Error, 1)}
-	w.call = call{request: request{Op: "watch", Name: name}, giveUpAt: time.Now().Add(Forever), done: w.received}
+	never := time.Now().Add(Forever)
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	c.watches[name] = append(c.watches[name], w)
-	c.conn.submit(&w.call, 0)
+	s, exists := c.subscriptions[name]
+	if !exists {
+		s = &subscription{client: c}
+		s.call = call{request: request{Op: "watch", Name: name}, giveUpAt: never, done: s.received}
+		c.subscriptions[name] = s
+	}
+	w.subscription, w.element = s, s.watches.PushBack(w)
+	if !exists {
+		c.conn.submit(&s.call, 0)
+	} else if s.hasState {
+		// The last event would not do: the expiry times in it are out of date.
+		w.firstRead = call{request: request{Op: "get", Name: name}, giveUpAt: never, done: w.read}
+		c.conn.submit(&w.firstRead, 0)
+	}
 	return w
 }
 
 func (c *Client) stopWatch(w *watch) {
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	c.conn.forget(&w.call)
-	others := slices.DeleteFunc(c.watches[w.Name], func(other *watch) bool { return other == w })
-	if len(others) == 0 {
-		delete(c.watches, w.Name)
-		c.conn.notify(request{Op: "unwatch", Name: w.Name})
-		return
+	c.conn.forget(&w.firstRead)
+	s := w.subscription
+	if s.watches.Remove(w.element); s.watches.Len() == 0 {
+		s.end()
 	}
-	c.watches[w.Name] = others
-	// The request of this watch may have replaced theirs without taking effect.
-	c.conn.submit(&others[0].call, 0)
 }
 
 // lateEvent passes on the changes that a new link may miss before it has the watch.
 func (c *Client) lateEvent(m *message) {
-	for _, w := range c.watches[m.Name] {
-		if m.Event == "changed" && w.isUnconfirmed() {
-			w.received(m, nil)
-		}
+	if s := c.subscriptions[m.Name]; s != nil && m.Event == "changed" && s.isUnconfirmed() {
+		s.received(m, nil)
+	}
+}
+
+func (s *subscription) all(yield func(*watch) bool) {
+	for e := s.watches.Front(); e != nil && yield(e.Value.(*watch)); {
+		e = e.Next()
+	}
+}
+
+func (s *subscription) received(m *message, err *Error) {
+	if s.hasState = err == nil && m.Code == ""; !s.hasState {
+		s.end()
+	}
+	for w := range s.all {
+		w.received(m, err)
+	}
+}
+
+func (s *subscription) end() {
+	if c := s.client; c.subscriptions[s.Name] == s {
+		delete(c.subscriptions, s.Name)
+		c.conn.forget(&s.call)
+		c.conn.notify(request{Op: "unwatch", Name: s.Name})
+	}
+}
+
+// read drops the response if an event was faster. Any later change has its own event.
+func (w *watch) read(m *message, err *Error) {
+	if !w.hasState {
+		w.received(m, err)
 	}
 }
 
@@ -91,7 +138,7 @@ func (w *watch) received(m *message, err *Error) {
 	if m.Revision < w.revision {
 		return
 	}
-	w.revision = m.Revision
+	w.revision, w.hasState = m.Revision, true
 	select {
 	case <-w.newest:
 	default:
