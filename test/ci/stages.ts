@@ -205,6 +205,13 @@ export const STAGES: readonly Stage[] = [
     paths: ['java.clients', 'packages.clients', 'python-versions.clients', 'recipes.clients'],
     workers: 1,
   },
+  {
+    name: 'client-limits',
+    level: 'full',
+    purpose: 'each client at the documented limits, beside a lock that must survive',
+    paths: ['limits.clients'],
+    workers: 1,
+  },
   ...['uws', 'node'].map((front): Stage => ({
     name: `nginx-${front}`,
     level: 'full',

@@ -1,5 +1,5 @@
 /**
- * One suite for the clients of all languages, against real servers. Most scenarios wait for TTLs, so all run
+ * One suite for the clients of all languages, against real servers. Most scenarios wait for TTLs, so they run
  * concurrently, the longest first.
  */
 import { FRONT_BEHIND_NGINX } from './stage.ts';
@@ -17,3 +17,7 @@ await import('./scenarios/closing.ts');
 await import('./scenarios/sessions.ts');
 await import('./scenarios/calls.ts');
 await import('./scenarios/together.ts');
+// These send thousands of requests, so they run one file at a time, after the scenarios with short TTLs.
+await import('./scenarios/groups.ts');
+await import('./scenarios/queues.ts');
+await import('./scenarios/growth.ts');

@@ -300,7 +300,7 @@ export class Session extends Held {
     return this.claim('acquire', { name, ...options });
   }
 
-  acquireAll(names: readonly string[]): Promise<Held> {
-    return this.claim('acquireAll', { names });
+  acquireAll(names: readonly string[], options: LockOptions = {}): Promise<Held> {
+    return this.claim('acquireAll', { names, ...options });
   }
 }

@@ -1,11 +1,16 @@
 /** What the scenarios share: one real server, one driver per language, and a certificate authority. */
-import { writeFile } from 'node:fs/promises';
+import { mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
 import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { Relay } from '../client/live/relay.ts';
-import { type HoldfastServer, temporaryFolder } from '../../harness/servers/holdfast.ts';
+import {
+  type HoldfastServer,
+  type ServerOptions,
+  startHoldfast,
+  temporaryFolder,
+} from '../../harness/servers/holdfast.ts';
 import { type Nginx, NGINX_PREFIX, startNginx } from '../../harness/servers/nginx.ts';
 import {
   buildDrivers,
@@ -92,18 +97,25 @@ export function scenario(
   isSkipped = false,
   only?: readonly Language[],
 ): void {
-  describe.concurrent(title, () => {
-    for (const { language, isMissing } of LANGUAGES) {
-      if (only?.includes(language) === false) continue;
-      test.skipIf(isMissing || isSkipped)(language, async ({ task, onTestFinished }) => {
-        const driver = stage.driverOf(language);
-        const relay = await Relay.start(stage.entry.port, stage.entry.prefix);
-        const client = await driver.client({ urls: [relay.url] });
-        onTestFinished(() => client.close().finally(() => relay.stop()));
-        await play({ driver, client, relay, witness: stage.witness, name: task.id, onTestFinished });
-      });
-    }
-  });
+  describe.concurrent(title, () => inEachLanguage(play, isSkipped, only));
+}
+
+/** Declares the tests of a scenario in the current suite. */
+export function inEachLanguage(
+  play: (scene: Scene) => Promise<void>,
+  isSkipped = false,
+  only?: readonly Language[],
+): void {
+  for (const { language, isMissing } of LANGUAGES) {
+    if (only?.includes(language) === false) continue;
+    test.skipIf(isMissing || isSkipped)(language, async ({ task, onTestFinished }) => {
+      const driver = stage.driverOf(language);
+      const relay = await Relay.start(stage.entry.port, stage.entry.prefix);
+      const client = await driver.client({ urls: [relay.url] });
+      onTestFinished(() => client.close().finally(() => relay.stop()));
+      await play({ driver, client, relay, witness: stage.witness, name: task.id, onTestFinished });
+    });
+  }
 }
 
 /** Opens another client for the scene. */
@@ -116,10 +128,30 @@ export async function open(
   return client;
 }
 
-export async function tapped(scene: Scene, timeoutMs?: number): Promise<{ tap: Tap; client: Client }> {
-  const tap = await Tap.start(stage.entry.port, stage.entry.prefix);
+export async function tapped(
+  scene: Scene,
+  timeoutMs?: number,
+  to = stage.entry,
+): Promise<{ tap: Tap; client: Client }> {
+  const tap = await Tap.start(to.port, to.prefix);
   scene.onTestFinished(() => tap.stop());
   return { tap, client: await open(scene, { urls: [tap.url], ...(timeoutMs && { timeoutMs }) }) };
+}
+
+/** Starts another server for the current suite. */
+export function useServer(optionsOf: () => Promise<Omit<ServerOptions, 'folder'>>): () => HoldfastServer {
+  let server: HoldfastServer;
+  beforeAll(async () => {
+    const folder = await mkdtemp(join(stage.folder.path, 'server-'));
+    server = await startHoldfast({ folder, ...(await optionsOf()) });
+    return () => server.kill();
+  });
+  return () => server;
+}
+
+/** Returns names in sorted order. */
+export function namesBelow(name: string, count: number): string[] {
+  return Array.from({ length: count }, (_, i) => `${name}/${String(i).padStart(6, '0')}`);
 }
 
 export const EVENTUALLY = { timeout: 120_000, interval: 50, failFast: true };

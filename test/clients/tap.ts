@@ -10,6 +10,9 @@ import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 export interface TappedRequest {
   readonly id: number;
   readonly op: string | undefined;
+  /** In the binary protocol, only an acquire has these two. */
+  readonly name?: string;
+  readonly owner?: string;
   readonly ttlMs?: number;
   readonly sentOnce?: boolean;
   /** Only in the binary protocol. */
@@ -21,12 +24,24 @@ interface Process {
   readonly region: string;
 }
 
-const BINARY_OPS = [undefined, 'acquire', 'renew', 'release', 'get', 'verify', undefined, 'ping'];
+const BINARY_OPS: Record<number, string> = {
+  1: 'acquire',
+  2: 'renew',
+  3: 'release',
+  4: 'get',
+  5: 'verify',
+  7: 'ping',
+  13: 'session.end',
+};
+const OPTIONAL = 2;
+const EXTENSION = 128;
 const SENT_ONCE = 16;
 
 export class Tap {
   readonly requests: TappedRequest[] = [];
   readonly frames: TappedRequest[][] = [];
+  /** The responses and events that the server has sent. */
+  messages = 0;
   /** Makes new connections select the protocols that 0.3.0 knows. */
   isOldServer = false;
   /** Acts as a process that responds to pings, but holds renewals or rejects them. */
@@ -47,6 +62,7 @@ export class Tap {
   readonly used: WebSocket[] = [];
   private readonly server = createServer();
   private readonly sockets: WebSocket[] = [];
+  private gate: { matches(request: TappedRequest): boolean; deliveries: (() => void)[] } | undefined;
   private trap: { matches(request: TappedRequest): boolean; caught(deliver: () => void): void } | undefined;
 
   static async start(toPort: number, prefix = ''): Promise<Tap> {
@@ -74,6 +90,21 @@ export class Tap {
     return new Promise((caught) => (this.trap = { matches, caught }));
   }
 
+  /** Keeps back the matching acquires, and passes on everything else. The result delivers them in order. */
+  delayAcquires(matches: (request: TappedRequest) => boolean = () => true): () => void {
+    const deliveries: (() => void)[] = [];
+    this.gate = { matches: (request) => request.op === 'acquire' && matches(request), deliveries };
+    return () => {
+      this.gate = undefined;
+      for (const deliver of deliveries) deliver();
+    };
+  }
+
+  /** The different names or owners of the acquires so far. */
+  acquired(field: 'name' | 'owner'): Set<string | undefined> {
+    return new Set(this.requests.filter(({ op }) => op === 'acquire').map((request) => request[field]));
+  }
+
   stop(): void {
     this.server.close();
     for (const socket of this.sockets) socket.terminate();
@@ -99,6 +130,7 @@ export class Tap {
     this.openLinks++;
     let unreported = this.process;
     far.on('message', (frame: Buffer, binary) => {
+      this.messages += countMessages(frame, binary);
       near.send(unreported && far.protocol.includes('v1.3') ? greetingOf(unreported, frame, binary) : frame, {
         binary,
       });
@@ -112,6 +144,7 @@ export class Tap {
     near.on('message', (frame: Buffer, binary) => {
       const requests: TappedRequest[] = binary ? decode(frame) : [JSON.parse(String(frame))].flat();
       const deliver = (): void => far.send(frame, { binary });
+      const pass = (one: TappedRequest): void => far.send(one.bytes ?? JSON.stringify(one), { binary });
       this.requests.push(...requests);
       this.frames.push(requests);
       if (!this.used.includes(near) && requests.some(({ op }) => op !== 'ping')) this.used.push(near);
@@ -128,8 +161,13 @@ export class Tap {
           if (!op || op !== this.heldOp) near.send(rejectionOf(this.rejection, id, binary), { binary });
       if (failed.length > 0) {
         const others = this.rejection === 'overloaded' ? requests.filter((one) => !failed.includes(one)) : [];
-        return others.forEach((one) => far.send(one.bytes ?? JSON.stringify(one), { binary }));
+        return others.forEach(pass);
       }
+      const { gate } = this;
+      if (gate)
+        return requests.forEach((one) =>
+          gate.matches(one) ? gate.deliveries.push(() => pass(one)) : pass(one),
+        );
       if (!this.trap || !requests.some(this.trap.matches)) return deliver();
       this.trap.caught(deliver);
       this.trap = undefined;
@@ -172,8 +210,27 @@ function decode(frame: Buffer): TappedRequest[] {
       id: frame.readUInt32LE(at + 4),
       op,
       ttlMs,
+      ...(op === 'acquire' && labelsOf(bytes)),
       sentOnce: (frame[at + 3] & SENT_ONCE) !== 0,
     });
   }
   return requests;
+}
+
+function labelsOf(acquire: Buffer): { name: string; owner: string } {
+  const optionalBytes = acquire[19] & EXTENSION ? 18 : 13;
+  const nameAt = 19 + (acquire[3] & OPTIONAL ? optionalBytes : 0);
+  const tokenAt = nameAt + acquire.readUInt16LE(12);
+  const ownerAt = tokenAt + acquire[14];
+  return {
+    name: acquire.toString('utf8', nameAt, tokenAt),
+    owner: acquire.toString('utf8', ownerAt, ownerAt + acquire.readUInt16LE(15)),
+  };
+}
+
+function countMessages(frame: Buffer, isBinary: boolean): number {
+  if (!isBinary) return [JSON.parse(String(frame))].flat().length;
+  let count = 0;
+  for (let at = 0; at < frame.length; at += frame.readUInt32LE(at)) count++;
+  return count;
 }

@@ -21,7 +21,7 @@ Command = dict[str, Any]
 
 objects: dict[int, Any] = {}
 tasks: dict[int, asyncio.Task[None]] = {}
-pool = ThreadPoolExecutor(max_workers=1_000)
+pool = ThreadPoolExecutor(max_workers=2_000)
 # A blocking call can be interrupted only on the main thread.
 for_main_thread: Queue[tuple[Callable[[], Any], Future[Any]]] = Queue()
 

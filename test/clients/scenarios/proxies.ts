@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { nginxMissing, startNginx } from '../../../harness/servers/nginx.ts';
+import { until } from '../../../harness/patience.ts';
 import type { Client, ClientOptions } from '../driver.ts';
-import { open, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
+import { EVENTUALLY, open, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 
 type Transport = ClientOptions['transport'];
 type Caller = Pick<Scene, 'driver' | 'name' | 'onTestFinished'>;
@@ -75,12 +76,14 @@ onEachTransport(
   },
 );
 
+const NO_ROUTE = 'HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n';
+
 interface Firewall {
   /** What happens to the next connection that carries a matching chunk. */
-  next?: { readonly chunk: RegExp; readonly fault: 'forgets' | 'resets' } | undefined;
+  next?: { readonly chunk: RegExp; readonly fault: 'forgets' | 'resets' | 'has no route' } | undefined;
 }
 
-async function behindFirewall(scene: Scene): Promise<[Client, Firewall]> {
+async function behindFirewall(scene: Scene, transport?: Transport): Promise<[Client, Firewall]> {
   const firewall: Firewall = {};
   const sockets: Socket[] = [];
   const server = createServer((near) => {
@@ -91,6 +94,7 @@ async function behindFirewall(scene: Scene): Promise<[Client, Firewall]> {
       if (firewall.next?.chunk.test(String(chunk))) [fault, firewall.next] = [firewall.next.fault, undefined];
       if (fault === 'forgets') far.unpipe();
       else if (fault === 'resets') near.destroy();
+      else if (fault === 'has no route') near.end(NO_ROUTE);
       else far.write(chunk);
     });
     far.pipe(near);
@@ -101,7 +105,7 @@ async function behindFirewall(scene: Scene): Promise<[Client, Firewall]> {
     for (const socket of sockets) socket.destroy();
   });
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${stage.entry.prefix}`;
-  return [await open(scene, { urls: [url], timeoutMs: 60_000 }), firewall];
+  return [await open(scene, { urls: [url], timeoutMs: 60_000, transport }), firewall];
 }
 
 scenario('calls only pause when a firewall forgets one connection after another', async (scene) => {
@@ -131,3 +135,22 @@ scenario(
   false,
   ['Python', 'Go', 'Java'],
 );
+
+scenario("a proxy's single 404 is not taken for a changed path", async (scene) => {
+  const [client, firewall] = await behindFirewall(scene, 'http');
+  await scene.witness.acquire(scene.name);
+  firewall.next = { chunk: /^GET \S*\/v1\/locks/, fault: 'has no route' };
+  expect(await client.forceRelease(scene.name, 'test')).toBe(1);
+  expect(firewall.next).toBeUndefined();
+});
+
+scenario('a forced release outlasts a proxy that has no route for a while', async (scene) => {
+  const { relay, witness, name } = scene;
+  const client = await open(scene, { urls: [relay.url], transport: 'http' });
+  await witness.acquire(name);
+  relay.ownResponse = NO_ROUTE;
+  const forcing = client.forceRelease(name, 'test');
+  await Promise.race([forcing, until(() => relay.ownResponses > 3, EVENTUALLY)]);
+  relay.ownResponse = undefined;
+  expect(await forcing).toBe(1);
+});

@@ -1,0 +1,119 @@
+/** Acquires that wait in the client: behind a full queue, or in a new session. */
+import { once } from 'node:events';
+import { describe, expect } from 'vitest';
+import { WebSocket } from 'ws';
+import { until } from '../../../harness/patience.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import type { Held } from '../driver.ts';
+import { EVENTUALLY, namesBelow, scenario, type Scene, stage, tapped, untilQueued, WAIT } from '../stage.ts';
+import type { Tap } from '../tap.ts';
+
+/** An acquire counts against the bounds of new sessions for 2 s. The rest allows for coarse timers. */
+const COUNTED_MS = 1_700;
+
+/** Holds the scene's lock, and fills its queue. The result frees both. */
+async function fillQueue({ witness, name, onTestFinished }: Scene): Promise<() => Promise<void>> {
+  const lock = await witness.acquire(name);
+  const socket = new WebSocket(stage.server.wsUrl);
+  onTestFinished(() => socket.terminate());
+  await once(socket, 'open');
+  const waits = Array.from({ length: LIMITS.waitersMax }, (_, id) => ({
+    id,
+    op: 'acquire',
+    name,
+    waitMs: 300_000,
+  }));
+  socket.send(JSON.stringify(waits));
+  await untilQueued(name, waits.length);
+  return async () => {
+    socket.close();
+    await untilQueued(name, 0);
+    await lock.release();
+  };
+}
+
+/** Returns the owners of the next few acquires. */
+async function retriedOwners(tap: Tap): Promise<unknown[]> {
+  tap.requests.length = 0;
+  await until(() => tap.requests.filter(({ op }) => op === 'acquire').length >= 3, EVENTUALLY);
+  return [...tap.acquired('owner')];
+}
+
+describe('waits in the client', () => {
+  for (const [sessions, locks, bound] of [
+    [1, 120, 100],
+    [4, 75, 256],
+  ]) {
+    scenario(
+      `${sessions === 1 ? 'a new session has' : 'all new sessions have'} at most ${bound} recent acquires open`,
+      async (scene) => {
+        const { tap, client } = await tapped(scene);
+        const groups = namesBelow(scene.name, sessions).map((name) => namesBelow(name, locks));
+        const leads = new Set<unknown>(groups.map(([first]) => first));
+        const opened = await Promise.all(groups.map(() => client.session()));
+        const sentAt = new Map<unknown, number>();
+        const deliver = tap.delayAcquires(({ name }) => {
+          if (!leads.has(name) && !sentAt.has(name)) sentAt.set(name, performance.now());
+          return !leads.has(name);
+        });
+        const startedAt = performance.now();
+        const acquiring = opened.map((session, i) => session.acquireAll(groups[i]));
+        await until(() => sentAt.size > bound);
+        expect([...sentAt.values()][bound] - startedAt).toBeGreaterThan(COUNTED_MS);
+        deliver();
+        await Promise.all(acquiring);
+      },
+    );
+  }
+
+  scenario(
+    'behind a full queue only the oldest wait is retried, and all are served in order',
+    async (scene) => {
+      const { tap, client } = await tapped(scene);
+      const free = await fillQueue(scene);
+      const turns: Promise<Held>[] = [];
+      const join = () =>
+        turns.push(client.acquire(scene.name, { ...WAIT, shared: true, owner: `w${turns.length}` }));
+      // Before the first rejection each wait is sent, which shows that the driver has made its call.
+      let deliver = tap.delayAcquires();
+      while (turns.length < 8) {
+        join();
+        await until(() => tap.acquired('owner').size === turns.length);
+      }
+      deliver();
+      await retriedOwners(tap);
+      join();
+      expect(await retriedOwners(tap)).toEqual(['w0']);
+      for (const link of tap.used) link.terminate();
+      expect(await retriedOwners(tap)).toEqual(['w0']);
+      deliver = tap.delayAcquires();
+      await free();
+      deliver();
+      const tokens = (await Promise.all(turns)).map(({ fencingToken }) => fencingToken);
+      expect(tokens).toEqual(tokens.toSorted((a, b) => a - b));
+    },
+  );
+
+  scenario(
+    'a wait behind a full queue ends with its time, its caller, its session or its client',
+    async (scene) => {
+      const { name } = scene;
+      const { tap, client } = await tapped(scene);
+      await fillQueue(scene);
+      const session = await client.session();
+      const head = client.acquireCancellably(name, { ...WAIT, owner: 'head' });
+      await retriedOwners(tap);
+      const inSession = session.acquire(name, WAIT);
+      const last = client.acquire(name, { ...WAIT, owner: 'last' });
+      const code = scene.driver.language === 'Java' ? 'wait_timeout' : 'queue_full';
+      await expect(client.acquire(name, { waitMs: 300 })).rejects.toMatchObject({ code });
+      expect(await client.tryAcquire(name)).toBeNull();
+      await session.release();
+      await expect(inSession).rejects.toMatchObject({ code: 'session_ended' });
+      await expect(head.cancel()).rejects.toMatchObject({ code: 'cancelled' });
+      await until(() => tap.acquired('owner').has('last'), EVENTUALLY);
+      await client.close();
+      await expect(last).rejects.toMatchObject({ code: 'closed' });
+    },
+  );
+});
