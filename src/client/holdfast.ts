@@ -68,6 +68,11 @@ export interface HoldfastOptions {
    */
   readonly transport?: OpenTransport | undefined;
   /**
+   * With `direct`, the client connects to all its URLs, and sends each request to the server that owns the lock.
+   * The servers need `--direct-routing`. Default: one connection, whose server forwards requests.
+   */
+  readonly routing?: 'direct' | undefined;
+  /**
    * The place that holds this client's locks, such as `eu-west`. The client prefixes lock names with
    * `@eu-west:`, unless they already begin with `@`. Default: the first place of the service.
    */
@@ -128,14 +133,23 @@ export class Holdfast extends Locks implements AsyncDisposable {
     checkClientOptions(options);
     const urls = urlsOf(options.url);
     const apiKey = apiKeyOf(options.apiKey);
-    const transport = options.transport ?? openWebSocket;
+    const isDirect = routesDirectly(options, urls, host);
+    const transport = options.transport ?? (isDirect ? openRouted : openWebSocket);
     const place = textOf('place', options.place ?? '', NAME_CHARACTERS_MAX);
     const timeoutMs = integerOf('timeoutMs', options.timeoutMs, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX) ?? TIMEOUT_MS;
     const open: OpenLink = withKeyFallback(host, transport, apiKey, () => keeper.isNeeded());
     const patienceMs = Math.max(timeoutMs, PATIENCE_MS);
     const warnAfterMs = Math.min(timeoutMs, WARN_AFTER_MS);
     const hasKeyFunction = typeof apiKey === 'function';
-    const settings = { urls, clusterId: options.clusterId, open, patienceMs, warnAfterMs, hasKeyFunction };
+    const settings = {
+      urls,
+      clusterId: options.clusterId,
+      open,
+      patienceMs,
+      warnAfterMs,
+      hasKeyFunction,
+      isDirect,
+    };
     const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
     const defaults: LockDefaults = {
@@ -287,6 +301,22 @@ export class Holdfast extends Locks implements AsyncDisposable {
 }
 
 const openWebSocket: OpenTransport = (...parameters) => new WebSocketLink(...parameters);
+const openRouted: OpenTransport = (host, url, apiKey, events, turn) =>
+  new WebSocketLink(host, url, apiKey, events, turn, true);
+
+function routesDirectly(
+  { routing, transport }: HoldfastOptions,
+  urls: readonly string[],
+  host: Host,
+): boolean {
+  if (routing === undefined) return false;
+  if (routing !== 'direct') throw wrong('routing', '"direct"', routing);
+  if (!transport && new Set(urls).size > 1) return true;
+  host.warn?.(
+    'Direct routing needs WebSockets and a URL for each server, so requests are forwarded as usual.',
+  );
+  return false;
+}
 
 function checkClientOptions(options: HoldfastOptions): void {
   // A string is probably the URL, which may contain a password, so the message does not show it.
@@ -296,6 +326,7 @@ function checkClientOptions(options: HoldfastOptions): void {
     'clusterId',
     'apiKey',
     'transport',
+    'routing',
     'place',
     'owner',
     'ttlMs',

@@ -110,6 +110,10 @@ export const BACKOFF_MS = 100;
 export const BACKOFF_MS_MAX = 5_000;
 /** How often a client with several URLs looks for a nearer server. */
 export const MEASURE_MS = 60_000;
+/** With direct routing: how often a connection tries to return to its own server after a failover. */
+export const RETURN_PROBE_MS = 2_000;
+/** It first waits this long if that server could not serve, or MEASURE_MS if that happened twice in a row. */
+export const RETURN_DELAY_MS = 5_000;
 /**
  * Servers that respond within this time of the first are equally near. Connecting takes several round
  * trips, so this covers the zones of a region, but no other region.

@@ -5,6 +5,7 @@
 import { expect, test } from 'vitest';
 import { Holdfast, HoldfastError, type Lock } from '../../src/client/index.ts';
 import { ModelServer } from './model-server.ts';
+import { routedHost, RoutedServer } from './routing/routed-server.ts';
 import { ModelService } from './model-service.ts';
 import { Machine } from './model-machine.ts';
 import { settled, World } from './model-world.ts';
@@ -15,6 +16,8 @@ const CLIENTS = 3;
 const NAMES = ['one', 'two'];
 const FAULTY_MS = 30_000;
 const URLS = ['http://a', 'http://b'];
+
+type Routing = 'direct' | undefined;
 
 class Scene {
   readonly world: World;
@@ -27,12 +30,21 @@ class Scene {
   grants = 0;
   losses = 0;
   isOver = false;
+  private readonly routing: Routing;
 
-  constructor(seed: number) {
+  constructor(seed: number, routing: Routing) {
+    this.routing = routing;
     this.world = new World(seed);
     this.service = new ModelService(this.world);
-    this.servers = URLS.map(() => new ModelServer(this.service));
+    this.servers = URLS.map(() => new (routing ? RoutedServer : ModelServer)(this.service));
     this.service.onFreed = (token) => this.freed(token);
+    if (routing) this.shuffleSlots();
+  }
+
+  /** Each slot gets any number of owners, twice per second. */
+  private shuffleSlots(): void {
+    for (const server of this.servers) (server as RoutedServer).own(() => this.world.random() < 0.5);
+    if (!this.isOver) this.world.after(500, () => this.shuffleSlots());
   }
 
   say(what: string): void {
@@ -56,7 +68,11 @@ class Scene {
       new Map(this.servers.map((server, i) => [new URL(URLS[i]).host, server])),
     );
     this.machines.push(machine);
-    return new Holdfast({ url: URLS, timeoutMs: 3_000 }, machine.host());
+    const { routing } = this;
+    return new Holdfast(
+      { url: URLS, timeoutMs: 3_000, routing },
+      routing ? routedHost(machine) : machine.host(),
+    );
   }
 
   /** Acquires locks, holds each for a while or until it is lost, and releases them. */
@@ -114,8 +130,8 @@ class Scene {
   }
 }
 
-async function run(seed: number): Promise<Scene> {
-  const scene = new Scene(seed);
+async function run(seed: number, routing: Routing): Promise<Scene> {
+  const scene = new Scene(seed, routing);
   const { world } = scene;
   const clients = Array.from({ length: CLIENTS }, () => scene.connect());
   const failures: unknown[] = [];
@@ -138,19 +154,22 @@ async function run(seed: number): Promise<Scene> {
   return scene;
 }
 
-test(`in ${SEEDS * FAULTS} random faults no client trusts a lock longer than the service holds it, and all recover`, async () => {
-  let grants = 0;
-  let losses = 0;
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    try {
-      const scene = await run(seed);
-      grants += scene.grants;
-      losses += scene.losses;
-    } catch (error) {
-      throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
+test.each([undefined, 'direct'] as const)(
+  `in ${SEEDS * FAULTS} random faults no client trusts a lock longer than the service holds it, and all recover (routing: %s)`,
+  async (routing) => {
+    let grants = 0;
+    let losses = 0;
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      try {
+        const scene = await run(seed, routing);
+        grants += scene.grants;
+        losses += scene.losses;
+      } catch (error) {
+        throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
+      }
     }
-  }
-  // Otherwise the faults did not exercise what they are meant to.
-  expect(grants).toBeGreaterThan(10 * SEEDS);
-  expect(losses).toBeGreaterThan(SEEDS / 4);
-});
+    // Otherwise the faults did not exercise what they are meant to.
+    expect(grants).toBeGreaterThan(10 * SEEDS);
+    expect(losses).toBeGreaterThan(SEEDS / 4);
+  },
+);

@@ -54,6 +54,7 @@ export class ModelServer {
   /** The requests that have reached this process, except pings. */
   requests = 0;
   accepts: (apiKey: string | undefined) => boolean = () => true;
+  protected hasSentOnce = false;
   private readonly service: ModelService;
   /** Each key is a function that breaks a connection; its value is true for a WebSocket. */
   private readonly connections = new Map<() => void, boolean>();
@@ -99,7 +100,7 @@ export class ModelServer {
     };
     return {
       received: (frame) => {
-        if (this.connections.has(close)) forEachOp(frame, receive);
+        if (this.connections.has(close)) forEachOp(frame, this.hasSentOnce, receive);
       },
       closed: () => {
         this.connections.delete(close);
@@ -170,13 +171,13 @@ export class ModelServer {
 }
 
 /** Copies the op, because the parser reuses its memory for the next one. */
-function forEachOp(frame: Uint8Array, receive: (op: Op) => void): void {
+function forEachOp(frame: Uint8Array, hasSentOnce: boolean, receive: (op: Op) => void): void {
   const bytes = Uint8Array.from(frame);
   const view = new DataView(bytes.buffer);
   if (countRequests(view, bytes.length) < 1) throw new Error('not a frame of requests');
   for (let at = 0; at < bytes.length; at += view.getUint16(at, true)) {
     const op = new Op();
-    const wrong = parseRequest(bytes, view, at, op, ANONYMOUS);
+    const wrong = parseRequest(bytes, view, at, op, ANONYMOUS, undefined, hasSentOnce);
     if (wrong !== '') throw new Error(wrong);
     receive(op);
   }

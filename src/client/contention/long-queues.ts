@@ -12,7 +12,7 @@ import { QUEUE_PAUSE_MS, QUEUE_PAUSE_MS_MAX, WAITERS_MAX } from '../limits.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { Timer } from '../timers.ts';
 import type { Call } from '../transport/call.ts';
-import type { Connection } from '../transport/connection.ts';
+import type { Connections } from '../transport/connection.ts';
 import type { Host } from '../transport/host.ts';
 
 interface LongQueue {
@@ -36,10 +36,10 @@ interface LongQueue {
 
 export class LongQueues {
   readonly #host: Host;
-  readonly #connection: Connection;
+  readonly #connection: Connections;
   readonly #byName = new Map<string, LongQueue>();
 
-  constructor(host: Host, connection: Connection) {
+  constructor(host: Host, connection: Connections) {
     this.#host = host;
     this.#connection = connection;
   }

@@ -8,7 +8,7 @@ import type { LossReason } from '../errors.ts';
 import type { Host } from '../transport/host.ts';
 import { GRACE_MS, TTL_MS } from '../limits.ts';
 import { FinalCall } from '../transport/call.ts';
-import type { Connection } from '../transport/connection.ts';
+import type { Connections } from '../transport/connection.ts';
 
 export interface CloseOptions {
   /** If false, locks and sessions that their holders don't release expire with their TTL. Default true. */
@@ -40,14 +40,14 @@ export interface Closable {
 export class Closing {
   readonly done: Promise<void>;
   readonly #host: Host;
-  readonly #connection: Connection;
+  readonly #connection: Connections;
   /** The locks whose holders have yet to release them, by their leases. */
   readonly #awaited = new Multimap<Closable['lease'], Closable>();
   #endGrace: (() => void) | undefined;
   #stopRenewing: (() => void) | undefined;
 
   /** The caller must signal the loss of `held` in the same turn. */
-  constructor(host: Host, connection: Connection, held: readonly Closable[], options: CloseOptions) {
+  constructor(host: Host, connection: Connections, held: readonly Closable[], options: CloseOptions) {
     this.#host = host;
     this.#connection = connection;
     this.done = Promise.resolve().then(() => this.#run(held, options));

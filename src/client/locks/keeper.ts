@@ -1,10 +1,16 @@
-/** Manages what a client holds through one connection: one timer for all deadlines, and indexes for events. */
+/** Manages what a client holds: one timer for all deadlines, and indexes for events. */
 import { type Entry, Heap } from '../collections/heap.ts';
 import { Multimap } from '../collections/multimap.ts';
 import { Contended, type ContendedHolder } from '../contention/contended.ts';
 import { LongQueues } from '../contention/long-queues.ts';
 import type { OpResponse } from '../protocol/response.ts';
-import { Connection, type ConnectionEvents, type ConnectionSettings } from '../transport/connection.ts';
+import {
+  Connection,
+  type ConnectionEvents,
+  type Connections,
+  type ConnectionSettings,
+} from '../transport/connection.ts';
+import { DirectConnections } from '../direct.ts';
 import type { LossReason } from '../errors.ts';
 import type { Host } from '../transport/host.ts';
 import type { Link } from '../transport/link.ts';
@@ -33,7 +39,7 @@ export interface Kept extends Closable, ContendedHolder {
 
 export class Keeper implements ConnectionEvents {
   readonly host: Host;
-  readonly connection: Connection;
+  readonly connection: Connections;
   /** How long a call may take, in milliseconds. */
   readonly timeoutMs: number;
   readonly byToken = new Multimap<string, Kept>();
@@ -53,7 +59,7 @@ export class Keeper implements ConnectionEvents {
 
   constructor(host: Host, settings: ConnectionSettings, timeoutMs: number, place: string) {
     this.host = host;
-    this.connection = new Connection(host, settings, this);
+    this.connection = new (settings.isDirect ? DirectConnections : Connection)(host, settings, this);
     this.longQueues = new LongQueues(host, this.connection);
     this.timeoutMs = timeoutMs;
     this.#prefix = place && `@${place}:`;
@@ -72,6 +78,7 @@ export class Keeper implements ConnectionEvents {
   /** Returns the hold's serial number. */
   add(hold: Kept): number {
     this.byToken.add(hold.token, hold);
+    this.connection.count?.(hold.name, 1);
     return ++this.#grants;
   }
 
@@ -83,6 +90,7 @@ export class Keeper implements ConnectionEvents {
   drop(hold: Kept): void {
     this.#schedule.delete(hold.due);
     this.byToken.delete(hold.token, hold);
+    this.connection.count?.(hold.name, -1);
     if (hold.events) this.contended.listeners.delete(hold.name, hold);
   }
 
@@ -102,9 +110,13 @@ export class Keeper implements ConnectionEvents {
     for (const notifier of this.#toNotify) this.notifyNow(notifier);
   }
 
-  linked(link: Link): void {
+  heldNames(): string[] {
+    return this.#all().map(({ name }) => name);
+  }
+
+  linked(link: Link, carries?: (name: string) => boolean): void {
     this.hasEvents = !link.lacksEvents;
-    for (const hold of this.#all()) hold.linked();
+    for (const hold of this.#all()) if (carries?.(hold.name) ?? true) hold.linked();
   }
 
   startedOver(): void {

@@ -5,6 +5,8 @@
 
 /** The subprotocols that the client offers, the preferred one first. */
 export const PROTOCOLS = ['holdfast.v1.3.bin', 'holdfast.v1.2.bin', 'holdfast.v1.1.bin', 'holdfast.v1.bin'];
+/** Offered before them for direct routing: v1.3 with the event ROUTES. */
+export const ROUTED_PROTOCOL = 'holdfast.v1.3.routed.bin';
 
 /** The id of responses and events that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;
@@ -22,6 +24,7 @@ export const FORCED = 103;
 export const SESSION_ENDED = 104;
 export const CONTENDED = 105;
 export const MOVE = 106;
+export const ROUTES = 107;
 
 // ---- flags of requests
 export const HAS_OPTIONAL = 2;

@@ -66,7 +66,7 @@ export class FakeService implements AsyncDisposable {
     };
     const transport: OpenTransport = (_host, url, _apiKey, events) => network.open(url, events);
     const client = new Holdfast(
-      { ...options, url: URL_SHOWN, clusterId: undefined, apiKey: undefined, transport },
+      { ...options, url: URL_SHOWN, clusterId: undefined, apiKey: undefined, routing: undefined, transport },
       host,
     );
     this.#networks.set(client, network);

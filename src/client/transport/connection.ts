@@ -50,18 +50,37 @@ export interface ConnectionSettings extends Servers {
   readonly hasKeyFunction: boolean;
   /** How long calls go without a server before the client warns. */
   readonly warnAfterMs: number;
+  readonly isDirect?: boolean;
 }
 
 export interface ConnectionEvents {
   /** There is a new link. The client must resubscribe to events, which the service sends to one socket. */
-  linked(link: Link): void;
+  linked(link: Link, carries?: (name: string) => boolean): void;
   /** The client has given up its cluster, and with it all locks. */
   startedOver(): void;
   /** An event that belongs to no call. */
   event(response: OpResponse): void;
   /** Whether the process must stay alive even if no call is open. */
   isNeeded(): boolean;
+  /** Called with 1 when a call opens, and with -1 when it ends. */
+  readonly count?: (name: string, change: number) => void;
 }
+
+/** What locks need of their connection, or of several (direct.ts). */
+export type Connections = Pick<
+  Connection,
+  | 'cluster'
+  | 'submit'
+  | 'resume'
+  | 'fail'
+  | 'forget'
+  | 'abandon'
+  | 'timeoutOf'
+  | 'flush'
+  | 'beginClosing'
+  | 'finish'
+> &
+  Pick<ConnectionEvents, 'count'>;
 
 export class Connection {
   readonly cluster: Cluster;
@@ -81,7 +100,7 @@ export class Connection {
   readonly #delays = new Delays();
   /** When the link was found to be silent; Infinity if it is not. */
   #silentSince = Infinity;
-  readonly #open = new OpenCalls();
+  readonly #open: OpenCalls;
   readonly #newSessions: NewSessions;
   /** At most FRAME_CALLS. */
   #unsent: Call[] = [];
@@ -110,6 +129,7 @@ export class Connection {
     this.#host = host;
     this.#settings = settings;
     this.#events = events;
+    this.#open = new OpenCalls(events.count);
     this.#newSessions = new NewSessions(host, (call) => this.#queue(call));
     this.#nextId = host.lastRequestId ?? 0;
     this.#dialer = new Dialer(host, settings, {
@@ -215,6 +235,28 @@ export class Connection {
     this.#restTimer?.cancel();
     this.#hangUp();
     for (const call of this.#open.all()) this.fail(call, closedError());
+  }
+
+  // ---- for direct routing
+
+  get healthyLink(): Link | undefined {
+    return this.#leavingFor || this.#silentSince < Infinity ? undefined : this.#link;
+  }
+
+  openCalls(): Call[] {
+    return this.#open.all();
+  }
+
+  /** Uses this server whenever it works. A change must not resend a forced release, or delay a late renewal. */
+  prefer(url: string): void {
+    const isInTheWay = (call: Call): boolean =>
+      call.op === Op.force || (isRenewal(call) && this.#host.now() - call.firstSentAt > TICK_MS);
+    this.#dialer.preferred = { url, mayReturn: () => !this.#open.active().some(isInTheWay) };
+  }
+
+  /** Another connection has started over. */
+  leaveCluster(): void {
+    if (this.#link) this.#disconnected(new UnavailableError('The client has changed its cluster'));
   }
 
   // ---- calls

@@ -12,7 +12,8 @@ import type { Socket, SocketEvents } from './socket.ts';
 import { upkeepFirst } from './upkeep.ts';
 import type { ClusterReport } from './web-socket.ts';
 import { FRAME_BYTES } from '../limits.ts';
-import { PING_ID, PROTOCOLS } from '../protocol/wire.ts';
+import { PING_ID, PROTOCOLS, ROUTED_PROTOCOL, ROUTES } from '../protocol/wire.ts';
+import { Routes } from '../routing/routes.ts';
 
 export interface LinkEvents {
   /** The server has sent its first response, so the link is ready. */
@@ -38,6 +39,9 @@ export interface Link extends ClusterReport {
   /** How many other sockets the server had when the link opened. An older server does not tell. */
   readonly load?: number | undefined;
   readonly region?: string | undefined;
+  /** Whether the server will send `routes`. */
+  readonly isRouted?: boolean;
+  readonly routes?: Routes | undefined;
   send(calls: readonly Call[]): void;
   /** Only for links whose calls queue behind each other. The response has the id PING_ID. */
   ping?(): void;
@@ -74,6 +78,9 @@ export class WebSocketLink implements Link {
   storage: string | undefined;
   load: number | undefined;
   region: string | undefined;
+  /** Until the socket is open: whether to ask for it. */
+  isRouted: boolean;
+  routes: Routes | undefined;
   readonly #host: Host;
   readonly #events: LinkEvents;
   /** Undefined until the API key is known. */
@@ -87,7 +94,15 @@ export class WebSocketLink implements Link {
   #reportsLoad = false;
   #requestId: string | undefined;
 
-  constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents, turn = 0) {
+  constructor(
+    host: Host,
+    url: string,
+    apiKey: ApiKey | undefined,
+    events: LinkEvents,
+    turn = 0,
+    isRouted = false,
+  ) {
+    this.isRouted = isRouted;
     this.url = url;
     this.#host = host;
     this.#events = events;
@@ -136,7 +151,9 @@ export class WebSocketLink implements Link {
   #connect(apiKey: string | undefined, turn: number): void {
     if (this.#isClosed) return;
     const events: SocketEvents = {
-      opened: (requestId, protocol = '') => {
+      opened: (requestId, selected = '') => {
+        this.isRouted = selected === ROUTED_PROTOCOL;
+        const protocol = this.isRouted ? PROTOCOLS[0] : selected;
         this.#knowsSentOnce = PROTOCOLS.slice(0, -1).includes(protocol);
         this.#reportsLoad = protocol === PROTOCOLS[0];
         this.#requestId = requestId;
@@ -145,7 +162,8 @@ export class WebSocketLink implements Link {
       received: (frame) => this.#received(frame),
       closed: (error) => this.#fail(error),
     };
-    this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, events, turn);
+    const protocols = this.isRouted ? [ROUTED_PROTOCOL, ...PROTOCOLS] : PROTOCOLS;
+    this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, events, turn, protocols);
   }
 
   #request(op: number, id: number): void {
@@ -166,6 +184,7 @@ export class WebSocketLink implements Link {
       readResponses(frame, this.#response, (id) => {
         // An earlier response of this frame may have closed the link.
         if (this.#isClosed) return;
+        if (this.#response.status === ROUTES) return void (this.routes = new Routes(this.#response.detail));
         if (!this.#isOpen) return this.#greeted();
         const isLogged = this.#requestId && this.#response.status >= 500;
         this.#response.requestId = isLogged ? `${this.#requestId}.${id}` : '';

@@ -30,6 +30,7 @@ export type OpenSocket = (
   apiKey: string | undefined,
   events: SocketEvents,
   turn: number,
+  protocols?: string[],
 ) => Socket;
 
 export const openSocket: OpenSocket = (...parameters) => new HostSocket(...parameters);
@@ -40,10 +41,16 @@ class HostSocket implements Socket {
   #socket: AnySocket | undefined;
   #cause: unknown;
 
-  constructor(url: string, apiKey: string | undefined, events: SocketEvents, turn: number) {
+  constructor(
+    url: string,
+    apiKey: string | undefined,
+    events: SocketEvents,
+    turn: number,
+    protocols = PROTOCOLS,
+  ) {
     this.#url = url;
     this.#events = events;
-    this.#open(apiKey, turn).catch((error: Error) => {
+    this.#open(apiKey, turn, protocols).catch((error: Error) => {
       // A browser rejects a key that can't be a protocol name, with a message that shows the key.
       const isBadKey = apiKey !== undefined && error.name === 'SyntaxError' && /[^\w.-]/.test(apiKey);
       this.#end(
@@ -75,12 +82,12 @@ class HostSocket implements Socket {
     this.#socket?.keepProcess?.(isWanted);
   }
 
-  async #open(apiKey: string | undefined, turn: number): Promise<void> {
+  async #open(apiKey: string | undefined, turn: number, protocols: string[]): Promise<void> {
     const rejected = (status: number, text: string): void => {
       this.#end(rejectionOf(this.#url, status, text));
       this.close();
     };
-    const socket = await openAnySocket(this.#url, PROTOCOLS, apiKey, rejected, turn);
+    const socket = await openAnySocket(this.#url, protocols, apiKey, rejected, turn);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     socket.addEventListener('open', () => this.#events?.opened(socket.requestId, socket.protocol));

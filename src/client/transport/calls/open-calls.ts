@@ -13,6 +13,11 @@ export class OpenCalls {
   readonly #parked = new Map<number, Call>();
   readonly #wakeUps = new Queue<Call>();
   readonly #parkedWaits = new Set<Call>();
+  readonly #counted: ((name: string, change: number) => void) | undefined;
+
+  constructor(counted?: (name: string, change: number) => void) {
+    this.#counted = counted;
+  }
 
   get size(): number {
     return this.#active.size + this.#parked.size;
@@ -29,6 +34,7 @@ export class OpenCalls {
   add(call: Call): void {
     this.#active.set(call.id, call);
     if (!(call instanceof BackgroundCall)) this.awaited++;
+    this.#counted?.(call.name, 1);
   }
 
   /** The call must be open. */
@@ -36,6 +42,7 @@ export class OpenCalls {
     this.activate(call);
     this.#active.delete(call.id);
     if (!(call instanceof BackgroundCall)) this.awaited--;
+    this.#counted?.(call.name, -1);
   }
 
   /** Returns a snapshot, because result handlers may add and remove calls. */

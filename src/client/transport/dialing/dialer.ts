@@ -11,7 +11,15 @@ import { type Candidate, choiceAt, choose, commonestCluster, nearest } from './c
 import { Cluster } from './cluster.ts';
 import { isBusyServer } from '../socket.ts';
 import type { Link, LinkEvents, OpenLink } from '../link.ts';
-import { ATTEMPTS_MAX, BACKOFF_MS, BACKOFF_MS_MAX, MEASURE_MS, SILENCE_MS } from '../../limits.ts';
+import {
+  ATTEMPTS_MAX,
+  BACKOFF_MS,
+  BACKOFF_MS_MAX,
+  MEASURE_MS,
+  RETURN_DELAY_MS,
+  RETURN_PROBE_MS,
+  SILENCE_MS,
+} from '../../limits.ts';
 import type { Timer } from '../../timers.ts';
 
 /**
@@ -27,6 +35,8 @@ export interface Servers {
   readonly urls: readonly string[];
   /** The pinned id of the cluster. */
   readonly clusterId: string | undefined;
+  /** Shared by the connections of one client. */
+  readonly cluster?: Cluster;
   readonly open: OpenLink;
   /** How long the client waits for a connection that shows no sign of life. */
   readonly patienceMs: number;
@@ -54,6 +64,8 @@ interface Round {
   foundBusyServer?: boolean;
   /** Set if the server in use has asked for this round. */
   chooseMove?: ChooseMove;
+  /** It tries only the preferred URL. */
+  isReturn?: boolean;
 }
 
 interface Attempt {
@@ -86,12 +98,15 @@ export class Dialer {
   readonly #turns = new Map<string, number>();
   /** Why the client can't reach a server. Undefined while a link works. */
   error: HoldfastError | undefined;
+  /** With direct routing: the server to use whenever it works, however far it is. */
+  preferred: { readonly url: string; mayReturn(): boolean } | undefined;
+  #returnAt = 0;
 
   constructor(host: Host, servers: Servers, events: DialerEvents) {
     this.#host = host;
     this.#servers = servers;
     this.#events = events;
-    this.cluster = new Cluster(host, servers.clusterId);
+    this.cluster = servers.cluster ?? new Cluster(host, servers.clusterId);
   }
 
   /**
@@ -102,6 +117,7 @@ export class Dialer {
     // A link that only carried waits may have worked for hours without a response to a call.
     if (this.#used && this.#host.now() - this.#usedSince > BACKOFF_MS_MAX) this.#tries = 0;
     this.#used = '';
+    this.#endReturn();
     if (this.#timer) return;
     if (this.#isIdle) return this.#try();
     this.#timer = this.#host.after(backoffMs(this.#tries++, this.#host.random), () => this.#try());
@@ -114,12 +130,14 @@ export class Dialer {
 
   /** Called regularly while a server is in use. */
   measure(): void {
+    if (this.preferred) return this.#return(this.preferred);
     const isDue = this.#host.now() >= this.#round.startedAt + MEASURE_MS;
     if (isDue && this.#servers.urls.length > 1 && !this.#areAllNear && !this.#timer) this.#try();
   }
 
   /** Runs one round while the server stays in use. If the server fails meanwhile, an ordinary search goes on. */
   move(chooseMove: ChooseMove): void {
+    this.#endReturn();
     if (this.#timer) return;
     this.#turn(this.#used);
     this.#try();
@@ -128,7 +146,10 @@ export class Dialer {
 
   /** Looks for a server to replace one that can't serve, which is the last choice until the next measurement. */
   leave({ url }: Link): void {
-    this.#leftAt.set(url, this.#host.now());
+    const now = this.#host.now();
+    const isAgain = now - (this.#leftAt.get(url) ?? -Infinity) < 2 * MEASURE_MS;
+    if (url === this.preferred?.url) this.#returnAt = now + (isAgain ? MEASURE_MS : RETURN_DELAY_MS);
+    this.#leftAt.set(url, now);
     this.#turn(url);
     this.dial();
   }
@@ -166,8 +187,22 @@ export class Dialer {
     this.#timer = undefined;
   }
 
-  #try(): void {
-    const { urls } = this.#servers;
+  #return(preferred: NonNullable<Dialer['preferred']>): void {
+    const now = this.#host.now();
+    if (this.#used === preferred.url || this.#timer || now < this.#returnAt) return;
+    this.#returnAt = now + RETURN_PROBE_MS;
+    this.#try([preferred.url]);
+    this.#round.isReturn = true;
+    this.#round.chooseMove = ([{ link }]) => (preferred.mayReturn() ? link : undefined);
+  }
+
+  /** A search must not wait for a preferred server that is silent. */
+  #endReturn(): void {
+    if (this.#round.isReturn) this.#endAttempts();
+    this.#round.isReturn = false;
+  }
+
+  #try(urls = this.#servers.urls): void {
     const round: Round = { startedAt: this.#host.now(), pending: urls.length };
     this.#round = round;
     this.#isIdle = false;
@@ -270,7 +305,9 @@ export class Dialer {
     if (own.length === 0) return;
     this.#areAllNear = nearest(own).length === this.#servers.urls.length;
     const chooseMove = this.#used && this.#round.chooseMove;
-    const link = chooseMove ? chooseMove(own) : choose(own, this.#used, this.#host.random());
+    const link = chooseMove
+      ? chooseMove(own)
+      : choose(own, this.preferred?.url ?? this.#used, this.#host.random());
     // The URL in use may be a balancer's, and lead to another process now.
     if (!link || (link.url === this.#used && !chooseMove)) return this.#endAttempts();
     this.#attempts.delete(link);
