@@ -1,7 +1,16 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { SessionName } from '../../../src/api/multi-step/sessions/session-name.ts';
 import { Kind, KindFlag, Op } from '../../../src/platform/op.ts';
 import { Section } from '../../../src/protocol/binary/response.ts';
-import { acquirePending, endHome, endStub, freshToken, homeKey, sessionOp } from './coordinator-rig.ts';
+import {
+  acquireOp,
+  acquirePending,
+  endHome,
+  endStub,
+  freshToken,
+  homeKey,
+  sessionOp,
+} from './coordinator-rig.ts';
 import type { Fate } from './slot-gate.ts';
 import {
   a,
@@ -207,6 +216,30 @@ describe('a wait in a session', () => {
     waits.rejected('cancelled');
     expect(late.results).toMatchObject([{ code: 'cancelled' }]);
     expect(steps.slice(1)).toEqual(['cancel']);
+  });
+
+  test.each([
+    ['cancel', [{ code: 'cancelled' }]],
+    ['leave', []],
+  ] as const)('is not sent again after %s, if its slot turns out to have no stub', async (end, results) => {
+    const name = nameAway();
+    a.known.widened(SessionName.ofClaim(acquireOp(name, freshToken(), S)));
+    const sent = a.acquire(name, freshToken(), S, 60_000);
+    sent.handle![end]();
+    await serve(name);
+    expect(steps.slice(1)).toEqual([end]);
+    expect(sent.results).toMatchObject(results);
+    expectQuiet(a);
+  });
+
+  test('activates its slot if the grant comes before the cancellation', async () => {
+    const name = nameAway();
+    const sent = a.acquire(name, freshToken(), S, 60_000);
+    await clock.run(20);
+    sent.handle!.cancel();
+    await serve(name);
+    expect(sent.results).toMatchObject([{ status: 201 }]);
+    expect(gate.done[Kind.sessionActivate]).toBe(1);
   });
 
   test('ends with its client', async () => {

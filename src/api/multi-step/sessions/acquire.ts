@@ -1,13 +1,17 @@
 /**
  * One acquire in a session, with or without waiting.
  *
- *   joining ─► acquiring ─► activating ─► done
+ *   joining ◄─► acquiring ──────────────► activating ─► done
+ *      │            └─ cancel ─► cancelling ──┘ granted    ▲
+ *      └─ cancel ────────────────────┴─────────────────────┘
  *
  *   joining     sends sessionJoin to the session's home: the slot is about to get locks.
  *               Skipped while this process knows that the slot is active, or the session
  *               wide. After several joins it widens the session, and waits for that instead
  *   acquiring   sends the acquire. In a slot that was not active it may create the stub
  *               there, with the TTL of the session
+ *   cancelling  the client has cancelled the acquire, or has gone. The open attempt may still
+ *               be granted, but no other follows it
  *   activating  sends sessionActivate to the home. The claim is reported only after this,
  *               so that a session never outlives a claim that was reported to a client
  *
@@ -85,7 +89,7 @@ export class SessionAcquire implements AdoptedAcquire {
   /** The lock token if the front generated it, since the client needs it for a retry. Otherwise empty. */
   private readonly madeToken: Uint8Array;
   private responder: Responder | undefined;
-  private state: 'joining' | 'acquiring' | 'activating' | 'done' = 'joining';
+  private state: 'joining' | 'acquiring' | 'cancelling' | 'activating' | 'done' = 'joining';
   private wait: OpenRequest | undefined;
   /** Number of joins so far. 0 means that the slot is active as far as this process knows. */
   private joins = 0;
@@ -133,6 +137,7 @@ export class SessionAcquire implements AdoptedAcquire {
   }
 
   cancel(): void {
+    if (this.state === 'acquiring') this.state = 'cancelling';
     if (this.state !== 'joining') return this.wait?.cancel();
     this.state = 'done';
     this.calls.defer(() => this.fault('cancelled'));
@@ -142,7 +147,8 @@ export class SessionAcquire implements AdoptedAcquire {
   leave(): void {
     this.responder = undefined;
     if (this.state === 'joining') this.state = 'done';
-    else this.wait?.leave();
+    else if (this.state === 'acquiring') this.state = 'cancelling';
+    this.wait?.leave();
   }
 
   setSilent(isSilent: boolean): void {
@@ -165,8 +171,7 @@ export class SessionAcquire implements AdoptedAcquire {
       else if (!this.acquire()) this.fault(this.calls.connections.overloaded());
     };
     this.hasWaitedForWidening = true;
-    if (widenings.waitFor(name, widened)) return true;
-    if (known.joins(name, slot)) widenings.start(name, slot);
+    if (!widenings.has(name) && known.joins(name, slot)) widenings.start(name, slot);
     return widenings.waitFor(name, widened);
   }
 
@@ -212,6 +217,7 @@ export class SessionAcquire implements AdoptedAcquire {
     const { known, name, slot } = this;
     if (response.code === CODES.session_ended.wire) {
       known.forgetSlot(name, slot);
+      if (this.state === 'cancelling') return this.fault('cancelled');
       if (this.joins < JOINS_MAX) return this.join();
       // The home says that the session is alive but has no active stub here: a stub of it has just ended
       // in this slot.

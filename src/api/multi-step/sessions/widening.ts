@@ -5,7 +5,9 @@
  *
  * The second step proves that no lock is lost so far, because the home then forgets which slots are active.
  * Every step may fail or be repeated: the session works as before, and the next keep-alive tries again.
+ * A process runs a few widenings at once, and queues the others.
  */
+import type { Timer } from '../../../platform/clock.ts';
 import { Kind } from '../../../platform/op.ts';
 import { RetryOn } from '../internal-calls.ts';
 import type { SessionContext } from './context.ts';
@@ -13,43 +15,109 @@ import { callHome, hasWholePlace, joinPlace, learnSlots, type SlotList } from '.
 import type { SessionName } from './session-name.ts';
 import { renewListed, renewTerms } from './stubs.ts';
 
-/** The share of the request timeout for which acquires wait. A term that is down must not block them. */
-const WAIT_SHARE = 1 / 8;
+/** Each widening writes 56 KiB, so hundreds at once would delay all commits, and the keep-alives with them. */
+export const RUNNING_MAX = 16;
+/** Beyond this many, a widening runs only if acquires wait for it. */
+export const UNAWAITED_MAX = 2;
+/** Including the queued ones. Further sessions stay narrow for now. */
+const WIDENINGS_MAX = 16_384;
+/** The acquires that go ahead of a queued widening. A session with a few more locks is served without it. */
+const PASSES_WHILE_QUEUED = 16;
+/**
+ * A term that is down must not block the acquires, but a widening is also slow if the servers are busy. Thousands
+ * of joins would then overwhelm them. So only this many go ahead of a slow widening.
+ */
+export const PASSES_WHILE_SLOW = 64;
+/** Shares of the request timeout: until a running widening is slow, and until no acquire waits any longer. */
+const SLOW_SHARE = 1 / 8;
+const STUCK_SHARE = 1 / 2;
+
+interface Widening {
+  readonly name: SessionName;
+  readonly slot: number;
+  /** Resumes each acquire that waits, oldest first. They count as open requests. */
+  readonly waiting: (() => void)[];
+  /** How many more acquires need not wait. It is 0 while some wait. */
+  passes: number;
+  readonly stuck: Timer;
+}
 
 export class SessionWidenings {
   private readonly settings: Pick<SessionContext, 'calls' | 'known'>;
-  /**
-   * By session: the acquires that wait for its widening, or undefined once they have been resumed. Each widening has
-   * an open call, so the limit on open requests bounds their number.
-   */
-  private readonly running = new Map<string, (() => void)[] | undefined>();
+  private readonly bySession = new Map<string, Widening>();
+  private readonly queued = new Set<Widening>();
+  /** The queued widenings for which acquires have had to wait. They run first. */
+  private readonly awaited = new Set<Widening>();
 
   constructor(settings: Pick<SessionContext, 'calls' | 'known'>) {
     this.settings = settings;
   }
 
+  has(name: SessionName): boolean {
+    return this.bySession.has(name.text);
+  }
+
   /** Widens the session in the place of `slot`, unless this process is doing that already. */
   start(name: SessionName, slot: number): void {
-    const { running } = this;
+    const { bySession } = this;
+    const { calls } = this.settings;
+    if (bySession.has(name.text) || bySession.size >= WIDENINGS_MAX) return;
+    if (calls.full(1) || !calls.slots.map.allKnowWideSessions()) return;
+    const stuck = calls.clock.after(STUCK_SHARE * calls.requestTimeoutMs, () =>
+      this.letPass(widening, Infinity),
+    );
+    const widening: Widening = { name, slot, waiting: [], passes: 0, stuck };
+    bySession.set(name.text, widening);
+    this.queued.add(widening);
+    this.runNext();
+    if (this.queued.has(widening)) widening.passes = PASSES_WHILE_QUEUED;
+  }
+
+  /** Calls `then` when the acquire may go on. Returns false if it need not wait. */
+  waitFor(name: SessionName, then: () => void): boolean {
+    const widening = this.bySession.get(name.text);
+    if (widening === undefined) return false;
+    if (widening.passes > 0) {
+      widening.passes--;
+      return false;
+    }
+    if (this.queued.has(widening)) this.awaited.add(widening);
+    widening.waiting.push(then);
+    this.settings.calls.connections.open++;
+    this.runNext();
+    return true;
+  }
+
+  private runNext(): void {
+    const { bySession, queued, awaited } = this;
+    const running = bySession.size - queued.size;
+    if (running >= (awaited.size > 0 ? RUNNING_MAX : UNAWAITED_MAX)) return;
+    const [next] = awaited.size > 0 ? awaited : queued;
+    if (next !== undefined) this.run(next);
+  }
+
+  private run(widening: Widening): void {
     const { calls, known } = this.settings;
-    if (running.has(name.text) || calls.full(1) || !calls.slots.map.allKnowWideSessions()) return;
-    const waiting: (() => void)[] = [];
-    const resume = (): void => waiting.splice(0).forEach((then) => then());
-    const timer = calls.clock.after(WAIT_SHARE * calls.requestTimeoutMs, () => {
-      running.set(name.text, undefined);
-      resume();
-    });
-    running.set(name.text, waiting);
+    const { name, slot, stuck } = widening;
+    const slow = calls.clock.after(SLOW_SHARE * calls.requestTimeoutMs, () =>
+      this.letPass(widening, PASSES_WHILE_SLOW),
+    );
+    this.queued.delete(widening);
+    this.awaited.delete(widening);
     widen({ calls, known, name, receivedAt: calls.clock.now() }, slot, () => {
-      running.delete(name.text);
-      timer.cancel();
-      resume();
+      this.bySession.delete(name.text);
+      slow.cancel();
+      stuck.cancel();
+      this.runNext();
+      this.letPass(widening, Infinity);
     });
   }
 
-  /** Calls `then` when the session's widening is over. Returns false if there is none to wait for. */
-  waitFor(name: SessionName, then: () => void): boolean {
-    return this.running.get(name.text)?.push(then) !== undefined;
+  private letPass(widening: Widening, count: number): void {
+    const resumed = widening.waiting.splice(0, count);
+    widening.passes += count - resumed.length;
+    this.settings.calls.connections.open -= resumed.length;
+    for (const then of resumed) then();
   }
 }
 
@@ -57,6 +125,8 @@ function widen(session: SessionContext, slot: number, finished: () => void): voi
   const { clock, requestTimeoutMs } = session.calls;
   const join = (slots: SlotList): void => {
     if (clock.now() >= session.receivedAt + requestTimeoutMs) return finished();
+    // An older process may have started while the widening was queued.
+    if (!session.calls.slots.map.allKnowWideSessions()) return finished();
     if (hasWholePlace(session, slots, slot)) return renewTerms(session, slots, finished);
     joinPlace(session, slot, ({ response }) => {
       const joined = response.code === 0 ? learnSlots(session, response) : undefined;
