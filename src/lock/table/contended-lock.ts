@@ -6,11 +6,11 @@
  * the order of the queue.
  */
 import type { ClaimTable } from './claim-table.ts';
-import { latin1 } from '../latin1.ts';
 import type { HolderNotices } from './holder-notices.ts';
 import { RowKind } from './row-kinds.ts';
+import { TokenIndex } from './token-index.ts';
 
-/** With more rows than this, a Map finds the tokens instead of a linear search. */
+/** With more rows than this, an index finds the tokens instead of a linear search. */
 const LINEAR_SEARCH_MAX = 8;
 
 export class ContendedLock {
@@ -22,10 +22,12 @@ export class ContendedLock {
   delay = 0;
   /** The one row that the lock's key finds. */
   first: number;
+  /** When an op last found no expired holder (monotonic ms). */
+  checkedAt = -Infinity;
   /** Exists only if the last waiter found many holders. */
   notices: HolderNotices | undefined;
-  /** Token (latin1) → row. Exists only when there are many rows. */
-  private byToken: Map<string, number> | undefined;
+  /** Exists only when there are many rows. */
+  private byToken: TokenIndex | undefined;
 
   constructor(first: number) {
     this.first = first;
@@ -55,7 +57,7 @@ export class ContendedLock {
     }
     if (kind === RowKind.waiter) this.waiters.add(row);
     else this.addHolder(claims, row);
-    this.byToken?.set(tokenOf(claims, row), row);
+    this.byToken?.add(claims, row);
   }
 
   /** Moves a waiter to the end of the holders. */
@@ -68,14 +70,14 @@ export class ContendedLock {
     if (this.delay === row) this.delay = 0;
     this.notices?.remove(row);
     if (this.holders.has(row)) this.heldPermits -= claims.permits(row);
-    if (this.holders.delete(row) || this.waiters.delete(row)) this.byToken?.delete(tokenOf(claims, row));
+    if (this.holders.delete(row) || this.waiters.delete(row)) this.byToken?.remove(claims, row);
   }
 
   /** The holder or waiter with this token, 0 = none. */
   find(claims: ClaimTable, bytes: Uint8Array, at: number, length: number): number {
     if (this.holders.size + this.waiters.size > LINEAR_SEARCH_MAX) {
       this.byToken ??= this.index(claims);
-      return this.byToken.get(latin1(bytes, at, length)) ?? 0;
+      return this.byToken.find(claims, bytes, at, length);
     }
     for (const row of this.holders) if (claims.hasToken(row, bytes, at, length)) return row;
     for (const row of this.waiters) if (claims.hasToken(row, bytes, at, length)) return row;
@@ -87,14 +89,10 @@ export class ContendedLock {
     this.heldPermits += claims.permits(row);
   }
 
-  private index(claims: ClaimTable): Map<string, number> {
-    const byToken = new Map<string, number>();
-    for (const row of this.holders) byToken.set(tokenOf(claims, row), row);
-    for (const row of this.waiters) byToken.set(tokenOf(claims, row), row);
+  private index(claims: ClaimTable): TokenIndex {
+    const byToken = new TokenIndex();
+    for (const row of this.holders) byToken.add(claims, row);
+    for (const row of this.waiters) byToken.add(claims, row);
     return byToken;
   }
-}
-
-function tokenOf(claims: ClaimTable, row: number): string {
-  return latin1(claims.bytes, claims.tokenAt(row), claims.tokenLength(row));
 }

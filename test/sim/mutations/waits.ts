@@ -294,7 +294,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'the token index misses new waiters',
     file: 'src/lock/table/contended-lock.ts',
-    find: 'this.byToken?.set(tokenOf(claims, row), row);',
+    find: 'this.byToken?.add(claims, row);',
     replace: '',
     tests: 'test/lock/waits.test.ts',
   },
