@@ -99,6 +99,12 @@ export const ROWS: Readonly<Record<string, Row>> = {
     rate: 4_000,
     figures: [noisy(CPU), noisy(COMPLETED), P95],
   },
+  contended: {
+    about: '500 callers take turns on a semaphore of 100',
+    load: { workload: 'busy-semaphore', sockets: 6, inFlight: 500 },
+    rate: UNREACHABLE_RATE,
+    figures: [noisy(CPU), noisy(COMPLETED)],
+  },
   'slow-shard': {
     about: "a moderate load, while etcd's responses begin to take 100 ms",
     setup: { distanceMs: 1 },
