@@ -47,6 +47,10 @@ describe('grantsOf', () => {
       principal: 's',
     });
     expect(grants([rule], { sub: 's', 'realm_access.roles': 'locker' })).toMatchObject({ principal: 's' });
+    const both = (literal: string, nested: string) =>
+      grants([rule], { sub: 's', 'realm_access.roles': literal, realm_access: { roles: nested } });
+    expect(both('locker', 'guest')).toMatchObject({ principal: 's' });
+    expect(both('guest', 'locker')).toMatch(/no rule/);
     expect(grants([{ claims: { constructor: 'x' }, rights: ['lock'] }], { sub: 's' })).toMatch(/no rule/);
   });
 

@@ -5,11 +5,13 @@ import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/en
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
-import { LIMITS } from '../../../../src/platform/limits.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../../../../harness/servers/redis.ts';
 import { until } from '../../../../harness/patience.ts';
 import { useFolder } from '../../../folder.ts';
+
+/** Longer than a test may take, so that no pause lets an entry expire. */
+const LIFETIME_MS = 3_600_000;
 
 interface Write {
   readonly revision: number;
@@ -26,7 +28,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
   beforeAll(async () => {
     server = await startRedis(folder, ['--requirepass', 'p@ss/word']);
     const url = `redis://:${encodeURIComponent('p@ss/word')}@127.0.0.1:${server.port}`;
-    link = connectRedis(parseRedisUrl(url)!, LIMITS.cachedAgeMsMax);
+    link = connectRedis(parseRedisUrl(url)!, LIFETIME_MS);
     await until(async () => (await link.probe('probe').catch(() => '')) === 'OK');
   });
 
@@ -77,8 +79,8 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
     const key = 'ends';
     await write(key, { revision: 1, since: 1 });
     const leftMs = await onRedis(server.port, (redis) => redis.pttl(key), 'p@ss/word');
-    expect(leftMs).toBeGreaterThan(0);
-    expect(leftMs).toBeLessThanOrEqual(900);
+    expect(leftMs).toBeGreaterThan(LIFETIME_MS / 2);
+    expect(leftMs).toBeLessThanOrEqual(LIFETIME_MS);
   });
 
   test('a call with a wrong password fails, and the reason has no password', async () => {

@@ -84,6 +84,7 @@ describe('an op', () => {
     expect(a.bounced).toEqual(ids);
     const came = rig.heard.slice(before).filter(({ by }) => by === a);
     const lost = came.findIndex((said) => said.kind === 'lost' && said.slots.includes(slot));
+    expect(lost).toBeGreaterThanOrEqual(0);
     expect(came.findIndex(({ kind }) => kind === 'bounced')).toBeGreaterThan(lost);
     expect(await b.ask(acquire(slot, 'uuid:1'))).toMatchObject({ status: 201, fencingToken: 1 });
     rig.check();
