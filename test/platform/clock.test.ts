@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { within } from '../../src/platform/clock.ts';
-import { FakeClock } from '../cluster/peers/rig.ts';
+import { SteppedClock } from '../api/rig/stepped-clock.ts';
 
 const never = new Promise<never>(() => {});
 
 test('work that ends in time gives its result or its error, and its timer is cancelled', async () => {
-  const clock = new FakeClock(0);
+  const clock = new SteppedClock(0);
   let lateCalls = 0;
   const late = (): number => lateCalls++;
   expect(await within(10, Promise.resolve('done'), late, clock)).toBe('done');
@@ -15,7 +15,7 @@ test('work that ends in time gives its result or its error, and its timer is can
 });
 
 test('late work gives what the fallback returns or throws', async () => {
-  const clock = new FakeClock(0);
+  const clock = new SteppedClock(0);
   const fail = (): never => {
     throw new Error('late');
   };

@@ -11,10 +11,14 @@ interface Due {
 const isBefore = (a: Due, b: Due): boolean => a.at < b.at || (a.at === b.at && a.order < b.order);
 
 export class SteppedClock implements Clock {
-  private time = 1_000;
+  private time: number;
   private order = 0;
   /** A binary heap: no element is due before its parent, which is at (i − 1) / 2. */
   private readonly due: Due[] = [];
+
+  constructor(time = 1_000) {
+    this.time = time;
+  }
 
   now = (): number => this.time;
   wallMs = (): number => this.time;
@@ -29,6 +33,11 @@ export class SteppedClock implements Clock {
     }
     due[i] = timer;
     return { cancel: () => (timer.run = undefined) };
+  }
+
+  /** Lets time pass without running any timer. Those that become due run late. */
+  stall(ms: number): void {
+    this.time += ms;
   }
 
   /** Runs all timers that are due within `ms`. */
@@ -50,7 +59,7 @@ export class SteppedClock implements Clock {
       // A tick that a microtask schedules runs after all microtasks.
       await new Promise((resolve) => process.nextTick(resolve));
       if (this.due.length === 0 || this.due[0].at > end) break;
-      this.time = this.due[0].at;
+      this.time = Math.max(this.time, this.due[0].at);
       this.advance(0);
     }
     this.time = end;

@@ -12,7 +12,7 @@ import {
   Section,
   writeResponse,
 } from '../../../src/protocol/binary/response.ts';
-import { ModelClock } from '../../cluster/routing/model-clock.ts';
+import { SteppedClock } from '../rig/stepped-clock.ts';
 import type { OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
 
 export const TIMEOUT_MS = 1_000;
@@ -70,7 +70,7 @@ export interface Sent {
 }
 
 export class StandingRig {
-  readonly clock = new ModelClock();
+  readonly clock = new SteppedClock(0);
   private turn: (() => void)[] = [];
   readonly connections = new Connections((run) => void this.turn.push(run));
   readonly sent: Sent[] = [];

@@ -3,7 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
-import { KEY, MADE, OTHER_TERM, Owner, FakeClock, Pair, SILENCE_MS, TERM, TIMEOUT_MS } from './rig.ts';
+import { SteppedClock } from '../../api/rig/stepped-clock.ts';
+import { KEY, MADE, OTHER_TERM, Owner, Pair, SILENCE_MS, TERM, TIMEOUT_MS } from './rig.ts';
 
 const UNKNOWN = CODES.outcome_unknown.wire;
 const UNAVAILABLE = CODES.shard_unavailable.wire;
@@ -257,8 +258,8 @@ describe('a link that breaks', () => {
     const pair = Pair.up();
     const { sender, owner } = pair;
     sender.forward(pair.op(1));
-    sender.clock.time += TIMEOUT_MS + 600;
-    owner.clock.time += TIMEOUT_MS + 600;
+    sender.clock.stall(TIMEOUT_MS + 600);
+    owner.clock.stall(TIMEOUT_MS + 600);
     sender.peers.sweep(sender.clock.now(), TIMEOUT_MS + 500);
     expect(sender.told).toMatchObject([{ id: 1, code: UNKNOWN }]);
     for (const message of pair.cable.there.splice(0)) message.arrive();
@@ -270,7 +271,7 @@ describe('a link that breaks', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.run();
-    pair.sender.clock.time += 5_000;
+    pair.sender.clock.stall(5_000);
     pair.sender.peers.sweep(pair.sender.clock.now(), 4_900);
     expect(pair.state).toBe('up');
   });
@@ -292,7 +293,7 @@ describe('bounds', () => {
   test('forwards to a peer that does not read are rejected, and other links are not affected', () => {
     const pair = Pair.up();
     const { sender, network } = pair;
-    const other = new Owner({ cluster: 'c', process: 'x', key: KEY }, new FakeClock(9));
+    const other = new Owner({ cluster: 'c', process: 'x', key: KEY }, new SteppedClock(9));
     network.owners.set('127.0.0.1:2', other);
     sender.peers.update([
       { id: 'b', address: '127.0.0.1:7420' },

@@ -144,9 +144,9 @@ describe('a forward that its sender may have abandoned has no effect', () => {
     pair.pass(SILENCE_MS - 100);
     sender.forward(pair.op(2, { slot: 5 }));
     sender.turn.end();
-    owner.clock.time += 200;
+    owner.clock.stall(200);
     cable.holdThere = false;
-    sender.clock.time += 200;
+    sender.clock.stall(200);
     pair.run();
     expect(owner.taken).toEqual([]);
     expect(sender.returned.map(({ id }) => id)).toEqual([1, 2]);
@@ -176,12 +176,12 @@ describe('a forward that its sender may have abandoned has no effect', () => {
     old.holdBack = true;
     sender.forward(pair.op(1, { slot: 5 }));
     for (let i = 0; i < 25; i++) {
-      sender.clock.time += 100;
+      sender.clock.stall(100);
       sender.peers.sweep(sender.clock.now());
       sender.turn.end();
     }
     expect(sender.told).toMatchObject([{ id: 1, code: CODES.outcome_unknown.wire }]);
-    owner.clock.time += 2_500;
+    owner.clock.stall(2_500);
     old.holdThere = false;
     pair.run();
     expect(owner.taken).toEqual([]);
@@ -217,7 +217,7 @@ describe('a forward that its sender may have abandoned has no effect', () => {
     const pair = Pair.up();
     const { sender, owner, cable } = pair;
     for (let i = 0; i < 600; i++) {
-      owner.clock.time += gain;
+      owner.clock.stall(gain);
       pair.pass(100);
     }
     sender.forward(pair.op(1, { slot: 1 }));
@@ -227,7 +227,7 @@ describe('a forward that its sender may have abandoned has no effect', () => {
     sender.forward(pair.op(2, { slot: 2 }));
     sender.turn.end();
     pair.pass(SILENCE_MS - 100);
-    owner.clock.time += 800;
+    owner.clock.stall(800);
     cable.holdThere = false;
     pair.run();
     expect(sender.returned.map(({ id }) => id)).toEqual([2]);
@@ -239,7 +239,7 @@ describe('socket maintenance', () => {
     const pair = Pair.up();
     pair.cable.holdThere = true;
     for (let i = 0; i < 42; i++) {
-      pair.owner.clock.time += 100;
+      pair.owner.clock.stall(100);
       pair.owner.sockets[0].sweep(pair.owner.clock.now(), 0);
     }
     pair.run();

@@ -2,7 +2,8 @@ import { expect, test, vi } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { isAddressReused } from '../../../src/cluster/peers/handshake.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { FakeClock, KEY, Owner, Pair } from './rig.ts';
+import { SteppedClock } from '../../api/rig/stepped-clock.ts';
+import { KEY, Owner, Pair } from './rig.ts';
 
 const UNKNOWN = CODES.outcome_unknown.wire;
 
@@ -67,7 +68,10 @@ test.each([
   sender.peers.onVacated = onVacated;
   network.owners.clear();
   if (cluster !== undefined)
-    network.owners.set('127.0.0.1:7420', new Owner({ cluster, process: 'new', key: KEY }, new FakeClock(0)));
+    network.owners.set(
+      '127.0.0.1:7420',
+      new Owner({ cluster, process: 'new', key: KEY }, new SteppedClock(0)),
+    );
   pair.cable.cut('connection reset');
   expect(sender.peers.contacts()).toMatchObject([{ process: 'b', vacated: undefined }]);
   pair.pass(LIMITS.peerProbeMs);

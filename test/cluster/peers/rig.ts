@@ -1,6 +1,5 @@
 /** Two processes in one thread, connected by a network in memory. The test moves their clocks. */
 import { Buffer } from 'node:buffer';
-import type { Clock, Timer } from '../../../src/platform/clock.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
@@ -22,36 +21,13 @@ import type { LinkSettings } from '../../../src/cluster/peers/link.ts';
 import { Peers } from '../../../src/cluster/peers/peers.ts';
 import type { OpenWire } from '../../../src/cluster/peers/wire.ts';
 import { type Cable, Network } from './network.ts';
+import { SteppedClock } from '../../api/rig/stepped-clock.ts';
 
 export const SLOTS = 64;
 export const TERM = '00112233445566aa';
 export const OTHER_TERM = 'ffeeddccbbaa9988';
 export const TIMEOUT_MS = 8_000;
 export const KEY = Buffer.from('the secret of this cluster');
-
-export class FakeClock implements Clock {
-  time: number;
-  private readonly timers = new Set<{ readonly at: number; run(): void }>();
-
-  constructor(time: number) {
-    this.time = time;
-  }
-
-  now = (): number => this.time;
-  wallMs = (): number => this.time;
-
-  after(delayMs: number, run: () => void): Timer {
-    const timer = { at: this.time + delayMs, run };
-    this.timers.add(timer);
-    return { cancel: () => void this.timers.delete(timer) };
-  }
-
-  /** Lets time pass, and then runs the timers that are due. */
-  advance(ms: number): void {
-    this.time += ms;
-    for (const timer of this.timers) if (timer.at <= this.time && this.timers.delete(timer)) timer.run();
-  }
-}
 
 let drawn = 1;
 /** Different bytes at each call, but the same in each run. */
@@ -100,7 +76,7 @@ export interface Told {
 /** The sending process. Its routing and front only record calls. */
 export class Sender {
   readonly turn = new Turn();
-  readonly clock: FakeClock;
+  readonly clock: SteppedClock;
   readonly done: number[] = [];
   readonly returned: {
     id: number;
@@ -121,7 +97,7 @@ export class Sender {
   /** Called from `forwardDone` and `returned`, because the real routing may send ops there. */
   react: () => void = () => {};
 
-  constructor(identity: PeerIdentity, open: OpenWire, clock: FakeClock, more: Partial<LinkSettings> = {}) {
+  constructor(identity: PeerIdentity, open: OpenWire, clock: SteppedClock, more: Partial<LinkSettings> = {}) {
     this.clock = clock;
     this.peers = new Peers({
       identity,
@@ -194,7 +170,7 @@ export interface Taken {
 /** The owning process: its routing, workers and connections. */
 export class Owner {
   readonly turn = new Turn();
-  readonly clock: FakeClock;
+  readonly clock: SteppedClock;
   readonly taken: Taken[] = [];
   readonly peers = new InboundPeers();
   readonly logged: string[] = [];
@@ -213,7 +189,7 @@ export class Owner {
   accept: (op: Op, term: string) => boolean = () => true;
   private numbers = 100;
 
-  constructor(identity: PeerIdentity, clock: FakeClock) {
+  constructor(identity: PeerIdentity, clock: SteppedClock) {
     this.clock = clock;
     this.context = {
       activity: () => '{}',
@@ -289,9 +265,9 @@ export class Pair {
     const { address = '127.0.0.1:7420' } = options;
     const key = 'key' in options ? options.key : KEY;
     const ownerKey = 'ownerKey' in options ? options.ownerKey : key;
-    this.owner = new Owner({ cluster: 'c', process: 'b', key: ownerKey }, new FakeClock(5_000_000));
+    this.owner = new Owner({ cluster: 'c', process: 'b', key: ownerKey }, new SteppedClock(5_000_000));
     this.network.owners.set(address, this.owner);
-    this.sender = new Sender({ cluster: 'c', process: 'a', key }, this.network.open, new FakeClock(1_000));
+    this.sender = new Sender({ cluster: 'c', process: 'a', key }, this.network.open, new SteppedClock(1_000));
     this.sender.peers.update([
       { id: 'a', address: 'nowhere:1' },
       { id: 'b', address },
@@ -321,7 +297,7 @@ export class Pair {
   pass(ms: number): void {
     for (let left = ms; left > 0; left -= 100) {
       this.sender.clock.advance(Math.min(100, left));
-      this.owner.clock.time += Math.min(100, left);
+      this.owner.clock.stall(Math.min(100, left));
       this.sender.peers.sweep(this.sender.clock.now());
       const now = this.owner.clock.now();
       for (const socket of this.owner.byNumber.values()) socket.sweep(now, now - TIMEOUT_MS - 1_000);

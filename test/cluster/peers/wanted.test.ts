@@ -3,7 +3,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { FrameWriter } from '../../../src/cluster/peers/frame.ts';
-import { FakeClock, KEY, Owner, Pair, SLOTS } from './rig.ts';
+import { SteppedClock } from '../../api/rig/stepped-clock.ts';
+import { KEY, Owner, Pair, SLOTS } from './rig.ts';
 
 const slots = (...all: number[]): Uint16Array => Uint16Array.from(all);
 
@@ -48,7 +49,7 @@ describe('the wanted slots', () => {
   test('are sent to every peer, also to one that joins later', () => {
     const pair = Pair.up();
     const { sender, network } = pair;
-    const other = new Owner({ cluster: 'c', process: 'x', key: KEY }, new FakeClock(9));
+    const other = new Owner({ cluster: 'c', process: 'x', key: KEY }, new SteppedClock(9));
     network.owners.set('127.0.0.1:2', other);
     sender.peers.setWantedSlots(slots(5));
     sender.peers.update([
@@ -107,7 +108,7 @@ describe('are dropped when their socket closes', () => {
     const pair = Pair.up();
     pair.sender.peers.setWantedSlots(slots(3));
     pair.run();
-    pair.owner.clock.time += 2 * LIMITS.peerSilenceMs + 1;
+    pair.owner.clock.stall(2 * LIMITS.peerSilenceMs + 1);
     pair.owner.sockets[0].sweep(pair.owner.clock.now(), 0);
     expect(heard(pair)).toEqual([]);
   });

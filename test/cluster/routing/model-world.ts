@@ -4,7 +4,7 @@
  */
 import { NO_TERM } from '../../../src/worker/channel/messages.ts';
 import type { Op } from '../../../src/platform/op.ts';
-import { ModelClock } from './model-clock.ts';
+import { SteppedClock } from '../../api/rig/stepped-clock.ts';
 import {
   type Asked,
   CLIENT,
@@ -22,7 +22,7 @@ interface SlotRecord {
 }
 
 export class World implements ModelHost {
-  readonly clock = new ModelClock();
+  readonly clock = new SteppedClock(0);
   readonly processes: ModelProcess[];
   readonly slots: SlotRecord[];
   readonly asked: Asked[] = [];

@@ -5,7 +5,7 @@ import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { NO_TERM, type TermInfo } from '../../../src/worker/channel/messages.ts';
 import { BatchBytes, readRecord, writeRecord } from '../../../src/worker/channel/op-record.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
-import { ModelClock } from './model-clock.ts';
+import { SteppedClock } from '../../api/rig/stepped-clock.ts';
 
 export const SLOTS = 4_096;
 export const TIMEOUT_MS = 1_000;
@@ -38,7 +38,7 @@ export function termOf(id: string, process: string): TermInfo {
 }
 
 export class Rig {
-  readonly clock = new ModelClock();
+  readonly clock = new SteppedClock(0);
   readonly sent: (Seen & { worker: number; key: string })[] = [];
   readonly rejected: { connection: number; id: number; code: string }[] = [];
   readonly rejectedAsNotOwner: Seen[] = [];

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { ShardPosition } from '../../../src/storage/slots/positions.ts';
 import { ShardPositions } from '../../../src/worker/shard/shard-positions.ts';
-import { ModelClock } from '../../cluster/routing/model-clock.ts';
+import { SteppedClock } from '../../api/rig/stepped-clock.ts';
 
 test('a position that arrives after the timeout is no evidence of a restore', async () => {
-  const clock = new ModelClock();
+  const clock = new SteppedClock(0);
   let respond!: (position: ShardPosition) => void;
   const files = {
     read: () => new Promise<ShardPosition>((resolve) => (respond = resolve)),
