@@ -11,11 +11,10 @@
 import { LIMITS } from '../platform/limits.ts';
 import { KindFlag, type Op, STUB_KEY } from '../platform/op.ts';
 
-import { announceWaiter } from './announce-waiter.ts';
 import { findBindings, createBindings, canBind, stubKey } from './session-binding.ts';
 import { delayLeftMs, oldestHolder } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
-import { grantWaiting, isGrantable, positionOf } from './queue.ts';
+import { announceWaiter, grantWaiting, isGrantable, positionOf } from './queue.ts';
 import { RowFlag, RowKind } from './table/row-kinds.ts';
 import { endExpired } from './end-expired.ts';
 import { addRow, findToken, matchesMode } from './transitions.ts';

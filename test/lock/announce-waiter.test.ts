@@ -1,8 +1,8 @@
 /** The event `contended` for locks with many holders. The reference model covers those with few. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { ALWAYS_TOLD_HOLDERS_MAX } from '../../src/lock/announce-waiter.ts';
-import { REPEAT_AFTER_MS } from '../../src/lock/table/holder-notices.ts';
+import { ALWAYS_TOLD_HOLDERS_MAX } from '../../src/lock/queue.ts';
+import { REPEAT_AFTER_MS } from '../../src/lock/table/many-holders/holder-notices.ts';
 import type { OpWords } from './op-words.ts';
 import { SlotRig } from './slot-rig.ts';
 

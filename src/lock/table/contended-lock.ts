@@ -6,9 +6,9 @@
  * the order of the queue.
  */
 import type { ClaimTable } from './claim-table.ts';
-import type { HolderNotices } from './holder-notices.ts';
+import type { HolderNotices } from './many-holders/holder-notices.ts';
 import { RowKind } from './row-kinds.ts';
-import { TokenIndex } from './token-index.ts';
+import { TokenIndex } from './many-holders/token-index.ts';
 
 /** With more rows than this, an index finds the tokens instead of a linear search. */
 const LINEAR_SEARCH_MAX = 8;

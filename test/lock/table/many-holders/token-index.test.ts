@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { tokenHash } from '../../../src/lock/table/token-index.ts';
-import { SlotRig } from '../slot-rig.ts';
+import { tokenHash } from '../../../../src/lock/table/many-holders/token-index.ts';
+import { SlotRig } from '../../slot-rig.ts';
 
 /** The hash has 30 bits and a random key, so this takes about 40,000 tries. */
 function collidingTokens(): string[] {

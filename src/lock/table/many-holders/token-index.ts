@@ -1,7 +1,7 @@
 /** Finds the rows of one lock by their tokens. The keys are hashes, because a string would cost an allocation. */
-import { viewOf } from '../../platform/byte-ranges.ts';
-import { tableHash } from '../../platform/tables/table-hash.ts';
-import type { ClaimTable } from './claim-table.ts';
+import { viewOf } from '../../../platform/byte-ranges.ts';
+import { tableHash } from '../../../platform/tables/table-hash.ts';
+import type { ClaimTable } from '../claim-table.ts';
 
 export class TokenIndex {
   private readonly byHash = new Map<number, number>();
