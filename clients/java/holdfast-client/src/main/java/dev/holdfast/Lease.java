@@ -121,13 +121,21 @@ public final class Lease {
    */
   public void expectRelease() {
     Thread current = Thread.currentThread();
+    var outcome = new Outcome<Void>(connection.settings.giveUpAt());
     connection.loop.post(
         () -> {
           holder = current;
           if (unlocking == null && !isOver() && !connection.isClosed()) {
             keeper.leases.add(this);
           }
+          outcome.settle(null, null);
         });
+    try {
+      // Once the JVM's shutdown has begun, it is too late to add the hook.
+      outcome.await();
+    } catch (UnavailableException stalled) {
+      connection.warn("The JVM's exit may not wait for a lease: " + stalled.getMessage());
+    }
   }
 
   boolean isInUse(Thread closer) {

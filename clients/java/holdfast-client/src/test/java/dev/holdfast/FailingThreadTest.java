@@ -1,6 +1,7 @@
 package dev.holdfast;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
@@ -43,6 +44,19 @@ class FailingThreadTest extends Scripted {
     assertEquals("cancelled", caller.error().code());
     stall.release();
     assertEquals(acquire.token(), server.next("release").token());
+  }
+
+  @Test
+  void aJobStartsOnlyOnceTheExitWouldWaitForIt() throws Exception {
+    var lease = granted(HOUR_MS, () -> client.tryLease("a", HOUR).orElseThrow());
+    var stall = new Semaphore(0);
+    client.connection.loop.post(stall::acquireUninterruptibly);
+    var job = run(lease::expectRelease);
+    job.thread().join(200);
+    boolean hasStarted = job.future().isDone();
+    stall.release();
+    job.result();
+    assertFalse(hasStarted);
   }
 
   @Test
