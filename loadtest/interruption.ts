@@ -1,5 +1,6 @@
 /** Turns signals into an orderly stop. */
 import { constants } from 'node:os';
+import { say } from './report/terminal.ts';
 
 /** One Ctrl-C arrives twice within this time: from the terminal, and forwarded by npm. */
 const SAME_CTRL_C_MS = 500;
@@ -15,7 +16,7 @@ export function interruption(): AbortSignal {
     process.on(signal, () => {
       if (!controller.signal.aborted) {
         firstAt = performance.now();
-        process.stderr.write(`${signal}: stopping\n`);
+        say(`${signal}: stopping`);
         controller.abort(signal);
       } else if (performance.now() - firstAt > SAME_CTRL_C_MS) {
         process.exit(exitCodeOf(controller.signal));

@@ -14,7 +14,7 @@ const DIGITS = 8;
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * Returns, for each name, the index in `url` of the server that owns it; undefined without an owners file.
+ * Returns, for each name, the index in `servers` of the server that owns it; undefined without an owners file.
  *
  * @param count the number of names of this process
  */
@@ -28,11 +28,11 @@ export function ownersOf(settings: LoadSettings, count: number): number[] | unde
 
 /** Returns the `count` names of this process. */
 export function namesOf(settings: LoadSettings, count: number): Names {
-  const { namesFile, run, process, areNamesShared } = settings;
+  const { namesFile, prefix = '', run, process, areNamesShared } = settings;
   if (namesFile === undefined) {
-    const prefix = `${run}-${areNamesShared ? 'all' : process}-`;
-    const nameOf = (index: number): string => prefix + String(index).padStart(DIGITS, '0');
-    return { nameBytes: prefix.length + DIGITS, nameOf };
+    const start = `${prefix}${run}-${areNamesShared ? 'all' : process}-`;
+    const nameOf = (index: number): string => start + String(index).padStart(DIGITS, '0');
+    return { nameBytes: Buffer.byteLength(start) + DIGITS, nameOf };
   }
   const all = readText(namesFile, 'the names file', FILE_BYTES_MAX).replace(/\n+$/, '').split('\n');
   const first = areNamesShared ? 0 : process * count;
@@ -48,5 +48,5 @@ export function namesOf(settings: LoadSettings, count: number): Names {
       `${namesFile}: line ${line} is not as long as the others; allowed: names of ${nameBytes} bytes`,
     );
   }
-  return { nameBytes, nameOf: (index) => own[index] };
+  return { nameBytes: Buffer.byteLength(prefix) + nameBytes, nameOf: (index) => prefix + own[index] };
 }

@@ -12,24 +12,22 @@ import { newEngine } from './engine.ts';
 import { namesOf } from './names.ts';
 import { mergeResults, mergeSafety, type LoadResult } from './results/result.ts';
 import { SafetyChecker } from './safety/checker.ts';
-import { ClaimEventMerge, ClaimEventWriter, sharedClockOffset, type ClaimEvents } from './safety/stream.ts';
+import { ClaimEventMerge, sharedClockOffset, type ClaimEvents } from './safety/stream.ts';
 import { share, type LoadSettings } from './settings.ts';
 import { mergeSideBySide, numberOf, type Second } from './results/timeline.ts';
+import type { EngineHooks } from './schedule/clock.ts';
 
 export const CHILD = 'HOLDFAST_LOAD_CHILD';
-/** The delay between all processes being ready and the start of the load. */
-const START_MS = 50;
-/** How often a child sends its claim events. This bounds the events that the parent must buffer. */
-const CLAIMS_MS = 100;
 
-type FromChild =
+export type FromChild =
   | { readonly type: 'ready' }
   | { readonly type: 'second'; readonly second: Second; readonly open: number; readonly errors: number }
   | { readonly type: 'claims'; readonly claims: ClaimEvents }
+  | { readonly type: 'failure'; readonly cause: string }
   | { readonly type: 'result'; readonly result: LoadResult };
-type ToChild = { readonly type: 'go'; readonly atShared: number } | { readonly type: 'stop' };
+export type ToChild = { readonly type: 'go'; readonly atShared: number } | { readonly type: 'stop' };
 
-export interface RunHandlers {
+export interface RunHandlers extends EngineHooks {
   /** Called at the end of each second, with the figures of all processes. Returns whether to continue. */
   onSecond(second: Second, open: number, errors: number): boolean;
 }
@@ -48,8 +46,7 @@ function runHere(settings: LoadSettings, handlers: RunHandlers): Run {
   const engine = newEngine(settings, (second, open, errors) => {
     if (!handlers.onSecond(second, open, errors)) engine.stop();
   });
-  const ready = (): Promise<number> => Promise.resolve(performance.now() + START_MS);
-  return { result: engine.run({ ready }), stop: () => engine.stop() };
+  return { result: engine.run(handlers), stop: () => engine.stop() };
 }
 
 class Parent implements Run {
@@ -74,8 +71,10 @@ class Parent implements Run {
         const safety = mergeSafety([merged.safety, this.checker.safety]);
         return { ...merged, safety };
       },
-      (error: unknown) => {
-        for (const child of this.children) child.kill('SIGKILL');
+      async (error: unknown) => {
+        // The other processes must release their locks.
+        this.stop();
+        await Promise.allSettled(results);
         throw error;
       },
     );
@@ -90,13 +89,14 @@ class Parent implements Run {
       let result: LoadResult | undefined;
       child.on('message', (sent) => {
         const message = sent as FromChild;
-        if (message.type === 'ready') this.oneIsReady();
+        if (message.type === 'ready') void this.oneIsReady();
         else if (message.type === 'second') this.see(message);
         else if (message.type === 'claims') this.claims.add(process, message.claims);
+        else if (message.type === 'failure') reject(new Error(message.cause));
         else result = message.result;
       });
       child.once('error', reject);
-      child.once('exit', (code) => {
+      child.once('close', (code) => {
         this.claims.end(process);
         if (result === undefined) reject(new Error(`a load process exited with ${code} and no result`));
         else resolve(result);
@@ -104,9 +104,9 @@ class Parent implements Run {
     });
   }
 
-  private oneIsReady(): void {
+  private async oneIsReady(): Promise<void> {
     if (++this.ready < this.children.length) return;
-    this.broadcast({ type: 'go', atShared: performance.now() + sharedClockOffset() + START_MS });
+    this.broadcast({ type: 'go', atShared: (await this.handlers.ready()) + sharedClockOffset() });
   }
 
   /** Reports a second once every process has sent its part. */
@@ -123,45 +123,13 @@ class Parent implements Run {
   }
 
   private broadcast(message: ToChild): void {
-    for (const child of this.children) if (child.connected) child.send(message);
+    // A process that has ended is reported by `listen`.
+    for (const child of this.children) child.send(message, () => {});
   }
 }
 
 function forkChild(settings: LoadSettings): ChildProcess {
-  const main = fileURLToPath(new URL('main.js', import.meta.url));
+  const main = fileURLToPath(new URL('./child.js', import.meta.url));
   const env = { ...process.env, [CHILD]: JSON.stringify(settings) };
   return fork(main, [], { env, serialization: 'advanced' });
-}
-
-/** The main function of a child process. */
-export async function runAsChild(settings: LoadSettings): Promise<void> {
-  const send = (message: FromChild): void => void process.send!(message);
-  // The parent decides when to stop, even if the terminal sends SIGINT to both.
-  process.on('SIGINT', () => {});
-  process.on('disconnect', () => process.exit(1));
-  const writer = settings.areNamesShared ? new ClaimEventWriter() : undefined;
-  const onSecond = (second: Second, open: number, errors: number): void =>
-    send({ type: 'second', second, open, errors });
-  const engine = newEngine(settings, onSecond, writer);
-  const goAt = new Promise<number>((resolve) => {
-    process.on('message', (sent) => {
-      const message = sent as ToChild;
-      if (message.type === 'stop') engine.stop();
-      else resolve(message.atShared - sharedClockOffset());
-    });
-  });
-  const sendClaims = (): void => {
-    if (writer !== undefined) send({ type: 'claims', claims: writer.take() });
-  };
-  const timer = setInterval(sendClaims, CLAIMS_MS);
-  const result = await engine.run({
-    ready: () => {
-      send({ type: 'ready' });
-      return goAt;
-    },
-  });
-  clearInterval(timer);
-  sendClaims();
-  process.removeAllListeners('disconnect');
-  process.send!({ type: 'result', result } satisfies FromChild, undefined, undefined, () => process.exit(0));
 }

@@ -1,13 +1,13 @@
 /** The settings of a load run. They are plain data, so that they can be passed to child processes. */
 import { randomBytes } from 'node:crypto';
 import type { ProfileName } from './schedule/profile.ts';
-import type { Stretch } from './schedule/rate.ts';
+import { scaled, type Stretch } from './schedule/rate.ts';
 import type { Protocol } from './results/result.ts';
 import { opsOf, type Step, type Workload } from './workload.ts';
+import type { Server } from './transport/target.ts';
 
 export interface LoadSettings {
-  /** `ws://` or `http://`; a password in it is the API key. */
-  readonly url: string;
+  readonly servers: readonly Server[];
   readonly workload: Workload;
   readonly protocol: Protocol;
   readonly profile: ProfileName;
@@ -27,9 +27,11 @@ export interface LoadSettings {
   readonly names: number;
   /** A file of lock names, one per line and all the same length. If undefined, the driver generates names. */
   readonly namesFile: string | undefined;
-  /** A file with one line per name: the zero-based index in `url` of the server that owns it. */
+  /** A file with one line per name: the zero-based index in `servers` of the server that owns it. */
   readonly ownersFile: string | undefined;
-  /** The prefix of generated names, shared by all processes of a run. */
+  /** It precedes every lock name. */
+  readonly prefix?: string | undefined;
+  /** The start of generated names, shared by all processes of a run. */
   readonly run: string;
   /** Whether all processes use the same names instead of their own. */
   readonly areNamesShared: boolean;
@@ -58,11 +60,7 @@ export function share(settings: LoadSettings, processes: number): LoadSettings[]
     ...settings,
     process,
     processes,
-    stretches: settings.stretches.map(({ seconds, from, to }) => ({
-      seconds,
-      from: from / processes,
-      to: to / processes,
-    })),
+    stretches: scaled(settings.stretches, 1 / processes),
     inFlight: inFlight && Math.ceil(inFlight / processes),
     sockets: Math.max(1, Math.round(sockets / processes)),
     clients: Math.max(1, Math.ceil(clients / processes)),

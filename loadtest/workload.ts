@@ -8,9 +8,8 @@
  *
  * Arrivals follow the clock and never wait for responses.
  */
-import { existsSync, readdirSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { readdirSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { z } from 'zod';
 import { ConfigError } from '../src/platform/config/error.ts';
 import { findWord } from '../src/platform/config/fixed-words.ts';
@@ -18,6 +17,7 @@ import { oneOf, strict } from '../src/platform/config/schema.ts';
 import { configErrorOf, readYaml } from '../src/platform/config/yaml.ts';
 import { LIMITS } from '../src/platform/limits.ts';
 import { PROFILES } from './schedule/profile.ts';
+import { dataFile } from './data-files.ts';
 
 const CALLS = [
   ...['acquire', 'renew', 'release', 'get', 'cached'],
@@ -159,15 +159,8 @@ const fileSchema = strict({
 type ParsedStep = z.infer<typeof stepSchema>;
 type ParsedFile = z.infer<typeof fileSchema>;
 
-/** The folder of the built-in workloads. It is found from both the source and the compiled file. */
-export function workloadFolder(): string {
-  let folder = dirname(fileURLToPath(import.meta.url));
-  while (!existsSync(join(folder, 'package.json'))) folder = dirname(folder);
-  return join(folder, 'loadtest', 'workloads');
-}
-
 export function workloadNames(): string[] {
-  return readdirSync(workloadFolder())
+  return readdirSync(dataFile('workloads'))
     .filter((file) => file.endsWith('.yaml'))
     .map((file) => basename(file, '.yaml'))
     .sort();
@@ -179,7 +172,7 @@ export function workloadNames(): string[] {
  */
 export function readWorkload(nameOrFile: string): Workload {
   const isFile = /[/\\.]/.test(nameOrFile);
-  const path = isFile ? nameOrFile : join(workloadFolder(), `${nameOrFile.toLowerCase()}.yaml`);
+  const path = isFile ? nameOrFile : join(dataFile('workloads'), `${nameOrFile.toLowerCase()}.yaml`);
   return parseWorkload(readYaml(path, 'the workload file'), basename(path, '.yaml'), path);
 }
 
@@ -248,4 +241,12 @@ export function opsOf({ before, cycle }: Pick<Part, 'before' | 'cycle'>): number
     if (step.call === 'release' || step.call === 'session.end') held = 0;
   }
   return ops;
+}
+
+/** Whether the steps end while locks are held. */
+export function leavesLocks({ parts }: Workload): boolean {
+  const changesClaims = ({ call }: Step): boolean => ['acquire', 'release', 'session.end'].includes(call);
+  return parts.some(
+    ({ before, cycle, after }) => [...before, ...cycle, ...after].findLast(changesClaims)?.call === 'acquire',
+  );
 }

@@ -23,6 +23,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { bundleProgram } from './bundle.js';
+import { bundleLoadtest } from './bundle-loadtest.js';
 import { commitOf } from './commit.js';
 import { inlineNodeTransport } from './inline-node-transport.js';
 import { licensesOf } from './licenses.js';
@@ -68,12 +69,18 @@ async function buildConsole(source, target) {
 
 /** Hashes the contents, because modification times are meaningless after a checkout or a copy. */
 function hashOfSources() {
-  const sources = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
+  const sources = ['src', 'loadtest']
+    .flatMap((folder) => readdirSync(join(root, folder), { recursive: true, withFileTypes: true }))
     .filter((entry) => entry.isFile())
     .map((entry) => relative(root, join(entry.parentPath, entry.name)));
-  const tools = ['build', 'bundle', 'in-function', 'inline-node-transport', 'licenses'].map(
-    (name) => `tools/${name}.js`,
-  );
+  const tools = [
+    'build',
+    'bundle',
+    'bundle-loadtest',
+    'in-function',
+    'inline-node-transport',
+    'licenses',
+  ].map((name) => `tools/${name}.js`);
   const settings = ['package-lock.json', ...tools, 'tsconfig.build.json', 'tsconfig.json'];
   const hash = createHash('sha256');
   for (const name of [...sources.sort(), ...settings]) {
@@ -120,6 +127,7 @@ try {
   } else {
     await buildConsole(join(root, 'src', 'console'), join(fresh, 'console'));
     await bundleProgram(root, fresh);
+    await bundleLoadtest(root, join(fresh, 'loadtest'));
     await inlineNodeTransport(root, join(fresh, 'client'));
     stamp(fresh);
     chmodSync(join(fresh, 'cli', 'main.js'), 0o755);

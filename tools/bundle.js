@@ -43,10 +43,10 @@ const BUNDLED = [
 ];
 
 /** Packages that bundled packages load if they are installed. */
-const OPTIONAL = ['bufferutil', 'utf-8-validate'];
+export const OPTIONAL = ['bufferutil', 'utf-8-validate'];
 
 /** CommonJS modules in the bundle need `require` for Node's built-in modules. */
-const REQUIRE = `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`;
+export const REQUIRE = `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`;
 
 /** This file is not wrapped in a function: it uses top-level await, and only starts a command. */
 const FIRST_FILE = 'cli-main.js';

@@ -7,7 +7,16 @@ import { join } from 'node:path';
 const ARCHIVED = '$Format:%H$';
 const COMMIT = /^[0-9a-f]{7,64}(-dirty)?$/;
 /** What the packages are built from. Other files, such as a user's settings, don't make a build dirty. */
-const INPUTS = ['clients', 'deploy', 'src', 'tools', 'package.json', 'package-lock.json', 'tsconfig*.json'];
+const INPUTS = [
+  'clients',
+  'deploy',
+  'loadtest',
+  'src',
+  'tools',
+  'package.json',
+  'package-lock.json',
+  'tsconfig*.json',
+];
 
 /**
  * @param {string} root

@@ -92,6 +92,8 @@ export async function runLoadDriver(
   };
   const given = Object.entries(flags).filter(([, value]) => value !== undefined);
   const args = given.flatMap(([name, value]) => [`--${name}`, String(value)]);
+  // The benchmarks read the servers' metrics themselves.
+  args.push('--no-metrics');
   if (run.isSpinning === true) args.push('--spin');
   if (run.usesSentOnce === false) args.push('--no-sent-once');
   const env = { ...process.env, ...(run.caFile !== undefined && { NODE_EXTRA_CA_CERTS: run.caFile }) };

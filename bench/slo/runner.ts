@@ -10,7 +10,7 @@ import { startKafka } from '../system/audit-lag.ts';
 import { type RunningSystem, type Setup, startSystem } from '../system/system.ts';
 import type { Profile } from '../../loadtest/slo/config.ts';
 import { DRAIN_SECONDS, measureCeiling, measureProfile } from './measure.ts';
-import type { Plan } from './options.ts';
+import type { Plan } from '../../loadtest/slo/plan.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from '../../loadtest/slo/records.ts';
 import { percent } from '../../loadtest/slo/words.ts';
 

@@ -49,12 +49,14 @@ export class Hosts {
     for (const program of this.programs.get(host)!) program.kill('SIGKILL');
   }
 
-  run(host: number, command: readonly string[], logFile: string): void {
+  run(host: number, command: readonly string[], logFile: string): ChildProcess {
     const log = openSync(logFile, 'a');
     // In a session of its own, each program gets its own share of a busy machine.
     const args = ['netns', 'exec', `h${host}`, ...command];
-    this.programs.get(host)!.push(spawn(this.ip, args, { detached: true, stdio: ['ignore', log, log] }));
+    const program = spawn(this.ip, args, { detached: true, stdio: ['ignore', log, log] });
+    this.programs.get(host)!.push(program);
     closeSync(log);
+    return program;
   }
 
   /** Replaces the router's nftables rules. */

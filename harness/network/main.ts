@@ -5,13 +5,17 @@ import { runFault } from './machine-fault.ts';
 import { Machines } from './machines.ts';
 import type { CaseName } from './sandbox.ts';
 import { runVanishedWaiters } from './vanished-waiters.ts';
+import { runServiceLevels } from './service-levels.ts';
 
 // The pipe closes when the test runner ends, however it ends.
 process.stdin.resume().once('end', () => process.exit(1));
 const [name, role] = process.argv.slice(2) as [CaseName, Role];
-const machines = await Machines.start(process.cwd(), LEADER[role]);
-const report = await (name === 'vanished-waiters'
-  ? runVanishedWaiters(machines)
-  : runFault(machines, FAULTS[name]));
-writeFileSync('report.json', JSON.stringify(report));
+
+async function runCase(): Promise<unknown> {
+  if (name === 'service-levels') return runServiceLevels(process.cwd());
+  const machines = await Machines.start(process.cwd(), LEADER[role]);
+  return name === 'vanished-waiters' ? runVanishedWaiters(machines) : runFault(machines, FAULTS[name]);
+}
+
+writeFileSync('report.json', JSON.stringify(await runCase()));
 process.exit(0);

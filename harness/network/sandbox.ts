@@ -13,7 +13,7 @@ import { provideTool } from '../servers/programs/table.ts';
 import { serverRuntime } from '../servers/runtime.ts';
 import type { FaultName, Role } from './faults.ts';
 
-export type CaseName = FaultName | 'vanished-waiters';
+export type CaseName = FaultName | 'vanished-waiters' | 'service-levels';
 
 const NAMESPACES = ['--net', '--pid', '--mount-proc', '--kill-child'];
 

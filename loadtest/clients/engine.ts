@@ -13,7 +13,7 @@
  */
 import { MODE_NAMES } from '../../src/platform/op.ts';
 import { Clock, type EngineHooks } from '../schedule/clock.ts';
-import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS } from '../schedule/drain.ts';
+import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS, setupError } from '../schedule/drain.ts';
 import { namesOf, ownersOf, type Names } from '../names.ts';
 import { Recorder } from '../results/recorder.ts';
 import type { LoadResult, Safety } from '../results/result.ts';
@@ -99,7 +99,7 @@ export class ClientsEngine {
     this.settings = settings;
     const { workload, names, clients, process } = settings;
     this.owners = ownersOf(settings, names);
-    this.servers = settings.url.split(',').length;
+    this.servers = settings.servers.length;
     this.labels = new Labels(workload, this.owners !== undefined);
     const recorded = { ...settings, ...this.labels, workload: workload.name };
     this.recorder = new Recorder(recorded, (second) => onSecond(second, this.open, this.recorder.failures));
@@ -126,7 +126,7 @@ export class ClientsEngine {
     this.isSettingUp = false;
     if (this.failedBefore !== '') {
       await this.tearDown();
-      throw new Error(`the workload's setup failed: ${this.failedBefore}`);
+      throw setupError(this.failedBefore);
     }
     const startAt = await hooks.ready();
     this.free = [...this.clients];
@@ -147,9 +147,9 @@ export class ClientsEngine {
   }
 
   private newTransport(): Transport {
-    const { protocol, url, sockets, pipelining, workload } = this.settings;
+    const { protocol, servers, sockets, pipelining, workload } = this.settings;
     const onResponse = (call: Call): void => this.responded(call as OpenCall);
-    if (protocol === 'http') return new HttpTransport(url, sockets, pipelining, onResponse);
+    if (protocol === 'http') return new HttpTransport(servers, sockets, pipelining, onResponse);
     const codec = protocol === 'json' ? new JsonCodec() : new BinaryCodec(workload.events);
     return new WebSocketTransport(this.settings, codec, onResponse);
   }
@@ -340,7 +340,9 @@ export class ClientsEngine {
     const { client } = call;
     const now = performance.now();
     const isShed = call.kind === 'acquire' && call.code === 'overloaded';
-    const isUnknown = call.status === 0 || (call.status >= 500 && !isShed);
+    // A rate limit may also reject the release or renewal of a lock that is held.
+    const isLimited = call.status === 429 && call.kind !== 'acquire' && call.kind !== 'session.open';
+    const isUnknown = call.status === 0 || isLimited || (call.status >= 500 && !isShed);
     // No client waits for a cleanup release.
     if (client === undefined) {
       if (isUnknown) this.retries.add(now + RETRY_MS, call);

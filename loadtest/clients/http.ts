@@ -4,9 +4,11 @@
  *
  * undici's dispatch costs 20 µs of CPU time per request; the agent of node:http costs 43 µs.
  */
-import { Client, type Dispatcher } from 'undici';
+import { type buildConnector, Client, type Dispatcher } from 'undici';
 import { tokenText, type Call, type OnResponse, type Transport } from './call.ts';
 import { acquireFields, recordResponse } from './json.ts';
+import { openTunnel, proxyFor } from '../../src/client/transport/node/forward-proxy.ts';
+import { fieldsOf, headersOf, type Server } from '../transport/target.ts';
 
 /** The response timeout, longer than the longest allowed wait. */
 const RESPONSE_MS = 320_000;
@@ -21,30 +23,40 @@ interface Request {
 export class HttpTransport implements Transport {
   private readonly clients: Client[];
   private readonly onResponse: OnResponse;
-  private readonly authorization: string | undefined;
+  /** By server: its path, and the headers of every request. */
+  private readonly routes: readonly { readonly base: string; readonly headers: readonly string[] }[];
 
-  constructor(url: string, sockets: number, pipelining: number, onResponse: OnResponse) {
-    const { protocol, host, password } = new URL(url);
-    const origin = `${protocol.replace('ws', 'http')}//${host}`;
-    this.authorization = password === '' ? undefined : `Bearer ${decodeURIComponent(password)}`;
+  constructor(servers: readonly Server[], sockets: number, pipelining: number, onResponse: OnResponse) {
+    this.routes = servers.map((server) => ({
+      base: new URL(server.url).pathname.replace(/\/$/, ''),
+      headers: Object.entries(headersOf(server)).flat(),
+    }));
     this.onResponse = onResponse;
-    const times = { headersTimeout: RESPONSE_MS, bodyTimeout: RESPONSE_MS, keepAliveTimeout: RESPONSE_MS };
-    this.clients = Array.from({ length: sockets }, () => new Client(origin, { pipelining, ...times }));
+    this.clients = Array.from({ length: sockets }, (_, i) =>
+      newClient(new URL(servers[i % servers.length].url), pipelining),
+    );
   }
 
   /** Checks that the server is reachable. The other connections open on first use. */
   async open(): Promise<void> {
-    const { body } = await this.clients[0].request({ method: 'GET', path: '/readyz' });
+    const { body } = await this.clients[0].request({ method: 'GET', path: `${this.routes[0].base}/readyz` });
     await body.dump();
   }
 
   send(call: Call): void {
     const { method, path, body, token } = requestOf(call);
-    const headers: string[] = [];
+    const route = this.routes[call.socket % this.routes.length];
+    const headers = [...route.headers];
     if (body !== undefined) headers.push('content-type', 'application/json');
     if (token !== undefined) headers.push('holdfast-lock-token', token);
-    if (this.authorization !== undefined) headers.push('authorization', this.authorization);
-    const options = { method, path, headers, body: body ?? null, idempotent: true, blocking: false };
+    const options = {
+      method,
+      path: route.base + path,
+      headers,
+      body: body ?? null,
+      idempotent: true,
+      blocking: false,
+    };
     this.clients[call.socket].dispatch(options, new ResponseHandler(call, this.onResponse));
   }
 
@@ -53,6 +65,17 @@ export class HttpTransport implements Transport {
   end(): void {
     for (const client of this.clients) void client.destroy();
   }
+}
+
+function newClient(url: URL, pipelining: number): Client {
+  const times = { headersTimeout: RESPONSE_MS, bodyTimeout: RESPONSE_MS, keepAliveTimeout: RESPONSE_MS };
+  const proxy = proxyFor(url);
+  const connect: buildConnector.connector = (_, done) =>
+    void openTunnel(proxy!, url, AbortSignal.timeout(RESPONSE_MS)).then(
+      (socket) => done(null, socket),
+      (error: Error) => done(error, null),
+    );
+  return new Client(url.origin, { pipelining, ...times, ...(proxy && { connect }) });
 }
 
 class ResponseHandler implements Dispatcher.DispatchHandler {
@@ -79,7 +102,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   onResponseEnd(): void {
     const chunks = this.chunks;
     const text = chunks.length === 1 ? chunks[0].toString() : Buffer.concat(chunks).toString();
-    recordResponse(this.call, this.status, text === '' ? {} : (JSON.parse(text) as object));
+    recordResponse(this.call, this.status, fieldsOf(text));
     this.onResponse(this.call);
   }
 

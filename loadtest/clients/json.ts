@@ -15,6 +15,8 @@ interface Message {
   readonly expiresInMs?: number;
 }
 
+/** Per UTF-16 code unit. */
+const UTF8_BYTES_MAX = 3;
 const OPEN = '['.charCodeAt(0);
 const COMMA = ','.charCodeAt(0);
 const CLOSE = ']'.charCodeAt(0);
@@ -47,11 +49,10 @@ export class JsonCodec implements Codec {
   write(payload: GrowingBytes, id: number, call: Call, isSentOnce: boolean): void {
     const isFirst = payload.length === 0;
     const text = JSON.stringify({ id, ...requestOf(call), sentOnce: isSentOnce || undefined });
-    payload.ensure(text.length + 2);
+    payload.ensure(UTF8_BYTES_MAX * text.length + 2);
     payload.bytes[payload.length++] = isFirst ? OPEN : COMMA;
-    // The request is ASCII: the driver generates the names or reads fixed-length names from a file.
     const bytes = Buffer.from(payload.bytes.buffer);
-    payload.length += bytes.write(text, payload.length, 'latin1');
+    payload.length += bytes.write(text, payload.length);
   }
 
   finish(payload: GrowingBytes): void {

@@ -13,7 +13,7 @@
  * detect two clients that both believe they hold a lock.
  */
 import { Clock, type EngineHooks } from '../schedule/clock.ts';
-import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS } from '../schedule/drain.ts';
+import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS, setupError } from '../schedule/drain.ts';
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { Kind, Mode } from '../../src/platform/op.ts';
 import { FINAL_STATUS_MIN, RESPONSE_HEAD_BYTES } from '../../src/protocol/binary/response.ts';
@@ -35,6 +35,7 @@ const CACHED = 5;
 const EXPECTED = Uint16Array.from([0, 201, 200, 204, 200, 200, 0, 0]);
 const LABELS: readonly string[] = ['', 'acquire', 'renew', 'release', 'get', 'cached'];
 const NOT_HELD_STATUS = 410;
+const LIMITED_STATUS = 429;
 /** The offsets of the mode and of the number of holders in the response to a get. */
 const MODE_AT = RESPONSE_HEAD_BYTES + 1;
 const HOLDERS_AT = RESPONSE_HEAD_BYTES + 16;
@@ -74,7 +75,7 @@ export class FramesEngine {
   private readonly pending: Int32Array;
   private readonly intendedAt: Float64Array;
   private readonly scheduledAt: Float64Array;
-  /** How many acquires of the current cycle were rejected as overloaded, and so had no effect. */
+  /** How many acquires of the current cycle were rejected by overload, a rate limit or a quota, and so had no effect. */
   private readonly rejected: Int32Array;
   /** 1 if a release of the frame in flight got a server error, so the lock may still be held. */
   private readonly unreleased: Uint8Array;
@@ -84,7 +85,7 @@ export class FramesEngine {
   private readonly doubt: Uint8Array;
   /** 1 if the last acquire got 201. The driver never resends an acquire. */
   private readonly granted: Uint8Array;
-  /** 1 if the acquire was rejected as overloaded. Like a client, the driver then skips the rest of the cycle. */
+  /** 1 if the acquire was rejected in that way. Like a client, the driver then skips the rest of the cycle. */
   private readonly shed: Uint8Array;
 
   /** By part. */
@@ -94,8 +95,10 @@ export class FramesEngine {
   private nextPart = 0;
   private claims = 0;
   private open = 0;
-  /** Setup or teardown is in progress, during which a lost connection ends the run. */
+  /** Setup or teardown is in progress. */
   private quiet = false;
+  /** Why the setup could not acquire all its locks. */
+  private setupFailure: string | undefined;
   private onDone: (block: number, now: number) => void = () => {};
   /** Overloaded acquires among the consecutive responses of one block. */
   private unrecordedRejections = 0;
@@ -144,12 +147,14 @@ export class FramesEngine {
     for (const [i, part] of this.parts.entries()) {
       for (const step of part.before) await this.everyBlock(i, step, SETUP_PATIENCE_SECONDS);
     }
-    await this.measure(await hooks.ready());
+    const { setupFailure } = this;
+    if (setupFailure === undefined) await this.measure(await hooks.ready());
     await drain(this.settings.drainSeconds, (now) => this.finish(now));
     for (const [i, part] of this.parts.entries()) {
       for (const step of part.after) await this.everyBlock(i, step, this.settings.drainSeconds);
     }
     this.sockets.end();
+    if (setupFailure !== undefined) throw setupError(setupFailure);
     return this.recorder.result(this.open, this.safety());
   }
 
@@ -200,6 +205,9 @@ export class FramesEngine {
   private send(block: number, step: number, intendedAt: number): void {
     if (step === Kind.acquire) this.freshTokens(block);
     if (step === Kind.acquire || step === RECOVER || this.position[block] === 0) this.rejected[block] = 0;
+    // Releases that find no claim would count towards a rate limit, and delay those that matter.
+    if ((step === RECOVER || this.quiet) && this.shedIn(block) < this.ops)
+      this.rejected[block] = this.shedIn(block);
     const count = this.opsOf(block);
     this.step[block] = step;
     this.pending[block] = count;
@@ -222,6 +230,10 @@ export class FramesEngine {
   /** The number of ops in the block's next step. */
   private opsOf(block: number): number {
     return this.ops - this.rejected[block];
+  }
+
+  private shedIn(block: number): number {
+    return this.shed.subarray(block * this.ops, (block + 1) * this.ops).reduce((sum, one) => sum + one, 0);
   }
 
   private freshTokens(block: number): void {
@@ -304,7 +316,9 @@ export class FramesEngine {
     status: number,
   ): boolean {
     const step = this.step[block];
-    if (status >= 500 && (step === Kind.release || step === RECOVER)) this.unreleased[block] = 1;
+    const isLimited = status === LIMITED_STATUS;
+    if ((status >= 500 || isLimited) && (step === Kind.release || step === RECOVER))
+      this.unreleased[block] = 1;
     if (step === RECOVER) return false;
     if (step === Kind.acquire) this.doubt[id] = 1;
     if (status === NOT_HELD_STATUS && this.doubt[id] === 1) return false;
@@ -313,6 +327,11 @@ export class FramesEngine {
       this.unrecordedRejections++;
       this.shed[id] = 1;
     } else this.recorder.failed(code, this.intendedAt[block], now, 1, this.scheduledAt[block]);
+    if (step === Kind.acquire && isLimited) {
+      this.rejected[block]++;
+      this.shed[id] = 1;
+      if (this.quiet) this.setupFailure = code;
+    }
     return false;
   }
 
@@ -408,8 +427,11 @@ export class FramesEngine {
     const last = first + this.blocksEach;
     const kind = kindOf(step.call as FrameKind);
     let next = first;
+    const isSkipped = (block: number): boolean =>
+      this.pending[block] + this.unreleased[block] > 0 ||
+      (kind === Kind.release && this.shedIn(block) === this.ops);
     this.onDone = () => {
-      while (next < last && this.pending[next] + this.unreleased[next] > 0) next++;
+      while (next < last && isSkipped(next)) next++;
       if (next === last) return;
       this.scheduledAt[next] = 0;
       this.send(next++, kind, 0);
@@ -429,7 +451,7 @@ export class FramesEngine {
   }
 
   private cut(socket: number): void {
-    if (this.quiet) throw new Error('a connection was lost during setup or teardown');
+    if (this.quiet) this.setupFailure = 'a connection was lost';
     for (let block = socket; block < this.blocks; block += this.sockets.count) {
       const lost = this.pending[block];
       if (lost === 0) continue;

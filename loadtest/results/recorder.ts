@@ -6,7 +6,7 @@
  * of the warm-up gets credit for neither those acquires nor their releases.
  */
 import type { Histogram } from 'hdr-histogram-js';
-import { latencyOf, microseconds, newHistogram, type Latency } from './latency.ts';
+import { latencyOf, microseconds, millisecondsAt, newHistogram, type Latency } from './latency.ts';
 import type { LoadResult, Protocol, Safety } from './result.ts';
 import { mergeSeconds, RunningSecond, secondsEach, type Second } from './timeline.ts';
 
@@ -17,6 +17,7 @@ export interface Recorded {
   readonly seconds: number;
   readonly sockets: number;
   readonly opsPerFrame: number;
+  readonly isSpinning?: boolean;
   /** The labels by which latencies are grouped, indexed by the engine's label number; '' is unused. */
   readonly labels: readonly string[];
   /**
@@ -33,6 +34,8 @@ export class Recorder {
   private readonly handOff = newHistogram();
   private readonly totalFailures = newHistogram();
   private readonly lag = newHistogram();
+  private readonly lagOfSecond = newHistogram(2);
+  private loopUse = performance.eventLoopUtilization();
   private readonly errors = new Map<string, number>();
   private readonly rejections = new Map<string, number>();
   private readonly second = new RunningSecond();
@@ -69,6 +72,7 @@ export class Recorder {
     this.from = fromMs;
     this.to = toMs;
     this.isRunning = true;
+    this.loopUse = performance.eventLoopUtilization();
     const secondsBefore = Math.ceil((fromMs - startMs) / 1000 - 1e-6);
     this.secondEnd = fromMs - (secondsBefore - 1) * 1000;
   }
@@ -89,12 +93,16 @@ export class Recorder {
       const end = this.secondEnd;
       this.secondEnd = end < this.to ? Math.min(end + 1000, this.to) : Infinity;
       if (end >= this.to) this.cpu = process.cpuUsage(this.cpuAtStart);
-      this.keep(this.second.end(Math.round(end - this.from) / 1000), end >= this.to);
+      this.keep(
+        { ...this.second.end(Math.round(end - this.from) / 1000), ...this.takeOwnLoad() },
+        end >= this.to,
+      );
     }
   }
 
   /** Records the driver's own delay in sending an op that was due at `dueAt`. */
   lagged(dueAt: number, now: number): void {
+    this.lagOfSecond.recordValueWithCount(microseconds(now - dueAt), 1);
     if (dueAt >= this.from) this.lag.recordValueWithCount(microseconds(now - dueAt), 1);
   }
 
@@ -198,6 +206,14 @@ export class Recorder {
     if (!this.isMeasured(scheduledAt)) return;
     this.totalResponses += ops;
     this.byLabel[label]!.recordValueWithCount(us, ops);
+  }
+
+  private takeOwnLoad(): Pick<Second, 'lagMs' | 'busy'> {
+    const lagMs = millisecondsAt(this.lagOfSecond, 95);
+    const { utilization } = performance.eventLoopUtilization(this.loopUse);
+    this.lagOfSecond.reset();
+    this.loopUse = performance.eventLoopUtilization();
+    return { lagMs, busy: this.what.isSpinning ? 0 : utilization || 0 };
   }
 
   private unmeasuredErrors(open: number): number {

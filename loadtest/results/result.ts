@@ -22,6 +22,34 @@ export interface Safety {
   readonly examples: readonly string[];
 }
 
+/** The delays that a request typically met in one process. */
+export interface ProcessDelays {
+  readonly id: string;
+  readonly isGateway: boolean;
+  /** Event loop delays. */
+  readonly mainMs: number;
+  readonly workerMs: number;
+  /** The round trip of a commit to its slowest shard. */
+  readonly commitMs: number;
+  readonly shard: string;
+  /** The P95 from reading a request to writing its response, of ops that never wait for a lock. */
+  readonly responseMs: number;
+  /** The requests that it rejected with `overloaded`, by reason. */
+  readonly overloaded: Readonly<Record<string, number>>;
+}
+
+export interface ServerMetrics {
+  readonly processes: readonly ProcessDelays[];
+  /** Why the metrics of a process could not be read. */
+  readonly failure?: string | undefined;
+}
+
+/** The limits that an operator sets for a caller, by their error codes. */
+export const CALLER_LIMITS: ReadonlyMap<string, string> = new Map([
+  ['rate_limited', 'the rate limit'],
+  ['quota_exceeded', 'a quota'],
+]);
+
 export interface LoadResult {
   readonly workload: string;
   readonly protocol: Protocol;
@@ -62,10 +90,18 @@ export interface LoadResult {
   /** For the step profile: the result of each step, and the highest sustained rate (0 if none). */
   readonly steps?: readonly StepFound[];
   readonly knee?: number;
+  /** What the servers' metrics showed during the load, or during its last step. */
+  readonly servers?: ServerMetrics;
   readonly cpuSeconds: number;
   /** The measured time, in ms since 1970. */
   readonly fromWallMs: number;
   readonly toWallMs: number;
+}
+
+/** The driver that wrote a result, which was one `of` so many that shared the rate. */
+export interface Driver {
+  readonly id: string;
+  readonly of: number;
 }
 
 const EXAMPLES_MAX = 10;
@@ -99,10 +135,17 @@ export function mergeResults(results: readonly LoadResult[]): LoadResult {
     failures: mergeLatencies(results.map((r) => r.failures)),
     sendLag: mergeLatencies(results.map((r) => r.sendLag)),
     timeline: mergeTimelines(results.map((r) => r.timeline)),
+    ...(first.servers && { servers: mergeMetrics(results.flatMap((r) => r.servers ?? [])) }),
     cpuSeconds: sum((r) => r.cpuSeconds),
     fromWallMs: Math.min(...results.map((r) => r.fromWallMs)),
     toWallMs: Math.max(...results.map((r) => r.toWallMs)),
   };
+}
+
+/** Drivers behind a balancer may each have seen other processes. */
+function mergeMetrics(all: readonly ServerMetrics[]): ServerMetrics {
+  const byId = new Map(all.flatMap(({ processes }) => processes).map((one) => [one.id, one]));
+  return { processes: [...byId.values()], failure: all.find(({ failure }) => failure)?.failure };
 }
 
 export function mergeSafety(parts: readonly Safety[]): Safety {
@@ -113,9 +156,14 @@ export function mergeSafety(parts: readonly Safety[]): Safety {
   };
 }
 
-/** The rate of ops that should have succeeded: those offered, without the expected rejections. */
-export function achievableOf({ offered, refusals, seconds }: LoadResult): number {
-  return Object.values(refusals).reduce((rate, count) => rate - count / seconds, offered);
+/**
+ * The rate of ops that should have succeeded: those offered, without the expected rejections. An acquire that failed
+ * or was never sent has no release, so errors lower the offered rate. The requested `rate` counts then.
+ */
+export function achievableOf(result: LoadResult, rate: number): number {
+  const rejected = Object.values(result.refusals).reduce((sum, count) => sum + count, 0);
+  if (rejected > 0) return result.offered - rejected / result.seconds;
+  return measuredErrorsOf(result) > 0 ? Math.max(rate, result.offered) : result.offered;
 }
 
 /** The number of ops that failed, were lost or got no response. */

@@ -1,5 +1,4 @@
 /** The text that a load run prints at its end. */
-import type { Knee } from '../schedule/knee.ts';
 import { errorsOf, hasErrorsBesidesOverload, isSafe, type LoadResult } from './result.ts';
 
 const ms = (value: number): string => value.toFixed(2);
@@ -61,7 +60,7 @@ function byOp({ byOp }: LoadResult): string[] {
   );
 }
 
-export function kneeOf({ found, rate }: Knee): string {
+export function kneeOf({ steps: found = [], knee: rate = 0 }: LoadResult): string {
   const rows = found.map((step) =>
     [
       step.held ? ' ' : 'x',

@@ -29,6 +29,10 @@ export interface Second {
   readonly p95Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
+  /** The P95 of the driver's own delay in sending. Of several processes, the slowest counts. */
+  readonly lagMs?: number;
+  /** The share of the time in which the driver's event loop was busy, likewise. It is 0 with `--spin`. */
+  readonly busy?: number;
   /** An HdrHistogram with two digits, compressed, in base64. It is used to merge seconds. */
   readonly histogram: string;
 }
@@ -84,7 +88,8 @@ export function mergeSeconds(parts: readonly Second[], atSeconds: number): Secon
     rejected: sum('rejected'),
     errors: sum('errors'),
   };
-  return secondOf(atSeconds, counts, all);
+  const most = (of: 'lagMs' | 'busy'): number => Math.max(...parts.map((part) => part[of] ?? 0));
+  return { ...secondOf(atSeconds, counts, all), lagMs: most('lagMs'), busy: most('busy') };
 }
 
 /** Merges the timelines of concurrent processes, second by second. */

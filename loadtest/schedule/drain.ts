@@ -1,5 +1,6 @@
 /** The end of a run, in which the driver waits for responses and releases its locks. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { CALLER_LIMITS } from '../results/result.ts';
 
 const TURN_MS = 5;
 /** The pause before a release whose outcome is unknown is sent again. */
@@ -20,4 +21,9 @@ export async function drain(patienceSeconds: number, turn: (now: number) => numb
     if (left === 0 || now - leastAt >= patienceSeconds * 1000) return;
     await pause(TURN_MS);
   }
+}
+
+export function setupError(code: string): Error {
+  const cause = CALLER_LIMITS.get(code);
+  return new Error(`the workload's setup failed: ${cause === undefined ? code : `${code} (${cause})`}`);
 }

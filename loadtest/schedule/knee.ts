@@ -50,7 +50,7 @@ export class Knee {
   /** Adds the next second of the measured time, merged over all processes. Returns whether to continue. */
   see(second: Second): boolean {
     const stretch = this.stretches[this.found.length];
-    if (stretch === undefined) return false;
+    if (stretch === undefined || this.found.at(-1)?.held === false) return false;
     const skipped = this.beganAt + 1;
     if (second.atSeconds > skipped + 1e-6) this.seconds.push(second);
     if (second.atSeconds < this.beganAt + stretch.seconds - 1e-6) return true;

@@ -15,6 +15,10 @@ export function secondsOf(stretches: readonly Stretch[]): number {
   return stretches.reduce((sum, { seconds }) => sum + seconds, 0);
 }
 
+export function scaled(stretches: readonly Stretch[], factor: number): Stretch[] {
+  return stretches.map(({ seconds, from, to }) => ({ seconds, from: from * factor, to: to * factor }));
+}
+
 /** Ops that are due in the first `seconds`. */
 export function opsUntil(stretches: readonly Stretch[], seconds: number): number {
   let ops = 0;

@@ -1,4 +1,4 @@
-/** Reads loadtest/slo.yaml: the profiles and their targets. docs/reference/slo.md describes the file. */
+/** Reads loadtest/slo.yaml: the profiles and their targets. docs/reference/load.md describes the file. */
 import { z } from 'zod';
 import { ConfigError } from '../../src/platform/config/error.ts';
 import { oneOf, strict } from '../../src/platform/config/schema.ts';

@@ -1,5 +1,5 @@
 /** The CPU usage of the runs, and whether it explains a missed target. */
-import { achievableOf, measuredErrorsOf } from '../results/result.ts';
+import { achievableOf } from '../results/result.ts';
 import type { CeilingMeasurement, Measurement } from './records.ts';
 import { median, sum } from '../results/statistics.ts';
 import { coresByPart } from '../cpu.ts';
@@ -38,11 +38,8 @@ export function saturationOf(
     sum(Object.values(coresOf(run))) + (run.cpu['kafka']?.total ?? 0);
   const used = median(runs.map(usedBy));
   if (!(used > SATURATED * available)) return undefined;
-  const atFullRate = runs.map((run) => {
-    const { offered, achieved } = run.result;
-    // A failed acquire is not followed by a release, so errors lower the offered rate too.
-    const wanted = measuredErrorsOf(run.result) > 0 ? Math.max(rate, offered) : achievableOf(run.result);
-    return usedBy(run) * Math.max(1, wanted / Math.max(1, achieved));
-  });
+  const atFullRate = runs.map(
+    (run) => usedBy(run) * Math.max(1, achievableOf(run.result, rate) / Math.max(1, run.result.achieved)),
+  );
   return { available, used, needed: Math.ceil(median(atFullRate) / SATURATED) };
 }

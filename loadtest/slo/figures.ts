@@ -65,11 +65,15 @@ export function profileFigures(found: ProfileRuns, cores: number): Chart[] {
       svg: latency(found, middle),
       caption: `Responses received in each second${shown}.`,
     },
-    {
-      name: `figures/${name}-cpu`,
-      svg: processors(`CPU time by process: ${name}`, rowsOfCpu(found), cores),
-      caption: `${of === '' ? '' : `Medians${of}. `}"Worker" is Holdfast's busiest thread other than the main thread.`,
-    },
+    ...(middle.footprint === undefined
+      ? []
+      : [
+          {
+            name: `figures/${name}-cpu`,
+            svg: processors(`CPU time by process: ${name}`, rowsOfCpu(found), cores),
+            caption: `${of === '' ? '' : `Medians${of}. `}"Worker" is Holdfast's busiest thread other than the main thread.`,
+          },
+        ]),
   ];
 }
 
@@ -82,12 +86,11 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
     points: medianPercentiles(runs.filter(isMeasured).map(({ result }) => result.latency)),
   }));
   const rows = measured.map((found) => ({ ...rowsOfCpu(found)[0], name: found.profile.name }));
-  return [
+  const latencies = [
     {
       name: 'figures/percentiles',
       svg: percentileChart({ title: 'Latency by percentile', y: { label: 'latency, ms' }, series }),
-      caption:
-        'From the intended send time, everything on one machine; each point is the median of the runs.',
+      caption: 'From the intended send time; each point is the median of the runs.',
     },
     {
       name: 'figures/p95',
@@ -98,6 +101,10 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
       }),
       caption: 'Medians of the runs, from the intended send time.',
     },
+  ];
+  if (!measured.some(({ runs }) => runs.find(isMeasured)?.footprint)) return latencies;
+  return [
+    ...latencies,
     {
       name: 'figures/cpu',
       svg: processors('CPU time by process', rows, cores),
@@ -283,7 +290,7 @@ function footprint(profiles: readonly ProfileRuns[]): string {
   const line = (name: string, of: keyof Footprint): Series => ({
     name,
     points: inOrder.flatMap(({ footprint }, i): [number, number][] => {
-      const bytes = footprint[of];
+      const bytes = footprint?.[of];
       return bytes === undefined ? [] : [[i + 1, bytes / 2 ** 20]];
     }),
     dots: inOrder.length < 50,

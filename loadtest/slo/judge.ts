@@ -14,6 +14,7 @@ import type { TargetName, Targets } from './config.ts';
 import { saturationOf, type Saturation } from './cores.ts';
 import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
 import { median, sum } from '../results/statistics.ts';
+import { diagnose, type Diagnosis } from '../diagnosis/limit.ts';
 
 /** Medians over the runs of a profile or of its ceiling. */
 export interface Figures {
@@ -53,14 +54,22 @@ export interface Verdict {
   readonly saturation?: Saturation;
   /** The median share of steal time. Set if a target was missed while it was notable. */
   readonly steal?: number;
+  /** Set if a running cluster missed a target. */
+  readonly diagnosis?: Diagnosis;
+  /** The driver was the limit, so the miss says nothing about the servers. */
+  readonly inconclusive?: true;
+  /** Why the profile did not run. It is not met. */
+  readonly skipped?: string;
 }
 
 const NOTABLE_STEAL = 0.03;
 
 /** @param cores the cores that were available to the servers and the load */
-export function judge({ profile, runs, ceilings }: ProfileRuns, cores = Infinity): Verdict {
+export function judge({ profile, runs, ceilings, skipped }: ProfileRuns, cores = Infinity): Verdict {
   const measured = runs.filter(isMeasured);
-  const figures = figuresOf(measured.map(({ result }) => result));
+  const figures = figuresOf(
+    measured.map(({ result }) => ({ ...result, offered: dueOf(result, profile.rate) })),
+  );
   const ceiling = figuresOf(ceilings.filter(isMeasured).map(({ result }) => result));
   const died = [
     ...runs.flatMap((run) => (isMeasured(run) ? [] : [`run ${run.run}: ${run.failure}`])),
@@ -70,11 +79,14 @@ export function judge({ profile, runs, ceilings }: ProfileRuns, cores = Infinity
   const all = sum(measured.map(({ result }) => result.offered * result.seconds));
   const errorRate = errors / Math.max(1, all);
   const unsafe = sum(measured.map(({ result }) => result.safety.twoHolders + result.safety.fallingFences));
-  const checks = checksOf(profile.targets, measuredBy(measured, figures, ceiling, errorRate));
+  const checks = skipped
+    ? []
+    : checksOf(profile.targets, measuredBy(measured, profile.rate, figures, ceiling, errorRate));
   const areAllMet = checks.every((check) => check.met);
   const saturation = areAllMet ? undefined : saturationOf(measured, profile.rate, cores);
   const steal = median(measured.map((run) => run.steal ?? 0));
   const isSound = runs.length > 0 && died.length === 0 && unsafe === 0;
+  const diagnosis = diagnosisOf(measured, checks);
   return {
     profile: profile.name,
     figures,
@@ -89,7 +101,26 @@ export function judge({ profile, runs, ceilings }: ProfileRuns, cores = Infinity
     worked: isSound && measured.every(({ result }) => errorsOf(result) === result.unsent),
     ...(saturation && { saturation }),
     ...(!areAllMet && steal >= NOTABLE_STEAL && { steal }),
+    ...(diagnosis && { diagnosis }),
+    ...(isSound && diagnosis?.limit === 'driver' && { inconclusive: true }),
+    ...(skipped && { skipped }),
   };
+}
+
+/** The offered rate, with the ops that did not follow because an earlier one failed. */
+export function dueOf(result: LoadResult, rate: number): number {
+  return Math.max(result.offered, achievableOf(result, rate));
+}
+
+/** Servers that share their machine with the load get no diagnosis, because `saturationOf` sees all its cores. */
+function diagnosisOf(runs: readonly Measurement[], checks: readonly Check[]): Diagnosis | undefined {
+  const missed = checks.filter(({ met }) => !met);
+  if (missed.length === 0) return undefined;
+  const run = missed.some(({ target }) => target === 'errorRate')
+    ? runs.toSorted((a, b) => measuredErrorsOf(a.result) - measuredErrorsOf(b.result)).at(-1)
+    : middleRun(runs);
+  const objectiveMs = checks.find(({ target }) => target === 'p95Ms')?.bound;
+  return run === undefined || run.footprint !== undefined ? undefined : diagnose(run.result, objectiveMs);
 }
 
 /** The run with the median P95, which represents the profile in plots over time. */
@@ -106,6 +137,7 @@ type Measured = Readonly<Record<TargetName, number | undefined>>;
 
 function measuredBy(
   runs: readonly Measurement[],
+  rate: number,
   figures: Figures | undefined,
   ceiling: Figures | undefined,
   errorRate: number,
@@ -113,7 +145,7 @@ function measuredBy(
   const handOffs = runs.map(({ result }) => result.handOff).filter(({ count }) => count > 0);
   const lags = runs.flatMap(({ auditLagMs }) => auditLagMs ?? []);
   return {
-    achieved: median(runs.map(({ result }) => result.achieved / achievableOf(result))),
+    achieved: median(runs.map(({ result }) => result.achieved / achievableOf(result, rate))),
     errorRate: runs.length === 0 ? undefined : errorRate,
     p50Ms: figures?.p50Ms,
     p95Ms: figures?.p95Ms,
@@ -138,7 +170,7 @@ function cachedReadsOf(
     return cached.length === 0 ? [] : [{ cached: mergeLatencies(cached).p50Ms, strong: strong?.p50Ms }];
   });
   const both = reads.flatMap(({ cached, strong }) => (strong === undefined ? [] : [strong / cached]));
-  const hits = runs.flatMap(({ counters }) => counters.cacheHits ?? []);
+  const hits = runs.flatMap(({ counters }) => counters?.cacheHits ?? []);
   return {
     cachedP50Ms: median(reads.map(({ cached }) => cached)),
     strongOverCached: median(both),

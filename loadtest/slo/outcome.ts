@@ -4,6 +4,7 @@ import { ConfigError } from '../../src/platform/config/error.ts';
 import type { Members } from './members.ts';
 import { judge, type Verdict } from './judge.ts';
 import type { ProfileRuns } from './records.ts';
+import type { Driver } from '../results/result.ts';
 
 export const FORMAT = 'holdfast-slo-1';
 
@@ -27,6 +28,11 @@ export interface Outcome {
   readonly members?: Members;
   /** The cores that were available to the servers and the load. */
   readonly cores?: number;
+  /** The addresses of the running cluster that was measured. Absent if the gate started its own servers. */
+  readonly target?: string;
+  /** A result of such a cluster names its driver, or else how many `drivers` it was merged from. */
+  readonly driver?: Driver;
+  readonly drivers?: number;
   /** A signal stopped the gate before it finished. */
   readonly isInterrupted: boolean;
   /** The requested number of runs per profile. */
@@ -46,7 +52,7 @@ export function outcomeOf(circumstances: Circumstances): Outcome {
   const passed =
     !circumstances.isInterrupted &&
     verdicts.every((verdict) => (circumstances.isQuick ? verdict.worked : verdict.met));
-  return { format: FORMAT, passed, verdicts, ...circumstances };
+  return { format: FORMAT, ...circumstances, passed, verdicts };
 }
 
 /** @throws ConfigError if the file is not a slo.json */

@@ -40,8 +40,9 @@ export interface Measurement extends RunOf {
   readonly failure?: undefined;
   readonly result: LoadResult;
   readonly cpu: Readonly<Record<string, ProcessCpu>>;
-  readonly footprint: Footprint;
-  readonly counters: Counters;
+  /** A run on somebody else's servers has neither, and its `cpu` is empty. */
+  readonly footprint?: Footprint;
+  readonly counters?: Counters;
   /** How far the audit trail was behind at the end; undefined without one. */
   readonly auditLagMs?: number;
 }
@@ -63,6 +64,8 @@ export interface CeilingMeasurement extends RunOf {
 /** All runs of a profile. */
 export interface ProfileRuns {
   readonly profile: Profile;
+  /** Why the profile could not run. */
+  readonly skipped?: string | undefined;
   readonly runs: readonly (Measurement | Failure)[];
   readonly ceilings: readonly (CeilingMeasurement | Failure)[];
 }

@@ -1,15 +1,16 @@
 /** Writes slo.json, slo.html and one SVG file per chart. */
-import { rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Cell, details, pairs } from '../report/page.ts';
 import type { Latency } from '../results/latency.ts';
 import { mebibytes, whole } from '../report/text.ts';
 import { overviewFigures, profileFigures } from './figures.ts';
 import { membersText } from './members.ts';
-import type { Verdict } from './judge.ts';
+import { dueOf, type Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { type Counters, isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
 import {
+  failureText,
   HEAD,
   missedText,
   ms,
@@ -31,33 +32,47 @@ const TIMES = { p50Ms: 'P50 ms', p95Ms: 'P95 ms', p99Ms: 'P99 ms', p999Ms: 'P99.
 export function writeSloReport(outcome: Outcome, out: string): string {
   const { profiles, machine, isQuick } = outcome;
   const cores = outcome.cores ?? Number(new Map(machine).get('cores'));
-  rmSync(join(out, 'figures'), { recursive: true, force: true });
+  removeCharts(join(out, 'figures'));
   const title = isQuick ? 'Holdfast: smoke test of the SLO gate' : 'Holdfast: service levels';
   const sections: Section[] = [
     { heading: 'Verdicts', tables: verdictTables(outcome), charts: overviewFigures(profiles, cores) },
     ...profiles.map((found, i) => profileSection(found, outcome.verdicts[i], isQuick, cores)),
-    { heading: 'Disk, memory and pauses', tables: [resources(outcome)] },
+    outcome.target === undefined
+      ? { heading: 'Disk, memory and pauses', tables: [resources(outcome)] }
+      : { heading: 'Delays in the servers', tables: [delays(outcome)] },
     { heading: 'Versions and settings', html: [settings(outcome)] },
   ];
   const intro = `${setupText(outcome)}\n\n${introOf(outcome)}`;
   return writeReport(out, 'slo', { title, intro, sections, machine }, outcome);
 }
 
-function introOf({ isQuick, isInterrupted, passed, verdicts, runs, startedAt }: Outcome): string {
+/** The folder may also have files of the user. */
+function removeCharts(folder: string): void {
+  for (const name of existsSync(folder) ? readdirSync(folder) : [])
+    if (/(^|-)(percentiles|histogram|throughput|latency|cpu|p95|footprint)\.svg$/.test(name))
+      rmSync(join(folder, name));
+}
+
+function introOf(outcome: Outcome): string {
+  const { isQuick, isInterrupted, passed, verdicts, runs, startedAt, target } = outcome;
+  const where =
+    target === undefined
+      ? 'etcd (with fsync), Holdfast and the load all ran on this one machine.'
+      : 'The machine at the end of this page sent load; the servers may be elsewhere.';
   const met = verdicts.filter((verdict) => verdict.met).length;
   const summary = passed
     ? `All ${verdicts.length} profiles met their targets.`
     : `${met} of ${verdicts.length} profiles met their targets.`;
   const quick =
     'This is a smoke test (--quick): rates and durations are far below those of the profiles, so ' +
-    `nothing here is a measurement. No target was judged. ${passed ? 'Everything works.' : 'SOMETHING IS BROKEN.'}`;
+    `nothing here is a measurement. No target was judged. ${passed ? 'Everything works.' : `${failureText(outcome)}.`}`;
   const repeated = runs === 1 ? 'Each profile ran once.' : `Figures are medians of ${runs} interleaved runs.`;
   return [
     isQuick ? quick : summary,
     ...(isInterrupted
       ? ['The gate was interrupted, so some runs are missing and the result counts as failed.']
       : []),
-    `${repeated} etcd (with fsync), Holdfast and the load all ran on this one machine. ` +
+    `${repeated} ${where} ` +
       'Latency counts from the time at which an op was meant to be sent (open model): a stall delays every op ' +
       `that was due during it. Started ${timeText(startedAt)}.`,
   ].join('\n\n');
@@ -91,7 +106,8 @@ function verdictCell(verdict: Verdict, isQuick: boolean): Cell {
 }
 
 function profileSection(found: ProfileRuns, verdict: Verdict, isQuick: boolean, cores: number): Section {
-  const { profile, runs } = found;
+  const { profile, runs, skipped } = found;
+  if (skipped) return { heading: `${profile.name}: skipped`, about: `It was skipped, because ${skipped}.` };
   const checks = verdict.checks.map(({ target, bound, measured, met }): Cell[] => [
     targetName(target),
     valueText(target, measured),
@@ -114,12 +130,16 @@ function profileSection(found: ProfileRuns, verdict: Verdict, isQuick: boolean, 
   };
 }
 
-function everyRun({ runs, ceilings }: ProfileRuns): Table {
+function everyRun({ profile, runs, ceilings }: ProfileRuns): Table {
   const row = (name: string, run: ProfileRuns['runs' | 'ceilings'][number]): Cell[] => {
     const start = [`${name}, run ${run.run}`, timeText(run.startedAt)];
     if (!isMeasured(run)) return [...start, { text: `died: ${run.failure}`, tone: 'bad' }];
-    const { offered, achieved, latency } = run.result;
-    const commits = 'counters' in run ? run.counters.commitsPerSecond : run.result.commitsPerSecond;
+    const { result } = run;
+    const { achieved, latency } = result;
+    const [offered, commits = NaN] =
+      'commitsPerSecond' in result
+        ? [result.offered, result.commitsPerSecond]
+        : [dueOf(result, profile.rate), (run as Measurement).counters?.commitsPerSecond];
     return [...start, whole(offered), percent(achieved / offered), ...timesOf([latency]), whole(commits)];
   };
   return [
@@ -185,8 +205,8 @@ function resources({ profiles }: Outcome): Table {
     const measured = runs.filter(isMeasured);
     if (measured.length === 0) return [profile.name];
     const most = (of: keyof Footprint): string =>
-      mebibytes(Math.max(...measured.map(({ footprint }) => footprint[of] ?? 0)));
-    const all = (of: keyof Counters): number[] => measured.map(({ counters }) => counters[of] ?? 0);
+      mebibytes(Math.max(...measured.map(({ footprint }) => footprint?.[of] ?? 0)));
+    const all = (of: keyof Counters): number[] => measured.map(({ counters }) => counters?.[of] ?? 0);
     return [
       ...[
         profile.name,
@@ -209,12 +229,39 @@ function resources({ profiles }: Outcome): Table {
   return [head, ...rows];
 }
 
-function settings({ config, runs, nodeArgs, versions, startedAt, endedAt, members = 1 }: Outcome): string {
-  return pairs([
-    ['Holdfast', `${versions.holdfast}, commit ${versions.commit}`],
+function delays({ profiles }: Outcome): Table {
+  const rows = profiles.flatMap(({ profile, runs }) =>
+    runs.filter(isMeasured).flatMap(({ run, result: { servers } }): Cell[][] => {
+      if (!servers?.processes.length) return [[profile.name, run, servers?.failure ?? 'no metrics']];
+      return servers.processes.map(({ id, mainMs, workerMs, commitMs }) => [
+        profile.name,
+        run,
+        id,
+        ...[mainMs, workerMs, commitMs].map(ms),
+      ]);
+    }),
+  );
+  return [['profile', 'run', 'process', 'main thread ms', 'workers ms', 'commit ms'], ...rows];
+}
+
+function settings({
+  target,
+  config,
+  runs,
+  nodeArgs,
+  versions,
+  startedAt,
+  endedAt,
+  members = 1,
+}: Outcome): string {
+  const ownServers: [string, string][] = [
     ['etcd', `${versions.etcd}, ${membersText(members)}, fsync on`],
     ['Node', versions.node],
     ['Node.js flags', nodeArgs.length === 0 ? 'none' : nodeArgs.join(' ')],
+  ];
+  return pairs([
+    ['Holdfast', `${versions.holdfast}, commit ${versions.commit}`],
+    ...(target === undefined ? ownServers : []),
     ['profiles', config],
     ['runs per profile', runs],
     ['started', timeText(startedAt)],

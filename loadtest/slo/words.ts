@@ -5,6 +5,7 @@ import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';
 import { isLeast, type Check, type Figures, type Verdict } from './judge.ts';
 import { aligned, whole } from '../report/text.ts';
+import { diagnosisText } from '../diagnosis/limit.ts';
 
 const NAMES: Readonly<Record<TargetName, string>> = {
   achieved: 'achieved',
@@ -44,7 +45,7 @@ export function targetText({ target, bound }: Pick<Check, 'target' | 'bound'>): 
 }
 
 /** Describes each missed target with its measured value. */
-export function missedText({ checks, died, unsafe, saturation, steal }: Verdict): string[] {
+export function missedText({ checks, died, unsafe, saturation, steal, diagnosis }: Verdict): string[] {
   return [
     ...(unsafe > 0
       ? [`NOT SAFE: ${unsafe} violations (two holders, or a fencing token that did not rise)`]
@@ -53,6 +54,7 @@ export function missedText({ checks, died, unsafe, saturation, steal }: Verdict)
     ...checks
       .filter((check) => !check.met)
       .map((check) => `${targetText(check)} (${valueText(check.target, check.measured)})`),
+    ...(diagnosis === undefined ? [] : [diagnosisText(diagnosis)]),
     ...(saturation === undefined ? [] : [saturationText(saturation)]),
     ...(steal === undefined ? [] : [`the host withheld ${percent(steal)} of the CPU time (steal)`]),
   ];
@@ -62,14 +64,18 @@ function saturationText({ available, used, needed }: Saturation): string {
   return `the CPUs were saturated (${used.toFixed(2)} of ${available} cores); this load needs about ${needed} cores`;
 }
 
-/** Names the set of targets and the number of etcd members. */
-export function setupText({ isStretch, members = 1 }: Pick<Outcome, 'isStretch' | 'members'>): string {
-  return `${isStretch ? 'Stretch goals' : 'Service levels'} on ${membersText(members)}.`;
+/** Names the set of targets and what was measured. */
+export function setupText({ isStretch, members = 1, target, driver, drivers }: Outcome): string {
+  const share = driver && driver.of > 1 ? `, for the share of one of ${driver.of} drivers` : '';
+  const load = drivers === undefined ? share : `, merged from ${drivers} drivers`;
+  return `${isStretch ? 'Stretch goals' : 'Service levels'} on ${target ?? membersText(members)}${load}.`;
 }
 
-/** "met" or "MISSED"; for a quick run, "works" or "BROKEN". */
+/** "met", "MISSED", "inconclusive" or "skipped"; for a quick run, "works" or "BROKEN". */
 export function verdictText(verdict: Verdict, isQuick: boolean): string {
+  if (verdict.skipped) return 'skipped';
   if (isQuick) return verdict.worked ? 'works' : 'BROKEN';
+  if (verdict.inconclusive) return 'inconclusive';
   return verdict.met ? 'met' : 'MISSED';
 }
 
@@ -89,6 +95,9 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
   );
   return [
     aligned([HEAD, ...lines]),
+    ...verdicts.flatMap(({ profile, skipped }) =>
+      skipped ? `\n${profile} was skipped, because ${skipped}.` : [],
+    ),
     ...(missed.length === 0
       ? []
       : ['', isQuick ? 'Missed, but not judged in a quick run:' : 'Missed:', ...missed.map((m) => `  ${m}`)]),
@@ -145,4 +154,29 @@ export function timeText(iso: string): string {
 export function percent(part: number): string {
   const value = part * 100;
   return `${value > 0 && value < 0.01 ? value.toPrecision(1) : Number(value.toFixed(2))} %`;
+}
+
+export function summaryOf(outcome: Outcome): string {
+  const { verdicts, isQuick, isInterrupted, passed } = outcome;
+  const table = tableText(verdicts, isQuick);
+  const met = verdicts.filter((verdict) => verdict.met).length;
+  const verdict = isQuick
+    ? `Smoke test only: no target was judged. ${passed ? 'It works.' : `${failureText(outcome)}.`}`
+    : `${met} of ${verdicts.length} profiles met their targets${passed ? '' : `: ${failureText(outcome)}`}.`;
+  return [
+    setupText(outcome),
+    '',
+    table,
+    '',
+    ...(isInterrupted ? ['Interrupted: some runs are missing.'] : []),
+    verdict,
+  ].join('\n');
+}
+
+/** Why the outcome has not passed. */
+export function failureText({ verdicts, isQuick, isInterrupted }: Outcome): string {
+  const words = verdicts.map((verdict) => verdictText(verdict, isQuick));
+  if (isInterrupted || words.includes('MISSED') || words.includes('BROKEN'))
+    return isQuick ? 'SOMETHING IS BROKEN' : 'FAILED';
+  return words.includes('inconclusive') ? 'INCONCLUSIVE' : 'INCOMPLETE';
 }

@@ -7,9 +7,11 @@
  * Frames that are sent before the connection is open are queued until it is.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { connect, type Socket } from 'node:net';
+import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectWithTls } from 'node:tls';
 import { BINARY, TEXT } from '../../src/protocol/masked-header.ts';
+import { openTunnel, proxyFor } from '../../src/client/transport/node/forward-proxy.ts';
+import { causeText, headersOf, rejectionText, type Server } from './target.ts';
 
 const READ_BYTES = 256 * 1024;
 /**
@@ -20,6 +22,7 @@ const CHUNK = Buffer.allocUnsafeSlow(READ_BYTES);
 const CHUNK_VIEW = viewOf(CHUNK);
 const NOTHING = Buffer.alloc(0);
 const RECONNECT_MS = 100;
+const TUNNEL_MS = 5_000;
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 
 export interface ConnectionHandlers {
@@ -27,7 +30,9 @@ export interface ConnectionHandlers {
   onResponses(view: DataView, at: number, end: number): void;
   onOpen(): void;
   /** An open connection was lost. Its pending requests will get no response. */
-  onCut(reason: string): void;
+  onCut(): void;
+  /** An attempt to connect failed, and another one follows. `status` is that of a rejected handshake. */
+  onFailure(cause: string, status?: number): void;
 }
 
 export type Subprotocol = 'holdfast.v1.bin' | 'holdfast.v1.json';
@@ -43,6 +48,7 @@ export class Connection {
   acceptsSentOnce = false;
   private readonly offered: string;
   private readonly url: URL;
+  private readonly server: Server;
   private readonly subprotocol: Subprotocol;
   private readonly handlers: ConnectionHandlers;
   /** The start of a frame that has not been received completely. */
@@ -57,9 +63,15 @@ export class Connection {
   private accept = '';
   private readonly opcode: number;
 
-  constructor(url: URL, handlers: ConnectionHandlers, subprotocol: Subprotocol, offersSentOnce: boolean) {
+  constructor(
+    server: Server,
+    handlers: ConnectionHandlers,
+    subprotocol: Subprotocol,
+    offersSentOnce: boolean,
+  ) {
     this.offered = offersSentOnce ? `${WITH_SENT_ONCE[subprotocol]}, ${subprotocol}` : subprotocol;
-    this.url = url;
+    this.server = server;
+    this.url = new URL(`${server.url}/v1/ws`);
     this.subprotocol = subprotocol;
     this.opcode = subprotocol === 'holdfast.v1.bin' ? BINARY : TEXT;
     this.handlers = handlers;
@@ -98,34 +110,59 @@ export class Connection {
 
   private connect(): void {
     if (this.ended) return;
-    const { hostname, port } = this.url;
     const key = randomBytes(16).toString('base64');
     this.accept = createHash('sha1')
       .update(key + KEY_SUFFIX)
       .digest('base64');
     this.restEnd = 0;
-    const onread = { buffer: CHUNK, callback: (length: number) => this.read(length) };
-    const isSecure = ['wss:', 'https:'].includes(this.url.protocol);
-    const options = { host: hostname, port: Number(port || (isSecure ? 443 : 80)), onread };
-    const socket = isSecure ? connectWithTls(options as object) : connect(options);
-    // tls.connect ignores the option `noDelay`.
-    this.socket = socket.setNoDelay(true);
-    socket.on(isSecure ? 'secureConnect' : 'connect', () =>
-      socket.write(handshake(this.url, key, this.offered)),
+    const request = handshake(this.url, key, this.offered, headersOf(this.server));
+    const proxy = proxyFor(this.url);
+    if (proxy === undefined) return this.use(this.dial(), request);
+    openTunnel(proxy, this.url, AbortSignal.timeout(TUNNEL_MS)).then(
+      (socket) =>
+        this.use(
+          socket.on('data', (chunk: Buffer) => this.readCopy(chunk)),
+          request,
+        ),
+      (error: Error) => {
+        this.handlers.onFailure(causeText(error));
+        this.closed();
+      },
     );
-    socket.on('error', () => {});
-    socket.on('close', () => this.closed('the server closed the connection'));
   }
 
-  private closed(reason: string): void {
+  private dial(): Socket {
+    const { hostname, port, protocol } = this.url;
+    const host = hostname.replaceAll(/[[\]]/g, '');
+    const onread = { buffer: CHUNK, callback: (length: number) => this.read(length) };
+    if (protocol === 'http:') return connect({ host, port: Number(port || 80), onread });
+    const options = { host, port: Number(port || 443), onread, servername: isIP(host) ? '' : host };
+    return connectWithTls(options);
+  }
+
+  private use(socket: Socket, request: string): void {
+    // tls.connect ignores the option `noDelay`.
+    this.socket = socket.setNoDelay(true);
+    socket.on('error', (error) => this.handlers.onFailure(causeText(error)));
+    socket.on('close', () => this.closed());
+    if (this.ended) socket.destroy();
+    else socket.write(request);
+  }
+
+  private closed(): void {
     const wasOpen = this.open;
     this.open = false;
     this.acceptsSentOnce = false;
     this.corked = false;
     this.socket = undefined;
     if (this.ended) return;
-    if (wasOpen) this.handlers.onCut(reason);
+    if (wasOpen) this.handlers.onCut();
     setTimeout(() => this.connect(), RECONNECT_MS);
+  }
+
+  /** A tunnel reads into buffers of its own. */
+  private readCopy(chunk: Buffer): void {
+    for (let at = 0; at < chunk.length; at += READ_BYTES) this.read(chunk.copy(CHUNK, 0, at));
   }
 
   private read(length: number): boolean {
@@ -189,7 +226,13 @@ export class Connection {
     if (headEnd < 0) return 0;
     const head = bytes.subarray(0, headEnd).toString('latin1');
     if (!head.startsWith('HTTP/1.1 101') || !head.includes(this.accept)) {
-      throw new Error(`the server rejected the WebSocket upgrade: ${head.split('\r\n')[0]}`);
+      const bodyBytes = Number(/^content-length: *(\d+)/im.exec(head)?.[1] ?? 0);
+      if (end < headEnd + 4 + Math.min(bodyBytes, READ_BYTES)) return 0;
+      const status = Number(head.split(' ')[1]);
+      const rejection = rejectionText(status, bytes.toString('utf8', headEnd + 4, end));
+      this.handlers.onFailure(`the server rejected the WebSocket upgrade with ${rejection}`, status);
+      this.socket?.destroy();
+      return 0;
     }
     const selected = /^sec-websocket-protocol: *(\S+)/im.exec(head)?.[1];
     this.acceptsSentOnce = selected === WITH_SENT_ONCE[this.subprotocol];
@@ -206,16 +249,16 @@ function viewOf(bytes: Buffer): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-function handshake(url: URL, key: string, subprotocols: string): string {
+function handshake(url: URL, key: string, subprotocols: string, headers: Record<string, string>): string {
   return [
-    `GET ${url.pathname === '/' ? '/v1/ws' : url.pathname} HTTP/1.1`,
+    `GET ${url.pathname} HTTP/1.1`,
     `Host: ${url.host}`,
     'Upgrade: websocket',
     'Connection: Upgrade',
     `Sec-WebSocket-Key: ${key}`,
     'Sec-WebSocket-Version: 13',
     `Sec-WebSocket-Protocol: ${subprotocols}`,
-    ...(url.password === '' ? [] : [`Authorization: Bearer ${decodeURIComponent(url.password)}`]),
+    ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`),
     '\r\n',
   ].join('\r\n');
 }

@@ -1,6 +1,8 @@
 /** The WebSockets of a run. */
 import type { LoadSettings } from '../settings.ts';
-import { Connection, type Subprotocol } from './connection.ts';
+import { Connection, type ConnectionHandlers, type Subprotocol } from './connection.ts';
+import { addressesText, type Server } from './target.ts';
+import { say } from '../report/terminal.ts';
 
 /** The limit on concurrent handshakes, because a server's accept queue is short. */
 const OPENING_MAX = 128;
@@ -15,7 +17,7 @@ export interface SocketHandlers {
 }
 
 export class Sockets {
-  private readonly urls: readonly URL[];
+  private readonly servers: readonly Server[];
   private readonly handlers: SocketHandlers;
   private readonly subprotocol: Subprotocol;
   private readonly usesSentOnce: boolean;
@@ -23,9 +25,9 @@ export class Sockets {
   private touched: Connection[] = [];
   private opened = 0;
 
-  /** The sockets are spread evenly over the comma-separated servers in `settings.url`. */
+  /** The sockets are spread evenly over the servers. */
   constructor(settings: LoadSettings, subprotocol: Subprotocol, handlers: SocketHandlers) {
-    this.urls = settings.url.split(',').map((url) => new URL(url));
+    this.servers = settings.servers;
     this.usesSentOnce = settings.usesSentOnce;
     this.subprotocol = subprotocol;
     this.handlers = handlers;
@@ -38,9 +40,19 @@ export class Sockets {
   /** Resolves when `count` sockets are open. */
   open(count: number): Promise<void> {
     return new Promise((resolve, reject) => {
+      let lastCause = 'no response';
       const late = (): void => {
+        clearTimeout(timer);
         this.end();
-        reject(new Error(`cannot connect to ${this.hosts}: ${this.opened} of ${count} sockets are open`));
+        const open = `${this.opened} of ${count} sockets are open`;
+        reject(new Error(`cannot connect to ${addressesText(this.servers)}: ${lastCause} (${open})`));
+      };
+      const onFailure = (cause: string, status = 500): void => {
+        const isRunning = this.opened >= count;
+        if (isRunning && cause !== lastCause) say(`reconnecting: ${cause}`);
+        lastCause = cause;
+        // The sockets of the previous run may still count towards a quota.
+        if (!isRunning && status < 500 && status !== 429) late();
       };
       let timer = setTimeout(late, OPEN_MS);
       const onOpen = (): void => {
@@ -48,9 +60,9 @@ export class Sockets {
         clearTimeout(timer);
         if (this.opened === count) return resolve();
         timer = setTimeout(late, OPEN_MS);
-        if (this.connections.length < count) this.connect(onOpen);
+        if (this.connections.length < count) this.connect({ onOpen, onFailure });
       };
-      while (this.connections.length < Math.min(count, OPENING_MAX)) this.connect(onOpen);
+      while (this.connections.length < Math.min(count, OPENING_MAX)) this.connect({ onOpen, onFailure });
     });
   }
 
@@ -76,15 +88,11 @@ export class Sockets {
     for (const connection of this.connections) connection.end();
   }
 
-  private connect(onOpen: () => void): void {
+  private connect(opening: Pick<ConnectionHandlers, 'onOpen' | 'onFailure'>): void {
     const socket = this.connections.length;
     const { onResponses, onCut } = this.handlers;
-    const handlers = { onResponses, onOpen, onCut: () => onCut(socket) };
-    const url = this.urls[socket % this.urls.length];
-    this.connections.push(new Connection(url, handlers, this.subprotocol, this.usesSentOnce));
-  }
-
-  private get hosts(): string {
-    return this.urls.map(({ host }) => host).join(', ');
+    const handlers = { ...opening, onResponses, onCut: () => onCut(socket) };
+    const server = this.servers[socket % this.servers.length];
+    this.connections.push(new Connection(server, handlers, this.subprotocol, this.usesSentOnce));
   }
 }

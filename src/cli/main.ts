@@ -13,6 +13,13 @@ import { addClientCommands, COMPLETION } from './client/program.ts';
 import { CommandError, Exit } from './exit.ts';
 import { addMaintenance } from './maintenance/flags.ts';
 
+/** tools/bundle-loadtest.js builds it from loadtest/commands/program.ts. */
+const LOAD_COMMANDS = '../loadtest/program.js';
+
+interface LoadCommands {
+  addLoadCommands(program: Command): Promise<void>;
+}
+
 async function build(word: string | undefined): Promise<Command> {
   const program = new Command('holdfast')
     .description('a lock service: exclusive locks with fencing tokens over HTTP and WebSocket')
@@ -22,11 +29,15 @@ async function build(word: string | undefined): Promise<Command> {
     .exitOverride();
   addClientCommands(program);
   addMaintenance(program.commands.find((one) => one.name() === 'shards')!);
-  const isClientCommand =
+  const isKnown = (): boolean =>
     word === '--version' ||
     word === '-V' ||
     program.commands.some((one) => one.name() === word && word !== COMPLETION);
-  if (!isClientCommand) (await import('./service-commands.ts')).addServiceCommands(program);
+  if (!isKnown()) (await import('./service-commands.ts')).addServiceCommands(program);
+  if (!isKnown())
+    await ((await import(new URL(LOAD_COMMANDS, import.meta.url).href)) as LoadCommands).addLoadCommands(
+      program,
+    );
   return program;
 }
 

@@ -92,6 +92,8 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   try {
     const { stdout } = await run(process.execPath, ['program.js', server.url], { cwd, timeout: 30_000 });
     expect(stdout).toBe('order-1 1\n');
+    const slo = await run('npx', ['--no', '--', 'holdfast', 'slo', '--url', server.url, '--quick'], { cwd });
+    expect(slo.stdout).toContain('It works.');
   } finally {
     await server.stop();
   }

@@ -66,6 +66,8 @@ it('serves, and has a working health check', async () => {
     expect(await (await fetch(`${server.url}/v1/cluster`)).json()).toMatchObject({
       process: { commit: COMMIT },
     });
+    const slo = [join(image, 'dist/cli/main.js'), 'slo', '--url', server.url, '--quick', '--processes', '2'];
+    expect((await run(process.execPath, slo, { cwd: folder.path })).stdout).toContain('It works.');
     await check('/healthz');
     await check('/readyz');
     await expect(check('/v1/none')).rejects.toMatchObject({ code: 1 });

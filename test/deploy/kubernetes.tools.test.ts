@@ -141,6 +141,11 @@ describe.each([
   });
 });
 
+it('has a Job for holdfast slo that matches the Kubernetes schemas', async ({ skip }) => {
+  if (validate === undefined) return skip('there is no pip');
+  await validate([join(ROOT, 'deploy/kubernetes/slo-job.yaml')]);
+});
+
 it('starts etcd members with matching peer URLs', async () => {
   const manifests = await build('deploy/kubernetes/with-etcd');
   for (const { metadata, spec } of manifests.filter(({ kind }) => kind === 'StatefulSet')) {

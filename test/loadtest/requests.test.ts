@@ -7,12 +7,14 @@ import { describe, expect, test } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { ClientsEngine } from '../../loadtest/clients/engine.ts';
 import { FramesEngine } from '../../loadtest/frames/engine.ts';
-import { readOptions } from '../../loadtest/options.ts';
+import { optionsOf, readFlags } from '../../loadtest/options.ts';
 import { failureOf } from '../../loadtest/results/summary.ts';
 import { Writer } from '../../src/client/protocol/bytes.ts';
 import { writeCall } from '../../src/client/transport/codec.ts';
 import { Call } from '../../src/client/transport/call.ts';
 import { Kind } from '../../src/platform/op.ts';
+
+const readOptions = (args: readonly string[]) => optionsOf(readFlags(args));
 
 const SENT_ONCE = 16;
 const OUTCOME_UNKNOWN = 24;

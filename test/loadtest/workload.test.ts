@@ -2,9 +2,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { isForFrames, Mix, opsOfArrival, share } from '../../loadtest/settings.ts';
-import { readOptions } from '../../loadtest/options.ts';
+import { optionsOf, readFlags } from '../../loadtest/options.ts';
 import { opsOf, parseWorkload, readWorkload, workloadNames } from '../../loadtest/workload.ts';
 import { useFolder } from '../folder.ts';
+
+const readOptions = (args: readonly string[]) => optionsOf(readFlags(args));
 
 const about = 'a test';
 
@@ -115,7 +117,11 @@ describe('the grammar', () => {
 
   test.each([
     [['--workload', 'no-such'], /no-such\.yaml: the workload file cannot be read/],
-    [['--protocol', 'http', '--url', 'ws://a:1,ws://b:2'], /several servers need WebSockets/],
+    [['--drivers', '2'], /needs --start-at/],
+    [['--start-at', '2020-01-01T00:00:00Z'], /has passed/],
+    [['--start-at', '2999-01-01T00:00:00'], /allowed: a time/],
+    [['--prefix', 'a\nb'], /control characters/],
+    [['--sockets', '0'], /1 or more/],
     [['--share-names'], /popularity is uniform or zipf/],
     [['--rate', '0'], /above 0/],
   ])('%j is rejected', (args, message) => {

@@ -63,7 +63,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   // Without root, these tests are skipped.
   [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/conformance\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
-  [/nginx\.etcd|conformance\.clients/, ['NGINX']],
+  [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],

@@ -10,7 +10,7 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import autocannon from 'autocannon';
 import { Command } from 'commander';
-import { apiKeyOption, withApiKey } from '../../../loadtest/api-key.ts';
+import { apiKeyOption, withApiKey } from './api-key.ts';
 import { LockRequests } from './locks.ts';
 import { CpuSampler } from '../../../loadtest/cpu.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';

@@ -4,6 +4,7 @@ import type { Profile } from '../../../loadtest/slo/config.ts';
 import type {
   CeilingMeasurement,
   CeilingResult,
+  Counters,
   Measurement,
   ProfileRuns,
 } from '../../../loadtest/slo/records.ts';
@@ -66,7 +67,7 @@ export function newResult(given: Partial<LoadResult> = {}): LoadResult {
   };
 }
 
-export function newRun(given: Partial<LoadResult> = {}, run = 1): Measurement {
+export function newRun(given: Partial<LoadResult> = {}, run = 1): Measurement & { counters: Counters } {
   const counters = { commitsPerSecond: 900, fsyncMs: 0.7, collections: 20, collectionMs: 30 };
   return { run, startedAt: STARTED, result: newResult(given), cpu: CPU, footprint: FOOTPRINT, counters };
 }

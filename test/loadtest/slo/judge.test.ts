@@ -261,3 +261,9 @@ test.each([
   const runs = [newRun({ offered: 500, seconds: 2, refusals: { lock_held: 400 }, achieved })];
   expect(judge(newFound({ runs })).met).toBe(met);
 });
+
+test('the achieved share is of the whole rate, also if failed acquires had no releases', () => {
+  const runs = [newRun({ offered: 465_363, achieved: 324_318, errors: { overloaded: 270_000 } })];
+  const verdict = judge(newFound({ profile: newProfile({ rate: 600_000 }), runs }));
+  expect(tableText([verdict], false)).toMatch(/steady +600,000 +54\.05 %/);
+});

@@ -3,7 +3,10 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { parseSloConfig, readSloConfig } from '../../../loadtest/slo/config.ts';
-import { readArguments, type Plan } from '../../../bench/slo/options.ts';
+import { planOf as planOfFlags, type Plan } from '../../../loadtest/slo/plan.ts';
+import { addSloFlags } from '../../../loadtest/slo/flags.ts';
+import { parseFlags } from '../../../loadtest/shared-flags.ts';
+import { Command } from 'commander';
 import { readOutcome } from '../../../loadtest/slo/outcome.ts';
 import { readWorkload } from '../../../loadtest/workload.ts';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
@@ -28,9 +31,11 @@ beforeAll(async () => {
 });
 
 function planOf(...args: string[]): Plan {
-  const task = readArguments(['--config', file, ...args], ROOT);
-  if (task === undefined || 'redraw' in task) throw new Error('no plan');
-  return task.plan;
+  return readPlan('--config', file, ...args);
+}
+
+function readPlan(...args: string[]): Plan {
+  return planOfFlags(parseFlags(addSloFlags(new Command()), args));
 }
 
 test('by default the gate checks the seven service levels', () => {
@@ -144,10 +149,22 @@ describe('a file', () => {
 describe('the command line', () => {
   test('overrides the file', () => {
     expect(planOf()).toMatchObject({ runs: 5, isQuick: false, out: join(ROOT, 'reports', 'slo') });
-    expect(readArguments([], ROOT)).toMatchObject({ plan: { config: 'loadtest/slo.yaml' } });
+    expect(readPlan().config).toBe('loadtest/slo.yaml');
     const plan = planOf('--only', 'two', '--runs', '2', '--seconds', '7', '--warmup', '0', '--out', folder);
     expect(plan).toMatchObject({ runs: 2, out: folder });
     expect(plan.profiles).toMatchObject([{ name: 'two', seconds: 7, warmupSeconds: 0, rate: 1_000 }]);
+  });
+
+  test('gives a running cluster only steady, unless more is named', () => {
+    const namesOf = (...args: string[]) =>
+      readPlan('--url', 'http://a', ...args).profiles.map(({ name }) => name);
+    expect([namesOf(), namesOf('--stretch'), namesOf('--quick')].flat()).toEqual([
+      'steady',
+      'steady',
+      'steady',
+    ]);
+    expect(namesOf('--only', 'steady,peak')).toEqual(['steady', 'peak']);
+    expect(namesOf('--config', file)).toEqual(['one', 'two']);
   });
 
   test('--quick lowers rates and times, never raises them', () => {

@@ -1,4 +1,4 @@
-/** How the load tools get their API key. */
+/** How autocannon gets its API key. */
 import { Option } from 'commander';
 
 export function apiKeyOption(): Option {

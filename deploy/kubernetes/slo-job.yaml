@@ -1,0 +1,63 @@
+# Checks the service levels from several pods, which start together and each send their share of the rate.
+# docs/reference/load.md shows how to start it and merge the results. Set `image`, HOLDFAST_URL and the number of pods.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: holdfast-slo
+spec:
+  # Keep these two and --drivers equal.
+  completions: 3
+  parallelism: 3
+  # A miss must neither repeat the load nor stop the other pods.
+  completionMode: Indexed
+  backoffLimitPerIndex: 0
+  activeDeadlineSeconds: 3600
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: holdfast-slo }
+    spec:
+      restartPolicy: Never
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        # A driver should compete neither with the servers nor with another driver.
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchExpressions:
+                    - { key: app.kubernetes.io/name, operator: In, values: [holdfast, holdfast-slo] }
+      containers:
+        - name: driver
+          image: holdfast
+          args: [slo, --only=steady, --drivers=3, '--start-at=$(START_AT)', --json=-]
+          env:
+            - { name: HOLDFAST_URL, value: 'http://holdfast:7420' }
+            - name: HOLDFAST_API_KEY
+              valueFrom: { secretKeyRef: { name: holdfast-slo, key: api-key } }
+            - name: START_AT
+              valueFrom: { secretKeyRef: { name: holdfast-slo, key: start-at } }
+            # For https with a private authority, add ca.crt to the secret, and:
+            # - { name: NODE_EXTRA_CA_CERTS, value: /etc/holdfast/ca.crt }
+          resources:
+            # No CPU limit, because a throttled driver sends late.
+            requests: { cpu: '1', memory: 512Mi }
+            limits: { memory: 2Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
+      volumes:
+        - { name: data, emptyDir: { sizeLimit: 256Mi } }
+        - { name: secrets, secret: { secretName: holdfast-slo } }

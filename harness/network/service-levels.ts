@@ -1,0 +1,137 @@
+/**
+ * `holdfast slo` on a cluster, with a host for each program:
+ *
+ *   two drivers ─TLS─► the supplied HAProxy ─► three owners ─TLS─► three etcd members
+ *
+ * The drivers have a key with a namespace and a prefix, and their logs are merged like those of the Kubernetes Job.
+ */
+import { type ChildProcess, execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Outcome, readOutcome } from '../../loadtest/slo/outcome.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { haproxyConfig } from '../../src/cli/dev/servers/haproxy.ts';
+import { configureMachines, inFolder, MACHINES, START_ETCD } from '../guide.ts';
+import { PATIENT_SERVER } from '../servers/failure-timeout.ts';
+import { serverRuntime } from '../servers/runtime.ts';
+import { addressOf, Hosts } from './hosts.ts';
+
+const ownerOf = (machine: number): number => 10 + machine;
+const BALANCER = 20;
+const DRIVERS = [31, 32];
+const URL_FLAGS = ['--url', `https://${addressOf(BALANCER)}`];
+const START_MS = 10_000;
+/** A slowed program is paused and resumed in this rhythm. */
+const PAUSED_MS = 400;
+const RUNNING_MS = 100;
+
+export const RATE = 10_000;
+/** Any machine meets `loose`, and none meets `tight` with those pauses. */
+const CONFIG = `
+seconds: 6
+warmupSeconds: 3
+runs: 1
+quick: { rate: 1000, seconds: 1, warmupSeconds: 0, sockets: 1, names: 64, clients: 1 }
+profiles:
+  loose: { about: lock ops, workload: client-example, rate: ${RATE}, targets: { errorRate: 0, p95Ms: 5000 } }
+  tight: { about: lock ops, workload: client-example, rate: ${RATE}, targets: { p95Ms: 25 } }
+`;
+
+interface Merged {
+  readonly exitCode: number | null;
+  readonly text: string;
+  readonly outcome: Outcome;
+}
+
+export interface ServiceLevels extends Readonly<Record<'healthy' | 'slowEtcd' | 'starvedDriver', Merged>> {
+  /** The output of `holdfast list --json` afterwards. */
+  readonly locksLeft: string;
+}
+
+const shell = (script: string): string => execFileSync('bash', ['-ec', script], { encoding: 'utf8' });
+
+/** @param folder the working directory */
+export async function runServiceLevels(folder: string): Promise<ServiceLevels> {
+  const hosts = await Hosts.create();
+  for (const host of [...MACHINES, ...MACHINES.map(ownerOf), BALANCER, ...DRIVERS]) await hosts.powerOn(host);
+  const members = await startServers(hosts, folder);
+  await startBalancer(hosts);
+  for (const machine of MACHINES)
+    shell(`./holdfast wait --url http://${addressOf(ownerOf(machine))}:7420 --timeout 2m`);
+  shell(`./holdfast wait ${URL_FLAGS.join(' ')} --timeout 2m`);
+  writeFileSync('slo.yaml', CONFIG);
+  return {
+    healthy: await check(hosts, 'healthy', 'loose', () => []),
+    starvedDriver: await check(hosts, 'starved-driver', 'tight', ([driver]) => [driver]),
+    slowEtcd: await check(hosts, 'slow-etcd', 'tight', () => members),
+    locksLeft: shell(`./holdfast list ${URL_FLAGS.join(' ')} --json`),
+  };
+}
+
+/** Returns the members of etcd. */
+async function startServers(hosts: Hosts, folder: string): Promise<ChildProcess[]> {
+  const on = inFolder(folder, addressOf);
+  await configureMachines(folder, on);
+  const scope = '--namespace tenant --prefix trial/ --right lock --right read';
+  process.env['HOLDFAST_API_KEY'] = shell(
+    `./holdfast keys create --principal load ${scope} --file keys.yaml`,
+  ).trim();
+  Object.assign(process.env, PATIENT_SERVER);
+  const { node, front } = await serverRuntime();
+  return MACHINES.map((machine) => {
+    const serve = `set -a; . /etc/holdfast/holdfast.env
+      exec '${node}' ./holdfast serve --front ${front} --data /var/lib/data --keys keys.yaml --host 0.0.0.0 \\
+        --advertise ${addressOf(ownerOf(machine))}:7420`;
+    hosts.run(ownerOf(machine), ['bash', '-ec', on(machine, serve)], `holdfast-${machine}.log`);
+    return hosts.run(machine, ['bash', '-ec', on(machine, START_ETCD)], `etcd-${machine}.log`);
+  });
+}
+
+async function startBalancer(hosts: Hosts): Promise<void> {
+  shell(`openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=balancer -keyout front.pem.key -out front.pem \\
+    -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:${addressOf(BALANCER)}`);
+  process.env['NODE_EXTRA_CA_CERTS'] = 'ca.crt';
+  const config = haproxyConfig(
+    443,
+    MACHINES.map((machine) => ({ name: `p${machine}`, port: 7420 })),
+  )
+    .replace('127.0.0.1:443', ':443 ssl crt front.pem alpn http/1.1')
+    .replaceAll(
+      /p(\d) 127\.0\.0\.1/g,
+      (_, machine: string) => `p${machine} ${addressOf(ownerOf(Number(machine)))}`,
+    );
+  writeFileSync('haproxy.cfg', config);
+  hosts.run(BALANCER, [(await provideProgram('haproxy')).path, '-db', '-f', 'haproxy.cfg'], 'haproxy.log');
+}
+
+async function check(
+  hosts: Hosts,
+  name: string,
+  profile: string,
+  slowedOf: (drivers: ChildProcess[]) => ChildProcess[],
+): Promise<Merged> {
+  const startAt = new Date(Date.now() + START_MS).toISOString();
+  const flags = `--config slo.yaml --only ${profile} --drivers ${DRIVERS.length} --start-at ${startAt} --json -`;
+  const logs = DRIVERS.map((host) => `${name}-${host}.log`);
+  const drivers = DRIVERS.map((host, i) =>
+    hosts.run(
+      host,
+      ['./holdfast', 'slo', ...URL_FLAGS, ...flags.split(' '), '--out', `driver-${host}`],
+      logs[i],
+    ),
+  );
+  const ended = Promise.all(drivers.map((driver) => once(driver, 'exit'))).then(() => true);
+  await sleep(START_MS);
+  while (!(await Promise.race([ended, sleep(RUNNING_MS, false)]))) {
+    for (const program of slowedOf(drivers)) program.kill('SIGSTOP');
+    await sleep(PAUSED_MS);
+    for (const program of slowedOf(drivers)) program.kill('SIGCONT');
+  }
+  writeFileSync(`${name}.log`, logs.map((log) => readFileSync(log, 'utf8')).join(''));
+  const merge = spawnSync('./holdfast', ['slo', '--merge', `${name}.log`, '--out', name], {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  return { exitCode: merge.status, text: merge.stdout, outcome: await readOutcome(`${name}/slo.json`) };
+}

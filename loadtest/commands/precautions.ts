@@ -1,0 +1,66 @@
+/** What precedes the load on a cluster that may be in use. */
+import { quoted } from '../../src/cli/client/text.ts';
+import { CommandError, Exit } from '../../src/cli/exit.ts';
+import type { Drive } from '../drive.ts';
+import { say } from '../report/terminal.ts';
+import { whole } from '../report/text.ts';
+import type { SharedFlags } from '../shared-flags.ts';
+import { addressesText, fieldsOf, query, rejectionText, type Server } from '../transport/target.ts';
+import { leavesLocks } from '../workload.ts';
+
+interface Caller {
+  readonly prefixes: readonly string[];
+  readonly requestsPerSecond: number;
+}
+
+export function withAddress<Flags extends SharedFlags>(flags: Flags): Flags & { url: string } {
+  const url = flags.url ?? process.env['HOLDFAST_URL'];
+  if (url) return { ...flags, url };
+  throw new CommandError(
+    Exit.usage,
+    'this command sends heavy load, so it has no default address; pass --url or set HOLDFAST_URL',
+  );
+}
+
+/** Checks that every address accepts the API key. Returns the prefix, which the key must allow. */
+export async function checkAccess(
+  servers: readonly Server[],
+  prefix: string | undefined,
+): Promise<string | undefined> {
+  const [{ prefixes = [], requestsPerSecond }] = await Promise.all(servers.map(callerAt));
+  if (requestsPerSecond) say(`This caller may send each process ${whole(requestsPerSecond)} requests/s.`);
+  if (prefix === undefined) return prefixes[0];
+  if (prefixes.length === 0 || prefixes.some((allowed) => prefix.startsWith(allowed))) return prefix;
+  const allowed = prefixes.map((one) => quoted(one)).join(' or ');
+  throw new CommandError(
+    Exit.forbidden,
+    `--prefix ${quoted(prefix)} is forbidden for this API key; it must begin with ${allowed}`,
+  );
+}
+
+async function callerAt(server: Server): Promise<Partial<Caller>> {
+  const { status, text } = await query(server, '/v1/caller').catch((error: Error) => {
+    throw new CommandError(Exit.unavailable, error.message);
+  });
+  // A rate limit or overload is for the run to report.
+  if (status === 200 || status === 429 || status === 503) return fieldsOf<Caller>(text);
+  const exitCode = status === 401 || status === 403 ? Exit.forbidden : Exit.unavailable;
+  throw new CommandError(exitCode, `${server.url}/v1/caller responded with ${rejectionText(status, text)}`);
+}
+
+/** Says what a run will send. */
+export function announcement({ settings, startAt }: Drive): string {
+  const { stretches, inFlight, workload, servers, prefix = '', run, namesFile } = settings;
+  const rates = stretches.flatMap(({ from, to }) => [from, to]);
+  const range = [...new Set([Math.min(...rates), Math.max(...rates)])].map(whole).join(' to ');
+  const amount = inFlight === undefined ? `${range} ops/s` : `${whole(inFlight)} ops at a time`;
+  const names =
+    namesFile === undefined ? `with the prefix ${quoted(`${prefix}${run}-`)}` : `from ${namesFile}`;
+  return [
+    `Sending ${amount} of ${workload.name} to ${addressesText(servers)}`,
+    `for ${Number(settings.seconds.toFixed(3))} s after a warm-up of ${settings.warmupSeconds} s,`,
+    `over ${whole(settings.sockets)} sockets, on up to ${whole(settings.names)} locks ${names}.`,
+    ...(leavesLocks(workload) ? ['This workload leaves its locks held until they expire.'] : []),
+    ...(startAt === undefined ? [] : [`It starts at ${new Date(startAt).toISOString()}.`]),
+  ].join(' ');
+}

@@ -1,0 +1,84 @@
+/** The flags that `load` and `slo` share. */
+import { type Command, CommanderError, InvalidArgumentError } from 'commander';
+import { integer } from '../src/cli/flag-values.ts';
+import { ConfigError } from '../src/platform/config/error.ts';
+
+/** Half of a lock name. */
+const PREFIX_BYTES_MAX = 256;
+const START_MS_MAX = 86_400_000;
+
+export interface SharedFlags {
+  readonly url?: string;
+  readonly apiKey?: string;
+  readonly clusterId?: string;
+  readonly prefix?: string | undefined;
+  readonly processes?: number | undefined;
+  readonly metrics: boolean;
+  readonly startAt?: number | undefined;
+  readonly drivers?: number;
+  readonly merge?: readonly string[];
+  readonly json?: string;
+}
+
+export function addSharedFlags(command: Command): Command {
+  return command
+    .option('--url <url>', 'address of the service, or several separated by commas (HOLDFAST_URL)')
+    .option('--cluster-id <id>', 'send load only to this cluster (HOLDFAST_CLUSTER_ID)')
+    .option('--api-key <key>', 'API key; prefer HOLDFAST_API_KEY, because other users can see flags')
+    .option(
+      '--prefix <text>',
+      "start of all lock names (default: the API key's first prefix, if any)",
+      prefix,
+    )
+    .option('--processes <n>', 'driver processes on this machine (default: 1)', integer(1, 1_024))
+    .option('--no-metrics', "don't read the servers' metrics, which explain a miss")
+    .option('--start-at <time>', 'when to start: 2027-01-31T12:00:00Z, or seconds since 1970', startTime)
+    .option(
+      '--drivers <n>',
+      'send an n-th of the rate, as one of n drivers with the same --start-at',
+      integer(1, 10_000),
+    )
+    .option('--merge <file...>', "send nothing, and report on several drivers' JSON results or logs")
+    .option('--json <file>', 'write the result to this file (- for standard output)')
+    .allowExcessArguments(false);
+}
+
+export function numberFrom(least: number, isWhole = false): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (value >= least && (isWhole ? Number.isInteger(value) : Number.isFinite(value))) return value;
+    throw new InvalidArgumentError(`${text} is not a ${isWhole ? 'whole ' : ''}number of ${least} or more`);
+  };
+}
+
+function prefix(text: string): string {
+  if (Buffer.byteLength(text) <= PREFIX_BYTES_MAX && !/\p{Cc}/u.test(text)) return text;
+  throw new InvalidArgumentError(`allowed: at most ${PREFIX_BYTES_MAX} bytes, without control characters`);
+}
+
+/** A time needs its zone, because the drivers' machines may be in different ones. */
+function startTime(text: string): number {
+  const hasZone = /^\d{4}-\d\d-\d\d[T ].*(Z|[+-]\d\d:?\d\d)$/i.test(text);
+  const at = hasZone ? Date.parse(text) : 1000 * Number(text);
+  if (at < Date.now())
+    throw new InvalidArgumentError(`that time has passed; it is ${new Date().toISOString()}`);
+  if (at < Date.now() + START_MS_MAX) return at;
+  throw new InvalidArgumentError(
+    'allowed: a time within a day, as 2027-01-31T12:00:00Z or in seconds since 1970',
+  );
+}
+
+/** Parses the command line of an npm script. It exits after `--help`. @throws ConfigError */
+export function parseFlags<Flags extends SharedFlags>(command: Command, args: readonly string[]): Flags {
+  try {
+    return command
+      .exitOverride()
+      .configureOutput({ writeErr: () => {} })
+      .parse(args, { from: 'user' })
+      .opts<Flags>();
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (error.exitCode === 0) process.exit(0);
+    throw new ConfigError(error.message.replace(/^error: /, ''));
+  }
+}

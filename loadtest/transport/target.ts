@@ -1,0 +1,71 @@
+/** The servers that get the load: their addresses, the API key and the cluster's id. */
+import { serversOf, type Service, type ServiceFlags } from '../../src/cli/client/service.ts';
+import { printable } from '../../src/cli/client/text.ts';
+
+const QUERY_MS = 10_000;
+const DETAIL_CHARACTERS_MAX = 300;
+
+export type Server = Service;
+
+/** Reads the flags as the other commands do, except that an address may have the API key as its password. */
+export function readServers({ url, ...flags }: Omit<ServiceFlags, 'json'> & { url: string }): Server[] {
+  return url.split(',').flatMap((address) => {
+    const parsed = URL.canParse(address) ? new URL(address) : undefined;
+    if (!parsed?.password) return serversOf({ ...flags, url: address });
+    const apiKey = decodeURIComponent(parsed.password);
+    return serversOf({ ...flags, url: parsed.origin + parsed.pathname, apiKey });
+  });
+}
+
+export function addressesText(servers: readonly Server[]): string {
+  return servers.map(({ url }) => url).join(', ');
+}
+
+export function headersOf({ apiKey, clusterId }: Server): Record<string, string> {
+  return {
+    ...(apiKey !== undefined && { authorization: `Bearer ${apiKey}` }),
+    ...(clusterId !== undefined && { 'holdfast-cluster': clusterId }),
+  };
+}
+
+export interface QueryResponse {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly text: string;
+}
+
+/** Sends a GET on a new connection, so that a TCP balancer chooses a process again. */
+export async function query(server: Server, path: string): Promise<QueryResponse> {
+  try {
+    const response = await fetch(server.url + path, {
+      headers: { ...headersOf(server), connection: 'close' },
+      redirect: 'manual',
+      signal: AbortSignal.timeout(QUERY_MS),
+    });
+    return { status: response.status, headers: response.headers, text: await response.text() };
+  } catch (error) {
+    const cause = ((error as Error).cause ?? error) as Error;
+    throw new Error(`no response from ${server.url}: ${causeText(cause)}`, { cause: error });
+  }
+}
+
+export function causeText({ message, code = '' }: NodeJS.ErrnoException): string {
+  const isUntrusted = /SELF_SIGNED|^UNABLE_TO_/.test(code);
+  return (message || code) + (isUntrusted ? '; name its authority in NODE_EXTRA_CA_CERTS' : '');
+}
+
+/** Returns no fields if the text is not a JSON object, as with the error pages of proxies. */
+export function fieldsOf<T extends object>(text: string): Partial<T> {
+  try {
+    return (text === '' ? {} : (JSON.parse(text) ?? {})) as Partial<T>;
+  } catch {
+    return {};
+  }
+}
+
+/** "429 quota_exceeded: …" */
+export function rejectionText(status: number, body: string): string {
+  const { code, detail } = fieldsOf<{ code: string; detail: string }>(body);
+  if (code === undefined) return `status ${status}`;
+  return printable(`${status} ${code}${detail ? `: ${detail}` : ''}`.slice(0, DETAIL_CHARACTERS_MAX));
+}
