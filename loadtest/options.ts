@@ -8,7 +8,7 @@ import { readServers } from './transport/target.ts';
 import { stretchesOf } from './schedule/profile.ts';
 import { scaled, secondsOf } from './schedule/rate.ts';
 import type { Protocol } from './results/result.ts';
-import { isForFrames, newRunName, type LoadSettings } from './settings.ts';
+import { isForFrames, newRunName, socketsFor, type LoadSettings } from './settings.ts';
 import { readWorkload, workloadNames, type Step, type Workload } from './workload.ts';
 
 /** Only `npm run load` has a default address. */
@@ -45,9 +45,13 @@ export function optionsOf(flags: LoadFlags): Drive {
   }
   const protocol = flags.protocol ?? defaults.protocol ?? 'binary';
   const size = sizeOf(flags, workload, protocol);
+  const route = { servers: readServers({ ...flags, url }), isRouted: flags.routing === 'direct' };
+  if (route.isRouted && protocol !== 'binary')
+    throw new ConfigError(`--routing direct needs the binary protocol, not ${protocol}`);
   const settings: LoadSettings = {
     ...size,
-    servers: readServers({ ...flags, url }),
+    ...route,
+    sockets: socketsFor(route, size.sockets),
     prefix: flags.prefix,
     workload,
     protocol,

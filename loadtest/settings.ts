@@ -8,6 +8,8 @@ import type { Server } from './transport/target.ts';
 
 export interface LoadSettings {
   readonly servers: readonly Server[];
+  /** Whether each op goes directly to its lock's owner. */
+  readonly isRouted: boolean;
   readonly workload: Workload;
   readonly protocol: Protocol;
   readonly profile: ProfileName;
@@ -53,6 +55,14 @@ export function newRunName(): string {
   return `load-${randomBytes(3).toString('hex')}`;
 }
 
+/** With direct routing, each server gets the same number of sockets. */
+export function socketsFor(
+  { isRouted, servers }: Pick<LoadSettings, 'isRouted' | 'servers'>,
+  wanted: number,
+): number {
+  return isRouted ? servers.length * Math.ceil(wanted / servers.length) : wanted;
+}
+
 /** Divides the load among several processes. */
 export function share(settings: LoadSettings, processes: number): LoadSettings[] {
   const { areNamesShared, names, sockets, clients, inFlight } = settings;
@@ -62,7 +72,7 @@ export function share(settings: LoadSettings, processes: number): LoadSettings[]
     processes,
     stretches: scaled(settings.stretches, 1 / processes),
     inFlight: inFlight && Math.ceil(inFlight / processes),
-    sockets: Math.max(1, Math.round(sockets / processes)),
+    sockets: socketsFor(settings, Math.max(1, Math.round(sockets / processes))),
     clients: Math.max(1, Math.ceil(clients / processes)),
     names: areNamesShared ? names : Math.ceil(names / processes),
   }));

@@ -1,6 +1,6 @@
 /** The flags that `load` and `slo` share. */
 import { type Command, CommanderError, InvalidArgumentError } from 'commander';
-import { integer } from '../src/cli/flag-values.ts';
+import { choice, integer } from '../src/cli/flag-values.ts';
 import { ConfigError } from '../src/platform/config/error.ts';
 
 /** Half of a lock name. */
@@ -13,6 +13,7 @@ export interface SharedFlags {
   readonly clusterId?: string;
   readonly prefix?: string | undefined;
   readonly processes?: number | undefined;
+  readonly routing?: 'direct' | undefined;
   readonly metrics: boolean;
   readonly startAt?: number | undefined;
   readonly drivers?: number;
@@ -31,6 +32,7 @@ export function addSharedFlags(command: Command): Command {
       prefix,
     )
     .option('--processes <n>', 'driver processes on this machine (default: 1)', integer(1, 1_024))
+    .addOption(choice('--routing <how>', "send each op to its lock's owner among the addresses", ['direct']))
     .option('--no-metrics', "don't read the servers' metrics, which explain a miss")
     .option('--start-at <time>', 'when to start: 2027-01-31T12:00:00Z, or seconds since 1970', startTime)
     .option(

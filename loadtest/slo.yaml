@@ -130,6 +130,21 @@ profiles:
       p50Ms: 7
       p95Ms: 25
 
+  cluster-direct:
+    about: the load of cluster, with each op sent directly to its lock's owner
+    # It doesn't fit into the ten minutes of the other service levels.
+    stretch: true
+    workload: client-example
+    rate: 66667
+    sockets: 9
+    opsPerFrame: 64
+    servers: 3
+    routing: direct
+    warmupSeconds: 25
+    targets:
+      p50Ms: 7
+      p95Ms: 25
+
   kafka:
     about: the load of steady, with every event in a Kafka broker that has six partitions
     # A backlog shows only in a long run, which doesn't fit into the ten minutes of the other service levels.

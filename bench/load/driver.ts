@@ -37,6 +37,7 @@ export interface LoadRun {
   readonly seconds: number;
   readonly warmupSeconds: number;
   readonly protocol?: Protocol | undefined;
+  readonly routing?: 'direct' | undefined;
   /** Makes the load a closed loop with this many ops in flight, whatever the rate. */
   readonly inFlight?: number | undefined;
   readonly names?: number | undefined;
@@ -77,6 +78,7 @@ export async function runLoadDriver(
     seconds: run.seconds,
     warmup: run.warmupSeconds,
     protocol: run.protocol,
+    routing: run.routing,
     'in-flight': run.inFlight,
     names: run.names,
     'names-file': run.namesFile,

@@ -21,8 +21,17 @@ const SLACK_SECONDS = 60;
 export async function runProfiles(plan: Plan, parent: Cluster, stopped: AbortSignal): Promise<ProfileRuns[]> {
   const { members, nodeArgs } = plan;
   let broker: TestKafka | undefined;
-  const setupOf = async ({ servers, workers, secured, audit, redis, kafka }: Profile): Promise<Setup> => ({
+  const setupOf = async ({
+    servers,
+    workers,
+    secured,
+    audit,
+    redis,
+    kafka,
+    routing,
+  }: Profile): Promise<Setup> => ({
     ...{ processes: servers, lanes: workers, secured, audit, redis, nodeArgs },
+    args: routing === 'direct' ? ['--direct-routing'] : [],
     kafka: kafka ? (broker ??= await startKafka(parent)) : undefined,
   });
 

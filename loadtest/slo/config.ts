@@ -41,6 +41,7 @@ const targetsShape = {
 /** Settings of the load driver. The workload supplies the defaults. */
 const sizeShape = {
   protocol: oneOf(['binary', 'json', 'http'], 'binary, json or http').optional(),
+  routing: oneOf(['direct'], 'direct').optional(),
   sockets: count.optional(),
   opsPerFrame: count.max(1_000, 'at most 1000').optional(),
   names: count.optional(),

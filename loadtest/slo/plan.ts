@@ -36,6 +36,7 @@ export function planOf(flags: SloFlags): Plan {
     .map((profile) => (isQuick ? quick(profile, config.quick) : profile))
     .map((profile) => ({
       ...profile,
+      ...(flags.routing && { routing: flags.routing }),
       ...(flags.processes !== undefined && { processes: flags.processes }),
       seconds: seconds ?? profile.seconds,
       warmupSeconds: warmup ?? profile.warmupSeconds,

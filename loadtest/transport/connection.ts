@@ -12,6 +12,8 @@ import { connect as connectWithTls } from 'node:tls';
 import { BINARY, TEXT } from '../../src/protocol/masked-header.ts';
 import { openTunnel, proxyFor } from '../../src/client/transport/node/forward-proxy.ts';
 import { causeText, headersOf, rejectionText, type Server } from './target.ts';
+import { ROUTED_SUBPROTOCOL } from '../../src/protocol/subprotocols.ts';
+import type { LoadSettings } from '../settings.ts';
 
 const READ_BYTES = 256 * 1024;
 /**
@@ -46,6 +48,9 @@ const WITH_SENT_ONCE: Readonly<Record<Subprotocol, string>> = {
 export class Connection {
   /** False while the connection is not open, because a queued frame may reach an older server. */
   acceptsSentOnce = false;
+  /** Whether the server agreed to send its routes. */
+  isRouted = false;
+  private readonly usesSentOnce: boolean;
   private readonly offered: string;
   private readonly url: URL;
   private readonly server: Server;
@@ -67,9 +72,12 @@ export class Connection {
     server: Server,
     handlers: ConnectionHandlers,
     subprotocol: Subprotocol,
-    offersSentOnce: boolean,
+    { usesSentOnce, isRouted }: Pick<LoadSettings, 'usesSentOnce' | 'isRouted'>,
   ) {
-    this.offered = offersSentOnce ? `${WITH_SENT_ONCE[subprotocol]}, ${subprotocol}` : subprotocol;
+    this.offered = [isRouted && ROUTED_SUBPROTOCOL, usesSentOnce && WITH_SENT_ONCE[subprotocol], subprotocol]
+      .filter(Boolean)
+      .join(', ');
+    this.usesSentOnce = usesSentOnce;
     this.server = server;
     this.url = new URL(`${server.url}/v1/ws`);
     this.subprotocol = subprotocol;
@@ -101,6 +109,14 @@ export class Connection {
     if (!this.corked) return;
     this.corked = false;
     this.socket!.uncork();
+  }
+
+  /** Drops all pending requests and reconnects, without calling `onCut`. */
+  reset(): void {
+    this.open = false;
+    this.acceptsSentOnce = false;
+    this.backlog = [];
+    this.socket?.destroy();
   }
 
   end(): void {
@@ -235,7 +251,9 @@ export class Connection {
       return 0;
     }
     const selected = /^sec-websocket-protocol: *(\S+)/im.exec(head)?.[1];
-    this.acceptsSentOnce = selected === WITH_SENT_ONCE[this.subprotocol];
+    this.isRouted = selected === ROUTED_SUBPROTOCOL;
+    this.acceptsSentOnce =
+      this.usesSentOnce && (this.isRouted || selected === WITH_SENT_ONCE[this.subprotocol]);
     this.open = true;
     this.handlers.onOpen();
     const waiting = this.backlog;

@@ -3,6 +3,7 @@ import type { LoadSettings } from '../settings.ts';
 import { Connection, type ConnectionHandlers, type Subprotocol } from './connection.ts';
 import { addressesText, type Server } from './target.ts';
 import { say } from '../report/terminal.ts';
+import { Router } from './router.ts';
 
 /** The limit on concurrent handshakes, because a server's accept queue is short. */
 const OPENING_MAX = 128;
@@ -20,7 +21,8 @@ export class Sockets {
   private readonly servers: readonly Server[];
   private readonly handlers: SocketHandlers;
   private readonly subprotocol: Subprotocol;
-  private readonly usesSentOnce: boolean;
+  private readonly settings: LoadSettings;
+  private readonly router: Router | undefined;
   private readonly connections: Connection[] = [];
   private touched: Connection[] = [];
   private opened = 0;
@@ -28,7 +30,8 @@ export class Sockets {
   /** The sockets are spread evenly over the servers. */
   constructor(settings: LoadSettings, subprotocol: Subprotocol, handlers: SocketHandlers) {
     this.servers = settings.servers;
-    this.usesSentOnce = settings.usesSentOnce;
+    this.settings = settings;
+    this.router = settings.isRouted ? new Router(this.servers.length) : undefined;
     this.subprotocol = subprotocol;
     this.handlers = handlers;
   }
@@ -38,7 +41,16 @@ export class Sockets {
   }
 
   /** Resolves when `count` sockets are open. */
-  open(count: number): Promise<void> {
+  async open(count: number): Promise<void> {
+    await this.openAll(count);
+    if (this.router === undefined || this.settings.process > 0) return;
+    if (this.servers.length === 1 || this.connections.some(({ isRouted }) => !isRouted))
+      say(
+        'Ops may be forwarded: direct routing needs the address of each owner, --direct-routing there, and the right "route".',
+      );
+  }
+
+  private openAll(count: number): Promise<void> {
     return new Promise((resolve, reject) => {
       let lastCause = 'no response';
       const late = (): void => {
@@ -73,9 +85,14 @@ export class Sockets {
 
   /** `frame` must not change until its responses have arrived. */
   send(socket: number, frame: Buffer): void {
+    if (this.router === undefined) this.write(socket, frame);
+    else this.router.split(socket, frame, this.write);
+  }
+
+  private readonly write = (socket: number, frame: Buffer): void => {
     const connection = this.connections[socket];
     if (connection.send(frame)) this.touched.push(connection);
-  }
+  };
 
   /** Hands everything sent since the last flush to the kernel. */
   flush(): void {
@@ -88,11 +105,26 @@ export class Sockets {
     for (const connection of this.connections) connection.end();
   }
 
+  /** The engines don't know where a routed request went, so a client loses all its sockets together. */
+  private cut(socket: number): void {
+    const group = this.router?.groupOf(socket) ?? [socket];
+    for (const member of group) {
+      this.router?.forget(member);
+      this.connections[member]?.reset();
+    }
+    for (const member of group) this.handlers.onCut(member);
+  }
+
   private connect(opening: Pick<ConnectionHandlers, 'onOpen' | 'onFailure'>): void {
     const socket = this.connections.length;
-    const { onResponses, onCut } = this.handlers;
-    const handlers = { ...opening, onResponses, onCut: () => onCut(socket) };
+    const onResponses = (view: DataView, at: number, end: number): void => {
+      this.router?.read(socket, view, at, end);
+      this.handlers.onResponses(view, at, end);
+      // The ops that follow these responses may have gone to other sockets.
+      if (this.router !== undefined) this.flush();
+    };
+    const handlers = { ...opening, onResponses, onCut: () => this.cut(socket) };
     const server = this.servers[socket % this.servers.length];
-    this.connections.push(new Connection(server, handlers, this.subprotocol, this.usesSentOnce));
+    this.connections.push(new Connection(server, handlers, this.subprotocol, this.settings));
   }
 }

@@ -53,13 +53,14 @@ test.skipIf(etcdMissing)('a quick run works, and its report is complete', async 
   const { code, stdout, stderr } = await gate(
     '--quick',
     '--only',
-    'steady,production,contended',
+    'steady,production,cluster-direct,contended',
     '--out',
     folder.path,
   );
   expect(code, stderr + stdout).toBe(0);
   expect(stdout).toMatch(/^steady .* works$/m);
   expect(stdout).toMatch(/^ {2}its ceiling /m);
+  expect(stderr).not.toContain('may be forwarded');
   expect(stdout).toContain('no target was judged');
   expect(stdout).toContain('Service levels on one etcd member.');
 

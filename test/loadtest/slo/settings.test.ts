@@ -64,7 +64,7 @@ test('--only accepts stretch profiles, and --stretch runs all profiles', () => {
     { name: 'summit', targets: { p95Ms: 25, errorRate: 0 } },
   ]);
   expect(planOf('--config', FILE, '--stretch').profiles.map(({ name }) => name)).toEqual([
-    ...['steady', 'busy', 'peak', 'mixed', 'cached-cluster', 'production', 'cluster'],
+    ...['steady', 'busy', 'peak', 'mixed', 'cached-cluster', 'production', 'cluster', 'cluster-direct'],
     ...['kafka', 'summit', 'renew', 'reads', 'contended', 'hot', 'small', 'sockets', 'cached'],
     'rollout',
   ]);
