@@ -41,5 +41,9 @@ export function mergeLoads(paths: readonly string[]): DriverResult {
   const lastSecond = Math.min(...results.map(({ seconds }) => seconds));
   const knee = new Knee(stretches, plan.limits);
   for (const second of merged.timeline) if (second.atSeconds <= lastSecond) knee.see(second);
-  return { ...merged, steps: knee.found, knee: knee.rate };
+  const found = knee.found.map((step, i) => ({
+    ...step,
+    held: step.held && results.every((one) => one.steps?.[i]?.held),
+  }));
+  return { ...merged, steps: found, knee: found.findLast(({ held }) => held)?.rate ?? 0 };
 }

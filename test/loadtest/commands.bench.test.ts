@@ -115,8 +115,9 @@ describe.skipIf(nginxMissing)('behind nginx', () => {
       start(`${args} --quick --out pod-${i}`, 'admin'),
     );
     writeFileSync(join(folder, 'pods.log'), (await Promise.all(pods)).map(({ output }) => output).join(''));
+    // A third of 4,000 ops is ten whole cycles of 128.
     expect(await start('slo --merge pods.log --out all', 'team', '')).toEqual(
-      ended(0, /merged from 3 drivers.*steady +4,\d+ .* works/s),
+      ended(0, /merged from 3 drivers.*steady +3,840 .* works/s),
     );
     expect(JSON.parse(read('all/slo.json')).profiles[0].runs[0].result.servers.processes).toHaveLength(1);
   });

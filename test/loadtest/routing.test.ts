@@ -19,7 +19,7 @@ function message(id: number, status: number, detail = ''): Buffer {
 }
 
 test.each([FramesEngine, ClientsEngine])(
-  '$name reaches the owners, also after a lost connection',
+  'engine %# reaches the owners, also after a lost connection',
   async (Engine) => {
     let directInARow = 0;
     const servers = [0x0f, 0xf0].map((bits) => {
