@@ -70,10 +70,10 @@ export class HttpTransport implements Transport {
 function newClient(url: URL, pipelining: number): Client {
   const times = { headersTimeout: RESPONSE_MS, bodyTimeout: RESPONSE_MS, keepAliveTimeout: RESPONSE_MS };
   const proxy = proxyFor(url);
-  const connect: buildConnector.connector = (_, done) =>
+  const connect: buildConnector.connector = (_, connected) =>
     void openTunnel(proxy!, url, AbortSignal.timeout(RESPONSE_MS)).then(
-      (socket) => done(null, socket),
-      (error: Error) => done(error, null),
+      (socket) => connected(null, socket),
+      (error: Error) => connected(error, null),
     );
   return new Client(url.origin, { pipelining, ...times, ...(proxy && { connect }) });
 }

@@ -165,8 +165,8 @@ export const STAGES: readonly Stage[] = [
   {
     name: 'network',
     level: 'full',
-    purpose: 'every partial fault of one of three machines; needs Linux and root',
-    paths: ['others.network'],
+    purpose: 'every partial fault of one of three machines, and holdfast slo; needs Linux and root',
+    paths: ['others.network', 'service-levels.network'],
     workers: 1,
   },
   {

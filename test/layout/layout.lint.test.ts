@@ -254,7 +254,8 @@ describe('the tree', () => {
 
   it('has no benchmark file that is unreachable from npm scripts, documented commands and tests', () => {
     const texts = FILES.filter((path) => /^(package\.json|README\.md|docs\/.*\.md)$/.test(path)).map(textOf);
-    expect(deadPrograms(SOURCES, PROGRAMS, texts.flatMap(programsIn))).toEqual([]);
+    const bundled = textOf('tools/bundle-loadtest.js').match(/loadtest\/[\w/]+(?=\.ts)/g)!;
+    expect(deadPrograms(SOURCES, PROGRAMS, [...texts.flatMap(programsIn), ...bundled])).toEqual([]);
   });
 
   it('imports only files that exist', () => {
