@@ -13,6 +13,7 @@ import { headline } from './headline.ts';
 import { levels } from './levels.ts';
 import { curve, overload } from './overload.ts';
 import { readAuditResults, readResult, type Result } from './parts.ts';
+import { patterns } from './patterns.ts';
 import { availability, failover, regionLoss, rollouts } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
 import { errorsText, machineText, percent, source, table, times, withRange } from './text.ts';
@@ -148,6 +149,7 @@ const BLOCKS: Readonly<Record<string, () => string[]>> = {
   clients,
   http,
   levels,
+  patterns,
   rollouts,
   curve: () => curve(readResult('curve')),
   overload: () => overload(readResult('overload')),

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { processors } from '../../loadtest/report/machine.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
+import type { Results } from '../alternatives/patterns/objectives.ts';
 import type { Figures } from '../alternatives/table.ts';
 import type { Figure } from '../costs/cluster/failover.ts';
 import type { FloodFigures } from '../costs/overload/flood.ts';
@@ -57,6 +58,7 @@ export const PARTS = {
     args: `peers --only ${ALTERNATIVES} --runs 1 --sweep-seconds 0.5 --rate-seconds 10 --warmup-seconds 1.5`,
     keep: services,
   },
+  patterns: { args: 'patterns', keep: contended },
   curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6', keep: floods },
   overload: { args: 'overload single,owners,gateways,busy-loop,kill,one-op,http --seconds 12', keep: floods },
   reads: { args: 'cache reads --names 4096', keep: compared },
@@ -175,6 +177,14 @@ function services({ rows }: { rows: Figures[] }) {
   const bad = rows.find(({ missing }) => missing !== undefined);
   if (bad) throw new Error(`${bad.name}: ${bad.missing}`);
   return { runs: rows[0].runs, rows };
+}
+
+function contended(results: Results & { options: { items: number }; failures: string[] }) {
+  const { options, rows, growth, failures } = results;
+  if (failures.length > 0) throw new Error(failures.join('; '));
+  const idle = rows.find(({ perSecond }) => perSecond === 0);
+  if (idle) throw new Error(`${idle.name}: ${idle.library} completed no turn`);
+  return { runs: 1, items: options.items, rows, growth };
 }
 
 function resultPath(name: PartName): string {

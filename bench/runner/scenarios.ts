@@ -15,6 +15,10 @@ export const SCENARIOS = {
     new URL('../alternatives/waiters/main.js', import.meta.url),
     'handoffs through the queue of one lock',
   ],
+  patterns: [
+    new URL('../alternatives/patterns/main.js', import.meta.url),
+    'competing callers: semaphores, groups, sessions, watchers',
+  ],
   caller: [new URL('../costs/api/caller.js', import.meta.url), 'one caller that takes one lock at a time'],
   http: [new URL('../costs/api/http.js', import.meta.url), 'the limit of each front end over HTTP'],
   clients: [

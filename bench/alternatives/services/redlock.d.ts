@@ -8,6 +8,7 @@ declare module 'redlock' {
     readonly retryCount: number;
     readonly automaticExtensionThreshold: number;
   }
+  export class ExecutionError extends Error {}
   export default class Redlock {
     constructor(clients: Iterable<unknown>, settings: Settings);
     on(event: 'error', listener: (error: Error) => void): this;

@@ -1,0 +1,114 @@
+/**
+ * `npm run bench -- patterns`: callers that compete, through the public API of the TypeScript client and of
+ * redis-semaphore, redlock and etcd's lock service. Every service syncs to disk before it responds. The exit code
+ * is 1 if a row can't be measured, or a call of Holdfast fails. A missed objective is only printed.
+ */
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { aligned } from '../../../loadtest/report/text.ts';
+import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
+import type { Cluster } from '../../../harness/servers/cluster.ts';
+import { startDurableRedis } from '../../../harness/servers/redis.ts';
+import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { recordsText, recordText } from '../../../loadtest/report/report.ts';
+import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { pidsOf, startSystem } from '../../system/system.ts';
+import type { LoopRow, LoopTask, Servers } from './closed-loop.ts';
+import { type GrowthName, type GrowthRow, GROWTHS, type GrowthTask } from './growth.ts';
+import { LIBRARIES, type LibraryName } from './libraries.ts';
+import { objectivesOf } from './objectives.ts';
+import { type PatternName, PATTERNS } from './patterns.ts';
+
+interface Options extends Record<'seconds' | 'warmup' | 'items' | 'processes', number> {
+  readonly only?: readonly string[];
+  readonly libraries: readonly LibraryName[];
+}
+
+const CHILD = fileURLToPath(new URL('./child.js', import.meta.url));
+/** A row is ended if it takes this much longer than it should. */
+const OVERTIME_SECONDS = 120;
+const LOOP_NAMES = Object.keys(PATTERNS) as PatternName[];
+const GROWTH_NAMES = Object.keys(GROWTHS) as GrowthName[];
+const LIBRARY_NAMES = Object.keys(LIBRARIES);
+const ROWS = [
+  ...LOOP_NAMES.map((name) => [name, PATTERNS[name].title]),
+  ...GROWTH_NAMES.map((name) => [name, "the client's CPU time per item, at --items and ten times as many"]),
+];
+
+const command = scenarioCommand('patterns')
+  .option('--only <row,…>', 'the rows to measure (default: all)', namesAmong(ROWS.map(([name]) => name)))
+  .option('--libraries <name,…>', 'the libraries to measure', namesAmong(LIBRARY_NAMES), LIBRARY_NAMES)
+  .option('--seconds <s>', 'measured time of each row', number, 3)
+  .option('--warmup <s>', 'unmeasured time before it', number, 2)
+  .option('--items <n>', 'the smaller size for the CPU time per item', number, 2_000)
+  .option('--processes <n>', 'processes of Holdfast', number, 3)
+  .addHelpText('after', `\nRows:\n${aligned(ROWS)}`)
+  .parse();
+const { only, libraries, seconds, warmup, items, processes } = command.opts<Options>();
+if (![items, processes].every((count) => Number.isInteger(count) && count > 0))
+  command.error('--items and --processes must be whole numbers above 0');
+
+const isSelected = (name: string): boolean => only?.includes(name) ?? true;
+const plans = libraries
+  .map((library) => ({
+    library,
+    loops: LOOP_NAMES.filter(
+      (name) => isSelected(name) && LIBRARIES[library].has.includes(PATTERNS[name].needs),
+    ),
+    growths: library === 'holdfast' ? GROWTH_NAMES.filter(isSelected) : [],
+  }))
+  .filter(({ loops, growths }) => loops.length + growths.length > 0);
+if (plans.length === 0) command.error('none of these libraries has the feature that these rows need');
+const failures: string[] = [];
+
+async function start(library: LibraryName, cluster: Cluster): Promise<Servers> {
+  if (library === 'redlock' || library === 'redis-semaphore') {
+    const { port, pid } = cluster.stopLater(await startDurableRedis(cluster.folder, 'always'));
+    return { urls: [`redis://127.0.0.1:${port}`], serverPids: [pid!], storePids: [] };
+  }
+  const system = await startSystem(cluster, { processes: library === 'etcd' ? 0 : processes });
+  const etcdPids = pidsOf(system, 'etcd');
+  if (library === 'etcd') return { urls: system.cluster.endpoints[0], serverPids: etcdPids, storePids: [] };
+  const urls = system.targets.map(({ server }) => server.url);
+  return { urls, serverPids: pidsOf(system, 'holdfast'), storePids: etcdPids };
+}
+
+/** Returns no row if the child fails. */
+async function measure<R extends object>(task: LoopTask | GrowthTask, label = ''): Promise<R[]> {
+  const timeout = Math.ceil(1_000 * (warmup + seconds + OVERTIME_SECONDS));
+  const { node } = await serverRuntime();
+  const running = promisify(execFile)(node, [CHILD, JSON.stringify(task)], { timeout });
+  running.child.stderr!.on('data', (text: string) => process.stderr.write(text));
+  try {
+    const row = JSON.parse((await running).stdout) as R;
+    say(label + recordText(row));
+    return [row];
+  } catch (error) {
+    failures.push(`${task.name}: ${running.child.killed ? 'it took too long' : (error as Error).message}`);
+    return [];
+  }
+}
+
+await runScenario(command, async (all) => {
+  const rows: LoopRow[] = [];
+  const growth: GrowthRow[] = [];
+  for (const { library, loops, growths } of plans) {
+    const cluster = await all.startAnother(library);
+    const task = { ...(await start(library, cluster)), library, warmup, seconds };
+    // On cold servers, the first row would include the compilation of their code.
+    if (library === 'holdfast' && loops.length > 0 && warmup > 0)
+      await measure({ ...task, name: loops[0], warmup: processes * warmup }, 'warm-up: ');
+    for (const name of loops) rows.push(...(await measure<LoopRow>({ ...task, name })));
+    for (const name of growths)
+      growth.push(...(await measure<GrowthRow>({ name, url: task.urls[0], items })));
+    await cluster.stop();
+  }
+  rows.sort((a, b) => LOOP_NAMES.indexOf(a.name) - LOOP_NAMES.indexOf(b.name));
+  const objectives = objectivesOf({ rows, growth });
+  console.log([rows, growth, objectives].map(recordsText).filter(Boolean).join('\n\n'));
+  for (const failure of failures) say(`NOT MEASURED: ${failure}`);
+  const hasErrors = rows.some(({ library, failed, lost }) => library === 'holdfast' && failed + lost > 0);
+  process.exitCode = failures.length > 0 || hasErrors ? 1 : 0;
+  return { rows, growth, objectives, failures };
+});
