@@ -2,7 +2,7 @@
 import { describe, expect } from 'vitest';
 import { until } from '../../../harness/patience.ts';
 import { provideRelease } from '../../../harness/servers/release.ts';
-import type { Held } from '../driver.ts';
+import type { Client, Held, Session } from '../driver.ts';
 import {
   EVENTUALLY,
   namesBelow,
@@ -15,6 +15,7 @@ import {
   useServer,
   WAIT,
 } from '../stage.ts';
+import type { Tap } from '../tap.ts';
 import { isMissing } from '../toolchains.ts';
 
 const RELEASE_0_8_0 = '4ec4a3ea';
@@ -28,16 +29,12 @@ async function expectOneWinner(groups: readonly Promise<Held>[]): Promise<void> 
   await (await Promise.any(groups)).release();
 }
 
-function groupScenarios(where: string, isInSession: boolean, entry = () => stage.entry): void {
-  async function caller(scene: Scene) {
-    const { tap, client } = await tapped(scene, undefined, entry());
-    return { tap, client, locker: isInSession ? await client.session() : client };
-  }
-  const play = (title: string, steps: (scene: Scene) => Promise<void>) =>
-    scenario(`${where}, ${title}`, steps);
+/** Opens another client. `locker` is that client, or a session of it. */
+type OpenCaller = () => Promise<{ tap: Tap; client: Client; locker: Client | Session }>;
 
-  play('free locks take two round trips', async (scene) => {
-    const { tap, locker } = await caller(scene);
+const PLAYS: Record<string, (scene: Scene, caller: OpenCaller) => Promise<void>> = {
+  'free locks take two round trips': async (scene, caller) => {
+    const { tap, locker } = await caller();
     for (const options of [{}, WAIT]) {
       const names = namesBelow(scene.name, 50);
       const deliver = tap.delayAcquires(({ name }) => name !== names[0]);
@@ -47,10 +44,10 @@ function groupScenarios(where: string, isInSession: boolean, entry = () => stage
       deliver();
       await (await acquiring).release();
     }
-  });
+  },
 
-  play('one of two identical groups wins', async (scene) => {
-    const [one, other] = [await caller(scene), await caller(scene)];
+  'one of two identical groups wins': async (scene, caller) => {
+    const [one, other] = [await caller(), await caller()];
     const names = namesBelow(scene.name, 5);
     // If both asked for all locks at once, each would get some.
     const deliveries = [one, other].map(({ tap }, i) =>
@@ -60,10 +57,10 @@ function groupScenarios(where: string, isInSession: boolean, entry = () => stage
     await until(() => [one, other].every(({ tap }) => tap.acquired('name').size > 0), EVENTUALLY);
     for (const deliver of deliveries) deliver();
     await expectOneWinner(groups);
-  });
+  },
 
-  play('one of two groups wins after each has got a lock of the other', async (scene) => {
-    const [one, other] = [await caller(scene), await caller(scene)];
+  'one of two groups wins after each has got a lock of the other': async (scene, caller) => {
+    const [one, other] = [await caller(), await caller()];
     const [a, b, c, d] = namesBelow(scene.name, 4);
     const holders = (...names: string[]) =>
       Promise.all(names.map(async (name) => (await one.client.get(name)).holders.length));
@@ -76,31 +73,40 @@ function groupScenarios(where: string, isInSession: boolean, entry = () => stage
     for (const deliver of deliveries) deliver();
     await expectOneWinner(groups);
     expect(await holders(a, b, c, d)).toEqual([0, 0, 0, 0]);
-  });
+  },
 
-  play(
-    'a waiting group keeps its turn, and lets a caller that waits in sorted order finish',
-    async (scene) => {
-      const { client, locker } = await caller(scene);
-      const names = namesBelow(scene.name, 5);
-      const untilWaiting = (name: string, count: number) =>
-        until(async () => (await client.get(name)).queueLength === count, EVENTUALLY);
-      const first = await client.acquire(names[1]);
-      const acquiring = locker.acquireAll(names, WAIT);
-      await untilWaiting(names[1], 1);
-      const second = await client.acquire(names[3], WAIT);
-      const later = names.slice(0, 2).map((name) => client.acquire(name, WAIT));
-      await untilWaiting(names[0], 1);
-      await untilWaiting(names[1], 2);
-      await first.release();
-      await untilWaiting(names[3], 1);
-      await second.release();
-      const group = await acquiring;
-      await group.release();
-      for (const [i, lock] of later.entries())
-        expect((await lock).fencingToken).toBeGreaterThan(group.fencingTokens[i]);
-    },
-  );
+  'a waiting group keeps its turn, and lets a caller that waits in sorted order finish': async (
+    scene,
+    caller,
+  ) => {
+    const { client, locker } = await caller();
+    const names = namesBelow(scene.name, 5);
+    const untilWaiting = (name: string, count: number) =>
+      until(async () => (await client.get(name)).queueLength === count, EVENTUALLY);
+    const first = await client.acquire(names[1]);
+    const acquiring = locker.acquireAll(names, WAIT);
+    await untilWaiting(names[1], 1);
+    const second = await client.acquire(names[3], WAIT);
+    const later = names.slice(0, 2).map((name) => client.acquire(name, WAIT));
+    await untilWaiting(names[0], 1);
+    await untilWaiting(names[1], 2);
+    await first.release();
+    await untilWaiting(names[3], 1);
+    await second.release();
+    const group = await acquiring;
+    await group.release();
+    for (const [i, lock] of later.entries())
+      expect((await lock).fencingToken).toBeGreaterThan(group.fencingTokens[i]);
+  },
+};
+
+function groupScenarios(where: string, isInSession: boolean, entry = () => stage.entry): void {
+  async function caller(scene: Scene): ReturnType<OpenCaller> {
+    const { tap, client } = await tapped(scene, undefined, entry());
+    return { tap, client, locker: isInSession ? await client.session() : client };
+  }
+  for (const [title, play] of Object.entries(PLAYS))
+    scenario(`${where}, ${title}`, (scene) => play(scene, () => caller(scene)));
 }
 
 describe('groups', () => {

@@ -39,7 +39,7 @@ async function retriedOwners(tap: Tap): Promise<unknown[]> {
   return [...tap.acquired('owner')];
 }
 
-describe('waits in the client', () => {
+function newSessions(): void {
   for (const [sessions, locks, bound] of [
     [1, 120, 100],
     [4, 75, 256],
@@ -65,6 +65,10 @@ describe('waits in the client', () => {
       },
     );
   }
+}
+
+describe('waits in the client', () => {
+  newSessions();
 
   scenario(
     'behind a full queue only the oldest wait is retried, and all are served in order',
@@ -105,8 +109,7 @@ describe('waits in the client', () => {
       await retriedOwners(tap);
       const inSession = session.acquire(name, WAIT);
       const last = client.acquire(name, { ...WAIT, owner: 'last' });
-      const code = scene.driver.language === 'Java' ? 'wait_timeout' : 'queue_full';
-      await expect(client.acquire(name, { waitMs: 300 })).rejects.toMatchObject({ code });
+      await expect(client.acquire(name, { waitMs: 300 })).rejects.toMatchObject({ code: 'queue_full' });
       expect(await client.tryAcquire(name)).toBeNull();
       await session.release();
       await expect(inSession).rejects.toMatchObject({ code: 'session_ended' });
