@@ -16,7 +16,7 @@
 import type { Timer } from '../../../../platform/clock.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
-import { isRenewal, Kind, type Op } from '../../../../platform/op.ts';
+import { isRenewal, isUpkeep, Kind, type Op } from '../../../../platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../../../protocol/caller.ts';
 import { detailOf, renderFault, renderOutcome, renderUnknown } from '../../../../protocol/json/response.ts';
@@ -54,8 +54,8 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   const flow = flowOf(context, exchange, all, (i) => JSON.stringify(items[i]));
   const arrival = new Arrival(identity, flow, 0);
   const now = (arrival.receivedAt = context.clock.now());
-  const isUpkeep = all.map((kind) => flow.misses.admit(kind, now));
-  const isCounted = all.map((kind, i) => flow.misses.countsTowardRate(kind, isUpkeep[i]));
+  const isTrusted = all.map((kind) => flow.misses.admit(kind, now));
+  const isCounted = all.map((kind, i) => flow.misses.countsTowardRate(kind, isTrusted[i]));
   const counted = isCounted.filter(Boolean).length;
   const isWithinRate = counted === 0 || identity.admit(now);
   if (!isWithinRate && counted === all.length) return exchange.rateLimited(identity.rate.waitMs);
@@ -90,9 +90,9 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
     origin: originOf(exchange),
     address: exchange.recordedAddress,
     isOverRate,
-    stragglerMs: (stragglerMs as number | undefined) ?? (isUpkeep.every(Boolean) ? Infinity : undefined),
+    stragglerMs: (stragglerMs as number | undefined) ?? (all.every(isUpkeep) ? Infinity : undefined),
   };
-  const upkeep = all.filter((_, i) => isUpkeep[i]);
+  const upkeep = all.filter((_, i) => isTrusted[i]);
   admit(context, exchange, items.length, upkeep, arrival, (verdict) => {
     arrival.verdict = verdict;
     if (atomic === true) submitAtomic(context, exchange, items, arrival);
