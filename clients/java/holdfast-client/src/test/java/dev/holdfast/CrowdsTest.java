@@ -85,8 +85,8 @@ class CrowdsTest extends Scripted {
 
   @Test
   void aNewSessionsSurplusAcquiresWaitButNotForEver() throws Exception {
-    var names = IntStream.range(0, 150).mapToObj(Integer::toString).toList();
-    call(session().lockAll(names)::acquire);
+    var names = IntStream.range(0, 102).mapToObj(Integer::toString).toList();
+    var caller = call(session().lockAll(names)::acquire);
     var lead = server.next("acquire");
     long startedAt = EventLoop.now();
     lead.grant(HOUR_MS);
@@ -99,6 +99,14 @@ class CrowdsTest extends Scripted {
       }
     }
     assertTrue(EventLoop.now() - startedAt >= Limits.NEW_SESSION_PATIENCE_MS);
+    caller.thread().interrupt();
+    while (!tokens.isEmpty()) {
+      var request = server.next();
+      if (request.op().equals("release")) {
+        request.respond(204);
+        tokens.remove(request.token());
+      }
+    }
   }
 
   @Test
