@@ -189,7 +189,16 @@ export class Cluster {
     const shards = this.stores.map(({ name }) => this.settingsOf(name, 1));
     if (options.hasSpareStore) shards.pop();
     const places = this.places?.map(({ name }) => name);
-    this.plan = { version: 0, shards, places, movesPerSecond: 0, paused: false, before: {}, at: '', by: '' };
+    this.plan = {
+      version: 0,
+      shards,
+      places,
+      movesPerSecond: 0,
+      paused: false,
+      before: weightsOf({ shards }),
+      at: '',
+      by: '',
+    };
     this.targets = targetsOf(this.plan);
   }
 

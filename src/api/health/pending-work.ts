@@ -33,7 +33,7 @@ export class PendingWork {
   private rules: Rules[] = [];
   private rulesFor = '';
 
-  /** @param shards a shard with an empty name has been removed */
+  /** @param shards a removed shard has the weight 0 */
   constructor(routing: PendingWork['routing'], shards: readonly ShardSettings[], plan: PendingWork['plan']) {
     this.plan = plan;
     this.routing = routing;
@@ -78,7 +78,7 @@ export class PendingWork {
     this.rulesFor = inputs;
     return (this.rules = recordsByShard(routing.map, shards.length).map((living, i) => {
       const { place } = shards[i];
-      const ofPlace = shards.filter((shard) => shard.name !== '' && shard.place?.name === place?.name);
+      const ofPlace = shards.filter((shard) => shard.weight > 0 && shard.place?.name === place?.name);
       return {
         owners: new TargetOwners(living, candidates(living, place?.regions), ofPlace),
         successors: new Successors(living, place?.regions),
