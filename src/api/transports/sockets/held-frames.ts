@@ -6,9 +6,9 @@ import type { Clock } from '../../../platform/clock.ts';
 import { type Arrival, type Gate, Part } from '../../admission/gate.ts';
 import type { Restriction } from '../../admission/restrictions.ts';
 import { Freshness, type StaleRequests } from '../../admission/stale-requests.ts';
-import { Chunk } from './frame-copies.ts';
-import type { HeldFrame } from './frame-index.ts';
-import { FrameSorter, PINGS, renewals, requests } from './frame-sorter.ts';
+import { Chunk } from './frames/frame-copies.ts';
+import type { HeldFrame } from './frames/frame-index.ts';
+import { FrameSorter, PINGS, renewals, requests } from './frames/frame-sorter.ts';
 
 /** Handles the requests of a frame, which the socket's `Arrival` describes. Its memory is only valid during the call. */
 type Take = (frame: Uint8Array) => void;

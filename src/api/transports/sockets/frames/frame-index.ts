@@ -1,7 +1,7 @@
 /** Which locks and sessions a socket's waiting frames name. It is built only when upkeep is to pass them. */
-import { IntMap } from '../../../platform/tables/int-map.ts';
-import type { FrameFormat, Sort } from '../../../protocol/frame-format.ts';
-import type { Waiting } from '../../admission/overload/flows.ts';
+import { IntMap } from '../../../../platform/tables/int-map.ts';
+import type { FrameFormat, Sort } from '../../../../protocol/frame-format.ts';
+import type { Waiting } from '../../../admission/overload/flows.ts';
 
 export interface HeldFrame extends Waiting {
   readonly copy: Uint8Array;

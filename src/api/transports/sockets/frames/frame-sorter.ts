@@ -5,10 +5,10 @@
  * - Upkeep goes ahead, unless an earlier request that names the same lock or session still waits.
  * - The rest waits in order. So do the releases of a bulk job, because comparing all its names would slow it down.
  */
-import { isRenewal, Kind, PING } from '../../../platform/op.ts';
-import { LIMITS } from '../../../platform/limits.ts';
-import type { FrameFormat, Sort } from '../../../protocol/frame-format.ts';
-import { type Arrival, type Gate, Part } from '../../admission/gate.ts';
+import { isRenewal, Kind, PING } from '../../../../platform/op.ts';
+import { LIMITS } from '../../../../platform/limits.ts';
+import type { FrameFormat, Sort } from '../../../../protocol/frame-format.ts';
+import { type Arrival, type Gate, Part } from '../../../admission/gate.ts';
 import { FrameIndex, type HeldFrame } from './frame-index.ts';
 
 export const PINGS = Part.work + 1;
