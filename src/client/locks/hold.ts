@@ -117,7 +117,8 @@ export abstract class Hold implements Kept {
     const giveUpAt = now + this.keeper.timeoutMs;
     if (this.leftMs(now) === 0) {
       this.abandon(giveUpAt);
-      this.#release ??= quietly(Promise.reject(this.loss));
+      // The caller need not await a release, and an unhandled rejection would end the process.
+      (this.#release ??= Promise.reject(this.loss)).catch(() => undefined);
     } else {
       const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, giveUpAt);
       call.ttlMs = keepMs;
@@ -184,17 +185,11 @@ class Releasing extends FinalCall {
 
   override failed(error: HoldfastError): void {
     this.#resolve(located(error));
-    void quietly(this.result);
+    this.result.catch(() => undefined);
     if (error.retryable && this.op !== Op.renew) this.#hold.abandon(this.#hold.lease.deadline);
   }
 }
 
 export function isGone(code: string): code is 'not_held' | 'session_ended' {
   return code === 'not_held' || code === 'session_ended';
-}
-
-/** Prevents an unhandled rejection, which would end the process, when nobody waits for the release. */
-function quietly<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => undefined);
-  return promise;
 }

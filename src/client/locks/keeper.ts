@@ -1,6 +1,6 @@
 /** Manages what a client holds: one timer for all deadlines, and indexes for events. */
 import { type Entry, Heap } from '../collections/heap.ts';
-import { Multimap } from '../collections/multimap.ts';
+import { TokenIndex } from '../collections/token-index.ts';
 import { Contended, type ContendedHolder } from '../contention/contended.ts';
 import { LongQueues } from '../contention/long-queues.ts';
 import type { OpResponse } from '../protocol/response.ts';
@@ -42,7 +42,7 @@ export class Keeper implements ConnectionEvents {
   readonly connection: Connections;
   /** How long a call may take, in milliseconds. */
   readonly timeoutMs: number;
-  readonly byToken = new Multimap<string, Kept>();
+  readonly byToken = new TokenIndex<Kept>();
   readonly contended = new Contended();
   readonly longQueues: LongQueues;
   readonly pendingTtls = new PendingTtls((token) => this.byToken.get(token).length > 0);
@@ -53,7 +53,6 @@ export class Keeper implements ConnectionEvents {
   readonly #prefix: string;
   readonly #schedule = new Heap<Kept>();
   readonly #toNotify = new Set<Notifier>();
-  #grants = 0;
   #timer: Timer | undefined;
   #timerAt = Infinity;
 
@@ -77,9 +76,8 @@ export class Keeper implements ConnectionEvents {
 
   /** Returns the hold's serial number. */
   add(hold: Kept): number {
-    this.byToken.add(hold.token, hold);
     this.connection.count?.(hold.name, 1);
-    return ++this.#grants;
+    return this.byToken.add(hold);
   }
 
   schedule({ due }: Kept, at: number): void {
@@ -89,7 +87,7 @@ export class Keeper implements ConnectionEvents {
 
   drop(hold: Kept): void {
     this.#schedule.delete(hold.due);
-    this.byToken.delete(hold.token, hold);
+    this.byToken.delete(hold);
     this.connection.count?.(hold.name, -1);
     if (hold.events) this.contended.listeners.delete(hold.name, hold);
   }
@@ -111,23 +109,23 @@ export class Keeper implements ConnectionEvents {
   }
 
   heldNames(): string[] {
-    return this.#all().map(({ name }) => name);
+    return this.byToken.all().map(({ name }) => name);
   }
 
   linked(link: Link, carries?: (name: string) => boolean): void {
     this.hasEvents = !link.lacksEvents;
-    for (const hold of this.#all()) if (carries?.(hold.name) ?? true) hold.linked();
+    for (const hold of this.byToken.all()) if (carries?.(hold.name) ?? true) hold.linked();
   }
 
   startedOver(): void {
     // Sessions come last, so that their locks have the same reason.
-    for (const hold of this.#all().reverse()) hold.lose('not_held');
+    for (const hold of this.byToken.all().reverse()) hold.lose('not_held');
   }
 
   /** An event that the service sent without a request. */
   event({ status, detail, token }: OpResponse): void {
     if (status === CONTENDED) {
-      this.contended.record(detail, this.#grants);
+      this.contended.record(detail, this.byToken.lastSerial);
       return this.notifySoon(this.contended);
     }
     const reason = LOSSES[status - EXPIRED];
@@ -139,7 +137,7 @@ export class Keeper implements ConnectionEvents {
   close(options: CloseOptions): Promise<void> {
     if (this.closing) return this.closing.done;
     // Sessions come last, so that their locks are lost as `closed` too.
-    const held = this.#all().reverse();
+    const held = this.byToken.all().reverse();
     // Set before any listener runs, because it may call the client again.
     this.closing = new Closing(this.host, this.connection, held, options);
     this.connection.beginClosing();
@@ -147,11 +145,6 @@ export class Keeper implements ConnectionEvents {
     this.#arm();
     this.notify();
     return this.closing.done;
-  }
-
-  /** Returns a snapshot, oldest first. */
-  #all(): Kept[] {
-    return this.byToken.keys().flatMap((token) => this.byToken.get(token));
   }
 
   #arm(): void {

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Queue } from '../../../src/client/collections/heap.ts';
 import { Multimap } from '../../../src/client/collections/multimap.ts';
+import { TokenIndex } from '../../../src/client/collections/token-index.ts';
 
 const steps = (values: number) =>
   fc.array(fc.tuple(fc.nat(values), fc.constantFrom(0, 1, 2, 3, Infinity), fc.nat(2)), { size: 'large' });
@@ -38,6 +39,23 @@ test('a multimap has the values of each key in order, and no key without values'
       for (const key of index.keys()) {
         expect(index.get(key)).toEqual(pairs.filter(([one]) => one === key).map(([, value]) => value));
       }
+    }),
+  );
+});
+
+test('a token index finds its values, whether they are deleted before or after a lookup', () => {
+  fc.assert(
+    fc.property(steps(5), (changes) => {
+      const model: { token: string; serial: number }[] = [];
+      const index = new TokenIndex<(typeof model)[number]>();
+      for (const [position, key, action] of changes) {
+        const value = { token: String(key), serial: 0 };
+        if (action > 0) model.push(Object.assign(value, { serial: index.add(value) }));
+        else for (const deleted of model.splice(-position, 1)) index.delete(deleted);
+        if (position > 0) continue;
+        expect(index.get(value.token)).toEqual(model.filter(({ token }) => token === value.token));
+      }
+      expect([index.size, index.all().sort((a, b) => a.serial - b.serial)]).toEqual([model.length, model]);
     }),
   );
 });
