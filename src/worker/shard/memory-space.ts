@@ -2,7 +2,7 @@
  * Measures a worker's locks against its share of the process's memory limit.
  *
  * It counts the locks instead of reading the resident size, which may not fall when they end. It also counts the
- * slots that the worker would take over. With 2 GiB and one worker, the watermark is at 1,408 MiB. So a single
+ * slots that the worker would take over. With 2 GiB and one worker, the watermark is at 1,376 MiB. So a single
  * owner may fill all of that, and each of several owners half.
  */
 import type { Slot } from '../../lock/slot.ts';
@@ -15,8 +15,8 @@ import { Watermark } from './watermark.ts';
 const MIB = 2 ** 20;
 /** The rest of the limit is for requests, garbage, and the buffers of a takeover. */
 const STATE_SHARE = 3 / 4;
-/** What a process and each of its workers use without any locks. */
-const PROCESS_BYTES = 96 * MIB;
+/** What a process and each of its workers use under load, without any locks. */
+const PROCESS_BYTES = 128 * MIB;
 const WORKER_BYTES = 32 * MIB;
 /** Locks may always use this part of the limit, however small that is, and whatever the resident size. */
 const STATE_SHARE_MIN = 1 / 8;
@@ -61,6 +61,8 @@ export class MemorySpace {
   check(shards: readonly MeasuredShard[], now: number): void {
     const { memory, workers, counters } = this.host;
     if (memory === undefined || now < this.dueAt) return;
+    // Slots that are handed over make no room: their locks fill the next owner.
+    if (this.watermark.isFull && shards.some((shard) => this.isHandingOver(shard))) return;
     // All workers have equal shares, so each takes itself for typical.
     const needed = workers * this.neededBytes(shards, now);
     const allowed = this.allowedBytes(needed, memory);
@@ -72,6 +74,11 @@ export class MemorySpace {
     counters.setMemoryUse(this.watermark);
     const safeMs = (allowed - needed) / workers / GROWTH_BYTES_PER_MS;
     this.dueAt = now + Math.min(CHECK_MS_MAX, Math.max(CHECK_MS_MIN, safeMs));
+  }
+
+  private isHandingOver({ ownedSlots, living, regions }: MeasuredShard): boolean {
+    const isOwn = (term: string): boolean => living.get(term)!.process === this.host.process.id;
+    return ownedSlots.size > 0 && !candidates(living, regions).some(isOwn);
   }
 
   private neededBytes(shards: readonly MeasuredShard[], now: number): number {
@@ -91,6 +98,7 @@ export class MemorySpace {
     const terms = candidates(shard.living, shard.regions);
     const owners = new Set(terms.map((term) => shard.living.get(term)!.process));
     if (owners.size >= 3) this.redundantAt.set(shard, now);
+    if (this.isHandingOver(shard)) return 2 / (terms.length + this.host.workers);
     if (!owners.has(this.host.process.id)) return 0;
     if (owners.size === 1) return 1 / terms.length;
     const awaitsThird =

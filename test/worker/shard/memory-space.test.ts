@@ -34,10 +34,10 @@ class Owner {
 }
 
 it.each([
-  ['a', 1_408],
-  ['ab', 1_408],
-  ['abc', 2_112],
-  ['abcdef', 4_224],
+  ['a', 1_376],
+  ['ab', 1_376],
+  ['abc', 2_064],
+  ['abcdef', 4_128],
 ])('the owners %s hold %i MiB, so that one can succeed another', (owners, mib) => {
   const owner = new Owner();
   expect([0.99, 1.01, 0.97, 0.94].map((share) => owner.isFull(share * mib, owners))).toEqual([
@@ -55,6 +55,11 @@ it('what fits three owners still fits while one is replaced', () => {
   );
   owner.now += 15 * 60_000;
   expect(owner.isFull(2_000, 'ab')).toBe(true);
+});
+
+it('an owner that stops does not reopen while it hands its slots over', () => {
+  const owner = new Owner();
+  expect([2, 1, 0].map((slots) => owner.isFull(2_100, 'bc', slots))).toEqual([true, true, false]);
 });
 
 it('a resident size that grows with the locks closes the service, but one that only stays high does not', () => {
