@@ -36,6 +36,8 @@ const release = (name: string) =>
 test.each([
   ['standingMax', 'json'],
   ['standingMax', 'bin'],
+  ['socketStandingMax', 'json'],
+  ['socketStandingMax', 'bin'],
 ])('watches that reach %s leave room for waits: %s', async (limit, protocol) => {
   setLimits({ [limit]: 2 });
   const client = await open(rig, `holdfast.v1.${protocol}`);
@@ -51,7 +53,7 @@ test.each([
   };
   for (const id of [1, 2]) expect(await statusOf(id, 'watch')).toBeLessThanOrEqual(200);
   expect([await statusOf(3, 'watch'), await statusOf(4, 'acquire')]).toEqual([503, 201]);
-  expect(rig.logged.splice(0).join()).toMatch(/^$|^the limit of watches/);
+  expect(rig.logged.splice(0).filter((line) => !line.includes('limit of watches'))).toEqual([]);
 });
 
 describe('watch over JSON', () => {

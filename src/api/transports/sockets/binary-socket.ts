@@ -9,7 +9,7 @@
  */
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { isRenewal, Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
+import { boundFor, isRenewal, Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
 import { IntMap } from '../../../platform/tables/int-map.ts';
 import {
   OpResponse,
@@ -79,6 +79,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly untracked: UntrackedWaits;
   /** Open multi-op requests by client id. `open` does not include them. */
   private readonly coordinated = new Map<number, BinaryRequest>();
+  /** The ids of the watches among them, which have a bound of their own. */
+  private readonly watches = new Set<number>();
   /**
    * Responses don't name their op. To keep the usual path free, the kinds of open renewals are recorded, by id, only
    * after a 410. Any other 410 counts as that of a release.
@@ -315,6 +317,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   finished(id: number): void {
     this.coordinated.delete(id);
+    this.watches.delete(id);
   }
 
   /** `token`: the lock token that the server generated, if the client needs to know it. */
@@ -398,25 +401,28 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   /** Passes `op` to its coordinator, or else begins it untracked. Returns whether it still counts in `open`. */
   private coordinate(coordinator: Coordinator | undefined): boolean {
     const { id } = op;
-    const { coordinated, untracked } = this;
+    const { coordinated, untracked, watches } = this;
     // An error with this id would look like the response to the first request, so it gets NO_ID.
     if (untracked.has(id) || (coordinated.size > 0 && coordinated.has(id))) {
       writeRejection(this.own, NO_ID, 'bad_request', NO_TOKEN, `request ${id} is still open; use another id`);
       return false;
     }
+    const standing = op.kind === Kind.watch ? watches.size : coordinated.size + untracked.size - watches.size;
     const isAccepted =
-      coordinated.size + untracked.size < LIMITS.socketStandingMax &&
+      standing < boundFor(op.kind, LIMITS.socketStandingMax) &&
       (coordinator === undefined ? untracked.begin(op) : this.submitTo(coordinator));
     if (!isAccepted) writeRejection(this.own, id, this.context.connections.overloaded());
     return isAccepted && coordinator === undefined;
   }
 
   private submitTo(coordinator: Coordinator): boolean {
-    const { id } = op;
+    const { id, kind } = op;
     const request = new BinaryRequest(this, op);
     request.handle = coordinator.submit(op, request);
-    if (request.handle !== undefined) this.coordinated.set(id, request);
-    return request.handle !== undefined;
+    if (request.handle === undefined) return false;
+    this.coordinated.set(id, request);
+    if (kind === Kind.watch) this.watches.add(id);
+    return true;
   }
 
   private countResponded(count: number): void {

@@ -10,7 +10,7 @@
  */
 import { CODES, type ErrorCode, type Problem } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
+import { boundFor, Kind, type Op, OpFlag } from '../../../platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
@@ -350,7 +350,7 @@ export class JsonSocket implements Connection, RequestHost {
     op.connection = this.number;
     connections.open++;
     if (op.waitMs === 0) routing.submit(op);
-    else if (this.isFullOfWaits || !this.untracked.begin(op))
+    else if (this.isFullFor(op.kind) || !this.untracked.begin(op))
       this.reject(request.id, connections.overloaded());
   }
 
@@ -365,7 +365,7 @@ export class JsonSocket implements Connection, RequestHost {
     const Request = isWatch ? WatchRequest : CoordinatedRequest;
     const one = new Request(this, clientId, request, inArray);
     one.mayLeaveOrphan = request.madeToken && op.sessionLength > 0;
-    if (!this.isFullOfWaits) one.handle = coordinator.submit(op, one);
+    if (!this.isFullFor(op.kind)) one.handle = coordinator.submit(op, one);
     if (one.handle === undefined)
       return this.fault(clientId, this.context.connections.overloaded(), inArray, request);
     this.coordinated.set(clientId, one);
@@ -419,8 +419,10 @@ export class JsonSocket implements Connection, RequestHost {
     this.coordinated.get(clientId)?.handle?.cancel();
   }
 
-  private get isFullOfWaits(): boolean {
-    return this.untracked.size + this.coordinated.size + this.watches.size >= LIMITS.socketStandingMax;
+  /** Watches have a bound of their own. */
+  private isFullFor(kind: number): boolean {
+    const standing = kind === Kind.watch ? this.watches.size : this.untracked.size + this.coordinated.size;
+    return standing >= boundFor(kind, LIMITS.socketStandingMax);
   }
 
   finished({ clientId }: CoordinatedRequest): void {
