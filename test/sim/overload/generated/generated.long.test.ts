@@ -33,6 +33,7 @@ test.each(['acquire, finally release', 'mostly unknown release', 'mostly unknown
       ],
       flood: { transport: 'binary', op, connections: 24, frameOps: 64, isOpenLoop: true, backsOff: false },
       floodAtMs: 2_000,
+      leak: undefined,
     };
     expect(await runScenario(scenario, REQUEST_MS_MAX)).toEqual({});
   },

@@ -47,6 +47,20 @@ test.each<[string, Partial<Scenario>]>([
       flood: { ...FLOOD, connections: 0 },
     },
   ],
+  [
+    'a leak fills three owners, and one of them stops',
+    {
+      leak: 'binary',
+      owners: 3,
+      event: 'stop',
+      eventAtMs: 8_000,
+      applications: [
+        { ...HOLDER, locks: 100, waiters: 3 },
+        { ...HOLDER, holds: 'session', locks: 100 },
+      ],
+      flood: { ...FLOOD, connections: 0 },
+    },
+  ],
   ['a flood renews its locks in a loop', { flood: { ...FLOOD, op: 'renew', isOpenLoop: true } }],
   [
     'each of many connections begins with releases of unknown locks',

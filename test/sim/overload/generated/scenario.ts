@@ -13,7 +13,8 @@ import { Scheduler } from '../../world/scheduler.ts';
 import { Application, type Failure, WORK_RATE_MAX } from './application.ts';
 import { type Caller, Entrance } from './entrance.ts';
 import { Flood } from './flood.ts';
-import { type ApplicationKind, drawApplication, drawFlood, type FloodKind } from './kinds.ts';
+import { type ApplicationKind, drawApplication, drawFlood, type FloodKind, type Transport } from './kinds.ts';
+import { Leak, RECOVERY_MS } from './leak.ts';
 import type { Wire } from './wire.ts';
 
 export interface Scenario {
@@ -32,9 +33,12 @@ export interface Scenario {
   readonly opsPerMs: number;
   /** How many times faster all workers but the first are. A flood then fills only that one. */
   readonly othersSpeedup: number;
+  /** How a caller connects that leaks locks during the flood, under a small memory limit. */
+  readonly leak?: Transport | undefined;
 }
 
 const FLOOD_MS = 14_000;
+const PROBE_MS = 2_000;
 const STEP_MS = 10;
 const PAUSE_MS = 2_500;
 const SLOW_SHARD = { ...CALM, delayMs: 100 };
@@ -56,6 +60,7 @@ export function drawScenario(seed: number): Scenario {
     eventAtMs: floodAtMs + 100 * random.below(70),
     opsPerMs: random.pick([30, 30, 50, 50, 150]),
     othersSpeedup: random.pick([1, 5]),
+    leak: random.chance(0.3) ? random.pick(['binary', 'json', 'http']) : undefined,
   };
 }
 
@@ -66,27 +71,40 @@ export async function runScenario(
 ): Promise<Record<string, number>> {
   const { access, floodAtMs } = scenario;
   const world = await World.start(scenario);
-  const connect = (name: string, { transport }: ApplicationKind | FloodKind, rate?: typeof RATE): Wire =>
+  const connect = (name: string, { transport }: Pick<FloodKind, 'transport'>, rate?: typeof RATE): Wire =>
     world.connect({ transport, principal: access === 'open' ? '' : name, address: name, rate });
   const applications = scenario.applications.map(
     (kind, i) =>
       new Application(kind, `app${i}`, connect(`app${i}`, kind, access === 'rates' ? RATE : undefined)),
   );
   const flood = new Flood(scenario.flood, 'flood', () => connect('flood', scenario.flood));
-  for (let now = 0; now < floodAtMs + FLOOD_MS; now += STEP_MS) {
+  const leak =
+    scenario.leak && new Leak(scenario.applications, connect('leak', { transport: scenario.leak }));
+  const calmAt = floodAtMs + FLOOD_MS;
+  for (let now = 0; now < calmAt + (leak ? RECOVERY_MS + PROBE_MS : 0); now += STEP_MS) {
     if (now === scenario.eventAtMs) world.cause(scenario.event);
-    if (now >= floodAtMs) flood.step(now, 2 * scenario.opsPerMs * STEP_MS);
+    if (now >= floodAtMs && now < calmAt) {
+      flood.step(now, 2 * scenario.opsPerMs * STEP_MS);
+      leak?.step();
+    }
+    leak?.watch(now, world.cluster.processes);
+    if (now === calmAt + RECOVERY_MS) leak?.probe();
     for (const application of applications) application.step(now, STEP_MS);
     await runFor(world.cluster, STEP_MS);
   }
   const problems: Record<string, number> = {};
   const add = (text: string): void => void (problems[text] = (problems[text] ?? 0) + 1);
   if (flood.outcomes['bad_request'] > 0) add('the flood is malformed');
+  if (leak?.unservedProbes) add('acquires fail after the leak');
+  // A flood may get the leak shed.
+  if (leak?.fullAt === Infinity && scenario.flood.connections === 0) add('the leak was never stopped');
+  const meetsLeak = ({ outcome, isUpkeep, to }: Failure): boolean =>
+    outcome === 'overloaded' && !isUpkeep && to + STEP_MS >= (leak?.fullAt ?? Infinity);
   for (const [i, { kind, failures, claims, slowestMs }] of applications.entries()) {
     if (slowestMs > requestMsMax) add(`app${i} waited for ${slowestMs} ms`);
     if (claims.length === 0 && floodAtMs > 0) add(`app${i} got no lock`);
     for (const one of failures)
-      if (!isPromised(one, kind, scenario)) add(`app${i} ${one.op}: ${one.outcome}`);
+      if (!isPromised(one, kind, scenario) && !meetsLeak(one)) add(`app${i} ${one.op}: ${one.outcome}`);
   }
   return problems;
 }
@@ -105,8 +123,7 @@ function isPromised(
   const isLight = kind.locks + kind.jobRate <= LIMITS.lightCallerRate;
   // Without keys, a connection that is as new as the flood's can only be told from them by its rate.
   const isLikeFlood = access === 'open' && (floodAtMs === 0 || event === 'stop') && flood.connections > 100;
-  const meetsCap = flood.op === 'watch' && kind.waiters > 0;
-  return !isLight || isLikeFlood || meetsCap;
+  return !isLight || isLikeFlood;
 }
 
 class World {
