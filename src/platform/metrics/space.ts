@@ -48,7 +48,8 @@ export function addSpaceMetrics(
       registers: [registry],
       collect() {
         this.reset();
-        for (const use of read()) this.set({ resource: use.resource, shard: use.shard }, valueOf(use));
+        for (const use of read())
+          this.set({ resource: use.resource, ...(use.shard && { shard: use.shard }) }, valueOf(use));
       },
     });
   add(

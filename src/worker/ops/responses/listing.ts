@@ -122,7 +122,18 @@ function matchingRows(slot: Slot, query: Query): number[] {
   for (const row of heldLocks(slot)) {
     if (hasWantedHolder(slot, row, query) && hasWantedKey(slot, row, query)) rows.push(row);
   }
-  return rows.sort((a, b) => Buffer.compare(keyOf(slot, a), keyOf(slot, b)));
+  return rows.sort((a, b) => compareKeys(slot, a, b));
+}
+
+/** In place, because views for `Buffer.compare` would be allocated for each comparison. */
+function compareKeys(slot: Slot, a: number, b: number): number {
+  const { bytes } = slot;
+  const aAt = slot.keyAt(a);
+  const bAt = slot.keyAt(b);
+  const common = Math.min(slot.keyLength(a), slot.keyLength(b));
+  for (let i = 0; i < common; i++)
+    if (bytes[aAt + i] !== bytes[bAt + i]) return bytes[aAt + i] - bytes[bAt + i];
+  return slot.keyLength(a) - slot.keyLength(b);
 }
 
 function keyOf(slot: Slot, row: number): Uint8Array {
