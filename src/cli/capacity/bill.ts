@@ -56,7 +56,7 @@ const COPIES = 3;
 export function billFor(load: Load, prices: Prices, hasStandby = true): Bill {
   const { regions } = load;
   const costs = hasStandby ? withExtraCosts(PRODUCTION_COSTS, STANDBY_COSTS) : PRODUCTION_COSTS;
-  // One owner may be down. Without a copy, an owner still keeps room to succeed another.
+  // One owner may be down.
   const auditedOpsPerSecond = (owners: number, shards: number): number =>
     AUDIT_SHARE * publishedPerSecond(AUDIT_RATES, owners - 1, shards);
   const limits = { ...reachableLimits(PRODUCTION_COSTS), auditedOpsPerSecond };
@@ -89,7 +89,7 @@ function* machines(
   const { clusters, processes, lanes: workers, shards, gateways } = plan;
   const locksOfCluster = locks / regions / clusters;
   // One owner may be down.
-  const share = Math.min(1, 2 / (hasStandby ? processes - 1 : processes));
+  const share = Math.min(1, (hasStandby ? 2 : 1) / (processes - 1));
   const ownerBytes = memoryFor(share * locksOfCluster, 'process');
   const inClusters = `in ${counted(clusters, 'cluster')} per region`;
   yield line(
@@ -99,7 +99,8 @@ function* machines(
       prices,
       workers + OTHER_THREADS,
       ownerBytes,
-      hasStandby ? LIMITS.standbyLoadMemoryShare : MEMORY_SHARE,
+      // Without a copy, an owner still keeps room to succeed another.
+      hasStandby ? LIMITS.standbyLoadMemoryShare : MEMORY_SHARE / 2,
     ),
     `model: ${processes} owners with ${counted(workers, 'worker')} ${inClusters}; measured: ${gib(ownerBytes)} GiB${hasStandby ? ' with a standby copy' : ''}`,
   );

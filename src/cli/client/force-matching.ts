@@ -18,6 +18,8 @@ const PROGRESS_MS = 2_000;
 const PAGE_TIMEOUT_MS = 15_000;
 /** A long run must outlast a failover. */
 const RETRY_FOR_MS = 60_000;
+/** A wrong address should fail soon. */
+const FIRST_RETRY_FOR_MS = 5_000;
 const RETRY_MS = 500;
 
 type Claim = readonly [name: string, fencingToken: number];
@@ -84,7 +86,7 @@ async function list(flags: ForceFlags, matches: Matches): Promise<void> {
     const path = `/v1/locks?${queryOf({ prefix, owner: wanted, limit: PAGE, cursor })}`;
     const read = () =>
       readJson<{ locks: LockState[]; nextCursor?: string | null }>(servers, path, PAGE_TIMEOUT_MS);
-    const page = await (cursor === undefined ? read() : retrying(read));
+    const page = await retrying(read, cursor === undefined ? FIRST_RETRY_FOR_MS : RETRY_FOR_MS);
     const claims: Claim[] = [];
     for (const { name, holders } of page.locks) {
       for (const { owner, fencingToken } of holders) {
@@ -127,8 +129,8 @@ async function release(client: Holdfast, matches: Matches, reason: string): Prom
   for (const result of await Promise.allSettled(loops)) if (result.status === 'rejected') throw result.reason;
 }
 
-async function retrying<T>(call: () => Promise<T>): Promise<T> {
-  for (const end = performance.now() + RETRY_FOR_MS; ; await pause(RETRY_MS)) {
+async function retrying<T>(call: () => Promise<T>, forMs = RETRY_FOR_MS): Promise<T> {
+  for (const end = performance.now() + forMs; ; await pause(RETRY_MS)) {
     try {
       return await call();
     } catch (error) {

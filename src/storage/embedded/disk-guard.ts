@@ -76,7 +76,8 @@ export class DiskGuard {
     if (free >= PLENTY_BYTES) this.plentyUntil = now + PLENTY_MS;
     const reserve = reserveOf(size);
     // Values are rounded up to whole pages, and free pages may be too scattered for them.
-    const growth = Math.max(0, 2 * bytes - this.reusableBytes / 2);
+    // The file never shrinks, so its free pages must also make up for a write that took more than expected.
+    const growth = Math.max((-LEAST_SHARE * reserve) / 2, 2 * bytes - this.reusableBytes / 2);
     const needed = Math.min(reserve, LEAST_SHARE * reserve + growth);
     if (free >= needed) return undefined;
     const detail = `${this.folder} is full: less than ${Math.round(reserve / 1024)} KiB are free`;

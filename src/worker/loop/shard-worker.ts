@@ -373,6 +373,7 @@ export class ShardWorker {
     }
     this.moves.reset();
     this.ownership.planner.reset();
+    this.space.slotsAdded();
     this.host.counters.setSlotsOwned(this.index, this.ownedSlots.size);
     this.host.slots.serve(this, ownedSlots);
     if (ownedSlots.some(({ slot }) => slot.hadLockDelay)) this.host.ttls.sawLockDelay();

@@ -26,6 +26,7 @@ export class StorageSpace {
   slots = 0;
   /** What this worker has added to the journal since the last check began. */
   unmeasuredBytes = 0;
+  private isOnDisk = false;
   private readonly store: ShardStore;
   private readonly report: Pick<ShardReport, 'log'> | undefined;
   private readonly loggedWarnings = new Set<string>();
@@ -47,6 +48,11 @@ export class StorageSpace {
     return this.unmeasuredBytes > UNMEASURED_SHARE * this.shareBytes && this.state === 'enough';
   }
 
+  /** Only the next check shows whether the checkpoints of new slots fit too. */
+  slotsAdded(): void {
+    if (this.state === 'low' && this.isOnDisk) this.state = 'tight';
+  }
+
   /** Called when the store has rejected a write because it is full. */
   writeRejected(): void {
     if (this.state !== 'full') this.report?.log('warn', this.store.engine.fullWarning);
@@ -64,6 +70,7 @@ export class StorageSpace {
     const { bytesInUse, noSpace, disk } = status;
     const capacity = capacityOf(status) || Infinity;
     this.slots = owners.length;
+    this.isOnDisk = disk !== undefined;
     this.shareBytes = capacity / 2 / workers;
     this.warnOnce(this.store.engine.quotaWarning?.(status, workers));
     if (noSpace) return this.writeRejected();

@@ -88,6 +88,9 @@ it('a disk is measured as it fills, and keeps its last space for ending locks', 
   while (leaked < 200 && (await a.ask(leak(leaked))).status === 201) leaked++;
   expect(leaked).toBeLessThan(120);
   await rig.run(CUT_MS);
+  a.killWithLease();
+  report(rig.start('restarted'), { disk: { capacityBytes, roomBytes: 20_000 } });
+  await rig.run(CUT_MS);
   expect(rig.record(0).checkpoint).toBeNull();
   await rig.run(30_000 + CUT_MS);
   expect(journalBytes(rig)).toBeLessThan(5_000);
