@@ -30,6 +30,8 @@ export async function drive(options: Drive, stopped: AbortSignal): Promise<LoadR
   const { settings, processes, limits, startAt, readsMetrics } = options;
   const knee = settings.profile === 'step' ? new Knee(settings.stretches, limits) : undefined;
   const metrics = readsMetrics ? new MetricsWindow(settings.servers) : undefined;
+  // Once the load's sockets are open, a balancer may send no scrape to the process that has most of them.
+  await metrics?.open();
   let lateMs = 0;
   const run = startRun(settings, processes, {
     async ready() {

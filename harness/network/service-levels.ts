@@ -11,9 +11,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Outcome, readOutcome } from '../../loadtest/slo/outcome.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
-import { haproxyConfig } from '../../src/cli/dev/servers/haproxy.ts';
 import { configureMachines, inFolder, MACHINES, START_ETCD } from '../guide.ts';
 import { PATIENT_SERVER } from '../servers/failure-timeout.ts';
+import { ROOT } from '../servers/holdfast.ts';
 import { serverRuntime } from '../servers/runtime.ts';
 import { addressOf, Hosts } from './hosts.ts';
 
@@ -45,7 +45,7 @@ interface Merged {
 }
 
 export interface ServiceLevels extends Readonly<Record<'healthy' | 'slowEtcd' | 'starvedDriver', Merged>> {
-  /** The output of `holdfast list --json` afterwards. */
+  /** The output of `holdfast ls --json` afterwards. */
   readonly locksLeft: string;
 }
 
@@ -65,7 +65,7 @@ export async function runServiceLevels(folder: string): Promise<ServiceLevels> {
     healthy: await check(hosts, 'healthy', 'loose', () => []),
     starvedDriver: await check(hosts, 'starved-driver', 'tight', ([driver]) => [driver]),
     slowEtcd: await check(hosts, 'slow-etcd', 'tight', () => members),
-    locksLeft: shell(`./holdfast list ${URL_FLAGS.join(' ')} --json`),
+    locksLeft: shell(`./holdfast ls ${URL_FLAGS.join(' ')} --json`),
   };
 }
 
@@ -92,14 +92,11 @@ async function startBalancer(hosts: Hosts): Promise<void> {
   shell(`openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=balancer -keyout front.pem.key -out front.pem \\
     -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:${addressOf(BALANCER)}`);
   process.env['NODE_EXTRA_CA_CERTS'] = 'ca.crt';
-  const config = haproxyConfig(
-    443,
-    MACHINES.map((machine) => ({ name: `p${machine}`, port: 7420 })),
-  )
-    .replace('127.0.0.1:443', ':443 ssl crt front.pem alpn http/1.1')
+  const config = readFileSync(`${ROOT}/deploy/haproxy/haproxy.cfg`, 'utf8')
+    .replace('bind 127.0.0.1:7420', 'bind :443 ssl crt front.pem alpn http/1.1')
     .replaceAll(
-      /p(\d) 127\.0\.0\.1/g,
-      (_, machine: string) => `p${machine} ${addressOf(ownerOf(Number(machine)))}`,
+      /127\.0\.0\.1:742(\d)/g,
+      (_, machine: string) => `${addressOf(ownerOf(Number(machine)))}:7420`,
     );
   writeFileSync('haproxy.cfg', config);
   hosts.run(BALANCER, [(await provideProgram('haproxy')).path, '-db', '-f', 'haproxy.cfg'], 'haproxy.log');
