@@ -1,4 +1,4 @@
-/** The supplied nginx configuration follows the rules for load balancers in docs/operating/cluster.md. */
+/** The supplied nginx configuration follows the rules for load balancers in docs/operating/proxies.md. */
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';

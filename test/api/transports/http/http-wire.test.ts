@@ -8,7 +8,7 @@ import { raw, CLUSTER_ID, type Rig, startRig } from '../../rig/rig.ts';
 
 /** The part of a TCP stream that fits into one Ethernet frame. */
 const SEGMENT_BYTES = 1_448;
-/** Limit for request line and headers together, as in docs/operating/running.md. */
+/** Limit for request line and headers together, as in docs/operating/proxies.md. */
 const HEADER_BYTES_MAX = 4_096;
 
 let rig: Rig;
