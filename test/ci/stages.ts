@@ -221,6 +221,14 @@ export const STAGES: readonly Stage[] = [
     env: () => ({ HOLDFAST_TEST_BEHIND_NGINX: front }),
   })),
   {
+    name: 'direct-routing',
+    level: 'full',
+    purpose: 'the conformance of the TypeScript client with direct routing and a wrong map',
+    repeats: ({ path }) => path.includes('conformance.clients'),
+    workers: 1,
+    env: () => ({ HOLDFAST_TEST_ROUTING: 'direct' }),
+  },
+  {
     name: 'tools',
     level: 'full',
     purpose: 'browsers, terminals, alerts, Kubernetes, the installed packages',

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import type { LockHandle } from '../../src/client/index.ts';
+import { TEST_SEED } from '../../harness/seed.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../../harness/servers/programs/java.ts';
 import {
@@ -22,13 +23,18 @@ import {
   run,
 } from './toolchains.ts';
 
-export const LANGUAGES = [
+/** If it is set, only TypeScript runs, and each scene's own client routes by a map that is wrong at random. */
+export const ROUTING = process.env['HOLDFAST_TEST_ROUTING'] || undefined;
+
+const ALL_LANGUAGES = [
   { language: 'TypeScript', isMissing: false },
   { language: 'Python', isMissing: pythonMissing },
   { language: 'Python with asyncio', isMissing: pythonMissing },
   { language: 'Go', isMissing: goMissing },
   { language: 'Java', isMissing: javaMissing },
 ] as const;
+
+export const LANGUAGES = ALL_LANGUAGES.filter(({ language }) => !ROUTING || language === 'TypeScript');
 
 export type Language = (typeof LANGUAGES)[number]['language'];
 
@@ -41,8 +47,9 @@ export interface ClientOptions {
   /** Node ignores it, and reads `NODE_EXTRA_CA_CERTS` at its start. */
   readonly caFile?: string;
   readonly timeoutMs?: number;
-  /** Only for TypeScript. */
+  /** These two are only for TypeScript. */
   readonly transport?: 'http' | undefined;
+  readonly routing?: string | undefined;
 }
 
 export interface LockOptions {
@@ -73,6 +80,7 @@ const TTL_MS = 600_000;
 let javaClassPath = '';
 
 export async function buildDrivers(): Promise<void> {
+  if (ROUTING) return;
   if (!goMissing) await run(join(DRIVERS, 'go'), ['go', 'build', '-o', GO_DRIVER, '.']);
   if (!javaMissing) javaClassPath = await buildJavaProgram(JAVA_DRIVER);
 }
@@ -98,6 +106,7 @@ export class Driver {
     const env = {
       ...ENV,
       PYTHONPATH: join(PYTHON_CLIENT, 'src'),
+      HOLDFAST_TEST_SEED: String(TEST_SEED),
       CLASSPATH: javaClassPath,
       NODE_EXTRA_CA_CERTS: caFile,
     };

@@ -20,6 +20,7 @@ import {
   type Held,
   type Language,
   LANGUAGES,
+  ROUTING,
 } from './driver.ts';
 import { until } from '../../harness/patience.ts';
 import { startRestored } from './restored-server.ts';
@@ -49,6 +50,7 @@ class Stage {
     this.caFile = join(this.folder.path, 'ca.pem');
     await writeFile(this.caFile, this.authority.cert);
     const args = FRONT_BEHIND_NGINX ? ['--front', FRONT_BEHIND_NGINX] : [];
+    if (ROUTING) args.push('--direct-routing');
     [this.server] = await Promise.all([startRestored(this.folder.path, args), buildDrivers()]);
     if (FRONT_BEHIND_NGINX)
       this.nginx = await startNginx({ folder: this.folder.path, ports: [this.server.port] });
@@ -97,6 +99,7 @@ export function scenario(
   isSkipped = false,
   only?: readonly Language[],
 ): void {
+  if (!LANGUAGES.some(({ language }) => only?.includes(language) ?? true)) return;
   describe.concurrent(title, () => inEachLanguage(play, isSkipped, only));
 }
 
@@ -111,7 +114,8 @@ export function inEachLanguage(
     test.skipIf(isMissing || isSkipped)(language, async ({ task, onTestFinished }) => {
       const driver = stage.driverOf(language);
       const relay = await Relay.start(stage.entry.port, stage.entry.prefix);
-      const client = await driver.client({ urls: [relay.url] });
+      const urls = ROUTING ? [relay.url, relay.url.replace('127.0.0.1', 'localhost')] : [relay.url];
+      const client = await driver.client({ urls, routing: ROUTING });
       onTestFinished(() => client.close().finally(() => relay.stop()));
       await play({ driver, client, relay, witness: stage.witness, name: task.id, onTestFinished });
     });

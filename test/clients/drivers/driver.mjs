@@ -1,7 +1,9 @@
 /** Runs the commands of test/clients/driver.ts with the TypeScript client. */
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Holdfast } from 'holdfast/client';
 import { http } from 'holdfast/client/http';
 
@@ -19,8 +21,26 @@ function keep({ id }, held) {
   return held && [held].flat().map((lock) => lock.fencingToken);
 }
 
+const consultedRoutes = new Set();
+let tosses = 0;
+
+/** Makes each server seem to own a slot by chance, and returns once the client chooses between two connections. */
+async function misroute(client) {
+  const { Routes } = await import(new URL('routing/routes.js', import.meta.resolve('holdfast/client')));
+  Routes.prototype.owns = function () {
+    consultedRoutes.add(this);
+    return createHash('sha256').update(`${process.env.HOLDFAST_TEST_SEED} ${tosses++}`).digest()[0] < 128;
+  };
+  for (let connections = 0; connections < 2; await sleep(50)) {
+    consultedRoutes.clear();
+    const reading = client.get('warm-up');
+    connections = consultedRoutes.size;
+    await reading;
+  }
+}
+
 const OPS = {
-  open(_, { id, urls, clusterId, apiKey, tokenFile, timeoutMs, transport }) {
+  async open(_, { id, urls, clusterId, apiKey, tokenFile, timeoutMs, transport, routing }) {
     const token = tokenFile && (() => readFile(tokenFile, 'utf8'));
     objects.set(
       id,
@@ -30,8 +50,10 @@ const OPS = {
         apiKey: token ?? apiKey,
         timeoutMs,
         transport: transport && http,
+        routing,
       }),
     );
+    if (routing) await misroute(objects.get(id));
   },
   acquire: async (client, c) => keep(c, await client.acquire(c.name, optionsOf(c))),
   try: async (client, c) => keep(c, await client.tryAcquire(c.name, optionsOf(c))),

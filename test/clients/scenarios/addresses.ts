@@ -88,8 +88,10 @@ scenario(
 scenario(
   'a client never leaves a cluster on etcd for one with only embedded shards',
   async (scene) => {
-    const { client, relay, name } = scene;
+    const { relay, name } = scene;
     relay.toPort = onEtcd.port;
+    // With direct routing, the scene's own client has already joined the stage's cluster.
+    const client = await open(scene, { urls: [relay.url] });
     const leader = await client.acquire(name);
     const waiting = client.acquire(name, WAIT);
     relay.toPort = other.port;
