@@ -98,3 +98,26 @@ test.each([
   await client.get('pool');
   expect(new Set(heard)).toEqual(new Set([times]));
 });
+
+test.each(Object.entries(TRANSPORTS))(
+  'over %s, the watchers of a lock share a subscription',
+  async (_, transport) => {
+    const stage = new Stage({ transport });
+    const seen: number[][] = [[], [], []];
+    const watch = async (states: number[]): Promise<void> => {
+      for await (const { revision } of stage.holdfast.watch('lock')) if (states.push(revision) === 2) break;
+    };
+    const watches = [watch(seen[0])];
+    await stage.pass(2_000);
+    watches.push(watch(seen[1]));
+    await stage.pass(2_000);
+    expect(stage.service.lock('lock').watchers.size).toBeLessThan(2);
+    const lock = await stage.acquire(30_000);
+    watches.push(watch(seen[2]));
+    await stage.pass(2_000);
+    await settled(stage.world, Promise.all([lock.release(), ...watches]));
+    await stage.pass(1_000);
+    expect(seen.map(String)).toEqual(['0,1', '0,1', '1,2']);
+    expect(stage.service.lock('lock').watchers.size).toBe(0);
+  },
+);
