@@ -5,6 +5,7 @@
  * on `scheduledAt`: when it would be due if the server responded at once. So a server that works off the backlog
  * of the warm-up gets credit for neither those acquires nor their releases.
  */
+import { performance } from 'node:perf_hooks';
 import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, microseconds, millisecondsAt, newHistogram, type Latency } from './latency.ts';
 import type { LoadResult, Protocol, Safety } from './result.ts';
