@@ -19,14 +19,10 @@ export function patterns(result = readResult('patterns')): string[] {
     Number.isInteger(value) ? whole(value) : digits(value),
     `${objective}, ${verdict(isMet)}`,
   ]);
-  const sizes = (items: number): string => `${whole(items)} / ${whole(10 * items)} items`;
-  const growth = result.growth.map(
-    ({ name, items, fewUs, manyUs }) =>
-      `\`${name}\` ${times(fewUs, manyUs)}${items === result.items ? '' : ` (${sizes(items)})`}`,
-  );
+  const growth = result.growth.map(({ name, fewUs, manyUs }) => `\`${name}\` ${times(fewUs, manyUs)}`);
   return [
     table('pattern | library | turns/s | P50 / P99 ms | fairness | CPU µs', rows),
-    `The client's CPU µs per item, with ${sizes(result.items)}: ${growth.join(', ')}.`,
+    `The client's CPU µs per item, with ${whole(result.items)} / ${whole(10 * result.items)} items: ${growth.join(', ')}.`,
     table('Holdfast | measured | objective', objectives),
     `${machineText([result])} ${source(result)}`,
   ];

@@ -6,8 +6,6 @@ import { namesOf } from './patterns.ts';
 
 /** A session sends a keep-alive within a third of this time. */
 const SESSION_TTL_MS = 12_000;
-/** Each watcher of this client is a watch on its socket, of which the server allows 16,384. */
-const WATCHERS_MAX = 16_000;
 
 export const GROWTHS = {
   async 'many-locks'(client, names) {
@@ -60,8 +58,7 @@ export interface GrowthRow {
 }
 
 /** Fails if the work costs the client an unrelated lock. */
-export async function measureGrowth({ name, url, items: wanted }: GrowthTask): Promise<GrowthRow> {
-  const items = name === 'many-watchers' ? Math.min(wanted, WATCHERS_MAX / 10) : wanted;
+export async function measureGrowth({ name, url, items }: GrowthTask): Promise<GrowthRow> {
   const client = new Holdfast({ url, ttlMs: 120_000, timeoutMs: 60_000 });
   const prefix = `${name}-${process.pid}`;
   const bystander = await client.acquire(prefix, { ttlMs: TTL_MS });
