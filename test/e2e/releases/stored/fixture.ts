@@ -9,6 +9,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { expect } from 'vitest';
+import { LIMITS } from '../../../../src/platform/limits.ts';
 import { openEmbeddedStore } from '../../../../src/storage/embedded/store.ts';
 import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
 import { eachEntry, type ShardStore } from '../../../../src/storage/store.ts';
@@ -137,8 +138,12 @@ async function restoreKeys(release: string, cluster: EtcdCluster): Promise<void>
     .map((line) => line.split(' '))
     .map(([key, value]) => ({ put: key, value: Buffer.from(value, 'base64') }));
   await withStore(cluster, async (store) => {
-    for (let at = 0; at < changes.length; at += KEYS_A_TXN) {
-      const txn = { compares: [], changes: changes.slice(at, at + KEYS_A_TXN) };
+    while (changes.length > 0) {
+      let bytes = 0;
+      const count = changes
+        .slice(0, KEYS_A_TXN)
+        .filter(({ value }) => (bytes += value.length) <= LIMITS.commitBytesMax).length;
+      const txn = { compares: [], changes: changes.splice(0, Math.max(1, count)) };
       expect((await store.txn(txn)).succeeded).toBe(true);
     }
   });
