@@ -40,7 +40,7 @@ export function headline(): string[] {
   return [
     `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. Unmarked figures are of version ${readResult('gate').version}.`,
     table('question | set-up | measured', rows),
-    `This two-core machine met [${profiles.filter(isMet).length} of the gate's ${profiles.length} service levels](docs/reference/performance.md#service-levels).`,
+    `This two-core machine met [${profiles.filter(isMet).length} of the ${profiles.length} service levels](docs/reference/performance.md#service-levels). Three processes carry less than one here, because they share the same two cores, and must also forward requests and keep copies of each other's locks.`,
   ];
 }
 

@@ -19,9 +19,9 @@ export function against(shown: string, ms: number, maxMs: number): string {
   return `${shown} ms; objective ${whole(maxMs)}, ${verdict(ms <= maxMs)}`;
 }
 
-/** Marks a result that is older than the service levels, because it has not been measured again with them. */
-export function earlierText({ version, host }: Context): string {
-  return version === readResult('gate').version ? '' : ` (version ${version}, on ${host})`;
+/** Names the machine only if it is not that of the service levels. */
+function versionText({ version, host }: Context): string {
+  return ` (version ${version}${host === readResult('gate').host ? '' : `, on ${host}`})`;
 }
 
 /** The number of runs and the command of each result. */
@@ -29,8 +29,8 @@ export function source(...results: Context[]): string {
   const commands = results.map(({ runs, command }, i) => {
     const count = runs === 1 ? 'One run: ' : `Median of ${runs}: `;
     const shown = i === 0 ? command : command.replace('npm run bench -- ', '');
-    const earlier = results[i].version === results[i + 1]?.version ? '' : earlierText(results[i]);
-    return `${runs === results[i - 1]?.runs ? '' : count}\`${shown}\`${earlier}${runs === results[i + 1]?.runs ? ',' : '.'}`;
+    const version = results[i].version === results[i + 1]?.version ? '' : versionText(results[i]);
+    return `${runs === results[i - 1]?.runs ? '' : count}\`${shown}\`${version}${runs === results[i + 1]?.runs ? ',' : '.'}`;
   });
   return commands.join(' ');
 }
