@@ -8,6 +8,7 @@ import type { IntendedFailure } from './intended-failures.ts';
  */
 export const PRODUCT = [
   'src',
+  'loadtest',
   'deploy',
   'tools',
   'package.json',
