@@ -120,7 +120,8 @@ export class DirectConnections implements Connections {
         events.startedOver();
       },
       event: (response) => events.event(response),
-      isNeeded: () => events.isNeeded(),
+      // A saturated process can take seconds to connect, and an idle connection would give up sooner.
+      isNeeded: () => events.isNeeded() || (!connection.isBusy && this.#all.some((one) => one.isBusy)),
       count: (name, change) => this.count(name, change),
     });
     this.#all.push(connection);
@@ -169,7 +170,8 @@ export class DirectConnections implements Connections {
     let healthy = 0;
     for (let i = all.length - 1; i >= 0; i--) {
       const link = all[i].healthyLink;
-      if (link?.routes?.owns(slot)) return i;
+      // A connection that has failed over will return, and would then send its open calls again.
+      if (link?.routes?.owns(slot) && all[i].isAtPreferred) return i;
       if (link) healthy = i;
     }
     return healthy;

@@ -163,11 +163,9 @@ export class Front {
         this.failures.sweep(now);
         if (!this.isDraining()) this.dependencies.balancer?.sweep(now, this.webSockets);
         this.silentWaiters.sweep(this.core.stalls.ranMs);
-      },
-      sweepConnections: () => {
-        this.webSockets.reauthenticate();
         this.webSockets.sendRoutes();
       },
+      sweepConnections: () => this.webSockets.reauthenticate(),
     });
   }
 

@@ -243,6 +243,14 @@ export class Connection {
     return this.#leavingFor || this.#silentSince < Infinity ? undefined : this.#link;
   }
 
+  get isBusy(): boolean {
+    return this.#open.awaited > 0;
+  }
+
+  get isAtPreferred(): boolean {
+    return this.#link?.url === this.#dialer.preferred?.url;
+  }
+
   openCalls(): Call[] {
     return this.#open.all();
   }

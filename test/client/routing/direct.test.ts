@@ -93,6 +93,14 @@ describe.each([1, 2])('with seed %d', (seed) => {
     expect([machine.openHandles, machine.warnings]).toEqual([0, []]);
   });
 
+  test('a busy client without held locks completes slow connects', async () => {
+    const scene = new Scene(seed);
+    await settled(scene.world, scene.holdfast.watch('busy').next());
+    scene.machine.connectMs = 4_000;
+    await scene.stayBusy(15_000);
+    await scene.expectDirect();
+  });
+
   test('a name keeps its connection while it is in use, also from before the first routes', async () => {
     const scene = new Scene(seed);
     const { holdfast } = scene;
