@@ -1,9 +1,8 @@
 /** The tables of competing callers. */
-import { digits, whole } from '../../loadtest/report/text.ts';
-import { objectivesOf } from '../alternatives/patterns/objectives.ts';
+import { whole } from '../../loadtest/report/text.ts';
 import { PATTERNS } from '../alternatives/patterns/patterns.ts';
 import { readResult } from './parts.ts';
-import { machineText, source, table, times, verdict } from './text.ts';
+import { machineText, source, table, times } from './text.ts';
 
 export function patterns(result = readResult('patterns')): string[] {
   const rows = result.rows.map(({ name, library, failed, lost, ...row }, i) => [
@@ -14,16 +13,10 @@ export function patterns(result = readResult('patterns')): string[] {
     PATTERNS[name].callers > 1 ? row.fairness.toFixed(2) : '',
     whole(row.clientUs + row.serverUs + row.storeUs),
   ]);
-  const objectives = objectivesOf(result).map(({ what, value, objective, isMet }) => [
-    what,
-    Number.isInteger(value) ? whole(value) : digits(value),
-    `${objective}, ${verdict(isMet)}`,
-  ]);
   const growth = result.growth.map(({ name, fewUs, manyUs }) => `\`${name}\` ${times(fewUs, manyUs)}`);
   return [
     table('pattern | library | turns/s | P50 / P99 ms | fairness | CPU µs', rows),
     `The client's CPU µs per item, with ${whole(result.items)} / ${whole(10 * result.items)} items: ${growth.join(', ')}.`,
-    table('Holdfast | measured | objective', objectives),
     `${machineText([result])} ${source(result)}`,
   ];
 }
