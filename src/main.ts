@@ -44,7 +44,7 @@ import { failureTimes } from './platform/failure-times.ts';
 import { watchDescriptors } from './platform/resources/descriptors.ts';
 import { systemMemoryBytes } from './platform/resources/process-memory.ts';
 import { stopTimes } from './platform/stop-times.ts';
-import { restrainHeaps, sizeHeaps } from './platform/v8/heap-sizes.ts';
+import { sizeHeaps } from './platform/v8/heap-sizes.ts';
 import { validateLimits } from './platform/config/limit-relations.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
@@ -383,7 +383,6 @@ async function start(parts: Parts): Promise<void> {
     await secrets.watch({ front, listener, shards: () => list.current });
     await core.ready();
     beginWarmUp(systemClock);
-    restrainHeaps(memoryLimitOf(parts));
     if (settings.role === 'owner' && settings.advertise !== undefined && list.isShared)
       void checkAdvertised({ cluster: cluster.id, key: secrets.clusterKey }, core.settings.identity, log);
   } catch (error) {

@@ -16,16 +16,3 @@ export function sizeHeaps(): void {
   if (!/--min.semi.space.size/.test(process.execArgv.join(' ')))
     setFlagsFromString(`--min-semi-space-size=${SEMI_SPACE_MIB}`);
 }
-
-/** From this limit on, the part that locks may not use has room for the largest heaps. */
-const AMPLE_MEMORY_BYTES = 2 ** 30;
-
-/**
- * V8 knows nothing of `--memory-limit`, and from Node 24 on a long listing grows the main thread's young generation to
- * 128 MiB. Call this after the threads have started.
- */
-export function restrainHeaps(memoryLimitBytes: number): void {
-  if (memoryLimitBytes >= AMPLE_MEMORY_BYTES) return;
-  setFlagsFromString('--heap-growing-percent=30');
-  if (Number.parseInt(process.versions.node) >= 24) setFlagsFromString('--semi-space-growth-factor=1');
-}

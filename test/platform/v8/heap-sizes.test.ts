@@ -28,13 +28,3 @@ test("a worker's young generation has a fixed size, unless the user has chosen a
   expect(await youngMiB()).toEqual([8, 8]);
   expect(await youngMiB('--min-semi-space-size=4', '--max-semi-space-size=4')).toEqual([4, 4]);
 });
-
-test("under a small memory limit, the main thread's young generation stays small", async () => {
-  const script = `import('${MODULE}').then(({ restrainHeaps }) => {
-    restrainHeaps(${256 * MiB});
-    ${IN_THREAD.replace('800_000', '3_000_000')}
-  });`;
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['-e', script]);
-  expect(stderr).toBe('');
-  expect(Number(stdout.split(' ')[1])).toBeLessThanOrEqual(16 * MiB);
-});
