@@ -1,4 +1,6 @@
 /** Runs clients that know all three addresses through one fault and its healing, and reports what they saw. */
+import assert from 'node:assert/strict';
+import { systemHost } from '../../src/client/host.ts';
 import { http } from '../../src/client/http-link.ts';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
 import { checkClaims } from '../chaos/checker.ts';
@@ -88,14 +90,14 @@ export async function runFault(machines: Machines, fault: Fault): Promise<FaultR
   };
 }
 
-const transportOf = (client: number): string => (client % 4 === 0 ? 'http' : 'socket');
+const transportOf = (client: number): string => ['http', 'socket', 'direct', 'socket'][client % 4];
 
 function newClient({ apiKey }: Machines, i: number): Holdfast {
-  return new Holdfast({
-    url: MACHINES.map(urlOf),
-    apiKey,
-    ...(transportOf(i) === 'http' && { transport: http }),
-  });
+  const options = { url: MACHINES.map(urlOf), apiKey };
+  if (transportOf(i) !== 'direct')
+    return new Holdfast({ ...options, ...(transportOf(i) === 'http' && { transport: http }) });
+  const warn = (message: string): void => assert.doesNotMatch(message, /no direct routing/);
+  return new Holdfast({ ...options, routing: 'direct' }, { ...systemHost(), warn });
 }
 
 /** The renewals are spread out, so that the fault meets one just when it is due. */

@@ -36,11 +36,10 @@ export class Machines {
   /** Resolves when the slots are balanced, and the member on `leader` leads etcd. */
   static async start(folder: string, leader: number): Promise<Machines> {
     const hosts = await Hosts.create();
-    const machines = new Machines(
-      hosts,
-      folder,
-      await configureMachines(folder, inFolder(folder, addressOf)),
+    const apiKey = await configureMachines(folder, (machine, script) =>
+      inFolder(folder, addressOf)(machine, script).replace('--right operate', '$& --right route'),
     );
+    const machines = new Machines(hosts, folder, apiKey);
     for (const machine of MACHINES) await machines.boot(machine);
     await until(() => machines.makeLeader(leader), SETTLING);
     await machines.balanced();
@@ -50,7 +49,7 @@ export class Machines {
   async boot(machine: number): Promise<void> {
     const { node, front } = await serverRuntime();
     const holdfast = `set -a; . /etc/holdfast/holdfast.env
-      exec '${node}' "$(command -v holdfast)" serve --front ${front} --log json --data /var/lib/data`;
+      exec '${node}' "$(command -v holdfast)" serve --front ${front} --direct-routing --log json --data /var/lib/data`;
     await this.hosts.powerOn(machine);
     for (const [name, script] of Object.entries({ etcd: START_ETCD, holdfast })) {
       const command = ['bash', '-ec', inFolder(this.folder, addressOf)(machine, script)];
