@@ -29,14 +29,14 @@ const ALTERNATIVES = 'holdfast,holdfast-1,etcd-lock,redis-always,redlock-always,
 export const PARTS = {
   gate: { args: 'slo --only steady,production,peak --warmup 8', keep: profiles },
   cluster: { args: 'slo --only cluster', keep: profiles },
-  others: { args: 'slo --only busy,mixed,cached-cluster --runs 1 --warmup 8', keep: profiles },
+  others: { args: 'slo --only busy,mixed,cached-cluster --warmup 8', keep: profiles },
   quorum: {
     args: 'slo --only steady --members 3 --runs 1 --warmup 8',
     keep: (of: Outcome) => profiles(of, 3),
   },
   stretch: { args: 'slo --only kafka,sockets,rollout --runs 1', keep: profiles },
-  caller: { args: 'caller --runs 1 --seconds 10', keep: compared },
-  http: { args: 'http --runs 1', keep: compared },
+  caller: { args: 'caller --runs 3 --seconds 10', keep: compared },
+  http: { args: 'http --runs 3', keep: compared },
   rollouts: { args: `held --locks 10000000 ${ROLLOUTS}`, keep: events },
   'session-rollouts': { args: `held --sessions 1000 --locks 1000000 ${ROLLOUTS}`, keep: events },
   waiters: { args: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4', keep: handOffs },
@@ -55,11 +55,15 @@ export const PARTS = {
   million: { args: 'standby on --runs 3', keep: survived },
   'ten-million': { args: 'standby on --held 10000000 --shards 2 --runs 1', keep: survived },
   alternatives: {
-    args: `peers --only ${ALTERNATIVES} --runs 1 --sweep-seconds 0.5 --rate-seconds 10 --warmup-seconds 1.5`,
+    args: `peers --only ${ALTERNATIVES} --runs 3 --sweep-seconds 0.5 --rate-seconds 10 --warmup-seconds 1.5`,
     keep: services,
   },
   patterns: { args: 'patterns', keep: contended },
-  curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6', keep: floods },
+  semaphore: {
+    args: 'patterns --only semaphore --libraries holdfast --runs 3 --seconds 10',
+    keep: contended,
+  },
+  curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6 --runs 3', keep: floods },
   overload: { args: 'overload single,owners,gateways,busy-loop,kill,one-op,http --seconds 12', keep: floods },
   reads: { args: 'cache reads --names 4096', keep: compared },
   'region-loss': { args: 'regions --only other-lost,home-lost --at-once 1', keep: distances },
@@ -179,12 +183,12 @@ function services({ rows }: { rows: Figures[] }) {
   return { runs: rows[0].runs, rows };
 }
 
-function contended(results: Results & { options: { items: number }; failures: string[] }) {
+function contended(results: Results & { options: Record<'items' | 'runs', number>; failures: string[] }) {
   const { options, rows, growth, failures } = results;
   if (failures.length > 0) throw new Error(failures.join('; '));
   const idle = rows.find(({ perSecond }) => perSecond === 0);
   if (idle) throw new Error(`${idle.name}: ${idle.library} completed no turn`);
-  return { runs: 1, items: options.items, rows, growth };
+  return { runs: options.runs, items: options.items, rows, growth };
 }
 
 function resultPath(name: PartName): string {

@@ -12,6 +12,8 @@ import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { startDurableRedis } from '../../../harness/servers/redis.ts';
 import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { recordsText, recordText } from '../../../loadtest/report/report.ts';
+import { mediansOf, sum } from '../../../loadtest/results/statistics.ts';
+import { interleave } from '../../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { pidsOf, startSystem } from '../../system/system.ts';
 import type { LoopRow, LoopTask, Servers } from './closed-loop.ts';
@@ -20,7 +22,7 @@ import { LIBRARIES, type LibraryName } from './libraries.ts';
 import { objectivesOf } from './objectives.ts';
 import { type PatternName, PATTERNS } from './patterns.ts';
 
-interface Options extends Record<'seconds' | 'warmup' | 'items' | 'processes', number> {
+interface Options extends Record<'seconds' | 'warmup' | 'items' | 'processes' | 'runs', number> {
   readonly only?: readonly string[];
   readonly libraries: readonly LibraryName[];
 }
@@ -43,11 +45,12 @@ const command = scenarioCommand('patterns')
   .option('--warmup <s>', 'unmeasured time before it', number, 2)
   .option('--items <n>', 'the smaller size for the CPU time per item', number, 2_000)
   .option('--processes <n>', 'processes of Holdfast', number, 3)
+  .option('--runs <n>', 'runs of each pattern on the same servers', number, 1)
   .addHelpText('after', `\nRows:\n${aligned(ROWS)}`)
   .parse();
-const { only, libraries, seconds, warmup, items, processes } = command.opts<Options>();
-if (![items, processes].every((count) => Number.isInteger(count) && count > 0))
-  command.error('--items and --processes must be whole numbers above 0');
+const { only, libraries, seconds, warmup, items, processes, runs } = command.opts<Options>();
+if (![items, processes, runs].every((count) => Number.isInteger(count) && count > 0))
+  command.error('--items, --processes and --runs must be whole numbers above 0');
 
 const isSelected = (name: string): boolean => only?.includes(name) ?? true;
 const plans = libraries
@@ -90,6 +93,13 @@ async function measure<R extends object>(task: LoopTask | GrowthTask, label = ''
   }
 }
 
+/** Errors are added up, because a median would hide those of one run. */
+function summaryOf(rows: readonly LoopRow[]): LoopRow[] {
+  if (rows.length === 0) return [];
+  const total = (field: 'failed' | 'lost' | 'unserved'): number => sum(rows.map((row) => row[field]));
+  return [{ ...mediansOf(rows), failed: total('failed'), lost: total('lost'), unserved: total('unserved') }];
+}
+
 await runScenario(command, async (all) => {
   const rows: LoopRow[] = [];
   const growth: GrowthRow[] = [];
@@ -99,7 +109,8 @@ await runScenario(command, async (all) => {
     // On cold servers, the first row would include the compilation of their code.
     if (library === 'holdfast' && loops.length > 0 && warmup > 0)
       await measure({ ...task, name: loops[0], warmup: processes * warmup }, 'warm-up: ');
-    for (const name of loops) rows.push(...(await measure<LoopRow>({ ...task, name })));
+    const measured = await interleave(loops, runs, (name) => measure<LoopRow>({ ...task, name }));
+    rows.push(...measured.flatMap((ofPattern) => summaryOf(ofPattern.flat())));
     for (const name of growths)
       growth.push(...(await measure<GrowthRow>({ name, url: task.urls[0], items })));
     await cluster.stop();
