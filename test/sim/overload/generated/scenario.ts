@@ -117,6 +117,9 @@ function isPromised(
 ): boolean {
   const { event, eventAtMs, floodAtMs, access, flood } = scenario;
   if (outcome === 'draining' || outcome === 'closed') return event === 'stop' && to >= eventAtMs;
+  // The stragglers of a batch (docs/reference/api.md).
+  if (outcome === 'outcome_unknown' && kind.transport === 'http' && isUpkeep && to - from >= kind.ttlMs / 10)
+    return true;
   if (outcome === 'outcome_unknown' || outcome === 'shard_unavailable')
     return event === 'pause' && to >= eventAtMs && from <= eventAtMs + PAUSE_MS;
   if (outcome !== 'overloaded' || isUpkeep || to < floodAtMs) return false;
