@@ -161,7 +161,8 @@ export class Overload {
     const isTrusted = flow.misses.trusts(op.kind);
     if (!isTrusted && action === 'shed') return reason;
     this.settings.routing.locator.place(op);
-    const headroom = isTrusted || action === 'hurry' ? LIMITS.upkeepHeadroom : this.work.headroomOf(flow);
+    const headroom =
+      isTrusted || action === 'hurry' ? this.flows.excess.headroom : this.work.headroomOf(flow);
     if (this.settings.backlogs.fillAt(op.slot) < headroom) return undefined;
     if (isTrusted) return this.flows.excess.rejectionOf(op, flow.misses);
     if (this.work.takeAllowance(flow, 1)) return undefined;
@@ -183,7 +184,7 @@ export class Overload {
   /** Takes room for `count` requests. Returns undefined if there is none. */
   private reserve(flow: Flow, count: number): Verdict | undefined {
     const queue = this[flow.queue];
-    const fullShare = this.fullShare(queue.headroomOf(flow));
+    const fullShare = this.fullShare(Math.min(queue.headroomOf(flow), this.flows.excess.headroom));
     const hasRoom = fullShare === 0 || queue.takeAllowance(flow, count);
     if (!hasRoom && !(this.isShedding && queue.policy.isShed && fullShare <= 1 / 2)) return undefined;
     this.addToTurn(count);

@@ -18,8 +18,17 @@ export class ExcessUpkeep {
   /** Counts the periods. */
   period = 0;
   private missedIn = -Infinity;
+  private rejectedIn = -Infinity;
   /** The hashes of renewed claims, each combined with its period. A collision only hides a repetition. */
   private renewed: Int32Array | undefined;
+
+  /**
+   * How many times upkeep may fill a bound. A flood keeps the backlog there, and a wide session's keep-alive waits
+   * behind it three times. So it is lower while upkeep is being rejected.
+   */
+  get headroom(): number {
+    return this.period <= this.rejectedIn + 1 ? LIMITS.upkeepHeadroom - 1 : LIMITS.upkeepHeadroom;
+  }
 
   sweep(now: number): void {
     this.period = Math.floor(now / PERIOD_MS);
@@ -32,6 +41,12 @@ export class ExcessUpkeep {
 
   /** The op must have been placed. */
   rejectionOf(op: Op, misses: Misses): OverloadReason | undefined {
+    const reason = this.reasonFor(op, misses);
+    if (reason !== undefined) this.rejectedIn = this.period;
+    return reason;
+  }
+
+  private reasonFor(op: Op, misses: Misses): OverloadReason | undefined {
     // Thousands of such connections can each send a frame before their first response.
     const isUnproven = this.period <= this.missedIn + 1 && !misses.hasSucceeded;
     if ((isUnproven || misses.debtOf(op.kind) >= PROBES.burst) && !misses.probe(op.receivedAt))

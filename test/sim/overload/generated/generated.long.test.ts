@@ -38,3 +38,23 @@ test.each(['acquire, finally release', 'mostly unknown release', 'mostly unknown
     expect(await runScenario(scenario, REQUEST_MS_MAX)).toEqual({});
   },
 );
+
+test('a wide session survives a flood of renewals at a slow owner', { timeout: SCENARIO_MS }, async () => {
+  const scenario: Scenario = {
+    ...{ seed: 12, owners: 2, hasGateways: true, access: 'rates', opsPerMs: 30, othersSpeedup: 5 },
+    ...{ floodAtMs: 5_000, event: 'none', eventAtMs: 10_000 },
+    applications: [
+      { transport: 'http', holds: 'sessions', locks: 1, ttlMs: 15_000, waiters: 0, jobRate: 0 },
+      { transport: 'binary', holds: 'session', locks: 2_772, ttlMs: 10_000, waiters: 3, jobRate: 0 },
+    ],
+    flood: {
+      transport: 'http',
+      op: 'renew',
+      connections: 658,
+      frameOps: 154,
+      isOpenLoop: false,
+      backsOff: false,
+    },
+  };
+  expect(await runScenario(scenario)).toEqual({});
+});
