@@ -10,6 +10,8 @@ export const MISS_STATUS = 410;
 const PROBES = { perSecond: 2, burst: 8 };
 /** Shorter than the 3.3 s between two renewals of a lock with a TTL of 10 s. */
 const PERIOD_MS = 2_000;
+/** A batch gives up on such a renewal after this time, and its retry must not count as a repetition. */
+const REPEAT_MS = 1_000;
 /** Many, because all misses may go to one of many workers: the one whose acquires are being shed. */
 const SUCCESSES_PER_MISS = 100;
 
@@ -17,9 +19,11 @@ const SUCCESSES_PER_MISS = 100;
 export class ExcessUpkeep {
   /** Counts the periods. */
   period = 0;
+  /** Counts the intervals of REPEAT_MS. */
+  private interval = 0;
   private missedIn = -Infinity;
   private rejectedIn = -Infinity;
-  /** The hashes of renewed claims, each combined with its period. A collision only hides a repetition. */
+  /** The hashes of renewed claims, each combined with its interval. A collision only hides a repetition. */
   private renewed: Int32Array | undefined;
 
   /**
@@ -32,6 +36,7 @@ export class ExcessUpkeep {
 
   sweep(now: number): void {
     this.period = Math.floor(now / PERIOD_MS);
+    this.interval = Math.floor(now / REPEAT_MS);
   }
 
   /** Some connection's upkeep keeps finding no claim. */
@@ -54,8 +59,8 @@ export class ExcessUpkeep {
     if (!isRenewal(op.kind)) return undefined;
     const renewed = (this.renewed ??= new Int32Array(2 ** 20));
     const claim = (op.hash ^ crc32(op.bytes.subarray(op.tokenAt, op.tokenAt + op.tokenLength))) >>> 0;
-    if (renewed[claim % renewed.length] === (claim ^ this.period)) return 'repeated_renewal';
-    renewed[claim % renewed.length] = claim ^ this.period;
+    if (renewed[claim % renewed.length] === (claim ^ this.interval)) return 'repeated_renewal';
+    renewed[claim % renewed.length] = claim ^ this.interval;
     return undefined;
   }
 }
