@@ -129,6 +129,8 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
 
   test('the requests for each lock take effect in order, however their frames are split', async () => {
     const rig = await busyRig({ missesMax: Infinity, lightOpsMax: 2 });
+    // This upkeep finds no claim, so it would be rejected whenever the worker happens to be full.
+    vi.spyOn(rig.front.core.overload.flows.excess, 'rejectionOf').mockReturnValue(undefined);
     const socket = await SOCKETS[protocol](rig);
     rig.worker.speak();
     await until(() => rig.front.connections.open === 0);
@@ -141,7 +143,6 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
       const seen: string[] = [];
       let id = 0;
       rig.worker.onOp = ({ kind, bytes, keyAt }) => seen.push(`${String.fromCharCode(bytes[keyAt])}${kind}`);
-      // Repeated renewals could be rejected, so each has its own token.
       for (const frame of sent)
         socket.send(...frame.map((one) => ({ ...one, id: ++id, lockToken: randomUUID() })));
       await socket.statuses(id);

@@ -12,7 +12,7 @@ test('balancing asks no socket with direct routing to move', async () => {
   const asked: number[] = [];
   for (const protocol of [ROUTED_PROTOCOL, PROTOCOLS[0]]) {
     const client = await open(rig, protocol);
-    client.ws.send(frameOf({ kind: Kind.ping }));
+    client.ws.send(frameOf({ kind: Kind.get, name: 'a' }));
     await client.frame();
     asked.push(rig.front['webSockets'].askToMove(2, 1));
   }
