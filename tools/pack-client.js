@@ -29,6 +29,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { inlineNodeTransport } from './inline-node-transport.js';
+import { mergeModules } from './merge-modules.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
@@ -132,12 +133,12 @@ function writeEntry(folder, name, module) {
 
 /** @param {string} folder relative to the package.json that gets the field */
 function browserField(folder) {
-  return { [`${folder}/transport/any-socket.js`]: `${folder}/transport/web-socket.js` };
+  return { [`${folder}/any-socket.js`]: `${folder}/web-socket.js` };
 }
 
 function manifest() {
-  const exports = Object.entries(ENTRIES).map(([name, module]) => {
-    const bundled = `./esm/${module}.js`;
+  const exports = Object.keys(ENTRIES).map((name) => {
+    const bundled = `./esm/${name}.js`;
     const conditions = {
       import: { types: `./${name}.d.mts`, module: bundled, default: `./${name}.mjs` },
       require: { types: `./${name}.d.ts`, module: bundled, default: `./${name}.js` },
@@ -154,7 +155,7 @@ function manifest() {
     main: './index.js',
     types: './index.d.ts',
     exports: { ...Object.fromEntries(exports), './package.json': './package.json' },
-    browser: { ...browserField('./cjs'), ...browserField('./esm') },
+    browser: { ...browserField('./cjs/transport'), ...browserField('./esm') },
     sideEffects: false,
     dependencies: { ws: source.dependencies.ws },
   };
@@ -180,6 +181,7 @@ try {
   renameImports(join(folder, 'cjs'));
   dropInternalTypes(join(folder, 'cjs'));
   dropEmptyModules(folder);
+  await mergeModules(join(folder, 'esm'), ENTRIES);
   writeManifest(folder, manifest());
   // Bundlers read these fields from the package.json that is nearest to a file.
   writeManifest(join(folder, 'esm'), { type: 'module', browser: browserField('.'), sideEffects: false });
