@@ -29,6 +29,7 @@ export const PAGES = [
 function cases(): string[] {
   const [caller, queue, held] = [readResult('caller'), readResult('waiters'), readResult('held')];
   const [regions, live] = [readResult('regions'), readResult('sessions')];
+  const semaphore = readResult('semaphore');
   const alone = caller.rows[0].median;
   const latency = ({ p50Ms, p95Ms }: Partial<Record<'p50Ms' | 'p95Ms', number>>): string =>
     `P50 / P95 ${times(p50Ms!, p95Ms!)} ms`;
@@ -38,6 +39,7 @@ function cases(): string[] {
       `- **One caller**, whose ops each wait for a commit: ${whole(alone['achieved'])} ops/s, ${latency(alone)}. ${source(caller)}`,
       `- **A contended lock**, which ${whole(queue.clients)} waiters hold for ${queue.hold} ms each: ` +
         `${whole(queue.handOffsPerSecond)} handoffs/s, ${latency(queue)} from release to grant. ${source(queue)}`,
+      `- **A contended semaphore**: ${whole(semaphore.rows[0].perSecond)} grants/s. ${source(semaphore)}`,
       `- **${whole(held.held)} held locks**, which are not being renewed, use ${digits(held.bytes / 1e9)} GB, and ${digits(held.etcdBytes / 1e9)} GB in two etcd shards. ` +
         `Beside them, \`steady\` completes ${whole(held.achieved)} ops/s at ${latency(held)}. ` +
         `Loading all without a standby takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,

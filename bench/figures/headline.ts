@@ -1,6 +1,7 @@
 /** The README's table: what a reader asks, the set-up, and what was measured. */
 import { whole } from '../../loadtest/report/text.ts';
 import { median, sum } from '../../loadtest/results/statistics.ts';
+import { PATTERNS } from '../alternatives/patterns/patterns.ts';
 import { isMet, readLevels } from './levels.ts';
 import { type Context, readResult } from './parts.ts';
 import { readPauses } from './pauses.ts';
@@ -32,13 +33,14 @@ export function headline(): string[] {
     ['', 'one process, at its limit', limit()],
     ['What does a cluster carry?', 'three processes, at a steady rate', level('cluster')],
     ['', 'three processes, at their limit', clusterLimit()],
+    ['What if callers compete?', `three processes, a semaphore: ${PATTERNS.semaphore.title}`, semaphore()],
     ['How long does a crash pause it?', '`kill -9` of one of three, a million locks', pause('million')],
     ['', 'at 66,667 ops/s, six etcd members', pause('loaded')],
     ['How long does a rollout pause it?', 'three processes, ten million locks', rollout()],
   ];
   const profiles = (['gate', 'cluster', 'others'] as const).flatMap((part) => readResult(part).rows);
   return [
-    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. Unmarked figures are of version ${readResult('gate').version}.`,
+    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. Figures are of version ${readResult('gate').version}, and medians of three except for the rollout.`,
     table('question | set-up | measured', rows),
     `This two-core machine met [${profiles.filter(isMet).length} of the ${profiles.length} service levels](docs/reference/performance.md#service-levels). Three processes carry less than one here, because they share the same two cores, and must also forward requests and keep copies of each other's locks.`,
   ];
@@ -59,6 +61,12 @@ function limit(result = readResult('alternatives')): string {
 
 function clusterLimit(result = readResult('curve')): string {
   return withVersion(result, `${whole(result.rows[0].median.capacity)} ops/s`);
+}
+
+function semaphore(result = readResult('semaphore')): string {
+  const [{ perSecond, p50Ms, failed, lost }] = result.rows;
+  const errors = failed + lost > 0 ? `, ${whole(failed)} failed, ${whole(lost)} lost` : '';
+  return withVersion(result, `${whole(perSecond)} grants/s, P50 wait ${roughly(p50Ms)} ms${errors}`);
 }
 
 function pause(part: 'million' | 'loaded'): string {

@@ -37,7 +37,7 @@ export const PARTS = {
   stretch: { args: 'slo --only kafka,sockets,rollout --runs 1', keep: profiles },
   caller: { args: 'caller --runs 3 --seconds 10', keep: compared },
   http: { args: 'http --runs 3', keep: compared },
-  rollouts: { args: `held --locks 10000000 ${ROLLOUTS}`, keep: events },
+  rollouts: { args: 'held --locks 10000000 --events surge', keep: events },
   'session-rollouts': { args: `held --sessions 1000 --locks 1000000 ${ROLLOUTS}`, keep: events },
   waiters: { args: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4', keep: handOffs },
   held: { args: 'held --locks 10000000 --load-seconds 10 --no-restart', keep: heldLocks },
