@@ -4,12 +4,10 @@ import type { Identity } from '../../../src/api/identity/identity.ts';
 import { type ExpensiveRead, ExpensiveReads } from '../../../src/api/admission/expensive-reads.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { until } from '../../../harness/patience.ts';
-import { Random } from '../../../harness/random.ts';
-import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
-import { SimClock } from '../../sim/world/sim-clock.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { call, fresh } from '../rig/calls.ts';
 import { startRig } from '../rig/rig.ts';
+import { SteppedClock } from '../rig/stepped-clock.ts';
 
 interface Caller {
   readonly principal?: string;
@@ -21,9 +19,7 @@ interface Caller {
 }
 
 function newRoute() {
-  const random = new Random(1);
-  const scheduler = new Scheduler(random.fork('scheduler'));
-  const clock = new SimClock(scheduler, random.fork('clock'), 1).for(new Domain('front'));
+  const clock = new SteppedClock();
   const state = { running: 0, runningMax: 0, shed: 0, blockedMs: 0 };
   const reads = new ExpensiveReads({
     clock: { ...clock, after: clock.after.bind(clock), now: () => clock.now() + state.blockedMs },
@@ -59,7 +55,7 @@ function newRoute() {
     });
     return counts;
   }
-  return { reads, state, exchangeOf, poll, run: (ms: number) => scheduler.run(scheduler.now + ms) };
+  return { reads, state, exchangeOf, poll, run: (ms: number) => clock.advance(ms) };
 }
 
 test.each<[string, number, (i: number) => Caller, Caller]>([
@@ -67,12 +63,12 @@ test.each<[string, number, (i: number) => Caller, Caller]>([
   ['query', 300, (i) => ({ query: `owner=${i}` }), { query: 'prefix=a' }],
   ['principal', 300, (i) => ({ principal: 'job', port: i }), { principal: 'operator' }],
   ['connection, when the queue is full', 3_000, (i) => ({ port: i + 1 }), { port: 9_999, query: 'a' }],
-])('an occasional caller is told from a flood by its %s', async (_, callers, flooder, operator) => {
+])('an occasional caller is told from a flood by its %s', (_, callers, flooder, operator) => {
   const { state, poll, run } = newRoute();
   const flood = Array.from({ length: callers }, (_, i) => poll(flooder(i)));
-  await run(4_000);
+  run(4_000);
   const occasional = poll({ ...operator, pauseMs: 2_000 });
-  await run(20_000);
+  run(20_000);
   expect(occasional.rejected).toBe(0);
   expect(occasional.served).toBeGreaterThanOrEqual(7);
   expect(state.runningMax).toBe(LIMITS.expensiveReadsRunningMax);
@@ -80,36 +76,36 @@ test.each<[string, number, (i: number) => Caller, Caller]>([
   expect(state.shed).toBe(flood.reduce((sum, { rejected }) => sum + rejected, 0));
 });
 
-test('busy principals get equal time, whatever their connections and requests cost', async () => {
+test('busy principals get equal time, whatever their connections and requests cost', () => {
   const { poll, run } = newRoute();
   const flood = (principal: string, length: number, runMs: number) =>
     Array.from({ length }, (_, port) => poll({ principal, port, runMs, pauseMs: 10 }));
   const floods = [flood('many', 400, 200), flood('few', 40, 20)];
-  await run(20_000);
+  run(20_000);
   const [many, few] = floods.map((all) => all.reduce((sum, { served }) => sum + served, 0));
   expect((many * 200) / (few * 20)).toBeCloseTo(1, 0.5);
 });
 
-test('a burst is only delayed, and clients that leave free their positions and permits', async () => {
+test('a burst is only delayed, and clients that leave free their positions and permits', () => {
   const { reads, state, exchangeOf, poll, run } = newRoute();
   const leaving = Array.from({ length: 20 }, () => exchangeOf({}));
   let started = 0;
   for (const exchange of leaving) reads.submit(exchange, () => void started++);
   const burst = Array.from({ length: 500 }, (_, port) => poll({ port, runMs: 10, pauseMs: 60_000 }));
   for (const exchange of leaving) exchange.onOver!(undefined);
-  await run(2_000);
+  run(2_000);
   expect(burst.every(({ served }) => served === 1)).toBe(true);
   expect([started, state.shed]).toEqual([LIMITS.expensiveReadsRunningMax, 0]);
 });
 
-test('requests that do all their work at once get a quarter of the thread', async () => {
+test('requests that do all their work at once get a quarter of the thread', () => {
   const { reads, state, exchangeOf, run } = newRoute();
   for (let i = 0; i < 200; i++) {
     const exchange = exchangeOf({ port: i });
     reads.submit(exchange, () => ((state.blockedMs += 5), exchange.onOver!('{}')));
   }
   expect(state.blockedMs).toBeLessThanOrEqual(10);
-  await run(600);
+  run(600);
   expect(state.blockedMs / (600 + state.blockedMs)).toBeCloseTo(1 / 4, 1);
 });
 

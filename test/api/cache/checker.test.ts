@@ -9,6 +9,7 @@ import {
   beginStateResponse,
   endResponse,
 } from '../../../src/protocol/binary/response.ts';
+import { SteppedClock } from '../rig/stepped-clock.ts';
 
 const SLOT = 3;
 const CHECKER = 9;
@@ -22,7 +23,7 @@ interface State {
 
 /** A checker that samples every response, and an owner with this state. */
 class Checked {
-  now = 10_000;
+  readonly clock = new SteppedClock(10_000);
   owner: State = { revision: 1, holder: 1 };
   queries = 0;
   readonly delivered: number[] = [];
@@ -33,7 +34,7 @@ class Checked {
     this.checker = new CacheChecker({
       share: 1,
       slots: 8,
-      clock: { now: () => this.now, wallMs: () => 0, after: () => ({ cancel() {} }) },
+      clock: this.clock,
       random: Math.random,
       askOwner: ({ id, connection, flags }) => {
         expect([connection, flags]).toEqual([CHECKER, 0]);
@@ -108,7 +109,7 @@ test('the owner is queried once per second for a revision, and every response is
   expect(checked.queries).toBe(1);
   checked.given({ revision: 1, holder: 2 });
   expect(checked.checker.counts).toMatchObject({ same: 3, different: 1 });
-  checked.now += 1_000;
+  checked.clock.advance(1_000);
   checked.given({ revision: 1, holder: 1 });
   expect(checked.queries).toBe(2);
 });
@@ -117,10 +118,10 @@ test('a state from before the last second is too old', () => {
   const checked = new Checked();
   checked.owner = { revision: 5, holder: 5 };
   checked.given({ revision: 5, holder: 5 });
-  checked.now += 1_000;
+  checked.clock.advance(1_000);
   checked.given({ revision: 4, holder: 4 });
   expect(checked.checker.counts).toMatchObject({ newer: 1, old: 0 });
-  checked.now += 100;
+  checked.clock.advance(100);
   checked.given({ revision: 4, holder: 4 });
   expect(checked.checker.counts).toMatchObject({ newer: 1, old: 1 });
 });

@@ -5,10 +5,10 @@ import { ClusterView } from '../../../src/api/health/cluster.ts';
 import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Routing } from '../../../src/cluster/routing/routing.ts';
+import { SteppedClock } from '../rig/stepped-clock.ts';
 
 test('a process waits only briefly for a shard whose state is unknown', () => {
-  let now = 0;
-  const clock = { now: () => now, wallMs: () => 0, after: () => ({ cancel() {} }) };
+  const clock = new SteppedClock(0);
   const log = { info: () => {}, warn: () => {} };
   const shards = ['near', 'far'].map((name) => ({ name }) as ShardSettings);
   const unowned = { groups: [], shardReturned: () => {} };
@@ -28,8 +28,8 @@ test('a process waits only briefly for a shard whose state is unknown', () => {
   expect(view.readiness().ready).toBe(false);
   view.shardState(0, { kind: 'shard', shard: 'near', up: true, reason: '', detail: 'answers' });
   expect(view.readiness().ready).toBe(false);
-  now += LIMITS.openingReadMs - 1;
+  clock.advance(LIMITS.openingReadMs - 1);
   expect(view.readiness().ready).toBe(false);
-  now += 1;
+  clock.advance(1);
   expect(view.readiness().ready).toBe(true);
 });

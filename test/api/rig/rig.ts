@@ -1,7 +1,6 @@
 /** A real front on a free port over a real worker, and clients for it. */
 import { connect } from 'node:net';
 import type { Routing } from '../../../src/cluster/routing/routing.ts';
-import type { Clock } from '../../../src/platform/clock.ts';
 import type { Log } from '../../../src/platform/log.ts';
 import { Authenticator } from '../../../src/api/identity/auth.ts';
 import { Front, type FrontDependencies, type FrontSettings } from '../../../src/api/wiring/front.ts';
@@ -14,7 +13,7 @@ import { webSocketTransport } from '../../../src/cluster/peers/transport.ts';
 import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
 import { newListener } from './listener.ts';
 import { GatedWorker } from './gated-worker.ts';
-import { turnClock } from './turn-clock.ts';
+import { turnClock as clock } from './turn-clock.ts';
 import type { ShardFollower, SlotOwner } from '../../../src/worker/channel/ports.ts';
 
 /** Few, because each rig's worker loads them all. */
@@ -55,7 +54,6 @@ export interface Rig {
 
 export interface RigOptions extends Partial<FrontSettings> {
   requestTimeoutMs?: number;
-  clock?: Clock;
   port?: number;
   workers?: number;
   /** The slots that the worker finds in each shard. */
@@ -94,7 +92,6 @@ export function termOf(process: string, i: number): string {
 
 export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const {
-    clock = turnClock,
     workers = 1,
     owned = true,
     ready = true,

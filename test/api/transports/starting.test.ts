@@ -5,14 +5,14 @@ import { respondWhileStarting } from '../../../src/api/transports/http/starting.
 import { newListener } from '../rig/listener.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { problem } from '../../../src/protocol/openapi/schemas.ts';
+import { SteppedClock } from '../rig/stepped-clock.ts';
 
-let now = 0;
 let lines: string[] = [];
 const log = {
   info: (_: unknown, message: string) => void lines.push(message),
   warn: (_: unknown, message: string) => void lines.push(message),
 };
-const clock = { now: () => now, wallMs: () => 0, after: () => ({ cancel() {} }) };
+const clock = new SteppedClock(0);
 
 let outages: Outages;
 let listener: Listener;
@@ -64,13 +64,13 @@ test('connections opened during startup switch to the next handler', async () =>
 test('an outage is logged once, again when its reason changes, and again after a minute', () => {
   const rejected = { reason: 'connection refused', detail: 'http://a:1: connection refused' };
   const unknown = { reason: 'name not found', detail: 'http://b:1: name not found' };
-  for (let i = 0; i < 30; i++, now += 1_000) outages.lost('s0', i % 2 === 0 ? rejected : unknown);
+  for (let i = 0; i < 30; i++, clock.advance(1_000)) outages.lost('s0', i % 2 === 0 ? rejected : unknown);
   expect(lines).toEqual([
     "shard s0 can't be used: http://a:1: connection refused",
     "shard s0 can't be used: http://b:1: name not found",
   ]);
   lines = [];
-  now += LIMITS.outageLogIntervalMs;
+  clock.advance(LIMITS.outageLogIntervalMs);
   outages.remind();
   outages.remind();
   expect(lines).toHaveLength(1);
