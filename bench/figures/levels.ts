@@ -2,7 +2,7 @@
 import { digits, whole } from '../../loadtest/report/text.ts';
 import { targetName, targetText, valueText } from '../../loadtest/slo/words.ts';
 import { readResult, type Result } from './parts.ts';
-import { machineText, source, table, times, verdict } from './text.ts';
+import { machineText, source, table, times } from './text.ts';
 
 type Row = Result<'gate'>['rows'][number];
 
@@ -22,7 +22,7 @@ export function judged({ rate, checks, died }: Row): string[] {
   const causes = [...(died > 0 ? ['a run failed'] : []), ...missed].join(', ');
   return [
     [`${whole(rate)}/s`, ...bounds].join(', ').replaceAll(' ms,', ','),
-    verdict(isMet({ died, checks })) + (causes && `: ${causes}`),
+    (isMet({ died, checks }) ? 'met' : '**missed**') + (causes && `: ${causes}`),
   ];
 }
 

@@ -166,9 +166,7 @@ function points({ runs, cores, samples }: Measured) {
 }
 
 function pauses({ options, figures }: { options: { runs: number }; figures: Figure[] }) {
-  const rows = figures.flatMap(({ fault, times, target }) =>
-    fault && times ? [{ name: fault, times, target }] : [],
-  );
+  const rows = figures.flatMap(({ fault, times }) => (fault && times ? [{ name: fault, times }] : []));
   return { runs: options.runs, rows };
 }
 

@@ -3,12 +3,11 @@ import { digits, whole } from '../../loadtest/report/text.ts';
 import { median, sum } from '../../loadtest/results/statistics.ts';
 import { type PartName, readResult, type Result } from './parts.ts';
 import { roughly } from './refit.ts';
-import { against, machineText, source, table, withRange } from './text.ts';
+import { machineText, source, table, withRange } from './text.ts';
 
 export interface Pause {
   readonly name: string;
   readonly times: readonly number[];
-  readonly target: number;
 }
 
 const PAUSE_PARTS: readonly PartName[] = ['failover', 'loaded', 'million', 'ten-million'];
@@ -21,16 +20,15 @@ export function readPauses(): Record<'kill' | 'freeze' | 'loaded' | 'million' | 
     kill,
     freeze,
     loaded: readResult('loaded').rows[0],
-    million: { name: 'kill -9 with a million locks', times: readResult('million').times, target: 500 },
-    tenMillion: { name: 'kill -9 with ten million', times: readResult('ten-million').times, target: 2_000 },
+    million: { name: 'kill -9 with a million locks', times: readResult('million').times },
+    tenMillion: { name: 'kill -9 with ten million', times: readResult('ten-million').times },
   };
 }
 
 export function failover(): string[] {
   const parts = PAUSE_PARTS.map(readResult);
   const lines = Object.values(readPauses()).map(
-    ({ name, times, target }) =>
-      `- ${name}: ${against(withRange(median(times), times), median(times), target)}`,
+    ({ name, times }) => `- ${name}: ${withRange(median(times), times)} ms`,
   );
   return [lines.join('\n'), `${machineText(parts)} ${source(...parts)}`];
 }

@@ -7,16 +7,11 @@ export const percent = (share: number): string => `${whole(100 * share)} %`;
 export const table = (head: string, rows: string[][]): string => markdownTable([head.split(' | '), ...rows]);
 export const errorsText = (share = 0): string =>
   share > 0 ? `, with ${Number((100 * share).toPrecision(3))} % errors` : '';
-export const verdict = (isMet: boolean): string => (isMet ? 'met' : '**missed**');
 
 /** "1,506 (1,300–1,985)", or only the value if there was one run. */
 export function withRange(value: number, runs: readonly number[]): string {
   const [least, most] = [Math.min(...runs), Math.max(...runs)];
   return whole(value) + (least === most ? '' : ` (${whole(least)}–${whole(most)})`);
-}
-
-export function against(shown: string, ms: number, maxMs: number): string {
-  return `${shown} ms; objective ${whole(maxMs)}, ${verdict(ms <= maxMs)}`;
 }
 
 /** Names the machine only if it is not that of the service levels. */
