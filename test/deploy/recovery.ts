@@ -203,13 +203,21 @@ async function replaceMember(pods: LocalPods, scheme: string): Promise<void> {
 
 async function restore(pods: LocalPods, backup: string): Promise<void> {
   await pods.kill(MEMBERS);
-  const starts = MEMBERS.map((pod) => pods.startMember(pod));
-  for (const pod of MEMBERS) {
-    cpSync(join(pods.folder, 'backup/backups', backup, 's0.db'), join(pods.folder, pod, 'snapshot/db'));
+  const started = Promise.all(MEMBERS.map((pod) => pods.startMember(pod)));
+  const snapshot = readFileSync(join(pods.folder, 'backup/backups', backup, 's0.db'));
+  const send = (pod: string, bytes: Uint8Array): void => {
+    writeFileSync(join(pods.folder, pod, 'snapshot/db'), bytes);
     writeFileSync(join(pods.folder, pod, 'snapshot/complete'), '');
+  };
+  const has = (path: string): boolean => existsSync(join(pods.folder, MEMBERS[0], path));
+  for (const damaged of [snapshot.subarray(0, -4_128), Buffer.alloc(0), snapshot.with(99, ~snapshot[99])]) {
+    send(MEMBERS[0], damaged);
+    await until(() => !has('snapshot/db') || has('data/replaced'));
+    expect(has('data/replaced')).toBe(false);
   }
-  await Promise.all(starts);
-  expect(existsSync(join(pods.folder, MEMBERS[0], 'data/replaced/member'))).toBe(true);
+  for (const pod of MEMBERS) send(pod, snapshot);
+  await started;
+  expect(has('data/replaced/member')).toBe(true);
   const [container] = find(pods.manifests, 'Pod', 'holdfast-restore').spec.containers;
   const command = ['holdfast', 'shards', 'restore', backup, '--longest-ttl', '1s'];
   expect(await pods.run('backup', { ...container, command })).toMatch(/^0 /);

@@ -30,8 +30,15 @@ done
 {{- define "holdfast.receiveScript" -}}
 trap 'exit 1' TERM
 echo 'waiting for a snapshot: see "Restore" in docs/operating/kubernetes.md'
-until [ -e /snapshot/complete ]; do sleep 1; done
-rm /snapshot/complete
+while true; do
+  until [ -e /snapshot/complete ]; do sleep 1; done
+  rm /snapshot/complete
+  # A snapshot ends with the SHA-256 of the bytes before it.
+  checksum=$(tail -c 32 /snapshot/db | od -An -v -tx1 | tr -d ' \n')
+  [ "$(head -c -32 /snapshot/db | sha256sum)" != "$checksum  -" ] || break
+  echo "the snapshot is incomplete or damaged, so this member's data is unchanged: send it again" >&2
+  rm -f /snapshot/db
+done
 if [ -d /data/etcd/member/wal ]; then
   rm -rf /data/replaced
   mv /data/etcd /data/replaced

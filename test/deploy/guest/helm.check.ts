@@ -62,6 +62,9 @@ it('restores a backup, and then grants higher fencing tokens', async () => {
   await shell(
     filledIn(SEND_SNAPSHOTS + ACCEPT, {
       '20260105T031700Z': backup,
+      // Cuts the first transfer to each member short.
+      '$SHARD.db |': '$SHARD.db | head -c $((SIZE * 2 / 3)) |',
+      'rollout status': 'rollout status --timeout 20m',
       '--longest-ttl 10m': '--longest-ttl 1s',
       '--replicas 3': `--replicas ${OWNERS}`,
     }),
