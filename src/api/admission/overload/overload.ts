@@ -48,12 +48,8 @@ export class Overload {
   readonly report: ShedReport;
   readonly load: LoadState;
   readonly settings: OverloadSettings;
-  private readonly work = new WaitingFlows({ headroom: 1, lighterHeadroom: 2, isShed: true });
-  private readonly upkeep = new WaitingFlows({
-    headroom: LIMITS.upkeepHeadroom,
-    lighterHeadroom: LIMITS.upkeepHeadroom,
-    isShed: false,
-  });
+  private readonly work = new WaitingFlows({ headroom: (isLighter) => (isLighter ? 2 : 1), isShed: true });
+  private readonly upkeep = new WaitingFlows({ headroom: () => this.flows.excess.headroom, isShed: false });
   /** Ops admitted in this event-loop turn. */
   private turnOps = 0;
   /** Since the last sweep. */
@@ -161,9 +157,8 @@ export class Overload {
     const isTrusted = flow.misses.trusts(op.kind);
     if (!isTrusted && action === 'shed') return reason;
     this.settings.routing.locator.place(op);
-    const headroom =
-      isTrusted || action === 'hurry' ? this.flows.excess.headroom : this.work.headroomOf(flow);
-    if (this.settings.backlogs.fillAt(op.slot) < headroom) return undefined;
+    const queue = isTrusted || action === 'hurry' ? this.upkeep : this.work;
+    if (this.settings.backlogs.fillAt(op.slot) < queue.headroomOf(flow)) return undefined;
     if (isTrusted) return this.flows.excess.rejectionOf(op, flow.misses);
     if (this.work.takeAllowance(flow, 1)) return undefined;
     this.work.foundNoRoom(flow);
@@ -184,7 +179,7 @@ export class Overload {
   /** Takes room for `count` requests. Returns undefined if there is none. */
   private reserve(flow: Flow, count: number): Verdict | undefined {
     const queue = this[flow.queue];
-    const fullShare = this.fullShare(Math.min(queue.headroomOf(flow), this.flows.excess.headroom));
+    const fullShare = this.fullShare(queue.headroomOf(flow));
     const hasRoom = fullShare === 0 || queue.takeAllowance(flow, count);
     if (!hasRoom && !(this.isShedding && queue.policy.isShed && fullShare <= 1 / 2)) return undefined;
     this.addToTurn(count);

@@ -8,9 +8,9 @@ import { TokenBucket } from '../../identity/token-bucket.ts';
 export const MISS_STATUS = 410;
 /** This much still passes as upkeep, so that a connection can recover while its new work is rejected. */
 const PROBES = { perSecond: 2, burst: 8 };
-/** Shorter than the 3.3 s between two renewals of a lock with a TTL of 10 s. */
+/** Misses and rejections are remembered for the rest of their period, and the next one. */
 const PERIOD_MS = 2_000;
-/** A batch gives up on such a renewal after this time, and its retry must not count as a repetition. */
+/** With a TTL of 10 s, a batch gives up on a renewal after this time. The retry must not count as a repetition. */
 const REPEAT_MS = 1_000;
 /** Many, because all misses may go to one of many workers: the one whose acquires are being shed. */
 const SUCCESSES_PER_MISS = 100;

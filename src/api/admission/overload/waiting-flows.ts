@@ -12,9 +12,8 @@ interface Line {
 }
 
 export interface QueuePolicy {
-  /** The multiple of each bound up to which a flow is admitted, and a flow much lighter than one without room. */
-  readonly headroom: number;
-  readonly lighterHeadroom: number;
+  /** The multiple of each bound up to which a flow is admitted. It may be much lighter than one without room. */
+  headroom(isLighter: boolean): number;
   /** Whether this queue starts the state `shedding`, and is kept short in it. */
   readonly isShed: boolean;
 }
@@ -64,7 +63,7 @@ export class WaitingFlows {
 
   headroomOf(flow: Flow): number {
     const isLighter = !this.isCalm && isMuchLighter(flow.rank, Math.max(this.heaviest, this.heaviestBefore));
-    return isLighter ? this.policy.lighterHeadroom : this.policy.headroom;
+    return this.policy.headroom(isLighter);
   }
 
   foundNoRoom(flow: Flow): void {
