@@ -207,3 +207,17 @@ it('joins after all if a term is not open, for a lock and for an atomic batch', 
   await clock.run(TTL_MS - 100);
   expect(gate.claims).toHaveLength(23);
 });
+
+it('does not resend an acquire after a widening has found that the session has ended', async () => {
+  const b = new CoordinatorProcess(gate);
+  await holdAll(LIMITS.narrowSessionSlotsMax);
+  for (const name of names.slice(20, 40)) await hold(name, b);
+  await ask(Kind.sessionRenew);
+  await ask(Kind.sessionEnd, b);
+  watch();
+  const { results } = a.acquire(names[50], freshToken(), S);
+  await clock.run(50);
+  expect(results).toMatchObject([{ code: 'session_ended' }]);
+  expect(sent).toEqual([Kind.acquire, Kind.sessionGet, Kind.sessionJoin]);
+  expectQuiet(a, b);
+});

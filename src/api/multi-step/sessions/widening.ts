@@ -8,6 +8,7 @@
  * A process runs a few widenings at once, and queues the others.
  */
 import type { Timer } from '../../../platform/clock.ts';
+import { CODES } from '../../../platform/errors.ts';
 import { Kind } from '../../../platform/op.ts';
 import { RetryOn } from '../internal-calls.ts';
 import type { SessionContext } from './context.ts';
@@ -136,6 +137,7 @@ function widen(session: SessionContext, slot: number, finished: () => void): voi
     });
   };
   callHome(session, Kind.sessionGet, RetryOn.unknown, ({ response }) => {
+    if (response.code === CODES.session_ended.wire) session.known.forget(session.name);
     if (response.code !== 0) return finished();
     renewListed(session, learnSlots(session, response), ({ result }, slots) =>
       result === 'renewed' ? join(slots) : finished(),
