@@ -49,7 +49,8 @@ function provideEnvironmentOf(python: Binary, packages: readonly string[]): Prom
   const name = `python-${python.version}-${key}`;
   const source = cachedInPlace(name, 'bin/python', 'installing it with pip', async (folder) => {
     await mustRun(python.path, ['-m', 'venv', folder]);
-    await mustRun(`${folder}/bin/python`, ['-m', 'pip', 'install', '--quiet', ...packages]);
+    // Without -I, pip skips the packages that it finds on PYTHONPATH.
+    await mustRun(`${folder}/bin/python`, ['-I', '-m', 'pip', 'install', '--quiet', ...packages]);
   });
   return provide({ title: packages.join(' '), sources: [{ ...source, version: python.version }] });
 }
