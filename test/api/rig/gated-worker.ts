@@ -3,7 +3,6 @@
  * no announcements on: a test decides what each front believes about the owners of slots (rig.ts).
  */
 import { WorkState } from '../../../src/worker/channel/work-state.ts';
-import type { Clock, Timer } from '../../../src/platform/clock.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { ListPage, readListEntry, readListPage } from '../../../src/protocol/binary/page.ts';
@@ -21,6 +20,8 @@ import type { WorkerProgress } from '../../../src/worker/channel/ports.ts';
 import { rowsOf } from '../../lock/slot-state.ts';
 import { forEachResponse, LocalWorker } from './local-worker.ts';
 import { createShard } from './memory-store.ts';
+import { SteppedClock } from './stepped-clock.ts';
+import { runningClocks, turnClock } from './turn-clock.ts';
 
 /** Long, so that the worker still executes an op that the front has given up on. */
 const REQUEST_TIMEOUT_MS = 60_000;
@@ -42,7 +43,7 @@ export class GatedWorker implements WorkerGate {
   batches = 0;
   ops = 0;
   private readonly layout: readonly Uint16Array[];
-  private readonly clock: SkippingClock;
+  private readonly clock = new SteppedClock(turnClock.now(), turnClock.wallMs);
   private readonly delayed: [worker: number, batch: BatchBytes][] = [];
   private readonly passed: number[] = [];
   private readonly listings = new Set<number>();
@@ -52,9 +53,9 @@ export class GatedWorker implements WorkerGate {
   private replacing: Promise<void> | undefined;
 
   /** @param layout the slots of each shard */
-  constructor(layout: readonly Uint16Array[], clock: Clock) {
+  constructor(layout: readonly Uint16Array[]) {
     this.layout = layout;
-    this.clock = new SkippingClock(clock);
+    runningClocks.add(this.clock);
   }
 
   send(worker: number, buffer: ArrayBuffer, length: number, _seen: number, taken: () => void): void {
@@ -87,7 +88,8 @@ export class GatedWorker implements WorkerGate {
 
   /** Advances the worker's clock, so that claims expire and waits time out. */
   skip(ms: number): void {
-    this.clock.skip(ms);
+    this.clock.stall(ms);
+    this.clock.advance(0);
   }
 
   /** Starts a worker on empty shards. */
@@ -108,7 +110,10 @@ export class GatedWorker implements WorkerGate {
   }
 
   kill(): void {
-    this.withWorker(({ loop }) => loop.kill());
+    this.withWorker(({ loop }) => {
+      loop.kill();
+      runningClocks.delete(this.clock);
+    });
   }
 
   /** The slot of each held lock, by name. */
@@ -179,7 +184,7 @@ export class GatedWorker implements WorkerGate {
     for (let at = 0; at < batch.length;) {
       const op = new Op();
       at = readRecord(batch, at, op);
-      op.receivedAt += this.clock.skippedMs;
+      op.receivedAt += this.clock.now() - turnClock.now();
       this.ops++;
       this.passed[index] = (this.passed[index] ?? 0) + 1;
       this.onOp(op);
@@ -216,38 +221,4 @@ function rejectionOf({ connection, id }: Op, code: ErrorCode): WorkerResponses {
   out.view.setUint32(0, connection, true);
   out.view.setUint32(4, out.length - GROUP_HEAD_BYTES, true);
   return { kind: 'responses', buffer: out.bytes.buffer as ArrayBuffer, length: out.length };
-}
-
-/** The front's clock, which can also jump forward. */
-class SkippingClock implements Clock {
-  skippedMs = 0;
-  private readonly dueAt = new Map<() => void, number>();
-  private readonly base: Clock;
-
-  constructor(base: Clock) {
-    this.base = base;
-  }
-
-  now = (): number => this.base.now() + this.skippedMs;
-  wallMs = (): number => this.base.wallMs() + this.skippedMs;
-
-  after(delayMs: number, run: () => void): Timer {
-    const cancel = (): void => {
-      timer.cancel();
-      this.dueAt.delete(fire);
-    };
-    const fire = (): void => {
-      cancel();
-      run();
-    };
-    const timer = this.base.after(delayMs, fire);
-    this.dueAt.set(fire, this.now() + delayMs);
-    return { cancel };
-  }
-
-  skip(ms: number): void {
-    this.skippedMs += ms;
-    const now = this.now();
-    for (const [fire, at] of this.dueAt) if (at < now) fire();
-  }
 }

@@ -107,7 +107,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const port = await listener.listen('127.0.0.1', options.port ?? 0);
   const id = `p${process}`;
   const requestTimeoutMs = settings.requestTimeoutMs ?? 2_000;
-  const worker = new GatedWorker(options.layout ?? [slotsOf(0), slotsOf(1)], clock);
+  const worker = new GatedWorker(options.layout ?? [slotsOf(0), slotsOf(1)]);
   await worker.reset();
   const { log, ...lines } = startLog();
   const heard = { reached: [], workersHear: [] };

@@ -11,17 +11,18 @@ interface Due {
 const isBefore = (a: Due, b: Due): boolean => a.at < b.at || (a.at === b.at && a.order < b.order);
 
 export class SteppedClock implements Clock {
+  readonly wallMs: () => number;
   private time: number;
   private order = 0;
   /** A binary heap: no element is due before its parent, which is at (i − 1) / 2. */
   private readonly due: Due[] = [];
 
-  constructor(time = 1_000) {
+  constructor(time = 1_000, wallMs?: () => number) {
+    this.wallMs = wallMs ?? this.now;
     this.time = time;
   }
 
   now = (): number => this.time;
-  wallMs = (): number => this.time;
 
   after(delayMs: number, run: () => void): Timer {
     const timer: Due = { at: this.time + Math.max(0, delayMs), order: this.order++, run };
