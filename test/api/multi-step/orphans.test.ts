@@ -1,24 +1,19 @@
 /** Claims with a generated token whose client disconnected before it got the response. */
 import { connect, type Socket } from 'node:net';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { call, expectQuiet, fresh, TOKEN } from '../rig/calls.ts';
-import { raw, type Rig, startRig } from '../rig/rig.ts';
+import { raw } from '../rig/rig.ts';
+import { startSharedRig } from '../rig/shared-rig.ts';
 import { Client } from '../rig/sockets.ts';
 import { until } from '../../../harness/patience.ts';
 
-let rig: Rig;
-
-beforeAll(async () => {
-  rig = await startRig({ requestTimeoutMs: 300 });
-});
+const rig = await startSharedRig({ requestTimeoutMs: 300 });
 
 afterEach(async () => {
   rig.worker.onOp = () => {};
   expectQuiet(rig);
   await rig.worker.reset();
 });
-
-afterAll(() => rig.stop());
 
 function post(path: string, body: object, headers = ''): string {
   const text = JSON.stringify(body);

@@ -1,31 +1,21 @@
 /** Waits over HTTP and both kinds of sockets. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event, Section } from '../../../src/protocol/binary/response.ts';
-import { call, expectProblem, expectQuiet, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
-import { type Rig, slotsOf, startRig } from '../rig/rig.ts';
-import { binaryResponses, Client, frameOf, jsonResponses, open, closeClients } from '../rig/sockets.ts';
+import { call, expectProblem, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
+import { slotsOf, startRig } from '../rig/rig.ts';
+import { closeAndExpectQuiet, startSharedRig } from '../rig/shared-rig.ts';
+import { binaryResponses, Client, frameOf, jsonResponses, open } from '../rig/sockets.ts';
 import { until } from '../../../harness/patience.ts';
 import { sleep, turnClock } from '../rig/turn-clock.ts';
 
 const OTHER = Buffer.from('ffeeddccbbaa49888877665544332211', 'hex');
 const NO_ID = 0xffff_ffff;
-let rig: Rig;
+const rig = await startSharedRig();
 let names = 0;
 
-beforeAll(async () => {
-  rig = await startRig();
-});
-
-afterEach(async () => {
-  await closeClients();
-  await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
-  expectQuiet(rig);
-  await until(() => rig.worker.waiters.length + rig.worker.watchers === 0);
-});
-
-afterAll(() => rig.stop());
+afterEach(() => closeAndExpectQuiet(rig));
 
 /** Creates a lock that somebody holds. */
 async function heldLock(): Promise<{ name: string; path: string; lockToken: string }> {

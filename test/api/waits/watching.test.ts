@@ -1,31 +1,20 @@
 /** Watches, and the events that sockets get about their claims. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event, Section } from '../../../src/protocol/binary/response.ts';
-import { call, expectProblem, expectQuiet, PAST_TTL_MS, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
-import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryResponses, frameOf, jsonResponses, open, message, closeClients } from '../rig/sockets.ts';
+import { call, expectProblem, PAST_TTL_MS, TOKEN, TOKEN_BYTES } from '../rig/calls.ts';
+import { closeAndExpectQuiet, startSharedRig } from '../rig/shared-rig.ts';
+import { binaryResponses, frameOf, jsonResponses, open, message } from '../rig/sockets.ts';
 import { until } from '../../../harness/patience.ts';
 import { sleep } from '../rig/turn-clock.ts';
 import { setLimits } from '../../worker/rig.ts';
 
 const NO_ID = 0xffff_ffff;
-let rig: Rig;
+const rig = await startSharedRig();
 let names = 0;
 
-beforeAll(async () => {
-  rig = await startRig();
-});
-
-afterEach(async () => {
-  await closeClients();
-  await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
-  expectQuiet(rig);
-  await until(() => rig.worker.watchers === 0);
-});
-
-afterAll(() => rig.stop());
+afterEach(() => closeAndExpectQuiet(rig));
 
 const fresh = (): string => `watched-${names++}`;
 const path = (name: string): string => `/v1/locks/${name}`;

@@ -1,32 +1,14 @@
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { CODES, type ErrorCode } from '../../../../src/platform/errors.ts';
 import { batchResults } from '../../../../src/protocol/openapi/schemas.ts';
-import {
-  call as callRig,
-  expectProblem,
-  expectQuiet,
-  fresh,
-  type Reply,
-  TOKEN,
-  withToken,
-} from '../../rig/calls.ts';
-import { raw, type Rig, startRig } from '../../rig/rig.ts';
+import { call as callRig, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../../rig/calls.ts';
+import { raw } from '../../rig/rig.ts';
+import { startSharedRig } from '../../rig/shared-rig.ts';
 
-let rig: Rig;
-const call = (
-  method: string,
-  path: string,
-  body?: unknown,
-  headers?: Record<string, string>,
-): Promise<Reply> => callRig(rig, method, path, body, headers);
-
-beforeAll(async () => {
-  rig = await startRig({ allowOrigins: ['https://app.example'] });
-});
+const rig = await startSharedRig({ allowOrigins: ['https://app.example'] });
+const call = callRig.bind(undefined, rig);
 
 afterEach(() => expectQuiet(rig));
-
-afterAll(() => rig.stop());
 
 test.each<[string, string, unknown, Record<string, string>, string]>([
   ['POST', '', { ttlMs: 'x' }, {}, '/ttlMs'],

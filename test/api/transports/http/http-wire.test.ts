@@ -1,22 +1,18 @@
 /** Requests as clients and proxies may send them: in pieces, and with long headers. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { Client } from '../../rig/sockets.ts';
-import { raw, CLUSTER_ID, type Rig, startRig } from '../../rig/rig.ts';
+import { raw, CLUSTER_ID } from '../../rig/rig.ts';
+import { startSharedRig } from '../../rig/shared-rig.ts';
 
 /** The part of a TCP stream that fits into one Ethernet frame. */
 const SEGMENT_BYTES = 1_448;
 /** Limit for request line and headers together, as in docs/operating/proxies.md. */
 const HEADER_BYTES_MAX = 4_096;
 
-let rig: Rig;
-
-beforeAll(async () => {
-  rig = await startRig();
-});
-afterAll(() => rig.stop());
+const rig = await startSharedRig();
 
 /**
  * Resolves when the front has read everything sent before. It runs in this thread, so

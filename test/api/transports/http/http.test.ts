@@ -1,33 +1,15 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { claim } from '../../../../src/protocol/claim-fields.ts';
 import { batchResults, lockState, verdict } from '../../../../src/protocol/openapi/schemas.ts';
-import {
-  call as callRig,
-  expectProblem,
-  expectQuiet,
-  fresh,
-  type Reply,
-  TOKEN,
-  withToken,
-} from '../../rig/calls.ts';
-import { raw, type Rig, SLOTS, startRig } from '../../rig/rig.ts';
+import { call as callRig, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../../rig/calls.ts';
+import { raw, SLOTS } from '../../rig/rig.ts';
+import { startSharedRig } from '../../rig/shared-rig.ts';
 import { until } from '../../../../harness/patience.ts';
 
-let rig: Rig;
-const call = (
-  method: string,
-  path: string,
-  body?: unknown,
-  headers?: Record<string, string>,
-): Promise<Reply> => callRig(rig, method, path, body, headers);
-
-beforeAll(async () => {
-  rig = await startRig({ allowOrigins: ['https://app.example'] });
-});
+const rig = await startSharedRig({ allowOrigins: ['https://app.example'] });
+const call = callRig.bind(undefined, rig);
 
 afterEach(() => expectQuiet(rig));
-
-afterAll(() => rig.stop());
 
 describe('one lock', () => {
   test('its whole lifecycle', async () => {

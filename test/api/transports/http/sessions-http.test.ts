@@ -1,29 +1,20 @@
 /** Requests on sessions, with Idempotency-Keys, and atomic batches, over HTTP. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../../src/platform/errors.ts';
 import { Kind } from '../../../../src/platform/op.ts';
-import { call, expectProblem, expectQuiet } from '../../rig/calls.ts';
-import { type Rig, startRig } from '../../rig/rig.ts';
-import { binaryResponses, frameOf, jsonResponses, open, closeClients } from '../../rig/sockets.ts';
-import { until } from '../../../../harness/patience.ts';
+import { call, expectProblem } from '../../rig/calls.ts';
+import { closeAndExpectQuiet, startSharedRig } from '../../rig/shared-rig.ts';
+import { binaryResponses, frameOf, jsonResponses, open } from '../../rig/sockets.ts';
 
 const ID = '99112233-4455-4677-8899-aabbccddeeff';
 const UNKNOWN = '00000000-4455-4677-8899-aabbccddeeff';
-let rig: Rig;
-
-beforeAll(async () => {
-  rig = await startRig();
-});
+const rig = await startSharedRig();
 
 afterEach(async () => {
-  await closeClients();
-  await until(() => expect(rig.front.connections.open + rig.front.sockets).toBe(0));
-  expectQuiet(rig);
+  await closeAndExpectQuiet(rig);
   // The id of a session that has just ended cannot be used again.
   await rig.worker.reset();
 });
-
-afterAll(() => rig.stop());
 
 describe('a session over HTTP', () => {
   test('from open to end', async () => {

@@ -1,37 +1,26 @@
 import fc from 'fast-check';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../../src/platform/errors.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { Kind, OpFlag, PING } from '../../../../src/platform/op.ts';
 import { Section } from '../../../../src/protocol/binary/response.ts';
-import { expectQuiet } from '../../rig/calls.ts';
-import { type Rig, startRig } from '../../rig/rig.ts';
-import { binaryResponses, Client, frameOf } from '../../rig/sockets.ts';
+import { closeAndExpectQuiet, startSharedRig } from '../../rig/shared-rig.ts';
+import { binaryResponses, Client, frameOf, open } from '../../rig/sockets.ts';
 import { until } from '../../../../harness/patience.ts';
 import { setLimits } from '../../../worker/rig.ts';
 import { sleep } from '../../rig/turn-clock.ts';
 
 const NO_ID = 0xffff_ffff;
 const TOKEN = Buffer.from('00112233445566778899aabbccddeeff', 'hex');
-let rig: Rig;
+const rig = await startSharedRig();
 let client: Client;
 let names = 0;
 
-beforeAll(async () => {
-  rig = await startRig();
-});
-
 beforeEach(async () => {
-  client = await Client.open(rig.url, 'holdfast.v1.bin');
+  client = await open(rig, 'holdfast.v1.bin');
 });
 
-afterEach(async () => {
-  client.ws.close();
-  await client.end();
-  await until(() => expectQuiet(rig));
-});
-
-afterAll(() => rig.stop());
+afterEach(() => closeAndExpectQuiet(rig));
 
 test('a lock from acquire to release', async () => {
   const name = `bin-${names++}`;

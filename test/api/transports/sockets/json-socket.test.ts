@@ -1,29 +1,19 @@
 import { WebSocket } from 'ws';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { expectQuiet, TOKEN } from '../../rig/calls.ts';
-import { type Rig, startRig } from '../../rig/rig.ts';
-import { Client, jsonResponses } from '../../rig/sockets.ts';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { TOKEN } from '../../rig/calls.ts';
+import { closeAndExpectQuiet, startSharedRig } from '../../rig/shared-rig.ts';
+import { type Client, jsonResponses, open } from '../../rig/sockets.ts';
 import { until } from '../../../../harness/patience.ts';
 
-let rig: Rig;
+const rig = await startSharedRig();
 let client: Client;
 let names = 0;
 
-beforeAll(async () => {
-  rig = await startRig();
-});
-
 beforeEach(async () => {
-  client = await Client.open(rig.url, 'holdfast.v1.json');
+  client = await open(rig, 'holdfast.v1.json');
 });
 
-afterEach(async () => {
-  client.ws.close();
-  await client.end();
-  await until(() => expectQuiet(rig));
-});
-
-afterAll(() => rig.stop());
+afterEach(() => closeAndExpectQuiet(rig));
 
 function send(value: unknown): void {
   client.ws.send(typeof value === 'string' ? value : JSON.stringify(value));
