@@ -14,6 +14,7 @@ export async function startSharedRig(options?: RigOptions): Promise<Rig> {
 /** Closes the sockets that a test has opened, and expects that they leave nothing behind. */
 export async function closeAndExpectQuiet(rig: Rig): Promise<void> {
   await closeClients();
-  await until(() => expectQuiet(rig));
+  await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
+  expectQuiet(rig);
   await until(() => rig.worker.waiters.length + rig.worker.watchers === 0);
 }
