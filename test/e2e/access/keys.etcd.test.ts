@@ -2,7 +2,7 @@
  * Tests API keys with real processes: created with the command line, checked by
  * the service, revoked while it runs.
  */
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
@@ -35,12 +35,21 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     return ran.stdout.trim();
   }
 
-  /** Resolves once the log has one more line about reading the keys file, successful or not. */
-  async function reload(words: string): Promise<void> {
-    const count = (): number => stage.server.output.split(words).length;
-    const before = count();
+  /**
+   * Replaces the keys file, and expects one line of the log from the service's poll and then one from SIGHUP.
+   * An earlier signal would race with the poll. Returns the fields of both lines.
+   */
+  async function reload(text: string, words: string): Promise<object[]> {
+    const lines = (): string[] => stage.server.output.match(new RegExp(`^.*${words}.*\n`, 'gm')) ?? [];
+    const before = lines().length;
+    writeFileSync(`${file}.new`, text);
+    renameSync(`${file}.new`, file);
+    await until(() => expect(lines()).toHaveLength(before + 1), { timeout: 10_000 });
     stage.server.signal('SIGHUP');
-    await until(() => expect(count()).toBe(before + 1), { timeout: 10_000, interval: 20 });
+    await until(() => expect(lines()).toHaveLength(before + 2), { timeout: 10_000 });
+    return lines()
+      .slice(before)
+      .map((line) => JSON.parse(line));
   }
 
   beforeAll(async () => {
@@ -165,14 +174,13 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     }
   });
 
-  test('SIGHUP: a revoked key stops working and its sockets close, and a new key is accepted', async () => {
-    // The service also polls its file, so the commands edit a draft, which is copied just before each signal.
+  test('reload: a revoked key stops working and its sockets close, and a new key is accepted', async () => {
+    // The service polls its file, so the commands edit a draft.
     const draft = join(stage.folder, 'draft.yaml');
     copyFileSync(file, draft);
     const brief = await create(draft, '--principal', 'brief', '--right', 'lock');
     expect((await as(brief).acquire('brief')).status).toBe(401);
-    copyFileSync(draft, file);
-    await reload('API keys reloaded');
+    await reload(readFileSync(draft, 'utf8'), 'API keys reloaded');
     expect((await as(brief).acquire('brief')).status).toBe(201);
     const sockets = [
       await JsonSocket.open(stage.server.wsUrl, { headers: bearer(brief) }),
@@ -181,21 +189,18 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     const kept = await JsonSocket.open(stage.server.wsUrl, { headers: bearer(team) });
     const revoked = await holdfast(['keys', 'revoke', brief, '--file', draft], stage.folder);
     expect(revoked.code).toBe(0);
-    copyFileSync(draft, file);
-    await reload('API keys reloaded');
+    const logged = await reload(readFileSync(draft, 'utf8'), 'API keys reloaded');
     for (const socket of sockets) expect(await socket.closed).toEqual({ code: 1008 });
     expect((await as(brief).get('brief')).status).toBe(401);
     expect((await kept.ask({ op: 'ping' })).status).toBe(200);
     kept.close();
-    const line = stage.server.output.split('\n').findLast((text) => text.includes('API keys reloaded'))!;
-    expect(JSON.parse(line)).toMatchObject({ keys: 3, added: 0, changed: 0, removed: 1 });
+    expect(logged).toMatchObject([1, 0].map((removed) => ({ keys: 3, added: 0, changed: 0, removed })));
   });
 
-  test('SIGHUP: an invalid file changes nothing', async () => {
+  test('reload: an invalid file changes nothing', async () => {
     const good = readFileSync(file, 'utf8');
     for (const broken of [`keys: [${team}`, `keys: [{id: ${team}}]`, `${team}: 1`]) {
-      writeFileSync(file, broken);
-      await reload('API keys not reloaded');
+      await reload(broken, 'API keys not reloaded');
       expect((await as(team).acquire('team/1')).status).toBe(409);
     }
     writeFileSync(file, good);

@@ -123,7 +123,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
     expect((await as('tenant').acquire('n11')).status).toBe(429);
     save(limits);
     stage.server.signal('SIGHUP');
-    await until(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), POLLED);
+    await until(async () => expect((await as('tenant').acquire('n11')).body.detail).toContain('(4)'), POLLED);
   });
 
   test('apply across processes, except for very recent grants elsewhere', async () => {

@@ -83,6 +83,19 @@ it('loads a file once it has stopped changing, and never reads a pipe', async ()
   expect(loaded).toEqual(['a', 'abc']);
 });
 
+it('loads a change at once when forced, and the next polls leave it alone', async () => {
+  const { files, log } = await mount();
+  writeFileSync(files.key, 'a'.repeat(16));
+  const secrets = new ServerSecrets(readSettings({ 'cluster-key': files.key }, {}), log);
+  await settle(secrets.watcher);
+  writeFileSync(files.key, 'b'.repeat(17));
+  await secrets.watcher.poll(true);
+  expect(String(secrets.clusterKey)).toBe('b'.repeat(17));
+  log.info.mockClear();
+  await settle(secrets.watcher);
+  expect(log.info).not.toHaveBeenCalled();
+});
+
 it('follows the cluster key, and keeps it while its file is too short', async () => {
   const { files, log } = await mount();
   writeFileSync(files.key, 'a'.repeat(16));
