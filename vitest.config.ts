@@ -32,7 +32,7 @@ const GROUPED_BY_NAME = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, LINT, 
  */
 const ISOLATED = [
   'test/{api/added-option,bench/alternatives/measure,storage/embedded/{copy,folder-lock}}.test.ts',
-  'test/{client/tracing,platform/traces/traces}.test.ts',
+  'test/{client/tracing,platform/{secrets/startup,traces/traces}}.test.ts',
 ];
 /** They start the program from dist/, as users do. */
 const PROGRAM = [

@@ -52,6 +52,7 @@ export class ServerSecrets {
   }
 
   private openKeys(path: string): Secret {
+    const version = versionOf([path]);
     this.callers = readKeysFile(path);
     const paths = (): string[] => [path, ...this.callers!.issuers.flatMap(({ jwksFile }) => jwksFile ?? [])];
     return {
@@ -61,7 +62,8 @@ export class ServerSecrets {
       get paths() {
         return paths();
       },
-      initial: { version: versionOf(paths()) },
+      // The paths of JWKS files were unknown until they had been read, so the first poll reads them again.
+      ...(paths().length === 1 && { initial: { version } }),
       load: () => {
         this.callers = readKeysFile(path);
         return { fields: this.users!.front.replaceCallers(this.callers) };
@@ -70,8 +72,9 @@ export class ServerSecrets {
   }
 
   private openCertificate(files: TlsFiles): Secret {
-    this.certificate = readCertificate(files, Date.now());
     const paths = [files.cert, files.key];
+    const version = versionOf(paths);
+    this.certificate = readCertificate(files, Date.now());
     const expiries = (): Expiries => ({ server: validityOf(this.certificate!.chain, 'chain').until });
     const load: Secret['load'] = async () => {
       const certificate = readCertificate(files, Date.now());
@@ -82,8 +85,7 @@ export class ServerSecrets {
       this.certificate = certificate;
       return { expiries: expiries(), fields: { expires: new Date(certificate.expiresAt).toISOString() } };
     };
-    const initial = { version: versionOf(paths), expiries: expiries() };
-    return { name: 'server', title: 'certificate', paths, initial, load };
+    return { name: 'server', title: 'certificate', paths, initial: { version, expiries: expiries() }, load };
   }
 
   private openClusterKey(path: string): Secret {

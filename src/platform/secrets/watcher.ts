@@ -56,9 +56,14 @@ function versionFrom(files: readonly (Stats | undefined)[]): string {
   return files.map((file) => file && [file.ino, file.size, file.mtimeMs, file.ctimeMs].join()).join(' ');
 }
 
-/** Returns a string that changes with the files. */
+/** Returns a string that changes with the files. Call it before reading them, or a change in between is lost. */
 export function versionOf(paths: readonly string[]): string {
-  return versionFrom(paths.map((path) => statSync(path, { throwIfNoEntry: false })));
+  try {
+    return versionFrom(paths.map((path) => statSync(path)));
+  } catch {
+    // Reading the files says why.
+    return '';
+  }
 }
 
 export class SecretWatcher {
