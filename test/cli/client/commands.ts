@@ -112,10 +112,12 @@ describe('inspecting locks', () => {
       ['see/2', 'semaphore 1/3', 'b'],
     ]);
     expect(await json('ls', 'see/', '--owner', 'b')).toMatchObject({ locks: [{ name: 'see/2' }] });
+    // Contention must decide the order, because locks of similar age can swap ranks.
+    expect((await call(['acquire', 'see/2', '--limit', '3', '--permits', '3'])).code).toBe(75);
     expect(await json('top', '--prefix', 'see/')).toMatchObject({
       locks: [
+        { name: 'see/2', waited: 1, mode: 'semaphore' },
         { name: 'see/1', taken: 1, waited: 0, holders: [{ owner: 'a' }] },
-        { name: 'see/2', mode: 'semaphore' },
       ],
     });
   });
