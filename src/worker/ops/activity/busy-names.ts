@@ -2,7 +2,7 @@
  * Counts events per lock and minute for the busiest locks, in a fixed-size sketch similar to the
  * Space-Saving algorithm.
  *
- * A lock's hash selects a group of GROUP_ENTRIES entries. If all are in use, the lock reentrys the
+ * A lock's hash selects a group of GROUP_ENTRIES entries. If all are in use, the lock replaces the
  * entry with the lowest weight, with a probability that compensates for its uncounted earlier
  * events. So a busy lock soon gets an entry, and keeps it however many other locks are acquired
  * once. Weights decay, so locks that were busy an hour ago are evicted.
