@@ -88,13 +88,13 @@ type connection struct {
 
 	leftAt       map[string]time.Time // by URL: when the client left a server that could not serve
 	lastLeftAt   time.Time
-	rejectedAt   time.Time // when the client last left a server because of a rejection
-	searchUntil  time.Time // zero unless it dials although the link responds
-	drainingURL  string    // the last choice of this search only, so that a rolling restart crowds no server
-	leavingFor   *call     // the call that the server could not serve
-	kept         *link     // it stays in use if its server is among the nearest
-	delayMoves   int       // how many servers in a row were left for a delayed call
-	delayedAt    time.Time // when the last one was
+	rejectedAt   [2]time.Time // the last two times that it left one for a rejection, oldest first
+	searchUntil  time.Time    // zero unless it dials although the link responds
+	drainingURL  string       // the last choice of this search only, so that a rolling restart crowds no server
+	leavingFor   *call        // the call that the server could not serve
+	kept         *link        // it stays in use if its server is among the nearest
+	delayMoves   int          // how many servers in a row were left for a delayed call
+	delayedAt    time.Time    // when the last one was
 	overloadedAt time.Time
 	moveBelow    int // 0 unless the server has asked for this search
 

@@ -37,8 +37,8 @@ func (c *connection) reconsider(k *call, code string) {
 		c.endMove()
 		c.search(Forever)
 		c.kept, c.drainingURL = nil, c.link.url
-	} else if isCutOff && len(c.urls) > 1 && c.cancelDial == nil && time.Since(c.rejectedAt) > avoidInterval {
-		c.rejectedAt = time.Now()
+	} else if isCutOff && len(c.urls) > 1 && c.cancelDial == nil && time.Since(c.rejectedAt[0]) > avoidInterval {
+		c.rejectedAt = [2]time.Time{c.rejectedAt[1], time.Now()}
 		c.leave(k, "it responded with "+code)
 	}
 }

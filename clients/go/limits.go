@@ -114,7 +114,8 @@ const (
 	avoidFor  = time.Minute
 	// searchTime is how long the client looks for a replacement of a server that still responds.
 	searchTime = silence + headStart
-	// Errors make the client leave its server only once per avoidInterval, because all may have the same.
+	// Errors make the client leave its server only twice per avoidInterval, because all may have the same.
+	// Once is not enough: the next server may be the other end of a broken link.
 	avoidInterval = 10 * time.Second
 	// Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
 	overlap = 2 * time.Second

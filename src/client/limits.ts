@@ -125,7 +125,10 @@ export const VOTE_MS = 100;
 export const START_OVER_MS = 30_000;
 /** The head start that other servers get over a server that could not reach the locks. */
 export const AVOID_MS = 1_000;
-/** Errors make the client leave its server at most this often, because all servers may have the same. */
+/**
+ * Errors make the client leave its server at most twice in this time, because all servers may have the same. Once
+ * is not enough: the next server may be the other end of a broken link.
+ */
 export const LEAVE_INTERVAL_MS = 10_000;
 /** How long the client looks for a replacement of a server that still responds. */
 export const LEAVE_MS = SILENCE_MS + AVOID_MS;

@@ -139,6 +139,15 @@ test('the client returns to the nearest server when it recovers', async () => {
   expect(await usedFor(70_000)).toEqual(['http://far']);
 });
 
+test('if all servers reject its calls, the client changes servers only twice in 10 s', async () => {
+  const delays = { 'http://a': 1, 'http://b': 1, 'http://c': 1, 'http://d': 1 };
+  const used: string[] = [];
+  const urls = Object.keys(delays);
+  const { world, holdfast } = connect(urls, distantServers(delays, used, urls).open);
+  await settled(world, holdfast.get('lock')).catch(() => undefined);
+  expect(used.filter((url, i) => i > 0 && url !== used[i - 1])).toHaveLength(2);
+});
+
 test('clients spread among equally near servers', async () => {
   const delays = { 'http://a': 1, 'http://far': 30, 'http://b': 4, 'http://c': 9 };
   const world = new World(1);

@@ -95,8 +95,8 @@ export class Connection {
   /** While the client looks for another server: the call that the current one could not serve. */
   #leavingFor: Call | undefined;
   #leftAt = -Infinity;
-  /** When the client last left a server because of a rejection. */
-  #rejectedAt = -Infinity;
+  /** The last two times that the client left a server because of a rejection, oldest first. */
+  #rejectedAt = [-Infinity, -Infinity];
   readonly #delays = new Delays();
   /** When the link was found to be silent; Infinity if it is not. */
   #silentSince = Infinity;
@@ -461,9 +461,9 @@ export class Connection {
   /** Moves for delays don't count towards the interval, because one may have led to this server. */
   #leaveForRejection(call: Call): void {
     const now = this.#host.now();
-    if (this.#settings.urls.length < 2 || now - this.#rejectedAt <= LEAVE_INTERVAL_MS || this.#leavingFor)
-      return;
-    this.#rejectedAt = now;
+    const [earlier, last] = this.#rejectedAt;
+    if (this.#settings.urls.length < 2 || now - earlier <= LEAVE_INTERVAL_MS || this.#leavingFor) return;
+    this.#rejectedAt = [last, now];
     this.#leave(call);
   }
 

@@ -207,17 +207,21 @@ for (const [what, options] of [
 }
 
 scenario(
-  'a client that has just moved because of a delay still leaves a process that rejects its calls',
+  'a client that has just moved because of a delay still leaves two processes that reject its calls in turn',
   async (scene) => {
     const taps = await start(scene, Tap, 2);
-    // The call ends before the interval between two moves for rejections.
-    const client = await open(scene, { urls: taps.map(({ url }) => url), timeoutMs: LEAVE_INTERVAL_MS });
+    // A call can't outlast the limit on moves for rejections.
+    const timeoutMs = 0.9 * LEAVE_INTERVAL_MS;
+    const client = await open(scene, { urls: taps.map(({ url }) => url), timeoutMs });
     await client.get(scene.name);
     const [slow, cutOff] = taps[0].requests.some(({ op }) => op === 'get') ? taps : taps.toReversed();
     slow.callsToHold = 1;
-    cutOff.rejectsCalls = true;
-    await (await client.acquire(scene.name)).release();
-    expect(cutOff.requests.map(({ op }) => op)).toContain('acquire');
+    for (const rejecting of [cutOff, slow]) {
+      for (const tap of taps) tap.rejectsCalls = tap === rejecting;
+      rejecting.requests.length = 0;
+      await (await client.acquire(scene.name)).release();
+      expect(rejecting.requests.map(({ op }) => op)).toContain('acquire');
+    }
   },
 );
 

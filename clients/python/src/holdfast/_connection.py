@@ -82,7 +82,8 @@ class Connection:
         # Seconds for which open calls have made no progress.
         self._outage = 0.0
         self._left_at = -math.inf
-        self._left_for_rejection_at: float = -math.inf
+        # The last two times that the client left a server because of a rejection, oldest first.
+        self._left_for_rejection_at: tuple[float, float] = (-math.inf, -math.inf)
         self._delays = Delays()
         # While it dials although the link responds: for how long, and the call that the server can't serve.
         self._search_until: float | None = None
@@ -268,14 +269,15 @@ class Connection:
     def reconsider(self, link: Link, code: str, call: Call | None = None) -> None:
         """Looks for another server if the error says that this one can't serve."""
         is_cut_off = code in _CUT_OFF or (code == "internal" and call is not None and call.op in RENEWALS)
-        may_leave = self._dialing is None and now() - self._left_for_rejection_at > limits.AVOID_INTERVAL
+        earlier, last = self._left_for_rejection_at
+        may_leave = self._dialing is None and now() - earlier > limits.AVOID_INTERVAL
         if code == "overloaded":
             self._delays.overloaded(now())
         elif code == "draining":
             self._dialer.draining_url = link.url
             self._search(math.inf)
         elif is_cut_off and len(self._settings.urls) > 1 and link is self._link and may_leave:
-            self._left_for_rejection_at = now()
+            self._left_for_rejection_at = (last, now())
             self._leave(link, call, f"it responded with {code}")
 
     def _check_calls(self, link: Link, elapsed: float, moment: float) -> None:

@@ -130,7 +130,8 @@ AVOID: Final = 1.0
 AVOID_FOR: Final = 60.0
 # How long the client looks for a replacement of a server that still responds.
 SEARCH: Final = SILENCE + AVOID
-# Errors make the client leave its server at most this often, because all servers may have the same.
+# Errors make the client leave its server at most twice in this time, because all servers may have the same.
+# Once is not enough: the next server may be the other end of a broken link.
 AVOID_INTERVAL: Final = 10.0
 # Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
 OVERLAP: Final = 2.0

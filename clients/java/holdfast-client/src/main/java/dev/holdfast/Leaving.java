@@ -16,6 +16,7 @@ final class Leaving {
   private final boolean hasOthers;
   private long lastLeftAt = -Limits.FOREVER_MS;
   private long leftForRejectionAt = -Limits.FOREVER_MS;
+  private long leftForEarlierRejectionAt = -Limits.FOREVER_MS;
 
   /** 0 unless such a search is under way. */
   private long searchUntil;
@@ -95,7 +96,8 @@ final class Leaving {
     } else if (isCutOff
         && hasOthers
         && !dialer.isDialing()
-        && now() - leftForRejectionAt >= Limits.AVOID_INTERVAL_MS) {
+        && now() - leftForEarlierRejectionAt >= Limits.AVOID_INTERVAL_MS) {
+      leftForEarlierRejectionAt = leftForRejectionAt;
       leftForRejectionAt = now();
       leave(link, call, "it responded with " + code);
     }

@@ -104,7 +104,10 @@ public final class Limits {
   /** How long the client looks for a replacement of a server that still responds. */
   public static final long SEARCH_MS = SILENCE_MS + HEAD_START_MS;
 
-  /** If no server can reach the locks, the client changes servers only once in this time. */
+  /**
+   * If no server can reach the locks, the client changes servers only twice in this time. Once is
+   * not enough: the next server may be the other end of a broken link.
+   */
   public static final long AVOID_INTERVAL_MS = 10_000;
 
   /** For this long after the response "overloaded", late calls are no reason to change servers. */
