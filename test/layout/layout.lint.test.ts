@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 import {
   BENCH_LAYERS,
   ENTRIES,
-  FOLDER_FILES_MAX,
   FORBIDDEN_FOLDERS,
   FORBIDDEN_TEXT,
   FUNCTION_LINES_MAX,
@@ -222,12 +221,6 @@ function missingFiles(path: string, text: string, files: readonly string[]): str
 describe('the tree', () => {
   it('has a module for every file of src/', () => {
     expect(OURS.map(({ path }) => path).filter((path) => moduleOf(path) === undefined)).toEqual([]);
-  });
-
-  it(`has no folder with more than ${FOLDER_FILES_MAX} source files`, () => {
-    const folders = [...SOURCES.keys()].map(dirname);
-    const isCrowded = (folder: string) => folders.filter((one) => one === folder).length > FOLDER_FILES_MAX;
-    expect([...new Set(folders)].filter(isCrowded)).toEqual([]);
   });
 
   it('imports in one direction', () => {

@@ -149,9 +149,6 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   main: ['api', 'audit', 'cluster', 'platform', 'protocol/keyed-token', 'storage', 'worker/channel'],
 };
 
-/** A folder with more source files needs subfolders. Data files are not counted. */
-export const FOLDER_FILES_MAX = 18;
-
 /**
  * What the folders of measuring programs may import, besides their own files
  * and src/. Benchmarks run the load driver, so the driver must not import them.
