@@ -482,6 +482,11 @@ export const LIMITS = {
    */
   compactAfterMsMax: 30_000,
   /**
+   * How long to wait for a compaction to finish. With the recommended sleep, that is enough for about 700,000
+   * keys. One that takes longer means that etcd is falling behind the commits.
+   */
+  compactionMsMax: 60_000,
+  /**
    * If Holdfast is not allowed to compact, it warns once the history is older than this. etcd's own
    * compaction may run only every five minutes.
    */

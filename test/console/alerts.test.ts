@@ -55,6 +55,10 @@ describe('the rule files', () => {
   const window = `[${T.windowMs / 60_000}m]`;
   const rate = (series: string): string => `sum by (job) (rate(${series}${window}))`;
   const latencyOps = LATENCY_KINDS.map((kind) => KIND_NAMES[kind]).join('|');
+  const quotaShare = 'etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes';
+  /** The console leaves this out, because it has no history of a shard's size. */
+  const forecast =
+    'min_over_time(predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes[5m], 2 * 3600)[5m:1m]) / etcd_server_quota_backend_bytes';
   /** What the console computes, in PromQL. If a rule changes, change alerts.ts and then this table. */
   const IMPLEMENTED: Readonly<Record<string, string>> = {
     HoldfastDown: 'up{job="holdfast"} == 0',
@@ -73,7 +77,7 @@ describe('the rule files', () => {
     HoldfastAuditStuck: `holdfast_audit_stuck_seconds{stage!="${T.ignoredAuditStage}"} > 0`,
     HoldfastAuditBehind: `holdfast_audit_lag_seconds > ${T.auditLagMs / 1_000}`,
     HoldfastFillingUp: `max by (job, resource, shard) (holdfast_space_used_ratio) > ${T.fillingRatio}`,
-    EtcdDatabaseLarge: `etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > ${T.quotaShare}`,
+    EtcdDatabaseLarge: `${quotaShare} > ${T.quotaShare} or ${quotaShare} and ${forecast} > 0.5`,
     'job:holdfast_ops:rate5m': rate('holdfast_ops_total'),
     'job:holdfast_faults:rate5m': rate(`holdfast_ops_total{code=~"${FAULTS.join('|')}"}`),
     'job:holdfast_faults:ratio_rate5m': 'job:holdfast_faults:rate5m / job:holdfast_ops:rate5m',

@@ -266,12 +266,17 @@ groups:
           description: At 100%, requests that add state are rejected. An application may be leaking locks.
           runbook: docs/operating/alerts.md#holdfastfillingup
       - alert: EtcdDatabaseLarge
-        expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.4
+        # The forecast must hold for longer than its window, so a single jump in size does not count as growth.
+        expr: >-
+          etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.4
+          or etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes
+          and min_over_time(predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes[5m], 2 * 3600)[5m:1m])
+          / etcd_server_quota_backend_bytes > 0.5
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: etcd {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota
-          description: Above half of the quota, Holdfast rejects acquires with overloaded.
+          description: It is near half of its quota, or grows fast enough to get there within two hours. Holdfast then rejects acquires.
           runbook: docs/operating/alerts.md#etcddatabaselarge
       - alert: DiskFull
         expr: 1 - node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|squashfs"} / node_filesystem_size_bytes > 0.8

@@ -9,7 +9,7 @@
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay progress longestTtl
  *                memoryUse overloaded[reason] generalPath[reason] taskNames shard*
- *   shard     := commit durations, commit ops, gauges[15], commits too large, commits resent,
+ *   shard     := commit durations, commit ops, gauges[16], commits too large, commits resent,
  *                commits abandoned, failing[task], evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
@@ -21,7 +21,7 @@ import { LIMITS } from '../limits.ts';
 const KINDS = 32;
 /** Wire codes from errors.ts (0 is success), with spare capacity. */
 const CODES = 64;
-const GAUGES = 15;
+const GAUGES = 16;
 
 /** Upper bounds of the op and commit duration buckets, in milliseconds. */
 export const DURATION_BOUNDS_MS: readonly number[] = [
@@ -102,6 +102,7 @@ const LEADER_AWAY_AT = UP_AT + 5;
 const SIZE_AT = UP_AT + 6;
 const STANDBY_AT = UP_AT + 10;
 const STORE_USE_AT = UP_AT + 12;
+const COMPACTION_LAG_AT = UP_AT + 15;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const RESENT_AT = TOO_LARGE_AT + 1;
 const ABANDONED_AT = RESENT_AT + 1;
@@ -250,6 +251,10 @@ export class WorkerCounters {
     this.cells.set([slots, lagMs], this.shardAt(shard) + STANDBY_AT);
   }
 
+  setCompactionLag(shard: number, ms: number): void {
+    this.cells[this.shardAt(shard) + COMPACTION_LAG_AT] = ms;
+  }
+
   /** Counts a commit that was rejected for its size. */
   countTooLarge(shard: number): void {
     this.cells[this.shardAt(shard) + TOO_LARGE_AT] += 1;
@@ -350,6 +355,10 @@ export class WorkerCounters {
   standby(shard: number): StandbyState {
     const [slots, lagMs] = this.cells.subarray(this.shardAt(shard) + STANDBY_AT);
     return { slots, lagMs };
+  }
+
+  compactionLagMs(shard: number): number {
+    return this.cells[this.shardAt(shard) + COMPACTION_LAG_AT];
   }
 
   commitsTooLarge(shard: number): number {

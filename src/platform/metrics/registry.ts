@@ -393,6 +393,11 @@ export class Metrics {
       },
     });
     void failing;
+    this.addShardGauge(
+      'holdfast_compaction_lag_seconds',
+      "How long the latest compaction of the shard's history took, or has taken so far. 0 if another process compacts.",
+      (shard) => Math.max(0, ...workers.map((worker) => worker.compactionLagMs(shard))) / 1_000,
+    );
     this.addShardCounter(
       'holdfast_commits_too_large_total',
       'Commits that etcd, or a proxy in front of it, rejected for their size.',

@@ -1,7 +1,8 @@
 /**
- * `ShardStore` over an etcd cluster (3.4 – 3.6). Calls share one connection
+ * `ShardStore` over an etcd cluster (3.4 – 3.7). Calls share one connection
  * (storage/etcd/channel/channel.ts), and each watch has its own.
  */
+import { LIMITS } from '../../platform/limits.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { CommitTooLarge, ShardError } from '../store.ts';
 import type {
@@ -49,9 +50,6 @@ import {
   encodeTxn,
 } from './grpc/rare-messages.ts';
 import { EtcdWatch } from './watch.ts';
-
-/** How long to wait for a compaction to finish: enough for a million keys. */
-const COMPACTION_MS_MAX = 60_000;
 
 /**
  * Opens the store, which connects on first use: if etcd is down, calls fail, not
@@ -256,7 +254,7 @@ export class EtcdStore implements ShardStore {
   compact(revision: number): Promise<void> {
     const pieces = grpcPieces(encodeCompaction(revision));
     const call = this.compactions.run('idempotent', this.access.limits.callTimeoutMs, ({ session, token }) =>
-      session.call(Method.compact, token, pieces, COMPACTION_MS_MAX),
+      session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
     );
     return unless('required revision has been compacted', call);
   }

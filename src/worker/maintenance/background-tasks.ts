@@ -51,11 +51,12 @@ function unsavedBytesOf({ ownedSlots }: Shard): number {
 
 const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
   ({ shard, host, isOldest }) => {
-    const compactor = new Compactor(shard.store, host.clock);
+    const compactor = new Compactor(shard.store, host.clock, (ms) => shard.report.compactionLagSeen(ms));
     return {
       name: 'compaction',
       effect: 'the history of etcd is not compacted, so its database grows',
       isActive: isOldest,
+      onInactive: () => compactor.forgetLag(),
       isDue: (sinceMs) => sinceMs > LIMITS.compactEveryMs,
       run: () => compactor.compact(),
     };

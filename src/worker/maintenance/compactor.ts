@@ -5,7 +5,7 @@
  *
  *   compacting ──permission denied──► does anybody else compact? ── yes ──► fine
  *       │                                       └─ no: old revisions stay readable ─┐
- *       └── any other failure ──────────────────────────────────────────────────────┴─► the task fails
+ *       └── too slow, or any other failure ─────────────────────────────────────────┴─► the task fails
  *
  * In etcd only users with the role root may compact. If Holdfast's user doesn't
  * have it, etcd has to compact by itself (docs/operating/etcd.md).
@@ -33,11 +33,18 @@ const NOBODY_COMPACTS =
   '--auto-compaction-mode=periodic --auto-compaction-retention=1m, or give the user the role root ' +
   '(docs/operating/etcd.md, "An etcd user of its own")';
 
+const FALLING_BEHIND =
+  'etcd compacts its history too slowly, so its database grows until every acquire is rejected. ' +
+  'Lower its --compaction-sleep-interval (docs/operating/etcd.md, "Compaction")';
+
 type CompactedStore = Pick<ShardStore, 'status' | 'compact' | 'range'>;
 
 export class Compactor {
   private readonly store: CompactedStore;
   private readonly clock: Clock;
+  private readonly reportLag: (ms: number) => void;
+  /** When the first compaction since the last finished one was requested. */
+  private requestedAt: number | undefined;
   /** The store's revision at the last call: the next call compacts the history before it. */
   private next = 0;
   private compacted = 0;
@@ -47,9 +54,17 @@ export class Compactor {
   /** Someone else compacts the store if this revision is unreadable historyMsMax later. */
   private probe = { revision: FIRST_REVISION, at: -Infinity };
 
-  constructor(store: CompactedStore, clock: Clock) {
+  /** @param reportLag is told after each attempt how long etcd has needed so far to catch up */
+  constructor(store: CompactedStore, clock: Clock, reportLag: (ms: number) => void = () => {}) {
     this.store = store;
     this.clock = clock;
+    this.reportLag = reportLag;
+  }
+
+  /** Called when compacting is not up to this worker, whose lag then says nothing about the store. */
+  forgetLag(): void {
+    this.requestedAt = undefined;
+    this.reportLag(0);
   }
 
   /**
@@ -65,14 +80,31 @@ export class Compactor {
     if (upTo <= this.compacted) return;
     if (!this.isWorthIt(status)) return 'skipped';
     try {
-      await this.store.compact(upTo);
+      await this.compactUpTo(upTo);
     } catch (error) {
       if (!(error instanceof ShardError) || !error.message.includes('permission denied')) throw error;
+      this.forgetLag();
       return this.checkOthers(revision, error);
     }
     this.compacted = upTo;
     this.compactedAt = this.clock.now();
     this.leastBytes = bytesInUse;
+  }
+
+  /** etcd goes on with a compaction that has timed out, and the next one waits for it. So their times add up. */
+  private async compactUpTo(revision: number): Promise<void> {
+    const startedAt = this.clock.now();
+    this.requestedAt ??= startedAt;
+    try {
+      await this.store.compact(revision);
+    } catch (error) {
+      // Any other failure takes far less time.
+      const isLate = this.clock.now() - startedAt > LIMITS.compactionMsMax / 2;
+      throw isLate ? new ErrorWithAdvice(FALLING_BEHIND, { cause: error }) : error;
+    } finally {
+      if (this.requestedAt !== undefined) this.reportLag(this.clock.now() - this.requestedAt);
+    }
+    this.requestedAt = undefined;
   }
 
   private isWorthIt({ bytesInUse, quotaBytes, noSpace }: ShardStatus): boolean {

@@ -155,6 +155,10 @@ export class ShardReport {
     this.dependencies.counters.setLeader(this.index, region, isAway);
   }
 
+  compactionLagSeen(ms: number): void {
+    this.dependencies.counters.setCompactionLag(this.index, ms);
+  }
+
   setFailing(task: string, isFailing: boolean): void {
     this.dependencies.counters.setFailing(this.index, task, isFailing);
   }

@@ -80,6 +80,7 @@ describe('Metrics', () => {
       ['holdfast_slots_owned', 'gauge'],
       ['holdfast_standby_slots', 'gauge'],
       ['holdfast_standby_lag_seconds', 'gauge'],
+      ['holdfast_compaction_lag_seconds', 'gauge'],
       ['holdfast_sockets', 'gauge'],
       ['holdfast_event_loop_delay_seconds', 'histogram'],
     ]) {

@@ -66,3 +66,15 @@ it('checks a suspect leader even while the terms cannot be read through it', asy
   await rig.run(500);
   expect(moveIfLossy).toHaveBeenCalled();
 });
+
+it('publishes the lag of compactions, only in the worker that compacts', async () => {
+  const { rig, a } = await alone();
+  const b = rig.start('b');
+  for (const { connection } of [a, b])
+    connection.compact = () => Promise.reject(new ShardError('unknown', 'no response'));
+  await rig.run(LIMITS.compactAfterMsMax + 20_000);
+  const [idle, compacting] = [a, b].map(({ counters }) => counters.compactionLagMs(0)).sort((x, y) => x - y);
+  expect(idle).toBe(0);
+  expect(compacting).toBeGreaterThan(15_000);
+  rig.check();
+});

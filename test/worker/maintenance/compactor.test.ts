@@ -10,7 +10,14 @@ async function compacted() {
   const compact = vi.fn(async (_revision: number) => {});
   const store = { compact, range: vi.fn(), status: async () => ({ ...status, revision: ++status.revision }) };
   let now = 0;
-  const compactor = new Compactor(store, { ...systemClock, now: () => now });
+  const lags: number[] = [];
+  const compactor = new Compactor(store, { ...systemClock, now: () => now }, (ms) => void lags.push(ms));
+  /** The next compaction takes this long, or times out. */
+  const takes = (ms: number) =>
+    compact.mockImplementationOnce(async () => {
+      now += Math.min(ms, LIMITS.compactionMsMax);
+      if (ms > LIMITS.compactionMsMax) throw new ShardError('unknown', 'no response');
+    });
   const look = (afterMs: number = LIMITS.compactEveryMs) => {
     now += afterMs;
     return compactor.compact();
@@ -19,7 +26,8 @@ async function compacted() {
   await look();
   expect(compact).toHaveBeenCalledExactlyOnceWith(1);
   compact.mockClear();
-  return { status, compact, look, range: store.range };
+  lags.length = 0;
+  return { status, compact, look, lags, takes, range: store.range };
 }
 
 it('compacts when the store has grown by half, and keeps the history since its last check', async () => {
@@ -60,10 +68,23 @@ it('reports a failed compaction with its own cause', async () => {
 });
 
 it('without permission, fails only if nothing else compacts the store', async () => {
-  const { compact, look, range } = await compacted();
+  const { compact, look, range, lags } = await compacted();
   compact.mockRejectedValue(new ShardError('rejected', 'permission denied', { reason: 'not_allowed' }));
   range.mockRejectedValueOnce(new ShardError('rejected', 'required revision has been compacted'));
   await look(LIMITS.compactAfterMsMax);
   await look(LIMITS.historyMsMax - 1);
   await expect(look(1)).rejects.toThrow('--auto-compaction-mode');
+  expect(lags.at(-1)).toBe(0);
+});
+
+it('reports a lag that grows until etcd has caught up, and names the remedy', async () => {
+  const { status, look, lags, takes } = await compacted();
+  status.noSpace = true;
+  for (const ms of [2_000, Infinity, Infinity, 5_000, 1_000]) takes(ms);
+  await look(0);
+  await expect(look(0)).rejects.toThrow('--compaction-sleep-interval');
+  await expect(look(0)).rejects.toThrow('--compaction-sleep-interval');
+  await look(0);
+  await look(0);
+  expect(lags).toEqual([2_000, 60_000, 120_000, 125_000, 1_000]);
 });

@@ -284,6 +284,22 @@ tests:
           - { labels: '{alertname="HoldfastSinkBehind", severity="warning"}', value: 1 }
           - { labels: '{alertname="HoldfastSinkFailing", severity="warning"}', value: 1 }
 
+  - name: a database that outgrows its compactions, one that jumps to a larger size, and one that grows slowly
+    interval: 1m
+    input_series:
+      - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{instance="behind"}', values: '10x9 10+40x30' }
+      - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{instance="jump"}', values: '10x9 2000x30' }
+      - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{instance="slow"}', values: '10x9 10+20x30' }
+      - { series: 'etcd_server_quota_backend_bytes{instance="behind"}', values: '8000x40' }
+      - { series: 'etcd_server_quota_backend_bytes{instance="jump"}', values: '8000x40' }
+      - { series: 'etcd_server_quota_backend_bytes{instance="slow"}', values: '8000x40' }
+    promql_expr_test:
+      # The first one is then at 8 % of its quota.
+      - expr: group by (alertname, instance) (last_over_time(ALERTS{alertstate="firing"}[25m]))
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="EtcdDatabaseLarge", instance="behind"}', value: 1 }
+
   - name: a container fills up on a machine with free memory
     interval: 1m
     input_series:
