@@ -42,6 +42,10 @@ export const SCENARIOS = {
   ],
   overload: [new URL('../costs/overload/main.js', import.meta.url), 'a small application beside a flood'],
   idle: [new URL('../costs/cluster/idle.js', import.meta.url), 'the cost of a cluster without clients'],
+  compaction: [
+    new URL('../costs/cluster/compaction.js', import.meta.url),
+    "latency and database size with etcd's compaction settings",
+  ],
   faults: [
     new URL('../costs/cluster/faults.js', import.meta.url),
     'pauses when processes and etcd members fail',

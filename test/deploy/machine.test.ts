@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
+import { ETCD_SETTINGS } from '../../src/cli/dev/servers/etcd.ts';
 import { readSettings } from '../../src/platform/config/settings.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { STOP_SECONDS_MAX } from './stop-time.ts';
@@ -22,6 +23,23 @@ it.each([
   ['docs/operating/deploy.md', /docker run .*--stop-timeout (\d+)/],
 ])('%s waits for the slowest stop', (file, setting) => {
   expect(Number(setting.exec(textOf(file))![1])).toBeGreaterThanOrEqual(STOP_SECONDS_MAX);
+});
+
+it.each([
+  ['deploy/systemd/holdfast-etcd.service', 1],
+  ['deploy/compose.yaml', 2],
+  ['deploy/kubernetes/etcd/etcd.yaml', 1],
+  ['deploy/helm/shared/etcd.yaml', 1],
+])('%s starts each etcd with the settings of holdfast up', (file, members) => {
+  for (const [name, value] of ETCD_SETTINGS) {
+    const values = [...textOf(file).matchAll(new RegExp(`--${name}=(\\w+)`, 'g'))].map((match) => match[1]);
+    expect(values, name).toEqual(Array(members).fill(value));
+  }
+});
+
+it('recommends the settings of holdfast up', () => {
+  const table = textOf('docs/operating/etcd.md').match(/^\|.*/gm)!.join('\n');
+  for (const [name, value] of ETCD_SETTINGS) expect(table).toContain(`\`--${name}=${value}\``);
 });
 
 it('gives a pod the default stop timeout', () => {

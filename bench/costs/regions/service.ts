@@ -9,7 +9,7 @@ import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Child } from '../../../src/cli/dev/servers/children.ts';
-import type { Binary } from '../../../src/cli/dev/programs/provisioner.ts';
+import { recommendedFlags } from '../../../src/cli/dev/servers/etcd.ts';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
 import { pause, ROOT } from '../../../harness/servers/holdfast.ts';
@@ -41,14 +41,14 @@ export class RegionalService {
   readonly network: Network;
   readonly apiKey: string;
   private readonly folder: string;
-  private readonly etcd: Binary;
+  private readonly etcdCommand: readonly string[];
   /** Keyed like "us-east holdfast". */
   private readonly children = new Map<string, Child>();
 
-  private constructor(folder: string, network: Network, etcd: Binary) {
+  private constructor(folder: string, network: Network, etcdCommand: readonly string[]) {
     this.folder = folder;
     this.network = network;
-    this.etcd = etcd;
+    this.etcdCommand = etcdCommand;
     const keys = ['keys', 'create', '--file', this.path('keys.yaml'), '--principal', 'bench', ...RIGHTS];
     this.apiKey = execFileSync(process.execPath, [MAIN, ...keys], { encoding: 'utf8', stdio: 'pipe' }).trim();
     writeFileSync(this.path('cluster-key'), 'a key for this benchmark alone', { mode: 0o600 });
@@ -56,7 +56,9 @@ export class RegionalService {
   }
 
   static async start(folder: string): Promise<RegionalService> {
-    const service = new RegionalService(folder, await Network.make(folder), await provideProgram('etcd'));
+    const etcd = await provideProgram('etcd');
+    const etcdCommand = [etcd.path, ...(await recommendedFlags(etcd))];
+    const service = new RegionalService(folder, await Network.make(folder), etcdCommand);
     for (const region of REGIONS) service.startEtcds(region);
     // The first process at home creates the cluster.
     for (const region of REGIONS) {
@@ -255,9 +257,9 @@ export class RegionalService {
       ...[`--listen-peer-urls=${peer(region)}`, `--initial-advertise-peer-urls=${peer(region)}`],
       ...[`--listen-client-urls=http://0.0.0.0:${port}`, `--advertise-client-urls=${client}`],
       ...(members.length > 1 ? ['--heartbeat-interval=150', '--election-timeout=1500'] : []),
-      ...['--quota-backend-bytes=8589934592', '--log-level=warn'],
+      '--log-level=warn',
     ];
-    this.launch(region, name, [this.etcd.path, ...args]);
+    this.launch(region, name, [...this.etcdCommand, ...args]);
   }
 
   private startHoldfast(region: Region): void {

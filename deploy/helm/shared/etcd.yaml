@@ -10,6 +10,8 @@ spec:
   replicas: 3
   # Start the members in parallel, because none becomes ready without a quorum.
   podManagementPolicy: Parallel
+  # An update restarts one member at a time, and goes on only when that member is ready again.
+  updateStrategy: { type: RollingUpdate }
   selector:
     matchLabels: { app.kubernetes.io/name: etcd }
   template:
@@ -52,7 +54,7 @@ spec:
             - --log-level=warn
             - --quota-backend-bytes=8589934592
             - --compaction-batch-limit=500
-            - --compaction-sleep-interval=5ms
+            - --compaction-sleep-interval=40ms
           # Sets ETCD_INITIAL_CLUSTER_STATE for a member that has lost its volume. A change of the pod itself
           # would restart the other two members, and cost the quorum.
           envFrom:

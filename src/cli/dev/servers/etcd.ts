@@ -11,13 +11,13 @@ import { poll, Supervisor } from './supervisor.ts';
 const GiB = 1024 ** 3;
 
 /**
- * In etcd 3.6 these names lost the prefix `experimental-`. A setting that a
- * version has under neither name is left out.
+ * The settings of docs/operating/etcd.md, which a test compares with the files in deploy/. In etcd 3.6 these
+ * names lost the prefix `experimental-`. A setting that a version has under neither name is left out.
  */
-const SETTINGS: readonly (readonly [string, string])[] = [
+export const ETCD_SETTINGS: readonly (readonly [string, string])[] = [
   ['quota-backend-bytes', String(8 * GiB)],
   ['compaction-batch-limit', '500'],
-  ['compaction-sleep-interval', '5ms'],
+  ['compaction-sleep-interval', '40ms'],
 ];
 
 export interface EtcdOptions {
@@ -105,7 +105,7 @@ function parametersOf(
     ['initial-cluster', cluster],
     ['logger', 'zap'],
     ['log-level', 'warn'],
-    ...SETTINGS,
+    ...ETCD_SETTINGS,
     ...(options.settings ?? []),
   ];
   if (options.tls !== undefined) {
@@ -113,7 +113,16 @@ function parametersOf(
     all.push(['cert-file', cert], ['key-file', key], ['trusted-ca-file', ca], ['client-cert-auth', 'true']);
     all.push(['listen-metrics-urls', `http://127.0.0.1:${plan.health}`]);
   }
-  return all.flatMap(([name, value]) => {
+  return spell(all, flags);
+}
+
+/** Returns the recommended settings as flags of this version of etcd. */
+export async function recommendedFlags(binary: Binary): Promise<string[]> {
+  return spell(ETCD_SETTINGS, await knownSettings(binary));
+}
+
+function spell(settings: typeof ETCD_SETTINGS, flags: ReadonlySet<string>): string[] {
+  return settings.flatMap(([name, value]) => {
     const spelled = flags.has(name) ? name : `experimental-${name}`;
     return flags.has(spelled) ? [`--${spelled}=${value}`] : [];
   });
