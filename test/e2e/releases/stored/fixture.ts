@@ -1,6 +1,7 @@
 /**
  * Small fixtures of the data that a released version leaves when it is killed: the files of the embedded
- * shards, and the keys of an etcd shard. Each comes with that version's last listing of its locks.
+ * shards, and the keys of an etcd shard. The versions that were given the same calls listed the same locks, so
+ * they share a listing. Its fencing tokens and revisions count from the fixture's token floor, if it has one.
  *
  * To regenerate a fixture, delete its files. The test recreates missing fixtures with the released version.
  */
@@ -33,6 +34,11 @@ const CHECKPOINTS_MS = 5_000;
 const KEYS_A_TXN = 100;
 
 const folderOf = (release: string): string => join(import.meta.dirname, release);
+const floorFileOf = (release: string): string => join(folderOf(release), 'token-floor.txt');
+
+interface Listed {
+  readonly holders: readonly { readonly fencingToken: number }[];
+}
 
 /** Where to restore the data: into etcd if one is given, and otherwise into embedded shards in the folder. */
 export interface Place {
@@ -53,17 +59,22 @@ export const hasTokenFloor = (release: string, { etcd }: Place): boolean =>
 
 /** Restores the fixture. Returns the result of `listed` at the time the fixture was made. */
 export async function restore(release: string, place: Place): Promise<unknown[]> {
-  const kind = place.etcd === undefined ? 'embedded' : 'etcd';
-  const locks = join(folderOf(release), `${kind}.json`);
-  if (!existsSync(locks)) {
-    await mkdir(folderOf(release), { recursive: true });
-    await writeFile(locks, `${JSON.stringify(await make(release, place), null, 2)}\n`);
-  } else if (place.etcd === undefined) await restoreFiles(release, place.folder);
-  else await restoreKeys(release, place.etcd);
-  return JSON.parse(await readFile(locks, 'utf8')) as unknown[];
+  const { folder, etcd } = place;
+  if (!existsSync(join(folderOf(release), etcd === undefined ? 's0.mdb.gz' : 'etcd.txt.gz')))
+    await make(release, place);
+  else await (etcd === undefined ? restoreFiles(release, folder) : restoreKeys(release, etcd));
+  return listingOf(release, place);
 }
 
-async function make(release: string, place: Place): Promise<unknown[]> {
+async function listingOf(release: string, place: Place): Promise<unknown[]> {
+  const floor = hasTokenFloor(release, place) ? Number(await readFile(floorFileOf(release), 'utf8')) : 0;
+  const name = hasGroupCheckpoints(release) ? 'listing-with-permits.json' : 'listing.json';
+  return JSON.parse(await readFile(join(import.meta.dirname, name), 'utf8'), (key, value) =>
+    key === 'fencingToken' || key === 'revision' ? floor + value : value,
+  ) as unknown[];
+}
+
+async function make(release: string, place: Place): Promise<void> {
   const { path: program } = await provideRelease(release);
   const { folder, etcd } = place;
   const start = (): Promise<HoldfastServer> =>
@@ -86,8 +97,13 @@ async function make(release: string, place: Place): Promise<unknown[]> {
   if (hasWideSessions(release)) await writeWideSession(http, WIDE_SESSIONS[1]);
   const locks = await listed(http);
   await second.kill();
+  await mkdir(folderOf(release), { recursive: true });
+  if (hasTokenFloor(release, place)) {
+    const tokens = (locks as Listed[]).flatMap(({ holders }) => holders.map((one) => one.fencingToken));
+    await writeFile(floorFileOf(release), `${Math.min(...tokens) - 1}\n`);
+  }
+  expect(locks, `the listing of ${release}`).toEqual(await listingOf(release, place));
   await (etcd === undefined ? saveFiles(release, folder) : saveKeys(release, etcd));
-  return locks;
 }
 
 const SHARDS = ['s0', 's1'];
