@@ -27,24 +27,29 @@ export const RELEASES = [
   '46e1a7cf',
   '80fe6630',
   '4ec4a3ea',
+  '0484ae68',
 ];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
-/** The releases that tests run beside this version: all, or as `HOLDFAST_TEST_RELEASES` says. */
-export const RELEASES_TO_RUN = selectedReleases(process.env['HOLDFAST_TEST_RELEASES'] || 'all');
-/** The release that benchmarks compare with. */
-export const [RELEASE] = RELEASES;
+export const RELEASES_TO_RUN = selectedReleases();
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 
-function selectedReleases(selection: string): string[] {
+/** The releases that tests run beside this version: all, or as `HOLDFAST_TEST_RELEASES` says. */
+export function selectedReleases(): string[] {
+  const selection = process.env['HOLDFAST_TEST_RELEASES'] || 'all';
   if (selection === 'all') return RELEASES;
   if (selection === 'latest') return [LATEST_RELEASE];
   if (selection === 'older') return RELEASES.slice(0, -1);
   throw new Error(`HOLDFAST_TEST_RELEASES must be all, latest or older, not "${selection}"`);
 }
 
+/** Returns those of `RELEASES_TO_RUN` that are `first` or later. */
+export function releasesToRunSince(first: string): string[] {
+  return RELEASES.slice(RELEASES.indexOf(first)).filter((release) => RELEASES_TO_RUN.includes(release));
+}
+
 /** Finds the release or other commit, or builds it. `path` is the folder with its dist/. */
-export function provideRelease(release = RELEASE): Promise<Binary> {
+export function provideRelease(release: string): Promise<Binary> {
   const source = cached(`build-${release}`, 'building it', (work, say) => build(release, work, say));
   return provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
 }

@@ -47,6 +47,7 @@ const WAITING_WORKERS = 3;
 const NEW_SEEDS = 100;
 
 const LATEST_RELEASE_ONLY = () => ({ HOLDFAST_TEST_RELEASES: 'latest' });
+const SELECTS_RELEASES = /\b(RELEASES_TO_RUN|releasesToRunSince)\b/;
 
 export const STAGES: readonly Stage[] = [
   { name: 'types', level: 'ci', purpose: 'the type check', script: 'typecheck', isCheck: true },
@@ -83,7 +84,6 @@ export const STAGES: readonly Stage[] = [
     groups: ['heavy', 'package'],
     paths: [
       'audit/live/archive.audit',
-      'audit/live/publisher-release.audit',
       'audit/live/releases.audit',
       'audit/live/stores.audit',
       'doctor/archive.audit',
@@ -97,6 +97,7 @@ export const STAGES: readonly Stage[] = [
       'lossy-links.long',
     ],
     workers: WAITING_WORKERS,
+    env: LATEST_RELEASE_ONLY,
   },
   {
     name: 'leases',
@@ -187,8 +188,9 @@ export const STAGES: readonly Stage[] = [
     name: 'older-releases',
     level: 'full',
     purpose: 'upgrades from the releases before the latest',
-    paths: ['claim-format.etcd', 'activity-history.etcd'],
-    repeats: ({ path }) => /\bRELEASES_TO_RUN\b/.test(readFileSync(join(ROOT, path), 'utf8')),
+    paths: ['claim-format.etcd', 'activity-history.etcd', 'publisher-release.audit'],
+    repeats: (file) =>
+      stageOf(file)?.level === 'ci' && SELECTS_RELEASES.test(readFileSync(join(ROOT, file.path), 'utf8')),
     workers: 1,
     env: () => ({ HOLDFAST_TEST_RELEASES: 'older' }),
   },
@@ -279,9 +281,11 @@ export const STAGES: readonly Stage[] = [
       'sim/sim.long',
       'simulation/simulation.long',
       'coordinators.long',
+      'client/faults.long',
       'model.long',
       'quint.long',
       'age/levelling.long',
+      'growth/growth.long',
       'generated/generated.long',
     ],
     workers: 2,

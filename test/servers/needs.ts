@@ -2,7 +2,7 @@
 import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { type ProgramName, provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { providePorcupine } from '../../harness/proofs/porcupine.ts';
-import { provideRelease, RELEASES } from '../../harness/servers/release.ts';
+import { provideRelease, selectedReleases } from '../../harness/servers/release.ts';
 import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { installJavaInCi } from '../../harness/servers/programs/apt.ts';
 import { buildJavaProgram, JAVA_DRIVER, provideJdk } from '../../harness/servers/programs/java.ts';
@@ -41,7 +41,7 @@ export const ANNOUNCED = {
   JDK: provideJdk,
   STATICCHECK: provideStaticcheck,
   PORCUPINE: providePorcupine,
-  RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
+  RELEASE: async () => (await Promise.all(selectedReleases().map((release) => provideRelease(release))))[0],
 } satisfies Record<string, () => Promise<Binary>>;
 
 export type Announced = keyof typeof ANNOUNCED;
@@ -55,11 +55,13 @@ const ARCHIVE: Need[] = ['KAFKA_SERVER', 'POSTGRES_SERVER', ...programs('s3')];
 
 export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[] = [
   [/\.(etcd|redis|audit|tools|bench|clients|network)\.test\.ts$/, [serverRuntime, 'ETCD']],
-  [/\.etcd\.test\.ts$/, ['HAPROXY', 'REDIS_SERVER', 'RELEASE', 'PORCUPINE']],
+  [/\.etcd\.test\.ts$/, ['HAPROXY', 'REDIS_SERVER', 'PORCUPINE']],
   [/\.(redis|bench)\.test\.ts$/, ['REDIS_SERVER']],
-  [/\.audit\.test\.ts$/, [...ARCHIVE, 'RELEASE', 'PORCUPINE']],
+  [/\.audit\.test\.ts$/, [...ARCHIVE, 'PORCUPINE']],
   [/\.tools\.test\.ts$/, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
-  [/\.clients\.test\.ts$/, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK', 'RELEASE']],
+  [/\.clients\.test\.ts$/, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK']],
+  [/releases\/(?!stored-data)|(activity-history|eviction|operations|releases|wait)\.etcd/, ['RELEASE']],
+  [/(kafka|release|releases)\.audit|(conformance|exports)\.clients|compare\.bench/, ['RELEASE']],
   // Without root, these tests are skipped.
   [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/conformance\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],

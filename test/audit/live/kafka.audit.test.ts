@@ -23,7 +23,7 @@ import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { kafkaMissing } from '../../servers/missing/kafka.ts';
 import { TestKafka, WITH_ACLS } from '../../../harness/servers/kafka.ts';
 import { type ManagedProcess, Processes } from '../../../harness/servers/processes.ts';
-import { provideRelease } from '../../../harness/servers/release.ts';
+import { provideRelease, releasesToRunSince } from '../../../harness/servers/release.ts';
 import { until } from '../../../harness/patience.ts';
 
 const PASSWORD = 'only for tests';
@@ -333,7 +333,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     }
   });
 
-  it.for(['d6d2a892', 'ab66955d', '46e1a7cf', '80fe6630', '4ec4a3ea'])(
+  it.for(releasesToRunSince('d6d2a892'))(
     'is shared, and stays whole through an upgrade from %s, a failover, moves and a rollback',
     async (commit, { onTestFinished }) => {
       await processes.kill();

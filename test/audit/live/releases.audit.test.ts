@@ -17,7 +17,7 @@ import { eventOf, textOf } from '../../../harness/servers/audit-events.ts';
 import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../../harness/servers/postgres.ts';
-import { provideRelease } from '../../../harness/servers/release.ts';
+import { provideRelease, RELEASES_TO_RUN, releasesToRunSince } from '../../../harness/servers/release.ts';
 import { type S3Server, startS3 } from '../../../harness/servers/s3.ts';
 import { randomTrail, TRAIL_SLOTS } from '../random-trail.ts';
 import { useCredentials } from './s3-credentials.ts';
@@ -28,14 +28,14 @@ const RETENTION = { days: 30, bytesMax: 1e9 };
 const OLD_DAY = dayOf(Date.now() - 9 * DAY_MS);
 const RELEASES = [
   { release: '97d1ec6', hasPermits: false, log: 'log', inPostgres: 'archive', inS3: 'archive' },
-  ...['b1265511', '71d64cba', 'd6d2a892', 'ab66955d', '46e1a7cf', '80fe6630', '4ec4a3ea'].map((release) => ({
+  ...releasesToRunSince('b1265511').map((release) => ({
     release,
     hasPermits: true,
     log: 'log/log',
     inPostgres: 'archive/postgres',
     inS3: 'archive/s3',
   })),
-];
+].filter(({ release }) => RELEASES_TO_RUN.includes(release));
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let postgres: PostgresServer;

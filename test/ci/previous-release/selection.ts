@@ -37,7 +37,7 @@ export const PUBLIC_TESTS: readonly { readonly workers: number; readonly paths: 
       'test/cli/keys.long',
       'test/cli/client/with-server',
       'test/cli/client/examples',
-      'test/cli/client/wait.etcd',
+      'test/cli/client/wait.',
       'test/cli/maintenance/backup.long',
       'test/cli/maintenance/restore.long',
       'test/client/live/one-server',
@@ -47,6 +47,7 @@ export const PUBLIC_TESTS: readonly { readonly workers: number; readonly paths: 
       'test/client/fence/http',
       'test/client/redlock/',
       'test/client/complaints',
+      'test/client/contention/all-or-none',
       'test/client/faults',
       'test/client/mistakes',
       'test/client/trouble',
@@ -67,9 +68,10 @@ export const PUBLIC_TESTS: readonly { readonly workers: number; readonly paths: 
 
 /** Those files also run pytest, go test and JUnit. These of their files test private classes and functions. */
 export const PRIVATE_TESTS = [
-  /^clients\/python\/tests\/test_(choice|failures|idle|layout|load|upkeep|wraparound)\.py$/,
-  /^clients\/go\/(choice|flow|outbox|schedule|wraparound)_test\.go$/,
-  /^clients\/java\/.*\/(Choice|FlowControl|Outbox|Schedule|Wraparound|internal\/\w+)Test\.java$/,
+  /^clients\/python\/tests\/test_(choice|contention|failures|idle|layout|load|upkeep|wraparound)\.py$/,
+  /^clients\/go\/(choice|contention|flow|outbox|schedule|wraparound)_test\.go$/,
+  /^clients\/java\/.*\/(internal\/\w+|spring\/LockKeys)Test\.java$/,
+  /^clients\/java\/.*\/(Choice|FlowControl|Outbox|Schedule|Timetable|Wraparound)Test\.java$/,
 ];
 
 /** A size budget belongs to one version. No program relies on it. */

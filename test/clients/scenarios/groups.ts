@@ -1,7 +1,7 @@
 /** Several locks or none, when callers compete. */
 import { describe, expect } from 'vitest';
 import { until } from '../../../harness/patience.ts';
-import { provideRelease } from '../../../harness/servers/release.ts';
+import { provideRelease, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import type { Client, Held, Session } from '../driver.ts';
 import {
   EVENTUALLY,
@@ -131,6 +131,7 @@ describe('groups', () => {
     for (const one of names.toSpliced(2, 1)) await untilFree(one);
   });
 
+  if (!RELEASES_TO_RUN.includes(RELEASE_0_8_0)) return;
   describe.skipIf(isMissing('RELEASE')).concurrent('with a server of 0.8.0', () => {
     const older = useServer(async () => ({ program: (await provideRelease(RELEASE_0_8_0)).path }));
     const entry = () => ({ port: older().port, prefix: '' });

@@ -13,12 +13,12 @@ import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../ha
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { provideTool } from '../../../harness/servers/programs/table.ts';
-import { holdfastOf, provideRelease, RELEASES } from '../../../harness/servers/release.ts';
+import { holdfastOf, provideRelease, releasesToRunSince } from '../../../harness/servers/release.ts';
 
 /** The first two releases have no `shards backup`. */
-const WITH_BACKUPS = RELEASES.slice(2);
+const WITH_BACKUPS = releasesToRunSince('b1265511');
 /** `shards restore` came one release later. */
-const WITH_RESTORE = RELEASES.slice(3);
+const WITH_RESTORE = releasesToRunSince('71d64cba');
 
 it.skipIf(etcdMissing || releaseMissing).each(WITH_BACKUPS)(
   'restores a backup of %s with an etcd shard and an embedded one',

@@ -7,10 +7,10 @@ import { Relay } from '../../client/live/relay.ts';
 import { useFolder } from '../../folder.ts';
 import { type HoldfastServer, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES } from '../../../harness/servers/release.ts';
+import { provideRelease, releasesToRunSince } from '../../../harness/servers/release.ts';
 
 /** The handles of earlier releases have no pending TTL. */
-const WITH_PENDING_TTLS = RELEASES.slice(RELEASES.indexOf('71d64cba'));
+const WITH_PENDING_TTLS = releasesToRunSince('71d64cba');
 const LONG_MS = 3_600_000;
 const PENDING_MS = 600_000;
 

@@ -6,17 +6,19 @@ import { holdfast } from '../../cli/command.ts';
 import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { spawnHoldfast, temporaryFolder, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
-import { RELEASE, RELEASES } from '../../../harness/servers/release.ts';
+import { RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import { HttpClient } from '../http.ts';
 import { restore } from './stored/fixture.ts';
 import { comeBack, expectClaims, expectGoesOn, expectQueue, listed } from './stored/locks.ts';
 import { opensWhole } from './stored/opens-whole.ts';
 
-describe.skipIf(etcdMissing).each(RELEASES)('data of %s in etcd', (release) =>
+describe.skipIf(etcdMissing).each(RELEASES_TO_RUN)('data of %s in etcd', (release) =>
   opensWhole(release, startTestEtcd),
 );
 
-describe.skipIf(etcdMissing)(`data of ${RELEASE} that moves`, () => {
+const [OLDEST] = RELEASES_TO_RUN;
+
+describe.skipIf(etcdMissing)(`data of ${OLDEST} that moves`, () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster | undefined;
   let server: HoldfastServer | undefined;
@@ -30,7 +32,7 @@ describe.skipIf(etcdMissing)(`data of ${RELEASE} that moves`, () => {
     'goes from embedded shards to etcd and back while it is served',
     async () => {
       folder = await temporaryFolder();
-      const before = await restore(RELEASE, { folder: folder.path });
+      const before = await restore(OLDEST, { folder: folder.path });
       etcd = await startTestEtcd();
       // A moved slot remembers ended tokens for twice the request timeout, and the moves take half a minute.
       server = await spawnHoldfast({ folder: folder.path, args: ['--request-timeout-ms', '60000'] });

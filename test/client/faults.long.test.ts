@@ -1,0 +1,3 @@
+import { testRandomFaults } from './model-faults.ts';
+
+testRandomFaults(11, 100);
