@@ -154,24 +154,24 @@ async function run(seed: number, routing: Routing): Promise<Scene> {
 }
 
 export function testRandomFaults(firstSeed: number, lastSeed: number): void {
-const seeds = lastSeed - firstSeed + 1;
-test.each([undefined, 'direct'] as const)(
-  `in ${seeds * FAULTS} random faults no client trusts a lock longer than the service holds it, and all recover (routing: %s)`,
-  async (routing) => {
-    let grants = 0;
-    let losses = 0;
-    for (let seed = firstSeed; seed <= lastSeed; seed++) {
-      try {
-        const scene = await run(seed, routing);
-        grants += scene.grants;
-        losses += scene.losses;
-      } catch (error) {
-        throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
+  const seeds = lastSeed - firstSeed + 1;
+  test.each([undefined, 'direct'] as const)(
+    `in ${seeds * FAULTS} random faults no client trusts a lock longer than the service holds it, and all recover (routing: %s)`,
+    async (routing) => {
+      let grants = 0;
+      let losses = 0;
+      for (let seed = firstSeed; seed <= lastSeed; seed++) {
+        try {
+          const scene = await run(seed, routing);
+          grants += scene.grants;
+          losses += scene.losses;
+        } catch (error) {
+          throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
+        }
       }
-    }
-    // Otherwise the faults did not exercise what they are meant to.
-    expect(grants).toBeGreaterThan(10 * seeds);
-    expect(losses).toBeGreaterThan(seeds / 4);
-  },
-);
+      // Otherwise the faults did not exercise what they are meant to.
+      expect(grants).toBeGreaterThan(10 * seeds);
+      expect(losses).toBeGreaterThan(seeds / 4);
+    },
+  );
 }

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { provideRelease, RELEASES } from '../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
 import { goMissing, PYTHON, pythonMissing, run } from './toolchains.ts';
 
 const LIST_JAVASCRIPT = `
@@ -16,7 +16,7 @@ const LIST_JAVASCRIPT = `
   }`;
 
 let release: string;
-beforeAll(async () => void (release = (await provideRelease(RELEASES.at(-1))).path));
+beforeAll(async () => void (release = (await provideRelease(LATEST_RELEASE)).path));
 
 async function expectKept(list: (root: string) => Promise<string[]>): Promise<string[]> {
   const [before, now] = await Promise.all([release, ROOT].map(list));

@@ -6,7 +6,7 @@ import { holdfast } from '../../cli/command.ts';
 import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../../harness/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { spawnHoldfast, temporaryFolder, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
-import { RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
+import { RELEASES, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import { HttpClient } from '../http.ts';
 import { restore } from './stored/fixture.ts';
 import { comeBack, expectClaims, expectGoesOn, expectQueue, listed } from './stored/locks.ts';
@@ -16,9 +16,9 @@ describe.skipIf(etcdMissing).each(RELEASES_TO_RUN)('data of %s in etcd', (releas
   opensWhole(release, startTestEtcd),
 );
 
-const [OLDEST] = RELEASES_TO_RUN;
+const OLDEST = RELEASES_TO_RUN.filter((release) => release === RELEASES[0]);
 
-describe.skipIf(etcdMissing)(`data of ${OLDEST} that moves`, () => {
+describe.skipIf(etcdMissing).each(OLDEST)('data of %s that moves', (release) => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster | undefined;
   let server: HoldfastServer | undefined;
@@ -32,7 +32,7 @@ describe.skipIf(etcdMissing)(`data of ${OLDEST} that moves`, () => {
     'goes from embedded shards to etcd and back while it is served',
     async () => {
       folder = await temporaryFolder();
-      const before = await restore(OLDEST, { folder: folder.path });
+      const before = await restore(release, { folder: folder.path });
       etcd = await startTestEtcd();
       // A moved slot remembers ended tokens for twice the request timeout, and the moves take half a minute.
       server = await spawnHoldfast({ folder: folder.path, args: ['--request-timeout-ms', '60000'] });

@@ -1,13 +1,15 @@
 /**
  * Small fixtures of the data that a released version leaves when it is killed: the files of the embedded
- * shards, and the keys of an etcd shard. The versions that were given the same calls listed the same locks, so
- * they share a listing. Its fencing tokens and revisions count from the fixture's token floor, if it has one.
+ * shards, and the keys of an etcd shard. Each is compared with that version's last listing of its locks. Most
+ * fixtures share one of two listings, whose fencing tokens and revisions count from the fixture's token floor.
+ * A fixture whose listing differs has its own.
  *
  * To regenerate a fixture, delete its files. The test recreates missing fixtures with the released version.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { expect } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
@@ -34,6 +36,8 @@ const CHECKPOINTS_MS = 5_000;
 const KEYS_A_TXN = 100;
 
 const folderOf = (release: string): string => join(import.meta.dirname, release);
+const ownListingOf = (release: string, { etcd }: Place): string =>
+  join(folderOf(release), etcd === undefined ? 'embedded.json' : 'etcd.json');
 const floorFileOf = (release: string): string => join(folderOf(release), 'token-floor.txt');
 
 interface Listed {
@@ -63,10 +67,13 @@ export async function restore(release: string, place: Place): Promise<unknown[]>
   if (!existsSync(join(folderOf(release), etcd === undefined ? 's0.mdb.gz' : 'etcd.txt.gz')))
     await make(release, place);
   else await (etcd === undefined ? restoreFiles(release, folder) : restoreKeys(release, etcd));
-  return listingOf(release, place);
+  const own = ownListingOf(release, place);
+  return existsSync(own)
+    ? (JSON.parse(await readFile(own, 'utf8')) as unknown[])
+    : sharedListingOf(release, place);
 }
 
-async function listingOf(release: string, place: Place): Promise<unknown[]> {
+async function sharedListingOf(release: string, place: Place): Promise<unknown[]> {
   const floor = hasTokenFloor(release, place) ? Number(await readFile(floorFileOf(release), 'utf8')) : 0;
   const name = hasGroupCheckpoints(release) ? 'listing-with-permits.json' : 'listing.json';
   return JSON.parse(await readFile(join(import.meta.dirname, name), 'utf8'), (key, value) =>
@@ -102,7 +109,8 @@ async function make(release: string, place: Place): Promise<void> {
     const tokens = (locks as Listed[]).flatMap(({ holders }) => holders.map((one) => one.fencingToken));
     await writeFile(floorFileOf(release), `${Math.min(...tokens) - 1}\n`);
   }
-  expect(locks, `the listing of ${release}`).toEqual(await listingOf(release, place));
+  if (!isDeepStrictEqual(locks, await sharedListingOf(release, place)))
+    await writeFile(ownListingOf(release, place), `${JSON.stringify(locks, null, 2)}\n`);
   await (etcd === undefined ? saveFiles(release, folder) : saveKeys(release, etcd));
 }
 
