@@ -1,14 +1,13 @@
 /** Which ops add state. They are rejected while memory or the store is nearly full (worker/shard/watermark.ts). */
 import type { Slot } from '../../lock/slot.ts';
 import { findToken } from '../../lock/transitions.ts';
-import { Kind, KindFlag, type Op } from '../../platform/op.ts';
-import type { Shortage } from '../shard/watermark.ts';
+import { Kind, type Op } from '../../platform/op.ts';
 import { isRetry, rowOf } from './quotas.ts';
 
 /** A holder that reports its progress in the metadata must not lose its lock over a few more digits. */
 const METADATA_GROWTH_BYTES_MAX = 64;
 
-type Rule = (slot: Slot, op: Op, shortage: Shortage) => boolean;
+type Rule = (slot: Slot, op: Op) => boolean;
 
 const never: Rule = () => false;
 /** A retry must learn of its earlier effect, and a waiter must keep its position. */
@@ -19,8 +18,8 @@ const ADDS_STATE: Readonly<Record<Kind, Rule>> = {
   [Kind.sessionOpen]: unlessRetry,
   [Kind.sessionJoin]: joinsNewSlot,
   [Kind.renew]: enlargesMetadata,
-  // Watches are not stored.
-  [Kind.watch]: (_, op, { reason }) => reason === 'memory_full' && !op.has(KindFlag.resumed),
+  // Watches are not stored, and have their own rule for memory (responses/watches.ts).
+  [Kind.watch]: never,
 
   // These complete an acquire whose claim exists.
   [Kind.sessionActivate]: never,
@@ -40,8 +39,8 @@ const ADDS_STATE: Readonly<Record<Kind, Rule>> = {
   [Kind.sessionGet]: never,
 };
 
-export function addsState(slot: Slot, op: Op, shortage: Shortage): boolean {
-  return ADDS_STATE[op.kind as Kind](slot, op, shortage);
+export function addsState(slot: Slot, op: Op): boolean {
+  return ADDS_STATE[op.kind as Kind](slot, op);
 }
 
 /** A widening that has begun is completed. */

@@ -197,13 +197,13 @@ export class OpIntake {
     const overQuota = this.host.quotas?.rejectionOf(owned.slot, op) ?? '';
     const { round } = this.attached.notifications;
     const start = round.responses.length;
-    const { shortage } = this;
+    const shortage = this.shortageFor(op, owned);
     if (isTooLate) this.reject(op, CODES.shard_unavailable.wire);
     // The front has checked this too, but an older process may have started since.
     else if (op.claimFormat > 1 && writableFormats(this.shard.living.values()).claims < op.claimFormat)
       this.reject(op, CODES.mixed_versions.wire);
     else if (overQuota !== '') reject(this.rejections, op, CODES.quota_exceeded.wire, overQuota);
-    else if (shortage !== undefined && addsState(owned.slot, op, shortage))
+    else if (shortage !== undefined)
       reject(this.rejections, op, this.overloaded(shortage.reason), shortage.detail);
     // In the round, so that the rejection follows the responses that used up the limit.
     else if (this.largeReads.isOverLimit(op) || !this.host.largeStates.admits(owned.slot, op, now))
@@ -215,6 +215,16 @@ export class OpIntake {
     )
       this.overloaded('slot_full');
     this.largeReads.record(op, round.responses.length - start);
+  }
+
+  /** Returns the shortage because of which the op must be rejected, if there is one. */
+  private shortageFor(op: Op, { slot }: OwnedSlot): Shortage | undefined {
+    if (op.kind === Kind.watch) {
+      const { isFull, shortage } = this.host.memorySpace.watermark;
+      return this.attached.notifications.watches.admits(op, isFull) ? undefined : shortage;
+    }
+    const { shortage } = this;
+    return shortage !== undefined && addsState(slot, op) ? shortage : undefined;
   }
 
   /** Returns true if the op was one on all stubs of a wide session. */

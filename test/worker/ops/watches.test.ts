@@ -4,12 +4,30 @@
  */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { RESERVE_WATCHES } from '../../../src/worker/ops/responses/watches.ts';
 import { WorkerRig, setLimits, SOON_MS } from '../rig.ts';
 import { alone, claim, holdUp, loseNext, PEER, release, SLOT, wait, watch } from '../attached-clients-rig.ts';
 
 const NOBODY = 0xffff_ffff;
 
 describe('a watch', () => {
+  it('is accepted again while memory is full, and new ones only up to a reserve', async () => {
+    const { rig, a } = await alone();
+    const acceptedOf = async (length: number, connection: number): Promise<number> => {
+      const ids = a.send(Array.from({ length }, () => watch({ connection })));
+      await rig.run(20);
+      return ids.filter((id) => !a.responses.has(id)).length;
+    };
+    const before = RESERVE_WATCHES + 100;
+    expect(await acceptedOf(before, PEER)).toBe(before);
+    a.worker.host.memorySpace.watermark.update(1, '');
+    a.worker.disconnected(PEER);
+    await rig.run(20);
+    expect(await acceptedOf(before, PEER + 1)).toBe(before);
+    expect(await acceptedOf(RESERVE_WATCHES, PEER + 2)).toBe(RESERVE_WATCHES - 1);
+    expect(await a.ask(watch())).toMatchObject({ code: 'overloaded' });
+  });
+
   it('gets the state at once, and every later state', async () => {
     const { rig, a } = await alone();
     const [id] = a.send([watch()]);

@@ -17,7 +17,7 @@ import { LIMITS } from '../../../platform/limits.ts';
 import { latin1 } from '../../../lock/latin1.ts';
 import { findLock } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
-import { Kind, type Op } from '../../../platform/op.ts';
+import { Kind, KindFlag, type Op } from '../../../platform/op.ts';
 import { OpResponse, Event, Section, writeResponse } from '../../../protocol/binary/response.ts';
 import { Debt, isLargeState, stateCostMs } from './state-cost.ts';
 import { writeLock } from './describe.ts';
@@ -58,6 +58,8 @@ const CACHE = '';
 /** The share of the time for large states, and how far they may be ahead of it. */
 const SHARE = 1 / 4;
 const BURST_MS = 25;
+/** How many watches may be added while memory is full. Each takes about 2 KiB in the worker and its front. */
+export const RESERVE_WATCHES = 4_096;
 
 export class Watches {
   /** Locks with a watcher that is due. */
@@ -65,10 +67,25 @@ export class Watches {
   /** Locks whose due watchers wait for the debt to be paid, in the order of their turns. */
   private readonly postponed = new Set<WatchedLock>();
   private readonly debt = new Debt(SHARE);
+  /** The number of watchers, without the cache. */
+  private size = 0;
+  /** That number when memory last had room for a watch. */
+  private sizeWithRoom = 0;
 
   /** True when a state must be sent with the next round. */
   get hasDue(): boolean {
     return this.pending.size > 0;
+  }
+
+  /**
+   * The watch of a client that has reconnected looks like a new one, and rejecting it would leave the client with a
+   * stale state. So a full worker accepts as many watches as it had before. The reserve is for clients whose old
+   * connection is still open, or led to a previous owner.
+   */
+  admits(op: Op, isMemoryFull: boolean): boolean {
+    if (!isMemoryFull) this.sizeWithRoom = this.size;
+    else if (op.has(KindFlag.resumed)) this.sizeWithRoom = Math.max(this.sizeWithRoom, this.size);
+    return this.size < this.sizeWithRoom + RESERVE_WATCHES;
   }
 
   /** Adds the watch that `op` asks for. Its first state is sent with the open round. */
@@ -77,6 +94,7 @@ export class Watches {
     const { connection, attempt, id } = op;
     const before = watch.watchers.get(identity(op));
     if (before !== undefined) watch.markSent(before);
+    else this.size++;
     const watcher: Watcher = { connection, attempt, id };
     watch.watchers.set(identity(op), watcher);
     watch.due.add(watcher);
@@ -116,6 +134,7 @@ export class Watches {
 
   private drop(slot: Slot, text: string, watch: WatchedLock, identity: string, watcher: Watcher): void {
     watch.watchers.delete(identity);
+    if (identity !== CACHE) this.size--;
     watch.markSent(watcher);
     if (watch.due.size === 0) this.forget(watch);
     if (watch.watchers.size === 0) slot.extras.watched.delete(text);
@@ -187,6 +206,7 @@ export class Watches {
     for (const watch of slot.extras.watched.values() as IterableIterator<WatchedLock>) {
       this.forget(watch);
       for (const watcher of watch.watchers.values()) if (watcher.attempt !== 0) visit(watcher);
+      this.size -= watch.watchers.size - Number(watch.watchers.has(CACHE));
       watch.watchers.clear();
     }
     slot.extras.watched.clear();
