@@ -39,6 +39,12 @@ export interface AcquireOptions {
 }
 
 /**
+ * The key of an option that only groups set, for `Call.isPaced`. It is a registered symbol, because the redlock
+ * adapter may use another copy of the client.
+ */
+export const PACED = Symbol.for('holdfast.paced');
+
+/**
  * The integer options that are sent to the service as they are, each with its minimum and maximum, in
  * their order on the wire. Validation and both transports are derived from this table.
  */

@@ -101,6 +101,11 @@ export type AdoptOptions = Pick<AcquireOptions, 'maxHoldMs'>;
 export interface WatchOptions {
   /** Ends the watch and its iteration. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Ends the watch with an `UnavailableError` when the service has not confirmed the lock's state for this long:
+   * 100–86,400,000 ms. A quiet lock is then read every third of this time. By default the watch keeps trying.
+   */
+  readonly timeoutMs?: number | undefined;
 }
 
 export interface ForceOptions {
@@ -136,7 +141,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
     const isDirect = routesDirectly(options, urls, host);
     const transport = options.transport ?? (isDirect ? openRouted : openWebSocket);
     const place = textOf('place', options.place ?? '', NAME_CHARACTERS_MAX);
-    const timeoutMs = integerOf('timeoutMs', options.timeoutMs, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX) ?? TIMEOUT_MS;
+    const timeoutMs = timeoutOf(options.timeoutMs) ?? TIMEOUT_MS;
     const open: OpenLink = withKeyFallback(host, transport, apiKey, () => keeper.isNeeded());
     const patienceMs = Math.max(timeoutMs, PATIENCE_MS);
     const warnAfterMs = Math.min(timeoutMs, WARN_AFTER_MS);
@@ -239,9 +244,10 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * changes, you get only the newest state. The watch ends when you leave the loop.
    */
   watch(name: string, options: WatchOptions = {}): AsyncGenerator<LockState, void, undefined> {
-    checkOptions('watch', options, ['signal']);
+    checkOptions('watch', options, ['signal', 'timeoutMs']);
     checkSignal(options.signal);
-    return watch(this.#keeper, this.#keeper.nameOf(name), options.signal);
+    const timeoutMs = timeoutOf(options.timeoutMs);
+    return watch(this.#keeper, this.#keeper.nameOf(name), options.signal, timeoutMs);
   }
 
   /**
@@ -348,6 +354,10 @@ function checkClientOptions(options: HoldfastOptions): void {
 
 export function isClusterId(id: unknown): boolean {
   return typeof id === 'string' && /^[0-9a-f]{16}$/.test(id);
+}
+
+function timeoutOf(timeoutMs: number | undefined): number | undefined {
+  return integerOf('timeoutMs', timeoutMs, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX);
 }
 
 function fencingTokenOf(token: number | undefined): number {

@@ -101,8 +101,10 @@ export const SILENCE_MS = 2_000;
 export const NEXT_ADDRESS_MS = 250;
 /** A silent link or attempt is closed after this time, or after `timeoutMs` if that is longer. */
 export const PATIENCE_MS = 10_000;
-/** A wait or watch without a server warns after this time, or after `timeoutMs` if that is shorter. */
+/** A wait or watch that no server accepts warns after this time, or after `timeoutMs` if that is shorter. */
 export const WARN_AFTER_MS = 10_000;
+/** A watch with a timeout reads its lock when it has had no state for this fraction of that timeout. */
+export const WATCH_CHECK = 1 / 3;
 /** The most concurrent connection attempts per URL. */
 export const ATTEMPTS_MAX = 4;
 /** The first delay before a reconnect. It doubles up to BACKOFF_MS_MAX. */
@@ -196,10 +198,12 @@ export const WATCH_MS = 1_000;
 export const REQUEST_MS = 10_000;
 export const REQUEST_MS_MAX = 70_000;
 
-// ---- the fake service; except for SETTLE_TURNS, these are the values of the real one
+// ---- the fake service; except for the turns, these are the values of the real one
 
 export const LIST_LIMIT = 100;
 export const LIST_LIMIT_MAX = 1_000;
 export const RETRY_AFTER_MS = 250;
 /** Enough microtask turns for a result to pass through the client's promises and reach the caller. */
 export const SETTLE_TURNS = 20;
+/** Enough for an attempt of a group: its first lock, the others, and their release. */
+export const ATTEMPT_TURNS = 5 * SETTLE_TURNS;

@@ -3,8 +3,10 @@ import { offAbort, onAbort } from './aborts.ts';
 import type { OpResponse, LockState } from './protocol/response.ts';
 import { Call } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
-import { errorOf } from './errors.ts';
+import { errorOf, type HoldfastError, quote, UnavailableError } from './errors.ts';
+import { WATCH_CHECK } from './limits.ts';
 import type { Keeper } from './locks/keeper.ts';
+import type { Timer } from './timers.ts';
 
 interface Watcher {
   changed(state: LockState): void;
@@ -48,6 +50,59 @@ function subscribe(keeper: Keeper, name: string, watcher: Watcher): { isLate: bo
 }
 
 /**
+ * Reads the lock whenever a watch has had no state for a while. Silence alone says nothing: the lock may be
+ * unchanged, or the server may have lost contact with its owner.
+ */
+class Checks {
+  readonly #keeper: Keeper;
+  readonly #name: string;
+  readonly #timeoutMs: number;
+  readonly #watcher: Watcher;
+  #timer: Timer | undefined;
+  #read: Call | undefined;
+
+  constructor(keeper: Keeper, name: string, timeoutMs: number, watcher: Watcher) {
+    this.#keeper = keeper;
+    this.#name = name;
+    this.#timeoutMs = timeoutMs;
+    this.#watcher = watcher;
+  }
+
+  restart(): void {
+    this.stop();
+    this.#timer = this.#keeper.host.after(WATCH_CHECK * this.#timeoutMs, () => this.#check());
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    if (this.#read) this.#keeper.connection.forget(this.#read);
+    this.#read = undefined;
+  }
+
+  #check(): void {
+    const { connection, host } = this.#keeper;
+    const read = (this.#read = new Call(Op.get, this.#name, '', host.now() + this.#timeoutMs));
+    read.failed = (error) => this.#failed(error);
+    read.responded = (response) => {
+      if (response.code !== '') return this.#failed(errorOf(response, this.#name));
+      this.restart();
+      this.#watcher.changed(response.state!);
+    };
+    connection.submit(read);
+  }
+
+  #failed(error: HoldfastError): void {
+    const message = `The watch of ${quote(this.#name)} has lost contact with the lock: ${error.message}`;
+    this.#watcher.failed(error.retryable ? new UnavailableError(message, error) : error);
+  }
+}
+
+/** The revision would not do, because it also counts the changes of other locks. */
+function claimsOf({ holders, queueLength }: LockState): string {
+  return [queueLength, ...holders.map(({ fencingToken }) => fencingToken)].join();
+}
+
+/**
  * Yields the current state immediately, and then the state after each change. A slow reader gets the
  * newest state and skips the intermediate ones.
  */
@@ -55,9 +110,11 @@ export async function* watch(
   keeper: Keeper,
   name: string,
   signal: AbortSignal | undefined,
+  timeoutMs: number | undefined,
 ): AsyncGenerator<LockState, void, undefined> {
   const { connection } = keeper;
   let newest: LockState | undefined;
+  let last: LockState | undefined;
   let revision = -1;
   let lastVersion = '';
   let cluster: string | undefined;
@@ -65,7 +122,7 @@ export async function* watch(
   let wake = (): void => {};
   const failed = (why: unknown): void => {
     error = why;
-    wake();
+    read.aborted();
   };
   const changed = (state: LockState): void => {
     // Another cluster has revisions of its own.
@@ -76,9 +133,13 @@ export async function* watch(
     const version = [cluster, state.revision, state.queueLength, !state.delayEndsInMs].join();
     if (!isLate || version !== lastVersion) newest = { ...state, name };
     lastVersion = version;
-    ({ revision } = state);
+    ({ revision } = last = state);
+    checks?.restart();
     wake();
   };
+  const checked = (state: LockState): unknown =>
+    (last && claimsOf(last) === claimsOf(state)) || changed(state);
+  const checks = timeoutMs ? new Checks(keeper, name, timeoutMs, { changed: checked, failed }) : undefined;
   const { isLate, leave } = subscribe(keeper, name, { changed, failed });
   // A late watcher begins with a read, because the subscription's last state may be older than its call.
   let isReading = isLate;
@@ -94,10 +155,12 @@ export async function* watch(
     aborted() {
       offAbort(signal, read);
       connection.forget(read);
+      checks?.stop();
       leave();
       wake();
     },
   });
+  checks?.restart();
   onAbort(signal, read);
   try {
     if (isReading) connection.submit(read);

@@ -1,7 +1,7 @@
 /** Tests which server the client uses and what it resends, on links that the test controls. */
 import { expect, test } from 'vitest';
 import { OpResponse } from '../../src/client/protocol/response.ts';
-import { isOverdue } from '../../src/client/transport/leaving.ts';
+import { Delays } from '../../src/client/transport/leaving.ts';
 import { Call } from '../../src/client/transport/call.ts';
 import {
   Holdfast,
@@ -182,9 +182,9 @@ test('a call without a response ends at once when the client is closed', async (
 
 test('a pause of the client alone does not make a renewal overdue', () => {
   const renewal = Object.assign(new Call(Op.renew, 'lock', '', 7_000), { sends: 1, silentMs: TICK_MS });
-  expect(isOverdue(renewal, 0, 2_000)).toBe(false);
+  expect(new Delays().overdue([renewal], 0, 2_000)).toBeUndefined();
   renewal.silentMs += TICK_MS;
-  expect(isOverdue(renewal, 0, 2_000 + TICK_MS)).toBe(true);
+  expect(new Delays().overdue([renewal], 0, 2_000 + TICK_MS)).toBe(renewal);
 });
 
 test('a release passes a backlog of acquires, which follows as the server reads', async () => {

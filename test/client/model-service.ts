@@ -8,6 +8,9 @@ export class ModelService extends MemoryService {
   onRequest: (request: MemoryRequest) => void = () => {};
   /** While it is set, every request is rejected with this code. */
   rejection: ErrorCode | undefined;
+  /** How late the responses are. Not for HTTP, whose model collects a batch's responses at once. */
+  delayMs = 0;
+  private readonly world: World;
 
   constructor(world: World) {
     super({
@@ -18,6 +21,7 @@ export class ModelService extends MemoryService {
         return { cancel: () => (isCancelled = true) };
       },
     });
+    this.world = world;
   }
 
   holderOf(name: string): string | undefined {
@@ -35,6 +39,8 @@ export class ModelService extends MemoryService {
   override handle(request: MemoryRequest, respond: Respond): (() => void) | void {
     this.onRequest(request);
     const code = this.rejection;
-    return code ? respond({ status: CODES[code].status, code }) : super.handle(request, respond);
+    if (code) return respond({ status: CODES[code].status, code });
+    const { delayMs, world } = this;
+    return super.handle(request, delayMs ? (late) => world.after(delayMs, () => respond(late)) : respond);
   }
 }

@@ -6,6 +6,7 @@
  *          └── release some or all locks ◄───┘
  */
 import { offAbort, onAbort } from '../aborts.ts';
+import { type AcquireOptions, PACED } from '../acquire-options.ts';
 import { HoldfastError } from '../errors.ts';
 import {
   CONFLICT_PAUSE_MS,
@@ -14,16 +15,21 @@ import {
   GROUP_BATCH_LOCKS,
   GROUP_BATCH_LOCKS_MAX,
 } from '../limits.ts';
+import { isThrottled } from '../transport/call.ts';
 import type { Host } from '../transport/host.ts';
 
+/** The key under which a client has its `Host`, for the redlock adapter. */
+export const HOST = Symbol.for('holdfast.host');
+
 export interface GroupRequest<L extends AsyncDisposable> {
-  readonly host: Pick<Host, 'now' | 'after' | 'random'>;
+  readonly host: Pick<Host, 'now' | 'after' | 'afterConflict' | 'random'>;
   /** They must be distinct. The result has their order. */
   readonly names: readonly string[];
   readonly waitMs: number;
   readonly timeoutMs: number;
-  readonly signal?: AbortSignal | undefined;
-  acquire(name: string, waitMs: number): Promise<L>;
+  /** For each lock, except for `waitMs`. */
+  readonly options: AcquireOptions;
+  acquire(name: string, options: AcquireOptions): Promise<L>;
   /** Throws if the lock was lost while the others were acquired. */
   check(lock: L): void;
 }
@@ -35,21 +41,21 @@ interface Rejection {
 
 /** Waits only while it holds exactly the locks that sort before the lead, so it can neither deadlock nor starve. */
 export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRequest<L>): Promise<L[]> {
-  const { host, names, acquire } = request;
+  const { host, names, options, acquire } = request;
   const waitUntil = host.now() + request.waitMs;
   const sorted = names.toSorted();
   const held = new Map<string, L>();
   try {
     for (let width = Infinity; held.size < sorted.length; width = GROUP_BATCH_LOCKS) {
       const lead = sorted[held.size];
-      held.set(lead, await acquire(lead, Math.max(1, waitUntil - host.now())));
+      held.set(lead, await acquire(lead, { ...options, waitMs: Math.max(1, waitUntil - host.now()) }));
       // If only one lock is missing, it is the next lead.
       for (; held.size < sorted.length - 1; width *= 2) {
         const batch = sorted.slice(held.size, held.size + width);
         const conflict = await tryAll(request, batch, held);
         if (!conflict) continue;
         if (codeOf(conflict.error) === 'unavailable' && host.now() >= waitUntil) throw conflict.error;
-        await release(batch.slice(batch.indexOf(conflict.name)), held);
+        await release(batch.slice(batch.findIndex((name) => !held.has(name))), held);
         break;
       }
     }
@@ -62,13 +68,14 @@ export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRe
 
 /** Holds nothing while it waits or when it gives up, so one of several overlapping callers succeeds. */
 export async function acquireEmptyHanded<L extends AsyncDisposable>(request: GroupRequest<L>): Promise<L[]> {
-  const { host, names, waitMs, timeoutMs, acquire } = request;
+  const { host, names, waitMs, timeoutMs, options, acquire } = request;
   if (names.length === 0) return [];
   const startedAt = host.now();
+  const waitLeftMs = (): number => Math.max(0, startedAt + waitMs - host.now());
   const sorted = names.toSorted();
   const held = new Map<string, L>();
   for (let lead = sorted[0], conflicts = 1; ; conflicts++) {
-    held.set(lead, await acquire(lead, Math.max(0, startedAt + waitMs - host.now())));
+    held.set(lead, await acquire(lead, { ...options, waitMs: waitLeftMs() }));
     try {
       const conflict = await tryAll(request, sorted.toSpliced(sorted.indexOf(lead), 1), held);
       if (!conflict) return resultOf(request, held);
@@ -77,35 +84,44 @@ export async function acquireEmptyHanded<L extends AsyncDisposable>(request: Gro
     } catch (error) {
       await release(sorted, held);
       if (!(error instanceof HoldfastError)) throw error;
-      const passedMs = host.now() - startedAt;
-      const isWaiting = error.retryable && passedMs < waitMs;
+      const isWaiting = error.retryable && waitLeftMs() > 0;
       const isConflict = error.code === 'lock_held' || error.code === 'mode_conflict';
-      if (!isWaiting && !(isConflict && conflicts < CONFLICTS_MAX && passedMs < timeoutMs)) throw error;
+      const hasTime = waitMs > 0 ? waitLeftMs() > 0 : host.now() - startedAt < timeoutMs;
+      if (!isWaiting && !(isConflict && conflicts < CONFLICTS_MAX && hasTime)) throw error;
     }
-    // No pause after the first conflict, so a lock that is simply held fails promptly, also under fake timers.
-    if (conflicts > 1) await pause(request, CONFLICT_PAUSE_MS * 2 ** (conflicts - 2));
+    // No pause after the first conflict, so a lock that is simply held fails promptly.
+    const belowMs = Math.min(CONFLICT_PAUSE_MS * 2 ** (conflicts - 2), waitMs > 0 ? waitLeftMs() : Infinity);
+    if (conflicts > 1) await pause(request, belowMs);
   }
 }
 
-/** Requests the locks at once, and adds the granted ones to `held`. Returns the first rejection. */
+/**
+ * Requests the locks at once, and adds the granted ones to `held`. Returns the first rejection.
+ *
+ * Retrying each throttled request on its own would use up the rate limit for the program's other calls. So the
+ * group goes on with one lock, which is retried like any call, and then with twice as many while none is throttled.
+ */
 async function tryAll<L extends AsyncDisposable>(
-  { acquire }: GroupRequest<L>,
+  { acquire, options }: GroupRequest<L>,
   names: readonly string[],
   held: Map<string, L>,
 ): Promise<Rejection | undefined> {
-  const request = (name: string): Promise<Rejection | undefined> =>
-    acquire(name, 0).then(
-      (lock) => void held.set(name, lock),
-      (error: unknown) => ({ name, error }),
+  const alone = { ...options, waitMs: 0 };
+  const paced = { ...alone, [PACED]: true };
+  const missing = names.toReversed();
+  for (let width = GROUP_BATCH_LOCKS_MAX; missing.length > 0;) {
+    const batch = missing.splice(-width).reverse();
+    const results = batch.map((name) =>
+      acquire(name, batch.length > 1 ? paced : alone).then(
+        (lock) => void held.set(name, lock),
+        (error: unknown): Rejection => ({ name, error }),
+      ),
     );
-  for (let start = 0; start < names.length; start += GROUP_BATCH_LOCKS_MAX) {
-    for (let batch = names.slice(start, start + GROUP_BATCH_LOCKS_MAX); batch.length > 0;) {
-      const rejections = (await Promise.all(batch.map(request))).filter((one) => one !== undefined);
-      // Under a rate limit, a batch may need several timeouts. It goes on as long as it makes progress.
-      const isStuck = rejections.length === batch.length;
-      if (isStuck || rejections.some(({ error }) => codeOf(error) !== 'rate_limited')) return rejections[0];
-      batch = rejections.map(({ name }) => name);
-    }
+    const rejections = (await Promise.all(results)).filter((one) => one !== undefined);
+    const final = rejections.find(({ error }) => batch.length === 1 || !isThrottled(codeOf(error)));
+    if (final) return final;
+    missing.push(...rejections.map(({ name }) => name).reverse());
+    width = rejections.length > 0 ? 1 : Math.min(GROUP_BATCH_LOCKS_MAX, 2 * width);
   }
   return undefined;
 }
@@ -127,7 +143,7 @@ function codeOf(error: unknown): string {
 }
 
 /** The time is random, so that two callers don't collide again. */
-function pause({ host, signal }: GroupRequest<AsyncDisposable>, belowMs: number): Promise<void> {
+function pause({ host, options: { signal } }: GroupRequest<AsyncDisposable>, belowMs: number): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();
     const end = (): void => {
@@ -135,7 +151,8 @@ function pause({ host, signal }: GroupRequest<AsyncDisposable>, belowMs: number)
       offAbort(signal, listener);
       resolve();
     };
-    const timer = host.after(host.random() * Math.min(CONFLICT_PAUSE_MS_MAX, belowMs), end);
+    const pauseMs = host.random() * Math.min(CONFLICT_PAUSE_MS_MAX, belowMs);
+    const timer = (host.afterConflict ?? host.after)(pauseMs, end);
     const listener = { aborted: end };
     onAbort(signal, listener);
   });

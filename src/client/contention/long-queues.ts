@@ -32,6 +32,8 @@ interface LongQueue {
   resumeAt: number;
   timer?: Timer;
   timerAt: number;
+  /** Ends the pause early. */
+  change?: Timer | undefined;
 }
 
 export class LongQueues {
@@ -94,12 +96,17 @@ export class LongQueues {
   #plan(queue: LongQueue): void {
     if (queue.round.size + queue.waits.size === 0) {
       this.#byName.delete(queue.name);
+      queue.change?.cancel();
       return queue.timer?.cancel();
     }
     const now = this.#host.now();
     if (queue.round.size === 0 && queue.resumeAt === Infinity) {
       queue.resumeAt = now + (queue.width > 0 ? 0 : (queue.pauseMs * (1 + this.#host.random())) / 2);
       queue.pauseMs = Math.min(QUEUE_PAUSE_MS_MAX, 2 * queue.pauseMs);
+      queue.change = this.#host.afterChange?.(queue.name, () => {
+        queue.resumeAt = 0;
+        this.#plan(queue);
+      });
     }
     const at = Math.ceil(Math.min(queue.resumeAt, queue.ends.firstKey, now + QUEUE_PAUSE_MS_MAX));
     if (at >= queue.timerAt) return;
@@ -116,6 +123,7 @@ export class LongQueues {
     }
     if (queue.resumeAt <= now) {
       queue.resumeAt = Infinity;
+      queue.change?.cancel();
       while (waits.size > 0 && round.size < (queue.width || 1)) {
         const call = waits.shift()!;
         ends.delete(call);

@@ -26,7 +26,7 @@ import type { Keeper } from './keeper.ts';
 import { Lease } from './lease.ts';
 import { Member, type SessionLease } from './session-lease.ts';
 import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
-import type { AcquireOptions } from '../acquire-options.ts';
+import { type AcquireOptions, PACED } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, termsOf, ttlOf, warnOnce } from '../options.ts';
 import { makeToken } from './tokens.ts';
 
@@ -60,6 +60,7 @@ export class Acquiring extends Call {
     this.maxHoldMs = durationOf('maxHoldMs', options.maxHoldMs, Infinity);
     if (session && this.maxHoldMs < Infinity) warnOnce('maxHoldMs has no effect in a session.');
     this.session = session;
+    this.isPaced = PACED in options;
     this.#keeper = keeper;
     this.#options = options;
   }
@@ -80,7 +81,9 @@ export class Acquiring extends Call {
     // An earlier copy of the request was granted, and that claim ended before the client learned of it.
     if (code === 'not_held' && receivedAt < this.giveUpAt) return this.#request(BACKOFF_MS);
     // This request, or an earlier copy that is still in flight, may yet acquire the lock, so release it.
-    if (this.sends > 1 || status >= 500) this.#releaseInBackground();
+    // Not so a group's rejected batch, whose many futile releases would add to the overload.
+    if (this.sends > 1 || (status >= 500 && !(this.isPaced && code === 'overloaded')))
+      this.#releaseInBackground();
     const isHeld = code === 'wait_timeout' || (code === 'lock_held' && this.waitUntil > 0);
     // The service ends a long wait that was not resent in time. Other rejections may clear after a pause.
     const pauseMs = isHeld ? BACKOFF_MS : Math.min(retryAfterMs, BACKOFF_MS_MAX);

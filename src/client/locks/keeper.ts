@@ -129,8 +129,9 @@ export class Keeper implements ConnectionEvents {
       return this.notifySoon(this.contended);
     }
     const reason = LOSSES[status - EXPIRED];
-    // This event arrives for each lock of a session. The first one ends the session and all its locks.
-    if (reason) for (const { lease } of this.byToken.get(token)) lease.lose(reason);
+    if (!reason) return;
+    // Only a forced release ends a lock without its session.
+    for (const hold of this.byToken.get(token)) (reason === 'forced' ? hold : hold.lease).lose(reason);
   }
 
   /** Ends all locks, and then the connection. */

@@ -1,6 +1,6 @@
 /** The methods that acquire locks. Clients and sessions both have them. */
 import { type AcquireDefaults, Acquiring } from './acquiring.ts';
-import { acquireEmptyHanded, acquireInOrder } from '../contention/all-or-none.ts';
+import { acquireEmptyHanded, acquireInOrder, HOST } from '../contention/all-or-none.ts';
 import { badRequest, LockHeldError } from '../errors.ts';
 import { groupOf, type LockGroup } from './group.ts';
 import type { HeldLock } from './held-lock.ts';
@@ -34,6 +34,7 @@ export class Locks {
   constructor(keeper: Keeper, defaults: LockDefaults) {
     this.#keeper = keeper;
     this.#defaults = defaults;
+    Object.defineProperty(this, HOST, { value: keeper.host });
   }
 
   /**
@@ -104,10 +105,10 @@ export class Locks {
     const locks = await (waitMs > 0 ? acquireInOrder : acquireEmptyHanded)({
       host: this.#keeper.host,
       timeoutMs: this.#keeper.timeoutMs,
-      signal: options.signal,
       names,
       waitMs,
-      acquire: (name, leftMs) => this.acquire(name, waitMs > 0 ? { ...options, waitMs: leftMs } : options),
+      options,
+      acquire: (name, given) => this.acquire(name, given),
       check: (lock) => (lock as HeldLock).hold.throwIfOver(),
     });
     return groupOf(locks);

@@ -11,7 +11,7 @@ import { deadlineOf } from '../locks/deadline.ts';
 import { allSettled, groupOf } from '../locks/group.ts';
 import { type Holdfast, type LockGroup, LockHeldError, UnavailableError } from '../index.ts';
 import { TIMEOUT_MS, TTL_MS_MIN } from '../limits.ts';
-import { acquireEmptyHanded } from '../contention/all-or-none.ts';
+import { acquireEmptyHanded, HOST } from '../contention/all-or-none.ts';
 import { systemHost } from '../host.ts';
 import { type Settings, settingsOf, waitMsOf } from './settings.ts';
 
@@ -124,7 +124,6 @@ export default class Redlock extends EventEmitter {
   readonly clients: Set<Holdfast>;
   readonly settings: Settings;
   readonly #holdfast: Holdfast;
-  readonly #host = systemHost();
 
   /** Accepts one client, alone or in a list, because the service needs no quorum of clients. */
   constructor(holdfast: Holdfast | Iterable<Holdfast>, settings: Partial<Settings> = {}) {
@@ -233,11 +232,12 @@ export default class Redlock extends EventEmitter {
     const ttlMs = ttlOf(duration);
     return this.#execute(() =>
       acquireEmptyHanded({
-        host: this.#host,
+        host: Reflect.get(this.#holdfast, HOST) ?? systemHost(),
         names: namesOf(resources),
         waitMs,
         timeoutMs: TIMEOUT_MS,
-        acquire: (name, leftMs) => this.#holdfast.acquire(name, { ttlMs, maxHoldMs, waitMs: leftMs }),
+        options: { ttlMs, maxHoldMs },
+        acquire: (name, options) => this.#holdfast.acquire(name, options),
         check(lock) {
           if (lock.remainingMs() === 0)
             throw new UnavailableError('A lock had expired when the others were granted');

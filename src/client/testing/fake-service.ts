@@ -11,6 +11,7 @@ import type { Host } from '../transport/host.ts';
 import { NAME_CHARACTERS_MAX, SETTLE_TURNS } from '../limits.ts';
 import { checkOptions, integerOf, textOf } from '../options.ts';
 import { EXPIRED, NO_REQUEST, SESSION_ENDED } from '../protocol/wire.ts';
+import type { Timer } from '../timers.ts';
 import type { OpenTransport } from '../transport/link.ts';
 import { FakeNetwork } from './fake-network.ts';
 import { listLocks } from './listing.ts';
@@ -54,6 +55,9 @@ export class FakeService implements AsyncDisposable {
       after: (delayMs, run) => scheduler.after(delayMs, run),
       atTurnEnd: (run) => scheduler.soon(run),
       afterGrace: (delayMs, run) => scheduler.afterEitherClock(delayMs, run),
+      // Competing calls must complete while fake time is paused.
+      afterConflict: (_delayMs, run) => scheduler.inTurn(run),
+      afterChange: (name, run) => this.#afterChange(name, run),
       // A test causes its outages on purpose.
       warn: () => {},
       // Without jitter, a test has the same timing in every run.
@@ -119,6 +123,13 @@ export class FakeService implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #afterChange(name: string, run: () => void): Timer {
+    const { watchers } = this.#service.lock(name);
+    const changed = (): unknown => watchers.delete(changed) && run();
+    watchers.add(changed);
+    return { cancel: () => watchers.delete(changed) };
   }
 
   #setOutage(client: Holdfast | undefined, isDown: boolean): void {

@@ -7,6 +7,7 @@
  * - Time follows `Date`, which all fake timers replace, and never goes back.
  */
 import { Queue } from '../collections/heap.ts';
+import { ATTEMPT_TURNS } from '../limits.ts';
 import { onRealClock, type Timer } from '../timers.ts';
 
 interface Task {
@@ -32,6 +33,8 @@ export class Scheduler {
   #wall = Date.now();
   #alarm: Alarm | undefined;
   #isFlushQueued = false;
+  /** Resolves when the last task of `inTurn` has run. */
+  #lastTurn = Promise.resolve();
 
   /** Tasks keep the process alive only while `mayKeepProcess` returns true. */
   constructor(mayKeepProcess: () => boolean) {
@@ -80,6 +83,16 @@ export class Scheduler {
     };
     const [task, timer] = [this.after(delayMs, ring), onRealClock(delayMs, ring)];
     return { cancel };
+  }
+
+  /** Runs such tasks one after the other without a timer, and leaves each of them time for a few requests. */
+  inTurn(run: () => void): Timer {
+    let isCancelled = false;
+    this.#lastTurn = this.#lastTurn.then(async () => {
+      for (let turn = 0; turn < ATTEMPT_TURNS; turn++) await Promise.resolve();
+      if (!isCancelled) run();
+    });
+    return { cancel: () => (isCancelled = true) };
   }
 
   /** Runs everything that is due, including the work that it causes. */

@@ -53,6 +53,8 @@ export class Call {
   wasAcquireSentOnce = false;
   /** For a renewal that the program did not ask for: it need not keep its order with the program's calls. */
   isAutomatic = false;
+  /** For an acquire that its group sends again at its own pace: `rate_limited` and `overloaded` end it. */
+  isPaced = false;
   /** For an acquire in a session: the same object for all of them. */
   session: object | undefined;
 
@@ -88,6 +90,16 @@ export class Call {
 
   /** Called if there is no response: the call timed out, or no server can be used. */
   failed(_error: HoldfastError): void {}
+}
+
+/** Whether the server has yet to accept the last copy of a wait or watch. */
+export function isUnconfirmed({ silentMs, rejection }: Call): boolean {
+  return silentMs !== undefined || rejection !== undefined;
+}
+
+/** Whether the server has rejected a call because it gets too many, or is full. */
+export function isThrottled(code: string): boolean {
+  return code === 'rate_limited' || code === 'overloaded';
 }
 
 /** One of the last calls for a claim. A closing client still sends it, and waits for its response. */

@@ -12,7 +12,7 @@
  *   any ─close─► closing: only releases go on ─► closed
  */
 import type { OpResponse } from '../protocol/response.ts';
-import { BackgroundCall, type Call, FinalCall } from './call.ts';
+import { BackgroundCall, type Call, FinalCall, isThrottled, isUnconfirmed } from './call.ts';
 import { lightest } from './dialing/choice.ts';
 import type { Cluster } from './dialing/cluster.ts';
 import { backoffMs, Dialer, type Servers } from './dialing/dialer.ts';
@@ -37,18 +37,19 @@ import {
   TICK_MS,
   WAIT_MS_MAX,
 } from '../limits.ts';
-import { cannotServe, Delays, isOverdue, isRenewal } from './leaving.ts';
+import { cannotServe, Delays, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
 import { NewSessions } from './calls/new-sessions.ts';
 import { OpenCalls } from './calls/open-calls.ts';
 import * as Op from '../protocol/ops.ts';
+import { StallWarning } from './stall-warning.ts';
 import type { Timer } from '../timers.ts';
 import { CHANGED, MOVE, NO_REQUEST, PING_ID } from '../protocol/wire.ts';
 
 export interface ConnectionSettings extends Servers {
   /** Whether `apiKey` is a function, so that the next link may use a different key. */
   readonly hasKeyFunction: boolean;
-  /** How long calls go without a server before the client warns. */
+  /** How long waits and watches make no progress before the client warns. */
   readonly warnAfterMs: number;
   readonly isDirect?: boolean;
 }
@@ -118,8 +119,7 @@ export class Connection {
   #wasAccepted = false;
   /** When the service began to reject the key. */
   #keyRejectedAt = -Infinity;
-  /** When to warn of the current outage: Infinity once that is done, undefined without an outage. */
-  #warnAt: number | undefined;
+  readonly #stallWarning: StallWarning;
   #isClosing = false;
   /** Set while a closing connection waits for its last calls. */
   #callEnded: (() => void) | undefined;
@@ -131,6 +131,7 @@ export class Connection {
     this.#events = events;
     this.#open = new OpenCalls(events.count);
     this.#newSessions = new NewSessions(host, (call) => this.#queue(call));
+    this.#stallWarning = new StallWarning(host, this.#open, settings.warnAfterMs);
     this.#nextId = host.lastRequestId ?? 0;
     this.#dialer = new Dialer(host, settings, {
       found: (link) => this.#linked(link),
@@ -282,6 +283,7 @@ export class Connection {
       this.#queue(call);
     };
     this.#paused.set(call, this.#host.after(pauseMs, resume));
+    if (call.rejection) this.#stallWarning.unconfirmed(call);
   }
 
   #queue(call: Call): void {
@@ -336,6 +338,7 @@ export class Connection {
       return call.responded(response);
     }
     if (response.code === '') {
+      if (isRenewal(call)) this.#delays.renewed(call, response.receivedAt);
       if (call === this.#leavingFor) this.#stay();
     } else {
       if (response.code === 'overloaded') this.#delays.overloadedAt = this.#host.now();
@@ -361,6 +364,7 @@ export class Connection {
     // A wait is `cancelled` when a late copy from an earlier connection replaces it. Other
     // errors concern the call itself, not the server: the caller decides whether to retry.
     if (status <= 502 && code !== 'rate_limited' && code !== 'cancelled') return false;
+    if (call.isPaced && isThrottled(code)) return false;
     const leftMs = call.giveUpAt - this.#host.now();
     const pauseMs = retryAfterMs / 2 + Math.min(leftMs / 3, backoffMs(call.sends, this.#host.random));
     if (pauseMs + BACKOFF_MS >= leftMs) return false;
@@ -524,10 +528,11 @@ export class Connection {
     const wasAwaited = this.#open.awaited > 0;
     this.#open.activateDue(now);
     for (const call of this.#open.active()) this.#checkCall(call, now);
+    this.#leaveIfOverdue(now);
     this.#newSessions.tick(now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
-    this.#warnOfOutage(now);
+    this.#stallWarning.tick(now, this.#dialer.error, this.#events.isNeeded());
     const isNeeded = this.#events.isNeeded() || wasAwaited || this.#open.awaited > 0;
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
     if (isNeeded || (isExpecting && now < this.#restAt)) return;
@@ -550,34 +555,23 @@ export class Connection {
     this.#restTimer.unref?.();
   }
 
-  /** A wait or a watch may retry for ever, so a wrong URL would otherwise look like a busy lock. */
-  #warnOfOutage(now: number): void {
-    const { error } = this.#dialer;
-    if (!error || !this.#open.hasWaits(now)) {
-      this.#warnAt = undefined;
-      return;
-    }
-    this.#warnAt ??= now + this.#settings.warnAfterMs;
-    // A write to a full stderr blocks the event loop, which must not delay the signals of held locks.
-    if (now < this.#warnAt || this.#events.isNeeded()) return;
-    this.#warnAt = Infinity;
-    const cause = error.cause instanceof Error && error.cause.message;
-    this.#host.warn?.(`${error.message}${cause ? ` (${cause})` : ''}. The client keeps trying.`);
-  }
-
   #checkCall(call: Call, now: number): void {
     if (now >= call.giveUpAt) return this.fail(call, this.timeoutOf(call));
     if (!this.#open.has(call)) return;
     if (call.silentMs !== undefined) {
       // A parked wait has missed ticks, so the clock tells how much of it is left.
       call.silentMs = Math.max(call.silentMs + TICK_MS, Math.min(0, now - call.sentAt - call.waitMs));
+      if (call.silentMs > 0) this.#stallWarning.unconfirmed(call);
     }
     // A late renewal loses the lock, so the reconnect delay shrinks with the lock's remaining time.
-    if (isRenewal(call)) {
-      this.#dialer.hurry(Math.max(TICK_MS, (call.giveUpAt - now) / 2));
-      // Even a single URL may lead to another process next time.
-      if (isOverdue(call, Math.max(this.#linkedAt, this.#leftAt), now)) this.#leave(call);
-    } else if (call.op !== Op.force) this.#continueOrPark(call, now);
+    if (isRenewal(call)) this.#dialer.hurry(Math.max(TICK_MS, (call.giveUpAt - now) / 2));
+    else if (call.op !== Op.force) this.#continueOrPark(call, now);
+  }
+
+  /** Even a single URL may lead to another process next time. */
+  #leaveIfOverdue(now: number): void {
+    const overdue = this.#delays.overdue(this.#open.active(), Math.max(this.#linkedAt, this.#leftAt), now);
+    if (overdue) this.#leave(overdue);
   }
 
   #continueOrPark(call: Call, now: number): void {
@@ -588,6 +582,7 @@ export class Connection {
     if (call.silentMs !== undefined) {
       if (call.silentMs >= 0 || now - call.sentAt < PRESUME_QUEUED_MS) return;
       this.#newSessions.settle(call, true);
+      this.#stallWarning.confirmed(call);
       call.presumedQueued();
     }
     this.#open.park(call, now, continueAt);
@@ -616,11 +611,6 @@ export class Connection {
 
 function isRelease(call: Call): boolean {
   return call instanceof FinalCall || call.op === Op.release || call.op === Op.sessionEnd;
-}
-
-/** Whether the server has yet to accept the last copy of a wait or watch. */
-function isUnconfirmed({ silentMs, rejection }: Call): boolean {
-  return silentMs !== undefined || rejection !== undefined;
 }
 
 function closedError(): HoldfastError {

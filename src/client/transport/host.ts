@@ -12,6 +12,10 @@ export interface Host {
   atTurnEnd(run: () => void): void;
   /** Replaces `after` for the grace period of `close`. */
   afterGrace?(delayMs: number, run: () => void): Timer;
+  /** Replaces `after` for the pause of a group after a conflict. */
+  afterConflict?(delayMs: number, run: () => void): Timer;
+  /** Calls `run` once, when the lock changes next. Only the fake service knows that without a request. */
+  afterChange?(name: string, run: () => void): Timer;
   /** Tells the user of a problem that fails no call. */
   warn?(message: string): void;
   /** A random number from 0 to less than 1. */

@@ -15,29 +15,42 @@ export function cannotServe(call: Call, code: string): boolean {
 }
 
 /**
- * A server may hold a renewal for longer than its lock lasts, and still respond to pings. The second half
- * of the lock's time is left to one server, so that a service which is merely slow can finish. A server
- * that has rejected the renewal has nothing to finish.
- *
- * @param triedSince when the client last changed its server, or tried to
- */
-export function isOverdue(call: Call, triedSince: number, now: number): boolean {
-  const waitedMs = now - Math.max(call.firstSentAt, triedSince);
-  // After a pause of this process, the response may only be unread. Ticks don't count such pauses.
-  const mayBeUnread = (call.silentMs ?? Infinity) < OVERDUE_MS_MIN && !call.rejection;
-  return call.sends > 0 && !mayBeUnread && waitedMs >= overdueMs(call) && !mustFinishHere(call, now);
-}
-
-/**
- * Finds the calls other than renewals that a server delays. A move discards the responses that are on their
- * way. So each one doubles the client's patience, and a service that is slow everywhere can still respond.
+ * Finds the calls that a server delays. A move discards the responses that are on their way, so it helps only if
+ * the server is stuck, and harms if the service is slow everywhere.
  */
 export class Delays {
   /** When a server last responded with `overloaded`. */
   overloadedAt = -Infinity;
+  /** The longest time that a recent renewal took to succeed. It counts until `#slowUntil`. */
+  #slowMs = 0;
+  #slowUntil = -Infinity;
+  /** Doubles with each move for a call that is not a renewal. */
   #factor = 1;
   #leftAt = -Infinity;
   #leftFor: Call | undefined;
+
+  /** A renewal that succeeds late shows that the service is slow. That holds until the lock's next renewal. */
+  renewed({ sentAt, firstSentAt, giveUpAt }: Call, now: number): void {
+    const tookMs = now - sentAt;
+    if (tookMs < OVERDUE_MS_MIN) return;
+    this.#slowMs = now < this.#slowUntil ? Math.max(this.#slowMs, tookMs) : tookMs;
+    this.#slowUntil = Math.max(this.#slowUntil, now + Math.min(DELAY_MEMORY_MS, giveUpAt - firstSentAt));
+  }
+
+  /**
+   * Returns the renewal for which the client must leave its server now, if there is one. A server may hold a renewal
+   * for longer than its lock lasts, and still respond to pings. The second half of the lock's time is left to one
+   * server, so that a service which is merely slow can finish, and no lock with more time may cut that short. A
+   * server that has rejected the renewal has nothing to finish.
+   *
+   * @param triedSince when the client last changed its server, or tried to
+   */
+  overdue(calls: readonly Call[], triedSince: number, now: number): Call | undefined {
+    const renewals = calls.filter(isRenewal);
+    let finishBy = Infinity;
+    for (const call of renewals) if (mustFinishHere(call, now)) finishBy = Math.min(finishBy, call.giveUpAt);
+    return renewals.find((call) => call.giveUpAt < finishBy && this.#isOverdue(call, triedSince, now));
+  }
 
   /** If the retry was fast, the service is not slow. One connection of the pool was dead. */
   respondedOverHttp(call: Call): void {
@@ -46,12 +59,12 @@ export class Delays {
     if ((call.silentMs ?? 0) < delayMs(call)) this.#factor = 1;
   }
 
-  /** Returns the call for which the client must leave its server now, if there is one. */
+  /** Like `overdue`, for the other calls. */
   reasonToLeave(calls: readonly Call[], now: number): Call | undefined {
     // A move would only carry the load to the next server.
     if (now - this.overloadedAt < OVERLOAD_MEMORY_MS) return undefined;
     if (now - this.#leftAt > DELAY_MEMORY_MS) this.#factor = 1;
-    const delayed = calls.find((call) => this.#isDelayed(call) && !mustFinishHere(call, now));
+    const delayed = calls.find((call) => this.#isDelayed(call, now) && !mustFinishHere(call, now));
     // A second copy of a forced release could end the claim of the next holder.
     const forbidsMove = (call: Call): boolean =>
       call.op === Op.force || (isRenewal(call) && mustFinishHere(call, now));
@@ -61,8 +74,21 @@ export class Delays {
     return (this.#leftFor = delayed);
   }
 
-  #isDelayed(call: Call): boolean {
-    return !isRenewal(call) && (call.silentMs ?? 0) >= this.#factor * delayMs(call);
+  #isOverdue(call: Call, triedSince: number, now: number): boolean {
+    const waitedMs = now - Math.max(call.firstSentAt, triedSince);
+    // After a pause of this process, the response may only be unread. Ticks don't count such pauses.
+    const mayYetCome = (call.silentMs ?? Infinity) < Math.max(OVERDUE_MS_MIN, this.#patienceMs(now));
+    return call.sends > 0 && waitedMs >= overdueMs(call) && (!mayYetCome || call.rejection !== undefined);
+  }
+
+  /** Nobody waits for a ping, and a server that ignores it is found to be silent. */
+  #isDelayed(call: Call, now: number): boolean {
+    if (isRenewal(call) || call.op === Op.ping) return false;
+    return (call.silentMs ?? 0) >= Math.max(this.#factor * delayMs(call), this.#patienceMs(now));
+  }
+
+  #patienceMs(now: number): number {
+    return now < this.#slowUntil ? 2 * this.#slowMs : 0;
   }
 }
 

@@ -5,6 +5,7 @@ import { type Holdfast, HoldfastError, LockHeldError } from '../../../src/client
 import Redlock from '../../../src/client/redlock/redlock.ts';
 import { FakeService } from '../../../src/client/testing/fake-service.ts';
 
+const realTimeout = setTimeout;
 let service: FakeService;
 
 beforeEach(() => {
@@ -20,6 +21,12 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 const namesOf = (count: number): string[] => Array.from({ length: count }, (_, i) => `item/${1_000 + i}`);
 const heldNames = async (): Promise<string[]> =>
   (await service.client().list()).locks.map(({ name }) => name);
+
+/** Rejects unless microtasks alone settle the promise. */
+function withoutClock<T>(promise: Promise<T>): Promise<T> {
+  const hung = new Promise<never>((_, reject) => realTimeout(() => reject(new Error('it needs the clock'))));
+  return Promise.race([promise, hung]);
+}
 
 /** A client that calls `before` ahead of each acquire. */
 function clientWith(before: (name: string) => unknown): Holdfast {
@@ -51,6 +58,63 @@ test.each<[string, (client: Holdfast, names: string[]) => Promise<unknown>]>([
       expect(await heldNames()).toEqual(won.toSorted());
     }),
   );
+});
+
+const CALLERS = fc.array(
+  fc.record({
+    names: fc.shuffledSubarray([...'abcdefgh'], { minLength: 2, maxLength: 5 }),
+    client: fc.nat(9),
+    isRedlock: fc.boolean(),
+  }),
+  { minLength: 2, maxLength: 10, size: 'max' },
+);
+
+test.each([0, 5_000])(
+  'competing groups with waitMs %d complete while the clock is paused',
+  async (waitMs) => {
+    await fc.assert(
+      fc.asyncProperty(CALLERS, async (callers) => {
+        await service.close();
+        service = new FakeService();
+        const clients = Array.from({ length: 10 }, () => service.client());
+        const calls = callers.map(async ({ names, client, isRedlock }) => {
+          const group = await (isRedlock
+            ? new Redlock(clients[client], { retryCount: waitMs / 200 }).acquire(names, 60_000)
+            : clients[client].acquireAll(names, { waitMs }));
+          if (waitMs > 0) await group.release();
+          return names;
+        });
+        const won = (await withoutClock(Promise.allSettled(calls))).flatMap((result) =>
+          result.status === 'fulfilled' ? [result.value] : [],
+        );
+        expect(won.length).toBeGreaterThanOrEqual(waitMs > 0 ? callers.length : 1);
+        expect(await heldNames()).toEqual(waitMs > 0 ? [] : won.flat().toSorted());
+      }),
+    );
+  },
+);
+
+test('waits beyond the full queue of another client are served while the clock is paused', async () => {
+  const turns = [1_001, 50].flatMap((length) => {
+    const client = service.client();
+    return Array.from({ length }, () => client.using('lock', { waitMs: 5_000 }, () => {}));
+  });
+  expect(await withoutClock(Promise.all(turns))).toHaveLength(1_051);
+});
+
+test('a call of redlock ends with its wait, even if it keeps meeting conflicts', async () => {
+  const held = new LockHeldError('a', { holder: undefined, queueLength: 0, retryAfterMs: 250 } as never);
+  const client = service.client();
+  const acquire = client.acquire.bind(client);
+  let requests = 0;
+  // The first lock of each attempt is free, and the second is taken.
+  client.acquire = (name, options) =>
+    sleep(100).then(() => (requests++ % 2 === 0 ? acquire(name, options) : Promise.reject(held)));
+  const startedAt = Date.now();
+  const redlock = new Redlock(client, { retryCount: 5, retryDelay: 200, retryJitter: 0 });
+  const tookMs = redlock.acquire(['a', 'b'], 60_000).catch(() => Date.now() - startedAt);
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(await tookMs).toSatisfy((ms: number) => ms >= 1_000 && ms <= 1_200);
 });
 
 test('all waiting groups are served, beside a caller that waits for one lock after the other', async () => {

@@ -136,6 +136,18 @@ describe.each([1, 2])('with seed %d', (seed) => {
     },
   );
 
+  test('a late response to a ping is no reason to leave a server', async () => {
+    const scene = await start();
+    const { world, machine, servers } = scene;
+    let connections = 0;
+    for (const server of servers) server.accepts = () => ++connections > 0;
+    for (let i = 0; i < 8; i++) {
+      machine.jam = { endsAt: world.now + 600, deliversAt: world.now + 900 };
+      await scene.stayBusy(1_000);
+    }
+    expect(connections).toBe(0);
+  });
+
   test('a server of another cluster gets no request, until all connections start over', async () => {
     const scene = await start();
     const replace = (server: RoutedServer): void =>

@@ -106,6 +106,17 @@ describe.concurrent.each(services)('%s', (_, service) => {
     await expect(holdfast.acquire(name)).rejects.toThrow(/is delayed for \d+ ms/);
   });
 
+  test('a forced release ends one lock of a session, and leaves the others', async () => {
+    const holdfast = service.client();
+    const session = await holdfast.session();
+    const [forced, other] = await session.acquireAll(['rules/forced-member', 'rules/other-member']);
+    await holdfast.forceRelease(forced.name, { reason: 'a test' });
+    expect(await aborted(forced.signal)).toMatchObject({ reason: 'forced' });
+    expect([session.signal.aborted, other.signal.aborted]).toEqual([false, false]);
+    await session.end();
+    await until(async () => !(await holdfast.get(other.name)).held);
+  });
+
   test('grants a waiter when the delay is over', async () => {
     const holdfast = service.client();
     await holdfast.acquire('rules/short-delay', { lockDelayMs: 50 });
