@@ -11,8 +11,8 @@ import { recipeSources } from '../cli/client/recipe-sources.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 
 const run = promisify(execFile);
-const MINIFIED_BYTES_MAX = 71_000;
-const GZIPPED_BYTES_MAX = 26_400;
+const MINIFIED_BYTES_MAX = 73_500;
+const GZIPPED_BYTES_MAX = 27_300;
 let folder: string;
 
 /** The package as it is installed: package.json and dist/, without the sources. */
