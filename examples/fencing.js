@@ -23,15 +23,16 @@ async function storage() {
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = /** @type {import('node:net').AddressInfo} */ (server.address());
+  const start = (/** @type {string} */ name) =>
+    fork(file, [name, `http://127.0.0.1:${port}`]).on('exit', (code) => code && process.exit(code));
 
-  const a = fork(file, ['A', `http://127.0.0.1:${port}`]);
+  const a = start('A');
   await once(a, 'message');
-  const b = fork(file, ['B', `http://127.0.0.1:${port}`]);
-  await once(b, 'exit');
+  await once(start('B'), 'exit');
   a.kill('SIGCONT');
   await once(a, 'exit');
 
-  console.log(`\nThe document is "${document}".`);
+  console.log(`\nThe document is "${document}". The higher token has kept A from overwriting it.`);
   server.close();
 }
 
@@ -54,7 +55,7 @@ async function worker(name) {
   }
   await write(name, lock.fencingToken, `final text by ${name}`);
 
-  if (lock.signal.aborted) console.log(`${name} sees that it has lost the lock.`);
+  if (lock.signal.aborted) console.log(`${name} sees only now that it has lost the lock.`);
   else await lock.release();
   await holdfast.close();
 }

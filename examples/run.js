@@ -32,13 +32,14 @@ const started = [];
  */
 function start(args, options) {
   const child = spawn(process.execPath, args, { ...options, detached: true });
-  if (child.pid !== undefined) started.unshift({ pid: child.pid, exited: once(child, 'exit') });
+  if (child.pid !== undefined) started.push({ pid: child.pid, exited: once(child, 'exit') });
   return child;
 }
 
 /** @returns {Promise<void>} */
 async function stopAll() {
-  for (const { pid, exited } of started) {
+  for (let next = started.pop(); next !== undefined; next = started.pop()) {
+    const { pid, exited } = next;
     try {
       // A paused process reacts to no other signal, and the server's data is not needed again.
       process.kill(-pid, 'SIGKILL');
@@ -112,3 +113,5 @@ try {
   await stopAll();
   rmSync(data, { recursive: true, force: true });
 }
+// After an interruption, `run` must not go on to start the example.
+process.exit();
