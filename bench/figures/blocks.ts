@@ -23,7 +23,6 @@ export const PAGES = [
   'docs/reference/performance.md',
   'docs/reference/alternatives.md',
   'docs/operating/capacity.md',
-  'docs/operating/overload.md',
 ];
 
 function cases(): string[] {

@@ -30,17 +30,17 @@ export function headline(): string[] {
     ['What does HTTP carry?', 'one process, 256 connections', withVersion(http, httpText)],
     ['What do batches carry?', 'one process, at a steady rate', level('steady')],
     ['', 'with TLS, keys, quotas and the audit log', level('production')],
-    ['', 'one process, at its limit', limit()],
+    ['', 'one process, in a closed loop', limit()],
     ['What does a cluster carry?', 'three processes, at a steady rate', level('cluster')],
-    ['', 'three processes, at their limit', clusterLimit()],
+    ['', 'three processes, in a closed loop', clusterLimit()],
     ['What if callers compete?', `three processes, a semaphore: ${PATTERNS.semaphore.title}`, semaphore()],
-    ['How long does a crash pause it?', '`kill -9` of one of three, a million locks', pause('million')],
-    ['', 'at 66,667 ops/s, six etcd members', pause('loaded')],
+    ['How long does a crash pause it?', '`kill -9` of one of three, idle, six etcd members', pause('kill')],
+    ['', 'the same at 66,667 ops/s', pause('loaded')],
     ['How long does a rollout pause it?', 'three processes, ten million locks', rollout()],
   ];
   const profiles = (['gate', 'cluster', 'others'] as const).flatMap((part) => readResult(part).rows);
   return [
-    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. Figures are of version ${readResult('gate').version}, and medians of three except for the rollout.`,
+    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. In a [closed loop](docs/reference/performance.md#saturation), callers send each request as soon as the last one has returned. Figures are of version ${readResult('gate').version} unless marked, and medians of three except for the rollout.`,
     table('question | set-up | measured', rows),
     `This two-core machine met [${profiles.filter(isMet).length} of the ${profiles.length} service levels](docs/reference/performance.md#service-levels). Three processes carry less than one here, because they share the same two cores, and must also forward requests and keep copies of each other's locks.`,
   ];
@@ -69,8 +69,9 @@ function semaphore(result = readResult('semaphore')): string {
   return withVersion(result, `${whole(perSecond)} grants/s, P50 wait ${roughly(p50Ms)} ms${errors}`);
 }
 
-function pause(part: 'million' | 'loaded'): string {
-  return withVersion(readResult(part), seconds(median(readPauses()[part].times)));
+function pause(name: 'kill' | 'loaded'): string {
+  const result = readResult(name === 'kill' ? 'failover' : name);
+  return withVersion(result, seconds(median(readPauses()[name].times)));
 }
 
 function rollout(result = readResult('rollouts')): string {

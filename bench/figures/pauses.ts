@@ -27,10 +27,16 @@ export function readPauses(): Record<'kill' | 'freeze' | 'loaded' | 'million' | 
 
 export function failover(): string[] {
   const parts = PAUSE_PARTS.map(readResult);
-  const lines = Object.values(readPauses()).map(
-    ({ name, times }) => `- ${name}: ${withRange(median(times), times)} ms`,
-  );
-  return [lines.join('\n'), `${machineText(parts)} ${source(...parts)}`];
+  const { kill, freeze, loaded, million, tenMillion } = readPauses();
+  const rows = (etcd: string, pauses: readonly Pause[]): string[][] =>
+    pauses.map(({ name, times }) => [etcd, name, withRange(median(times), times)]);
+  return [
+    table('etcd | failure | pause in ms', [
+      ...rows('replicated', [kill, freeze, loaded]),
+      ...rows('single members', [million, tenMillion]),
+    ]),
+    `${machineText(parts)} ${source(...parts)}`,
+  ];
 }
 
 export function rollouts(): string[] {
