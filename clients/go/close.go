@@ -63,7 +63,8 @@ func (c *Client) shutDown(t closeTerms) {
 	isUnused := func(l *Lock) bool { return !t.hasGrace && !l.isInUse.Load() }
 	c.awaitHolders(slices.DeleteFunc(slices.Clone(held), isUnused), time.Now().Add(t.grace))
 	for _, lock := range held {
-		if !t.leavesLocks && lock.session == nil {
+		// The end of a session releases all its locks with one request, but starts their lock delays.
+		if !t.leavesLocks && (lock.session == nil || lock.hasLockDelay) {
 			lock.discard()
 		}
 	}

@@ -33,6 +33,7 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 		pendingTTL:   a.pendingTTL(),
 		session:      a.session,
 		grantedAt:    time.Now(),
+		hasLockDelay: a.LockDelayMs > 0,
 		wasSentOnce:  a.Op == "acquire" && a.sends == 1 && m.Status == 201 && a.session == nil,
 	}
 	l.ctx, l.cancel = context.WithCancelCause(a.ctx)

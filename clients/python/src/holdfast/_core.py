@@ -150,8 +150,9 @@ class Core:
                 awaited.pop()
         self.release_left()
         for claim in claims:
-            # The end of a session releases all its locks with one request.
-            if release and not claim.is_left and not isinstance(claim, BoundClaim):
+            # The end of a session releases all its locks with one request, but starts their lock delays.
+            needs_release = not isinstance(claim, BoundClaim) or claim.has_lock_delay
+            if release and not claim.is_left and needs_release:
                 claim.discard()
             claim.stop()
         await self.connection.close()

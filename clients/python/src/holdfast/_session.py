@@ -91,6 +91,7 @@ class BoundClaim(Claim):
     def __init__(self, session: SessionClaim, grant: Grant) -> None:
         super().__init__(session.keeper, grant)
         self.session = session
+        self.has_lock_delay: bool = grant.call.request.get("lockDelayMs", 0) > 0
         self._granted_at = now()
 
     def start(self) -> None:

@@ -1,0 +1,42 @@
+package holdfast
+
+import (
+	"testing"
+	"time"
+)
+
+func sessionWith(t *testing.T, client *Client, options ...[]AcquireOption) (*Session, []*Lock) {
+	t.Helper()
+	session, err := client.Session(background)
+	is(t, err, nil)
+	locks := make([]*Lock, len(options))
+	for i := range locks {
+		locks[i], err = session.Acquire(background, string(rune('a'+i)), options[i]...)
+		is(t, err, nil)
+	}
+	return session, locks
+}
+
+func TestCloseReleasesLocksWithADelayBeforeTheirSession(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	client := s.client()
+	sessionWith(t, client, nil, []AcquireOption{LockDelay(time.Minute)})
+	client.Close()
+	end := s.next("session.end")
+	equal(t, len(s.requests["release"]), 1)
+	release := s.next("release")
+	equal(t, release.Name, "b")
+	equal(t, release.ID < end.ID, true)
+}
+
+func TestAForcedReleaseEndsOnlyItsOwnLock(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	session, locks := sessionWith(t, s.client(), nil, nil)
+	first := s.next("acquire")
+	first.push(first.forcing())
+	await(t, locks[0].Context().Done())
+	is(t, locks[1].Err(), nil)
+	is(t, session.Err(), nil)
+}
