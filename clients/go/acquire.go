@@ -268,7 +268,7 @@ func (a *acquiring) granted(m *message) {
 }
 
 func (a *acquiring) rejected(m *message) {
-	if a.sends > 1 || m.Status >= 500 {
+	if a.sends > 1 || (m.Status >= 500 && !a.yieldsTo(m)) {
 		a.letGo()
 	}
 	if m.Code == "queue_full" && time.Now().Before(a.waitUntil) {

@@ -64,7 +64,7 @@ func New(url string, options ...Option) (*Client, error) {
 	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
 	c.conn.cluster = cluster{id: s.clusterID, isPinned: s.clusterID != "", log: &s.log, warnings: map[string]string{}}
-	c.conn.agenda.moving = map[*call]bool{}
+	c.conn.agenda.moving, c.conn.agenda.unconfirmed = map[*call]bool{}, map[*call]bool{}
 	c.conn.leftAt = map[string]time.Time{}
 	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())
 	return c, nil

@@ -18,9 +18,9 @@ type call struct {
 	isFinal   bool      // a closing client still sends it
 	// done gets the final response, which may have an error code, or why there is none.
 	// It is called with the connection's mutex held.
-	done           func(*message, *Error)
-	queued         func() // if set, it is told that the wait is in the service's queue
-	failsIfLimited bool   // "rate_limited" is its final response
+	done        func(*message, *Error)
+	queued      func() // if set, it is told that the wait is in the service's queue
+	isPipelined bool   // it is not retried if it is throttled, because its group slows down instead
 
 	// A parked call times out and closes like any other, but is not sent. At resendAt, wake is called instead.
 	isParked bool
@@ -37,7 +37,7 @@ type call struct {
 	isInFlight bool          // the last copy has had no response or event
 	sentAtTick time.Duration // the connection's tickTime
 
-	timer, overdue, halfway, delay callEntry // in the agenda
+	timer, overdue, halfway, finishing, delay callEntry // in the agenda
 }
 
 // listener is the part of the client that keeps locks and watches. It is called with the mutex held.
@@ -84,6 +84,8 @@ type connection struct {
 	tries      int                // rounds of attempts since a server last worked
 	trouble    *Error             // why no server can be reached; nil while a link works
 	quiet      time.Duration      // without a message; a pause of this process does not count
+	stalled    *call              // a wait or watch that the server has yet to accept, or nil
+	stalledFor time.Duration
 	cluster    cluster
 
 	leftAt       map[string]time.Time // by URL: when the client left a server that could not serve
@@ -96,7 +98,9 @@ type connection struct {
 	delayMoves   int          // how many servers in a row were left for a delayed call
 	delayedAt    time.Time    // when the last one was
 	overloadedAt time.Time
-	moveBelow    int // 0 unless the server has asked for this search
+	slowest      time.Duration // the longest time that a recent successful renewal took
+	slowUntil    time.Time     // until when that counts
+	moveBelow    int           // 0 unless the server has asked for this search
 
 	isTicking    bool
 	tickTime     time.Duration // the sum of all ticks, which leaves out pauses of this process
@@ -276,6 +280,9 @@ func (c *connection) responded(k *call, m *message) {
 	} else if k == c.leavingFor {
 		c.stopDialing()
 	}
+	if m.Code == "" && k.isRenewal() {
+		c.renewed(k, time.Now())
+	}
 	if m.Code == "" && c.cancelDial == nil {
 		c.tries = 0
 	}
@@ -294,7 +301,7 @@ func (c *connection) responded(k *call, m *message) {
 // retry schedules another copy if the error concerns the server and not the call.
 func (c *connection) retry(k *call, m *message) bool {
 	// A wait is "cancelled" when a late copy from an earlier link replaces it.
-	if m.Status <= 502 && (m.Code != "rate_limited" || k.failsIfLimited) && m.Code != "cancelled" {
+	if (m.Status <= 502 && m.Code != "rate_limited" && m.Code != "cancelled") || k.yieldsTo(m) {
 		return false
 	}
 	left := time.Until(k.giveUpAt)
@@ -311,6 +318,23 @@ func (c *connection) retry(k *call, m *message) bool {
 	k.retries++
 	c.log.add(slog.LevelDebug, "retrying", "op", k.Op, "lock", k.Name, "error", k.rejection)
 	return true
+}
+
+func (k *call) yieldsTo(m *message) bool {
+	return k.isPipelined && isThrottled(m.Code)
+}
+
+// checkProgress exists because elections and watches retry for ever. It follows one of them at a time.
+func (c *connection) checkProgress(elapsed time.Duration) {
+	if !c.agenda.unconfirmed[c.stalled] {
+		c.stalled, c.stalledFor = c.agenda.anyUnconfirmed(), 0
+		return
+	}
+	before, limit := c.stalledFor, min(c.timeout, stallWarning)
+	if c.stalledFor += elapsed; before < limit && limit <= c.stalledFor {
+		c.log.add(slog.LevelWarn, "the service has not accepted a wait or watch, still trying",
+			"lock", c.stalled.Name, "error", c.timeoutOf(c.stalled))
+	}
 }
 
 // ---- the link
@@ -516,6 +540,7 @@ func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bo
 		if c.link != nil {
 			c.checkRenewals(now)
 			c.checkDelays(now)
+			c.checkProgress(elapsed)
 			c.checkLink(elapsed)
 		}
 	} else if now.After(c.idleAt) || c.ctx.Err() != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 )
@@ -196,6 +197,37 @@ func TestAGroupGivesUpAfterTooManyConflicts(t *testing.T) {
 		equal(t, s.next("release").LockToken, lead.LockToken)
 	}
 	is(t, await(t, result), ErrLockHeld)
+}
+
+func TestAThrottledGroupRetriesOneAcquireAtATime(t *testing.T) {
+	t.Parallel()
+	for code, status := range map[string]int{"rate_limited": 429, "overloaded": 503} {
+		for _, wait := range []time.Duration{0, time.Hour} {
+			s := newService(t, "acquire")
+			client := s.client(WithDefaults(Wait(wait)))
+			result := acquireAllLater(background, client, strings.Split("abcdefg", "")...)
+			// Capital letters are rejected.
+			for _, batch := range []string{"a", "bCDEFG", "C", "c", "de", "fg"} {
+				var requests []received
+				for _, name := range strings.ToLower(batch) {
+					requests = append(requests, s.next("acquire"))
+					equal(t, requests[len(requests)-1].Name, string(name))
+				}
+				_, err := client.Get(background, "other")
+				is(t, err, nil)
+				equal(t, len(s.requests["acquire"]), 0)
+				for i, r := range requests {
+					if r.Name == batch[i:i+1] {
+						r.grant(nil)
+					} else {
+						r.reject(status, code)
+					}
+				}
+			}
+			is(t, await(t, result), nil)
+			equal(t, len(s.requests["release"]), 0)
+		}
+	}
 }
 
 func TestACancelledGroupReleasesItsOpenAcquires(t *testing.T) {

@@ -19,7 +19,7 @@ type gathering struct {
 // inOrder gathers with a wait. While it waits for a lock, it holds only those that sort before it.
 func (g *gathering) inOrder(ctx context.Context) error {
 	waitUntil := time.Now().Add(g.terms.wait)
-	for next, size := 0, len(g.names); next < len(g.names); size = groupBatchMin {
+	for next, size := 0, len(g.names); next < len(g.names); {
 		if err := g.lead(ctx, next, max(time.Millisecond, time.Until(waitUntil))); err != nil {
 			return err
 		}
@@ -41,6 +41,10 @@ func (g *gathering) inOrder(ctx context.Context) error {
 			}
 			if err := awaitRelease(ctx, g.release(next, end)...); isTooLate(err) {
 				return err
+			}
+			// Larger batches would use up the capacity that the program's other calls need.
+			if size = groupBatchMin; isThrottled(rejections[next].Code) {
+				size = 2
 			}
 			break
 		}
@@ -74,7 +78,7 @@ func (g *gathering) atOnce(ctx context.Context) error {
 	}
 }
 
-// others acquires all missing locks, or returns the first rejection and its index. A rate limit only makes
+// others acquires all missing locks, or returns the first rejection and its index. Throttling only makes
 // the batches smaller.
 func (g *gathering) others(ctx context.Context) (int, error) {
 	for next, size := g.firstMissing(0), len(g.names); next < len(g.names); next = g.firstMissing(next) {
@@ -84,12 +88,12 @@ func (g *gathering) others(ctx context.Context) (int, error) {
 			return next, err
 		}
 		for i := next; i < end; i++ {
-			if err := rejections[i]; err != nil && (i == next || err.Code != "rate_limited") {
+			if err := rejections[i]; err != nil && (i == next || !isThrottled(err.Code)) {
 				return i, err
 			}
 		}
 		if size *= 2; len(rejections) > 0 {
-			size = groupBatchMin
+			size = 1
 		}
 	}
 	return 0, nil
@@ -110,7 +114,7 @@ func (g *gathering) lead(ctx context.Context, i int, wait time.Duration) (err er
 }
 
 // batch requests the missing locks of a range, and starts no more after a rejection. It returns the
-// rejections by index, or the error of ctx. Only the first request outlasts a rate limit.
+// rejections by index, or the error of ctx. Only the first request is retried if it is throttled.
 func (g *gathering) batch(ctx context.Context, first, end int) (map[int]*Error, error) {
 	t, values, next := g.terms, context.WithoutCancel(ctx), first
 	t.wait = 0
@@ -120,7 +124,7 @@ func (g *gathering) batch(ctx context.Context, first, end int) (map[int]*Error, 
 		// The bound gives each acquire its own timeout, however large the group is.
 		for next = g.firstMissing(next); next < end && len(open) < unreadMax && len(rejections) == 0; {
 			i, a := next, g.client.newAcquire(g.names[next], t)
-			open[i], a.failsIfLimited, next = a, i > first, g.firstMissing(i+1)
+			open[i], a.isPipelined, next = a, i > first, g.firstMissing(i+1)
 			a.begin(g.client, values, func(err *Error) {
 				if g.locks[i] = a.lock; err != nil {
 					rejections[i] = err

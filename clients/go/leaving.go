@@ -5,6 +5,7 @@ package holdfast
 import (
 	"log/slog"
 	"maps"
+	"math"
 	"time"
 )
 
@@ -25,6 +26,30 @@ func (k *call) overdueAfter() time.Duration {
 // finish. A server that has rejected the call has nothing to finish.
 func (k *call) mustFinishHere(now time.Time) bool {
 	return k.isInFlight && k.giveUpAt.Sub(now) < now.Sub(k.firstSentAt)
+}
+
+// renewed raises the client's patience after a slow success. A move discards the responses that are on
+// their way, and the next server may be as slow.
+func (c *connection) renewed(k *call, now time.Time) {
+	took := now.Sub(k.sentAt)
+	if took < overdueMin {
+		return
+	}
+	if took > c.slowest || !now.Before(c.slowUntil) {
+		c.slowest = took
+	}
+	// Until the lock's next renewal has had its response.
+	if until := now.Add(min(delayMemory, k.giveUpAt.Sub(k.firstSentAt))); until.After(c.slowUntil) {
+		c.slowUntil = until
+	}
+}
+
+// expectedFor returns for how long a response may still come, given how slow the renewals have been.
+func (c *connection) expectedFor(k *call, now time.Time) time.Duration {
+	if !k.isInFlight {
+		return 0
+	}
+	return min(k.sentAt.Add(slowFactor*c.slowest).Sub(now), c.slowUntil.Sub(now))
 }
 
 // reconsider looks for another server if the error says that this one can't serve.
@@ -52,6 +77,11 @@ func (c *connection) checkRenewals(now time.Time) {
 			overdue.set(&k.overdue, due)
 		} else if k.mustFinishHere(now) {
 			overdue.remove(&k.overdue)
+		} else if left := c.expectedFor(k, now); left > 0 {
+			overdue.set(&k.overdue, rankOf(now)+left)
+		} else if c.agenda.mustFinishBy(rankOf(k.giveUpAt), now) {
+			// A move for one lock must not cost a lock that has less time left.
+			overdue.set(&k.overdue, rankOf(now)+tick)
 		} else {
 			// Even a single URL may lead to another process next time.
 			c.leave(k, "a renewal is overdue")
@@ -70,8 +100,7 @@ func (c *connection) checkDelays(now time.Time) {
 	if now.Sub(c.delayedAt) > delayMemory {
 		c.delayMoves = 0
 	}
-	// A renewal must finish here.
-	if c.agenda.halfways.hasDue(rankOf(now)) {
+	if c.agenda.mustFinishBy(math.MaxInt64, now) {
 		return
 	}
 	for delays := &c.agenda.delays; c.cancelDial == nil && delays.hasDue(c.tickTime); {
@@ -81,6 +110,8 @@ func (c *connection) checkDelays(now time.Time) {
 			delays.set(&k.delay, min(due, c.tickTime+max(tick, delayMemory-now.Sub(c.delayedAt))))
 		} else if k.mustFinishHere(now) {
 			delays.remove(&k.delay)
+		} else if left := c.expectedFor(k, now); left > 0 {
+			delays.set(&k.delay, c.tickTime+left)
 		} else {
 			c.delayMoves, c.delayedAt = c.delayMoves+1, now
 			c.leave(k, "a response is overdue")

@@ -46,7 +46,7 @@ const (
 
 // Groups, long queues and new sessions. All clients have the same numbers.
 const (
-	// After a rejection, the batches of a group start again at groupBatchMin names, so its work stays linear.
+	// After a conflict, the batches of a group start again at groupBatchMin names, so its work stays linear.
 	groupBatchMin = 16
 	// A group without a wait gives up after groupConflictsMax, and its pauses double between these bounds.
 	groupConflictsMax = 16
@@ -80,6 +80,10 @@ const (
 	tokenWait = 100 * time.Millisecond
 	// nextAddressAfter is how long an address of a host name may be silent before the next is tried too.
 	nextAddressAfter = 250 * time.Millisecond
+	// A wait or watch that is not accepted is logged after stallWarning, or after a shorter timeout.
+	stallWarning = 10 * time.Second
+	// A watch with a timeout reads its lock after a third of the timeout without a state.
+	watchCheckDivisor = 3
 	// attemptsMax limits the open attempts to connect to one URL.
 	attemptsMax = 4
 	backoffMin  = 100 * time.Millisecond
@@ -99,6 +103,8 @@ const (
 	// A renewal is overdue after a fifth of the time that its lock had left, and overdueMin.
 	overdueDivisor = 5
 	overdueMin     = 500 * time.Millisecond
+	// After a renewal has succeeded slowly, no call is overdue or delayed before slowFactor times as long.
+	slowFactor = 2
 	// Any other call is delayed after delayMax without a response, or after a fifth of a short timeout.
 	delayMax = 1500 * time.Millisecond
 	// That time doubles with each server that is left for a delay, until none was left for delayMemory.

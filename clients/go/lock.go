@@ -19,7 +19,7 @@ type Lock struct {
 	cancel       context.CancelCauseFunc
 	session      *Lock // nil if the lock renews itself
 	grantedAt    time.Time
-	renewUntil   time.Time   // the end of MaxHold; zero: none
+	renewUntil   time.Time // the end of MaxHold; zero: none
 	hasLockDelay bool
 	wasSentOnce  bool        // no copy of the acquire can still arrive
 	isInUse      atomic.Bool // the holder has checked for a loss, so Close waits for it

@@ -3,6 +3,8 @@ package holdfast
 import (
 	"cmp"
 	"encoding/json"
+	"reflect"
+	"slices"
 	"time"
 )
 
@@ -124,6 +126,21 @@ func (h holderMessage) holder() Holder {
 
 func (m *message) isGone() bool {
 	return m.Code == "not_held" || m.Code == "session_ended"
+}
+
+// isThrottled reports whether the service had no capacity for a request, which had no effect.
+func isThrottled(code string) bool {
+	return code == "rate_limited" || code == "overloaded"
+}
+
+// showsSameAs ignores what differs between two reads of an unchanged lock. Other locks raise the revision too.
+func (m *message) showsSameAs(other *message) bool {
+	isSame := func(a, b holderMessage) bool {
+		a.ExpiresInMs = b.ExpiresInMs
+		return reflect.DeepEqual(a, b)
+	}
+	isDelayed, wasDelayed := m.DelayEndsInMs > 0, other.DelayEndsInMs > 0
+	return m.QueueLength == other.QueueLength && isDelayed == wasDelayed && slices.EqualFunc(m.Holders, other.Holders, isSame)
 }
 
 func (m *message) state() State {

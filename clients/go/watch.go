@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"iter"
@@ -8,15 +9,30 @@ import (
 )
 
 // Watch yields the state of a lock now and after each change. A slow reader gets only the newest state.
-// The watch ends with its loop, or after it has yielded an error, such as that of ctx.
+// The watch ends with its loop, or after it has yielded an error, such as that of ctx. It outlasts any
+// outage.
 func (c *Client) Watch(ctx context.Context, name string) iter.Seq2[State, error] {
+	return c.watch(ctx, name, 0, checkName(name))
+}
+
+// WatchWithTimeout is like [Client.Watch], but ends with [ErrUnavailable] once the service has not
+// confirmed the state for the timeout: 100 ms to 24 h.
+func (c *Client) WatchWithTimeout(ctx context.Context, name string, timeout time.Duration) iter.Seq2[State, error] {
+	invalid := cmp.Or(checkName(name), checkRange("the timeout", timeout, timeoutMin, timeoutMax))
+	return c.watch(ctx, name, timeout, invalid)
+}
+
+func (c *Client) watch(ctx context.Context, name string, timeout time.Duration, invalid error) iter.Seq2[State, error] {
 	return func(yield func(State, error) bool) {
-		if err := checkName(name); err != nil {
-			yield(State{}, err)
+		if invalid != nil {
+			yield(State{}, invalid)
 			return
 		}
 		w := c.startWatch(name)
 		defer c.stopWatch(w)
+		if timeout > 0 {
+			w.setTimeout(timeout)
+		}
 		for {
 			select {
 			case <-ctx.Done():
@@ -47,11 +63,17 @@ type subscription struct {
 type watch struct {
 	subscription *subscription
 	element      *list.Element
-	firstRead    call // only if it has missed the subscription's first state
-	hasState     bool
+	firstRead    call     // only if it has missed the subscription's first state
+	last         *message // nil until it has had a state
 	revision     uint64
 	newest       chan *message
 	failure      chan *Error
+	hasFailed    bool
+
+	// With a timeout, it reads the lock while it gets no events: an outage is as silent as an unchanged lock.
+	timeout   time.Duration
+	check     call
+	nextCheck *time.Timer // nil: no check is due
 }
 
 func (c *Client) startWatch(name string) *watch {
@@ -80,6 +102,7 @@ func (c *Client) stopWatch(w *watch) {
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
 	c.conn.forget(&w.firstRead)
+	w.stopCheck()
 	s := w.subscription
 	if s.watches.Remove(w.element); s.watches.Len() == 0 {
 		s.end()
@@ -118,27 +141,82 @@ func (s *subscription) end() {
 
 // read drops the response if an event was faster. Any later change has its own event.
 func (w *watch) read(m *message, err *Error) {
-	if !w.hasState {
+	if w.last == nil {
+		w.received(m, err)
+	}
+}
+
+// setTimeout locks the mutex itself.
+func (w *watch) setTimeout(timeout time.Duration) {
+	conn := w.subscription.client.conn
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	w.timeout = timeout
+	w.restartCheck()
+}
+
+func (w *watch) restartCheck() {
+	if w.timeout == 0 || w.hasFailed {
+		return
+	}
+	w.stopCheck()
+	conn := w.subscription.client.conn
+	var timer *time.Timer
+	timer = conn.after(w.timeout/watchCheckDivisor, func() {
+		// A timer that has fired may have been waiting for the mutex when it was stopped.
+		if w.nextCheck == timer {
+			get := request{Op: "get", Name: w.subscription.Name}
+			w.check = call{request: get, giveUpAt: time.Now().Add(w.timeout), done: w.checked}
+			conn.submit(&w.check, 0)
+		}
+	})
+	w.nextCheck = timer
+}
+
+func (w *watch) stopCheck() {
+	if w.nextCheck != nil {
+		w.nextCheck.Stop()
+		w.nextCheck = nil
+		w.subscription.client.conn.forget(&w.check)
+	}
+}
+
+func (w *watch) checked(m *message, err *Error) {
+	if err == nil && m.Code != "" {
+		err = errorOf(m)
+	}
+	switch {
+	case err != nil && err.Retryable:
+		stale := unavailable("the watch of %q may be out of date: %s", w.subscription.Name, err.Message)
+		stale.cause = err
+		w.received(nil, stale)
+	case err == nil && w.last != nil && m.showsSameAs(w.last):
+		w.restartCheck()
+	default:
 		w.received(m, err)
 	}
 }
 
 // received is called with the mutex held, so nothing else sends on the channels.
 func (w *watch) received(m *message, err *Error) {
+	if w.hasFailed {
+		return
+	}
 	if err == nil && m.Code != "" {
 		err = errorOf(m)
 	}
 	if err != nil {
-		if len(w.failure) == 0 {
-			w.failure <- err
-		}
+		w.hasFailed = true
+		w.stopCheck()
+		w.failure <- err
 		return
 	}
+	w.restartCheck()
 	// After a reconnect the state arrives again, perhaps from a server that is slightly behind.
 	if m.Revision < w.revision {
 		return
 	}
-	w.revision, w.hasState = m.Revision, true
+	w.revision, w.last = m.Revision, m
 	select {
 	case <-w.newest:
 	default:

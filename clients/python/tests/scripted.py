@@ -57,7 +57,7 @@ class Service:
         self.on_handshake: Callable[[ServerConnection, Handshake], Response | None] = lambda *_: None
         self.sockets: set[ServerConnection] = set()
         self.requests: defaultdict[str, Queue[Request]] = defaultdict(Queue)
-        for op in (*GRANTED, "release", "verify", "watch", "unwatch", "session.end", "ping"):
+        for op in (*GRANTED, "release", "get", "verify", "watch", "unwatch", "session.end", "ping"):
             self.requests[op] = Queue()
         self._server = serve(
             self._serve,

@@ -43,7 +43,8 @@ class Scene:
         requests = self.expect(labels)
         for label, request in zip(labels, requests, strict=True):
             if label in rejected:
-                request.reject(409 if code == "lock_held" else 429, code, retryAfterMs=250)
+                status = {"lock_held": 409, "overloaded": 503}.get(code, 429)
+                request.reject(status, code, retryAfterMs=250)
             else:
                 request.grant()
         return requests
@@ -110,10 +111,12 @@ def test_a_group_waits_only_in_sorted_order(scene: Scene, code: str, monkeypatch
     group.result(PATIENCE).assert_held()
 
 
-def test_a_group_slows_down_at_a_rate_limit(scene: Scene) -> None:
-    group = scene.start(scene.client.acquire_all(list("abcde")))
-    for names, rejected in (("a", ""), ("bcde", "cde"), ("c", "c"), ("c", ""), ("de", "")):
-        scene.respond(names, rejected, "rate_limited")
+@pytest.mark.parametrize("wait", [0, 600])
+@pytest.mark.parametrize("code", ["rate_limited", "overloaded"])
+def test_a_throttled_group_retries_one_acquire_at_a_time(scene: Scene, code: str, wait: int) -> None:
+    group = scene.start(scene.client.acquire_all(list("abcdefg"), wait=wait))
+    for names, rejected in (("a", ""), ("bcdefg", "cdefg"), ("c", "c"), ("c", ""), ("de", ""), ("fg", "")):
+        scene.respond(names, rejected, code)
     group.result(PATIENCE).assert_held()
     scene.expect("", "release")
 

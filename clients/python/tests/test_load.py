@@ -150,7 +150,7 @@ def test_a_tick_visits_few_of_many_open_calls(
 
 
 def test_a_delay_is_no_reason_to_leave_an_overloaded_server() -> None:
-    delays, acquire = Delays(), Call({"op": "acquire"}, 100)
+    delays, acquire = Delays(()), Call({"op": "acquire"}, 100)
     acquire.first_sent_at, acquire.silent_for = 0, 30
     delays.overloaded(29)
     assert delays.reason_to_leave([acquire], 30) is None

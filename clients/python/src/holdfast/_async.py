@@ -361,9 +361,13 @@ class AsyncHoldfast(_Locks, BaseClient):
         """Whether the fencing token holds the lock at this moment."""
         return bool((await self._verify(name, fencing_token).run_async())["current"])
 
-    async def watch(self, name: str) -> AsyncGenerator[LockState, None]:
-        """Yields the state of a lock now and after each change. A slow reader gets only the newest."""
-        watch, core = Watch(name_of(name)), self._core()
+    async def watch(self, name: str, *, timeout: Seconds | None = None) -> AsyncGenerator[LockState, None]:
+        """Yields the state of a lock now and after each change. A slow reader gets only the newest.
+
+        It outlasts any outage, unless it has a `timeout`: it then raises `UnavailableError` once the
+        service has not confirmed the state for that long.
+        """
+        watch, core = Watch(name_of(name), timeout), self._core()
         try:
             core.runtime.post(partial(core.watches.start, watch))
             while not core.runtime.is_inherited:

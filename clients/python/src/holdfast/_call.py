@@ -11,6 +11,9 @@ from ._values import Message
 
 Outcome = Message | HoldfastError
 
+# The service had no capacity for the request, which had no effect.
+THROTTLED = ("rate_limited", "overloaded")
+
 
 def failure_of(outcome: Outcome) -> HoldfastError | None:
     if isinstance(outcome, HoldfastError):
@@ -39,7 +42,7 @@ class Call(Pending[Outcome]):
     is_final = False
     # For a release: whether it may have the option `sentOnce`.
     was_acquire_sent_once = False
-    # For an acquire: whether it is one of many of a group, which slows down by itself at a rate limit.
+    # For an acquire: whether it is one of many of a group, which slows down by itself if it is throttled.
     is_pipelined = False
     # For an acquire: these get the event `queued` or the final response, or None if it ends without either.
     on_settled: tuple[Callable[[Message | None], None], ...] = ()
@@ -63,5 +66,9 @@ class Call(Pending[Outcome]):
 
     def may_arrive_late(self, outcome: Outcome | None) -> bool:
         """Whether a copy may still take effect although the call has ended."""
-        is_decided = isinstance(outcome, dict) and outcome["status"] < 500
+        is_decided = isinstance(outcome, dict) and (outcome["status"] < 500 or self.yields_to(outcome))
         return self.sends > (1 if is_decided else 0)
+
+    def yields_to(self, response: Message) -> bool:
+        """Whether the response ends a call that would be retried if it were not pipelined."""
+        return self.is_pipelined and response.get("code") in THROTTLED

@@ -24,7 +24,7 @@ from . import _limits as limits
 from ._call import Call, Outcome
 from ._dialer import Dialer, Settings, backoff
 from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, subject_of, unavailable_error
-from ._leaving import RENEWALS, Delays, is_overdue
+from ._leaving import RENEWALS, Delays
 from ._link import PING, Link
 from ._loop import now, settle
 from ._open_calls import OpenCalls
@@ -79,12 +79,13 @@ class Connection:
         self._trouble: HoldfastError | None = None
         # Seconds without a message. A pause of this process does not count.
         self._quiet = 0.0
-        # Seconds for which open calls have made no progress.
+        # Seconds for which no server has responded, or has accepted the wait or watch `_stalled`.
         self._outage = 0.0
+        self._stalled: Call | None = None
         self._left_at = -math.inf
         # The last two times that the client left a server because of a rejection, oldest first.
         self._left_for_rejection_at: tuple[float, float] = (-math.inf, -math.inf)
-        self._delays = Delays()
+        self._delays = Delays(self._open)
         # While it dials although the link responds: for how long, and the call that the server can't serve.
         self._search_until: float | None = None
         self._leaving_for: Call | None = None
@@ -234,12 +235,15 @@ class Connection:
             self.reconsider(link, code, call)
         elif call is self._leaving_for:
             self._stop_dialing()
+        if code is None and call.op in RENEWALS:
+            self._delays.renewed(call, now())
         if code is None and self._dialing is None:
             self._dialer.tries = 0
         # A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
         if "event" in message or (call.op == "watch" and code in (None, "cancelled")):
             call.retries = 0
             call.rejection = None
+            self._calls.unconfirmed.pop(call, None)
             call.settle(message)
         elif code is None or not self._retry(call, message):
             self.finish(call, message)
@@ -250,7 +254,7 @@ class Connection:
         # A wait is `cancelled` when a late copy from an earlier link replaces it.
         if response["status"] <= 502 and code not in ("rate_limited", "cancelled"):
             return False
-        if code == "rate_limited" and call.is_pipelined:
+        if call.yields_to(response):
             return False
         error = error_of(response)
         left = call.give_up_at - now()
@@ -286,8 +290,8 @@ class Connection:
         for call in calls:
             if call.silent_for is not None:
                 call.silent_for += elapsed
-            if call.op in RENEWALS and call.sends > 0 and is_overdue(call, tried_since, moment):
-                self._leave(link, call, "a renewal is overdue")
+        if overdue := self._delays.overdue_renewal(calls, tried_since, moment):
+            self._leave(link, overdue, "a renewal is overdue")
         if self._dialing is None and (delayed := self._delays.reason_to_leave(calls, moment)):
             self._leave(link, delayed, "a response is overdue")
 
@@ -421,16 +425,15 @@ class Connection:
             self._dial()
 
     def _check_progress(self, elapsed: float) -> None:
-        """Elections and watches retry for ever, so a wrong address would otherwise never show."""
+        """Elections and watches retry for ever, so an outage would otherwise never show."""
         is_linked = self._link is not None and self._quiet < limits.SILENCE
-        calls = self._open.values()
-        oldest = itertools.islice(calls, limits.CALLS_PER_TICK)
-        if is_linked and not (calls and all(call.rejection for call in oldest)):
-            self._outage = 0.0
-        elif calls:
+        if is_linked and self._stalled not in self._calls.unconfirmed:
+            self._stalled, self._outage = next(iter(self._calls.unconfirmed), None), 0.0
+        elif self._open:
             before, self._outage = self._outage, self._outage + elapsed
             if before < min(self.timeout, limits.OUTAGE_WARNING) <= self._outage:
-                urls, cause = ", ".join(self._settings.urls), self.timeout_of(next(iter(calls)))
+                urls = ", ".join(self._settings.urls)
+                cause = self.timeout_of(self._stalled or next(iter(self._open.values())))
                 self.runtime.log.warning(f"Holdfast is unavailable at {urls}, still trying: {cause}")
 
     # ---- ticks, which run while there is something to do

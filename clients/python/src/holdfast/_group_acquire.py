@@ -10,6 +10,7 @@ from functools import partial
 from . import _limits as limits
 from ._acquires import Acquires
 from ._blocks import Entry
+from ._call import THROTTLED
 from ._claim import Claim
 from ._errors import HoldfastError, LockHeldError, UnavailableError
 from ._job import Work, run_all
@@ -70,12 +71,14 @@ class GroupAcquire:
                 await self._acquire(batch[0])
             elif rejected := await self._request(batch):
                 lead, error = rejected
+                is_throttled = error.code in THROTTLED
                 may_pass = error.retry_after > 0 and now() < self._wait_until
-                if not (may_pass or isinstance(error, LockHeldError) or error.code == "rate_limited"):
+                if not (is_throttled or may_pass or isinstance(error, LockHeldError)):
                     raise error
                 await self._release(range(lead, batch.stop))
                 await self._acquire(lead)
-                width = limits.GROUP_WIDTH_AFTER_CONFLICT
+                # Larger batches would use up the capacity that the program's other calls need.
+                width = 2 if is_throttled else limits.GROUP_WIDTH_AFTER_CONFLICT
 
     async def _without_wait(self) -> None:
         """It gives up on a rejection that it gets while it holds nothing, so one of two callers succeeds."""
@@ -95,14 +98,14 @@ class GroupAcquire:
             await self._acquire(lead)
 
     async def _request_missing(self) -> tuple[int, HoldfastError] | None:
-        """After `rate_limited`, one acquire alone waits for the limit, and the batches grow again."""
+        """After a throttled batch, one acquire alone is retried, and the batches grow again."""
         start = 0
         count = width = len(self._names)
         while batch := range(start, min(count, start + width)):
             rejected = await self._request(batch)
             if rejected is None:
                 start, width = batch.stop, 2 * width
-            elif rejected[1].code == "rate_limited" and len(batch) > 1:
+            elif rejected[1].code in THROTTLED and len(batch) > 1:
                 start, width = rejected[0], 1
             else:
                 return rejected

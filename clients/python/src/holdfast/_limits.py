@@ -98,6 +98,8 @@ PATIENCE: Final = 10.0
 NEXT_ADDRESS: Final = 0.25
 # An outage is reported after this time, or after `timeout` if that is shorter.
 OUTAGE_WARNING: Final = 10.0
+# A watch with a timeout reads its lock after this share of the timeout without a state.
+WATCH_CHECK: Final = 1 / 3
 # Open attempts to connect to one URL.
 ATTEMPTS_MAX: Final = 4
 BACKOFF: Final = 0.1
@@ -116,6 +118,8 @@ START_OVER: Final = 30.0
 # A renewal is overdue after this share of the time that its lock had left, and OVERDUE_MIN.
 OVERDUE: Final = 0.2
 OVERDUE_MIN: Final = 0.5
+# After a renewal has succeeded slowly, no call is overdue or delayed before this multiple of its time.
+SLOW_FACTOR: Final = 2
 # Any other call is delayed after this time without a response, or after OVERDUE of a short timeout.
 DELAY: Final = 1.5
 # That time doubles with each server that is left for a delay, until none was left for this long.

@@ -19,6 +19,8 @@ class OpenCalls:
         # In the order of their ids. Unlike a dict, it finds its ends without passing deleted items.
         self.by_id: OrderedDict[int, Call] = OrderedDict()
         self.waits: set[Call] = set()
+        # The waits and watches whose last copy the server has not accepted.
+        self.unconfirmed: OrderedDict[Call, None] = OrderedDict()
         self._last_indexed_id = 0
         # When each call times out or is sent again.
         self._times = Schedule()
@@ -30,9 +32,12 @@ class OpenCalls:
         self.by_id[call.id] = call
         if call.wait_until:
             self.waits.add(call)
+        if call.wait_until or call.op == "watch":
+            self.unconfirmed[call] = None
 
     def remove(self, call: Call) -> None:
         self.waits.discard(call)
+        self.unconfirmed.pop(call, None)
         if call.id <= self._last_indexed_id:
             self._times.remove(str(call.id))
             self._renewals.pop(call.id, None)

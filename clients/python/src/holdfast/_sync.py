@@ -285,9 +285,13 @@ class Holdfast(_Locks, BaseClient):
         """Whether the fencing token holds the lock at this moment."""
         return bool(self._verify(name, fencing_token).run()["current"])
 
-    def watch(self, name: str) -> Generator[LockState, None, None]:
-        """Yields the state of a lock now and after each change. A slow reader gets only the newest."""
-        watch, core = Watch(name_of(name)), self._core()
+    def watch(self, name: str, *, timeout: Seconds | None = None) -> Generator[LockState, None, None]:
+        """Yields the state of a lock now and after each change. A slow reader gets only the newest.
+
+        It outlasts any outage, unless it has a `timeout`: it then raises `UnavailableError` once the
+        service has not confirmed the state for that long.
+        """
+        watch, core = Watch(name_of(name), timeout), self._core()
         try:
             core.runtime.post(partial(core.watches.start, watch))
             while not core.runtime.is_inherited:

@@ -88,7 +88,7 @@ final class Acquiring<T> {
 
   /** Starts one of a group's acquires, whose caller then asks for the {@link #result}. */
   void startInBatch(boolean isAlone) {
-    call.failsAtRateLimit = !isAlone;
+    call.isPipelined = !isAlone;
     connection.guard(call, () -> start(0));
   }
 

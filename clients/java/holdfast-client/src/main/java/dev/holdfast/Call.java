@@ -33,8 +33,8 @@ final class Call {
   /** Whether the call is open, so that it can time out or fail, but must not be sent yet. */
   boolean isHeldBack;
 
-  /** Whether "rate_limited" is a final response. */
-  boolean failsAtRateLimit;
+  /** Whether the call is not retried if it is throttled, because its group slows down instead. */
+  boolean isPipelined;
 
   /** 0 if the call does not wait. */
   long waitUntil;
@@ -81,7 +81,18 @@ final class Call {
 
   /** Returns whether a copy may still take effect after this final response. */
   boolean isUnaccountedFor(Message response) {
-    return sends > 1 || (sends == 1 && (response.status() == 0 || response.status() >= 500));
+    boolean isUndecided =
+        response.status() == 0 || (response.status() >= 500 && !yieldsTo(response));
+    return sends > 1 || (sends == 1 && isUndecided);
+  }
+
+  boolean yieldsTo(Message response) {
+    return isPipelined && isThrottled(response.code());
+  }
+
+  /** Returns whether the service had no capacity for a request, which had no effect. */
+  static boolean isThrottled(String code) {
+    return code.equals("rate_limited") || code.equals("overloaded");
   }
 
   /** Returns whether the server has yet to accept the last copy of a wait or watch. */

@@ -3,6 +3,7 @@ package dev.holdfast;
 import static dev.holdfast.internal.EventLoop.now;
 
 import dev.holdfast.internal.EventLoop;
+import dev.holdfast.internal.Json;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
@@ -77,6 +78,12 @@ final class Connection implements Dialer.Listener {
   private volatile HoldfastException trouble;
 
   private long warnAt = Call.NEVER;
+
+  /** One wait or watch that the server has yet to accept, or null, and for how long. */
+  private Call stalled;
+
+  private long stalledMs;
+
   private EventLoop.Timer nextTick;
   private EventLoop.Timer hangUp;
   private long idleAt;
@@ -274,6 +281,7 @@ final class Connection implements Dialer.Listener {
         || (call.op.equals("watch") && (isSuccess || message.code().equals("cancelled")))) {
       call.retries = 0;
       call.rejection = null;
+      open.unconfirmed.remove(call);
       call.accepted.run();
     } else if (isSuccess || !retry(call, message)) {
       finish(call, message, isSuccess ? null : message.toException());
@@ -283,9 +291,10 @@ final class Connection implements Dialer.Listener {
   /** Schedules another copy if the error concerns the server and not the call. */
   private boolean retry(Call call, Message response) {
     String code = response.code();
-    boolean isThrottled = code.equals("rate_limited") && !call.failsAtRateLimit;
     // A wait is "cancelled" when a late copy from an earlier link replaces it.
-    if (response.status() <= 502 && !isThrottled && !code.equals("cancelled")) {
+    boolean isTransient =
+        response.status() > 502 || code.equals("rate_limited") || code.equals("cancelled");
+    if (!isTransient || call.yieldsTo(response)) {
       return false;
     }
     long leftMs = call.giveUpAt - now();
@@ -335,7 +344,7 @@ final class Connection implements Dialer.Listener {
   @Override
   public void attemptFailed(HoldfastException error) {
     if (trouble == null) {
-      warnAt = now() + Math.min(settings.timeoutMs(), Limits.OUTAGE_WARNING_MS);
+      warnAt = now() + warningMs();
     }
     trouble = error;
     Log.write(Level.DEBUG, "Reconnecting: " + error.getMessage());
@@ -456,15 +465,7 @@ final class Connection implements Dialer.Listener {
         resend(call);
       }
     }
-    if (trouble != null && now >= warnAt && hasCalls()) {
-      warnAt = Call.NEVER;
-      Log.write(
-          Level.WARNING,
-          "Holdfast at "
-              + settings.endpoints()
-              + " can't be reached, still trying: "
-              + trouble.getMessage());
-    }
+    checkProgress(now, elapsedMs);
     if (hasCalls() || lockMsLeft < Limits.FOREVER_MS) {
       idleAt = now + Limits.LINGER_MS;
       if (link != null) {
@@ -474,6 +475,32 @@ final class Connection implements Dialer.Listener {
     } else if (isClosed || now > idleAt) {
       rest();
     }
+  }
+
+  /** Elections and watches retry for ever, so an outage would otherwise never show. */
+  private void checkProgress(long now, long elapsedMs) {
+    if (trouble != null && now >= warnAt && hasCalls()) {
+      warnAt = Call.NEVER;
+      warnOf("can't be reached", trouble);
+    }
+    if (trouble != null || !open.unconfirmed.contains(stalled)) {
+      stalled = open.unconfirmed.isEmpty() ? null : open.unconfirmed.iterator().next();
+      stalledMs = 0;
+      return;
+    }
+    if (stalledMs < warningMs() && warningMs() <= stalledMs + elapsedMs) {
+      warnOf("has not accepted a wait or watch of " + Json.write(stalled.name), timeoutOf(stalled));
+    }
+    stalledMs += elapsedMs;
+  }
+
+  private long warningMs() {
+    return Math.min(settings.timeoutMs(), Limits.OUTAGE_WARNING_MS);
+  }
+
+  private void warnOf(String problem, HoldfastException cause) {
+    String subject = "Holdfast at " + settings.endpoints();
+    Log.write(Level.WARNING, subject + " " + problem + ", still trying: " + cause.getMessage());
   }
 
   private void rest() {

@@ -85,8 +85,9 @@ final class GroupAcquiring {
       HoldfastException rejection = acquireBatch();
       if (rejection == null) {
         batchSize = Math.min(2 * batchSize, Limits.UNREAD_CALLS_MAX);
-      } else if (rejection.code().equals("rate_limited") && batchSize > 1) {
-        // Retried together, the acquires would share one timeout. So one waits for the limit.
+      } else if (Call.isThrottled(rejection.code()) && batchSize > 1) {
+        // Retried together, the acquires would share one timeout, and use up the capacity that the
+        // program's other calls need.
         batchSize = 1;
       } else if (isWaiting) {
         waitFor(firstMissing, rejection);

@@ -95,9 +95,22 @@ public final class Holdfast implements AutoCloseable {
     return query("verify", name, Map.of("fencingToken", fencingToken)).flag("current");
   }
 
-  /** Follows the state of a lock until the watch is closed. */
+  /** Follows the state of a lock until the watch is closed. It outlasts any outage. */
   public Watch watch(String name) {
-    var watch = new Watch(keeper, Checks.name(name));
+    return startWatch(name, 0);
+  }
+
+  /**
+   * Like {@link #watch(String)}, but the watch ends with an {@link UnavailableException} once the
+   * service has not confirmed the state for the timeout: 100 ms to 24 h.
+   */
+  public Watch watch(String name, Duration timeout) {
+    return startWatch(
+        name, Checks.millis("timeout", timeout, Limits.TIMEOUT_MIN_MS, Limits.TIMEOUT_MAX_MS));
+  }
+
+  private Watch startWatch(String name, long timeoutMs) {
+    var watch = new Watch(keeper, Checks.name(name), timeoutMs);
     connection.post(watch.call, () -> keeper.watches.add(watch));
     return watch;
   }

@@ -30,6 +30,11 @@ final class Leaving {
   private long lastDelayAt;
   private long overloadedAt = -Limits.FOREVER_MS;
 
+  /** The longest time that a recent successful renewal took, and until when that counts. */
+  private long slowestMs;
+
+  private long slowUntil;
+
   /** The sum of the ticks' intervals, in which a pause of this process does not count. */
   private long tickMs;
 
@@ -37,6 +42,9 @@ final class Leaving {
   private final Timetable<Call> renewals = new Timetable<>();
 
   /** The renewals in flight, by the start of the second half of their time. */
+  private final Timetable<Call> halfways = new Timetable<>();
+
+  /** The renewals in flight that have reached that second half, by their deadlines. */
   private final Timetable<Call> finishing = new Timetable<>();
 
   /** The other calls in flight, by the {@code tickMs} before which they can't be delayed. */
@@ -62,7 +70,7 @@ final class Leaving {
     call.sentAtTickMs = tickMs;
     if (call.isRenewal()) {
       renewals.put(call, call.firstSentAt + overdueMs(call));
-      finishing.put(call, (call.firstSentAt + call.giveUpAt) / 2);
+      halfways.put(call, (call.firstSentAt + call.giveUpAt) / 2);
     } else {
       others.put(call, tickMs + patienceMs(call));
     }
@@ -70,6 +78,7 @@ final class Leaving {
 
   void forget(Call call) {
     renewals.remove(call);
+    halfways.remove(call);
     finishing.remove(call);
     others.remove(call);
   }
@@ -78,7 +87,9 @@ final class Leaving {
   void responded(Link link, Call call, String code) {
     if (call != null) {
       forget(call);
-      if (call.isRenewal() && !code.isEmpty()) {
+      if (call.isRenewal() && code.isEmpty()) {
+        renewed(call, now());
+      } else if (call.isRenewal()) {
         renewals.put(call, now());
       }
     }
@@ -103,10 +114,35 @@ final class Leaving {
     }
   }
 
+  /**
+   * Raises the client's patience after a slow success. A move discards the responses that are on
+   * their way, and the next server may be as slow.
+   */
+  private void renewed(Call renewal, long now) {
+    long tookMs = now - renewal.sentAt.monotonicMs();
+    if (tookMs >= Limits.OVERDUE_MIN_MS) {
+      slowestMs = now < slowUntil ? Math.max(slowestMs, tookMs) : tookMs;
+      // Until the lock's next renewal has had its response.
+      long memoryMs = Math.min(Limits.DELAY_MEMORY_MS, renewal.giveUpAt - renewal.firstSentAt);
+      slowUntil = Math.max(slowUntil, now + memoryMs);
+    }
+  }
+
+  /** Returns until when a response may still come, given how slow the renewals have been. */
+  private long expectedUntil(Call call) {
+    return call.isInFlight
+        ? Math.min(call.sentAt.monotonicMs() + Limits.SLOW_FACTOR * slowestMs, slowUntil)
+        : 0;
+  }
+
   /** Runs at each tick with a link. */
   void checkCalls(Link link, long elapsedMs) {
     tickMs += elapsedMs;
-    checkRenewals(link, now());
+    long now = now();
+    for (Call late = halfways.takeDue(now); late != null; late = halfways.takeDue(now)) {
+      finishing.put(late, late.giveUpAt);
+    }
+    checkRenewals(link, now);
     checkDelays(link);
   }
 
@@ -114,11 +150,12 @@ final class Leaving {
   private void checkRenewals(Link link, long now) {
     while (!dialer.isDialing() && renewals.firstTime() <= now) {
       Call renewal = renewals.takeDue(now);
-      long overdueAt =
-          Math.max(renewal.firstSentAt, Math.max(link.openedAt, lastLeftAt)) + overdueMs(renewal);
+      long triedSince = Math.max(renewal.firstSentAt, Math.max(link.openedAt, lastLeftAt));
+      long overdueAt = Math.max(triedSince + overdueMs(renewal), expectedUntil(renewal));
       if (!mustFinishHere(renewal)) {
         renewals.put(renewal, Math.max(overdueAt, now + 1));
-        if (now >= overdueAt) {
+        // A move for one lock must not cost a lock that has less time left.
+        if (now >= overdueAt && renewal.giveUpAt < finishing.firstTime()) {
           // Even a single URL may lead to another process next time.
           leave(link, renewal, "a renewal is overdue");
         }
@@ -139,9 +176,12 @@ final class Leaving {
     if (now() - lastDelayAt > Limits.DELAY_MEMORY_MS) {
       delayMoves = 0;
     }
-    while (!dialer.isDialing() && finishing.firstTime() >= now() && others.firstTime() <= tickMs) {
+    while (!dialer.isDialing()
+        && finishing.firstTime() == Call.NEVER
+        && others.firstTime() <= tickMs) {
       Call call = others.takeDue(tickMs);
-      long leftMs = call.sentAtTickMs + (patienceMs(call) << delayMoves) - tickMs;
+      long delayedAt = call.sentAtTickMs + (patienceMs(call) << delayMoves);
+      long leftMs = Math.max(delayedAt - tickMs, expectedUntil(call) - now());
       if (!mustFinishHere(call)) {
         long untilResetMs = lastDelayAt + Limits.DELAY_MEMORY_MS - now();
         others.put(call, tickMs + Math.max(1, Math.min(leftMs, untilResetMs)));

@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -14,11 +15,17 @@ final class OpenCalls {
   private final Timetable<Call> byTime = new Timetable<>();
   private final Set<Call> urgent = new HashSet<>();
 
+  /** The waits and watches whose last copy the server has not accepted. */
+  final Set<Call> unconfirmed = new LinkedHashSet<>();
+
   void add(Call call) {
     byId.put(call.id, call);
     resendAt(call, Call.NEVER);
     if (call.needsShortPauses()) {
       urgent.add(call);
+    }
+    if (!call.isHeldBack && (call.waitUntil > 0 || call.op.equals("watch"))) {
+      unconfirmed.add(call);
     }
   }
 
@@ -29,6 +36,7 @@ final class OpenCalls {
     }
     byTime.remove(call);
     urgent.remove(call);
+    unconfirmed.remove(call);
     return true;
   }
 

@@ -2,6 +2,8 @@ package dev.holdfast;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
+import dev.holdfast.internal.EventLoop;
+import dev.holdfast.internal.Json;
 import dev.holdfast.internal.Limits;
 import java.time.Duration;
 import java.util.Optional;
@@ -14,17 +16,23 @@ public final class Watch implements AutoCloseable {
 
   private final Keeper keeper;
 
+  /** 0 if the watch outlasts any outage. */
+  private final long timeoutMs;
+
   /** The newest state, or the exception that ended the watch. */
   private final BlockingQueue<Object> newest = new LinkedTransferQueue<>();
 
   // These belong to the event loop.
   private boolean hasEnded;
+  private EventLoop.Timer nextCheck;
+  private Call check;
 
   /** False while the call of an older watch of the name serves this one too. */
   boolean needsCall = true;
 
-  Watch(Keeper keeper, String name) {
+  Watch(Keeper keeper, String name, long timeoutMs) {
     this.keeper = keeper;
+    this.timeoutMs = timeoutMs;
     call = new Call("watch", name, "", Limits.FOREVER_MS);
     call.handler = (response, error) -> end(error);
   }
@@ -59,7 +67,53 @@ public final class Watch implements AutoCloseable {
     if (!hasEnded) {
       put(error);
       hasEnded = true;
+      stopCheck();
       keeper.watches.remove(this);
+    }
+  }
+
+  /**
+   * With a timeout, the watch reads its lock while it gets no events, because an outage is as
+   * silent as an unchanged lock.
+   */
+  void restartCheck() {
+    if (timeoutMs > 0) {
+      guard(
+          () -> {
+            stopCheck();
+            long pauseMs = timeoutMs / Limits.WATCH_CHECK_DIVISOR;
+            nextCheck = keeper.connection.loop.after(pauseMs, () -> guard(this::read));
+          });
+    }
+  }
+
+  /** A watch whose check has failed halfway could go stale unnoticed, so it ends. */
+  private void guard(Runnable step) {
+    keeper.connection.guard(call, step);
+  }
+
+  private void stopCheck() {
+    keeper.connection.loop.cancel(nextCheck);
+    if (check != null) {
+      keeper.connection.forget(check);
+    }
+  }
+
+  void read() {
+    stopCheck();
+    check = new Call("get", call.name, "", timeoutMs);
+    check.handler = this::checked;
+    keeper.connection.submit(check);
+  }
+
+  private void checked(Message state, HoldfastException error) {
+    if (error == null) {
+      keeper.watches.read(call.name, state);
+    } else if (error.isRetryable()) {
+      String message = "The watch of " + Json.write(call.name) + " may be out of date: ";
+      end(new UnavailableException(message + error.getMessage(), error));
+    } else {
+      end(error);
     }
   }
 

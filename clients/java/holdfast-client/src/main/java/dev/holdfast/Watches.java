@@ -35,6 +35,9 @@ final class Watches {
     }
   }
 
+  private static final List<String> VOLATILE_FIELDS =
+      List.of("id", "status", "event", "revision", "ageMs", "expiresInMs");
+
   private final Connection connection;
   private final Map<String, Subscription> byName = new HashMap<>();
   private boolean isRestartDue;
@@ -55,7 +58,18 @@ final class Watches {
             watch.needsCall = false;
           }
         };
+    watch.restartCheck();
     connection.submit(watch.call);
+  }
+
+  /** Takes a state that a watch of the name has read. */
+  void read(String name, Message state) {
+    Subscription named = byName.get(name);
+    // The first event of a watch request may still be due.
+    boolean wasRequested = named.isStateRequested;
+    named.isStateRequested = true;
+    changed(named, state);
+    named.isStateRequested = wasRequested;
   }
 
   void remove(Watch watch) {
@@ -121,6 +135,7 @@ final class Watches {
   }
 
   private void changed(Subscription named, Message state) {
+    named.all.forEach(Watch::restartCheck);
     Message last = named.state;
     // After a reconnect the state arrives again, perhaps from a server that is slightly behind.
     boolean isBehind = last != null && state.number("revision") < last.number("revision");
@@ -138,7 +153,8 @@ final class Watches {
   /** Leaves out what differs between two reads of an unchanged lock. */
   private static Map<String, Object> contentOf(Message state) {
     Map<String, Object> content = new HashMap<>(state.fields());
-    List.of("revision", "ageMs", "expiresInMs", "delayEndsInMs").forEach(content::remove);
+    VOLATILE_FIELDS.forEach(content::remove);
+    content.replace("delayEndsInMs", true);
     content.put("holders", state.list("holders").stream().map(Watches::contentOf).toList());
     return content;
   }

@@ -120,6 +120,19 @@ class CrowdsTest extends Scripted {
   }
 
   @Test
+  void aForcedReleaseEndsOnlyItsOwnLockOfASession() throws Exception {
+    var session = session();
+    var other = granted(HOUR_MS, session.lock("a")::acquire);
+    var forced = call(session.lock("b")::acquire);
+    var request = server.next("acquire");
+    request.grant(HOUR_MS);
+    request.send(request.lossEvent());
+    assertEquals("forced", forced.result().lost().get().reason());
+    assertNothingElseIsSent();
+    other.assertHeld();
+  }
+
+  @Test
   void closingReleasesASessionsLockAloneOnlyToAvoidItsDelay() throws Exception {
     var session = session();
     var delayed = granted(HOUR_MS, session.lock("a").lockDelay(Duration.ofMinutes(1))::acquire);

@@ -8,8 +8,11 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.holdfast.ScriptedServer.Request;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 class GroupsTest extends Scripted {
   private final LockRequest<LockGroup> abc = client.lockAll(List.of("c", "a", "b"));
@@ -54,12 +57,27 @@ class GroupsTest extends Scripted {
     assertEquals("lock_held", caller.error().code());
   }
 
-  @Test
-  void aRateLimitCostsNoLock() throws Exception {
-    var caller = call(abc::acquire);
-    grantAllButB().reject(429, "rate_limited");
-    next("acquire", "b").reject(429, "rate_limited");
-    next("acquire", "b").grant(HOUR_MS);
+  @ParameterizedTest
+  @CsvSource({"429,rate_limited,0", "429,rate_limited,1", "503,overloaded,0", "503,overloaded,1"})
+  void aThrottledGroupRetriesOneAcquireAtATime(int status, String code, int waitHours)
+      throws Exception {
+    var group = client.lockAll(List.of("a", "b", "c", "d", "e", "f", "g"));
+    var caller = call(group.waitUpTo(Duration.ofHours(waitHours))::acquire);
+    // Capital letters are rejected.
+    for (String batch : List.of("a", "bCDEFG", "C", "c", "de", "fg")) {
+      List<Request> requests = new ArrayList<>();
+      for (int i = 0; i < batch.length(); i++) {
+        requests.add(next("acquire", Character.toString(Character.toLowerCase(batch.charAt(i)))));
+      }
+      assertNothingElseIsSent();
+      for (Request request : requests) {
+        if (batch.contains(request.message().string("name"))) {
+          request.grant(HOUR_MS);
+        } else {
+          request.reject(status, code);
+        }
+      }
+    }
     caller.result().assertHeld();
   }
 

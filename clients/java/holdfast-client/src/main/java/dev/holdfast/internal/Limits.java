@@ -168,6 +168,12 @@ public final class Limits {
   /** How often a closing client checks whether it can go on. */
   public static final long CLOSE_POLL_MS = 2;
 
+  /** After a renewal has succeeded slowly, no call is overdue before this multiple of its time. */
+  public static final long SLOW_FACTOR = 2;
+
+  /** A watch with a timeout reads its lock after a third of the timeout without a state. */
+  public static final long WATCH_CHECK_DIVISOR = 3;
+
   /** An outage is logged after this time, or after the timeout if that is shorter. */
   public static final long OUTAGE_WARNING_MS = 10_000;
 
