@@ -9,7 +9,7 @@ import { startSharedRig } from '../../rig/shared-rig.ts';
 
 /** The part of a TCP stream that fits into one Ethernet frame. */
 const SEGMENT_BYTES = 1_448;
-/** Limit for request line and headers together, as in docs/operating/proxies.md. */
+/** Limit for request line and headers together, as in docs/reference/api.md. */
 const HEADER_BYTES_MAX = 4_096;
 
 const rig = await startSharedRig();
