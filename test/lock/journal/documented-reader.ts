@@ -1,224 +1,282 @@
 /**
- * A simple reader of entries and checkpoints, written only from docs/internals/journal.md. If
- * it can read what Holdfast writes, other programs can too.
+ * A simple reader of entries and checkpoints, written only from docs/internals/journal.md. If it can read what
+ * Holdfast writes, other programs can too. It shares no code with the codec, so the simulation's audit, which
+ * uses it, does not repeat the codec's mistakes.
  */
+import { Buffer } from 'node:buffer';
 
-interface ClaimRead {
-  /** The fencing token, or the number of the waiter. */
+interface Numbered {
+  readonly slot: number;
   readonly number: number;
-  readonly hash: string;
-  readonly ttlMs: number;
-  readonly key: string;
-  readonly token: Buffer;
+  readonly hash: number;
+  /** Number of the claim, waiter or stub that the effect creates or changes. */
+  readonly of: number;
+}
+
+/** A claim or a waiter. */
+export interface JournalRow {
+  readonly hash: number;
+  readonly name: string;
+  /** In hex. */
+  readonly token: string;
   readonly owner: string;
   readonly metadata: string;
   readonly principal: string;
+  readonly ttlMs: number;
   readonly mode: number;
   readonly limit: number;
   readonly permits: number;
   readonly lockDelayMs: number;
   readonly keyed: boolean;
-  /** Numbers of the stubs, 0 = none. */
+  /** Numbers of the stubs that the row is bound to, 0 = none. */
   readonly stub: number;
   readonly batch: number;
 }
 
-interface StubRead {
-  readonly number: number;
-  readonly hash: string;
-  readonly ttlMs: number;
-  readonly key: Buffer;
-  readonly owner: string;
-  readonly principal: string;
-}
+/** A session, or a stub of a session or batch. Its name is in latin1. */
+export type JournalStub = Pick<JournalRow, 'hash' | 'name' | 'owner' | 'principal' | 'ttlMs'>;
 
-export type EffectRead = { readonly slot: number; readonly number: number } & (
-  | { readonly kind: 1 | 4; readonly claim: ClaimRead }
-  | { readonly kind: 8; readonly stub: StubRead }
-  | ({ readonly of: number; readonly hash: string } & (
-      | { readonly kind: 2; readonly ttlMs: number; readonly metadata: string }
-      | { readonly kind: 3 | 5 | 6 | 9 | 10 | 12; readonly reason: number }
-      | { readonly kind: 7; readonly one: boolean; readonly reason: string; readonly principal: string }
-      | { readonly kind: 11; readonly sessionSlot: number; readonly active: boolean }
-    ))
-);
+export type JournalEffect = Numbered &
+  (
+    | (JournalRow & { readonly kind: 'granted' | 'queued' })
+    | { readonly kind: 'renewed'; readonly ttlMs: number; readonly metadata: string }
+    | { readonly kind: 'ended'; readonly reason: number }
+    | { readonly kind: 'withdrawn'; readonly reason: number }
+    | { readonly kind: 'closed'; readonly reason: number }
+    | { readonly kind: 'promoted' }
+    | { readonly kind: 'confirmed' }
+    | { readonly kind: 'downgraded' }
+    | {
+        readonly kind: 'cleared';
+        readonly onlyOne: boolean;
+        readonly reason: string;
+        readonly principal: string;
+      }
+    | (JournalStub & { readonly kind: 'opened' })
+    | { readonly kind: 'joined'; readonly to: number; readonly active: boolean }
+  );
 
-export type RecordRead =
-  | { readonly kind: 1 | 5 | 7; readonly claim: ClaimRead }
-  | { readonly kind: 6; readonly stub: StubRead }
-  | { readonly kind: 4; readonly leftMs: number }
-  | { readonly kind: 8; readonly sessionSlot: number; readonly active: boolean }
-  | { readonly kind: 2 | 9; readonly ageMs: number; readonly fingerprint: string };
+export type CheckpointRecord =
+  | (JournalRow & { readonly kind: 'claim' | 'waiter' | 'delay'; readonly number: number })
+  | (JournalStub & { readonly kind: 'stub'; readonly number: number })
+  | { readonly kind: 'left'; readonly leftMs: number }
+  | { readonly kind: 'joined'; readonly to: number; readonly active: boolean }
+  | { readonly kind: 'ended' | 'keyed'; readonly ageMs: number; readonly fingerprint: string };
 
-export interface CheckpointRead {
+interface Checkpoint {
   slot: number;
   counter: number;
-  records: RecordRead[];
+  records: CheckpointRecord[];
 }
 
-class Bytes {
-  private readonly buffer: Buffer;
-  private at = 0;
+const VERSION = 1;
+const KINDS = [
+  '',
+  'granted',
+  'renewed',
+  'ended',
+  'queued',
+  'promoted',
+  'withdrawn',
+  'cleared',
+  'opened',
+  'closed',
+  'confirmed',
+  'joined',
+  'downgraded',
+] as const;
+const RECORDS = ['', 'claim', 'ended', 'sum', 'left', 'waiter', 'stub', 'delay', 'joined', 'keyed'] as const;
+const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
 
-  constructor(buffer: Buffer) {
-    this.buffer = buffer;
-  }
-
-  get left(): number {
-    return this.buffer.length - this.at;
-  }
-  u8(): number {
-    return this.buffer[this.at++];
-  }
-  u32(): string {
-    this.at += 4;
-    return this.buffer
-      .readUInt32LE(this.at - 4)
-      .toString(16)
-      .padStart(8, '0');
-  }
-  varint(): number {
-    let value = 0n;
-    for (let shift = 0n; ; shift += 7n) {
-      const byte = this.u8();
-      value |= BigInt(byte & 0x7f) << shift;
-      if (byte < 0x80) return Number(value);
-    }
-  }
-  take(length: number): Buffer {
-    this.at += length;
-    return this.buffer.subarray(this.at - length, this.at);
-  }
-}
-
-function readClaim(bytes: Bytes, flags: number, number: number): ClaimRead {
-  const more = flags & 0x80 ? bytes.u8() : 0;
-  const hash = bytes.u32();
-  const ttlMs = bytes.varint();
-  const keyLength = bytes.varint();
-  const tokenLength = flags & 0x10 ? 16 : bytes.u8();
-  const ownerLength = flags & 0x20 ? bytes.varint() : 0;
-  const metadataLength = flags & 0x40 ? bytes.varint() : 0;
-  const limit = (more & 3) === 2 ? bytes.varint() : 0;
-  const permits = more & 0x80 ? bytes.varint() : 1;
-  const lockDelayMs = more & 8 ? bytes.varint() : 0;
-  const principalLength = more & 0x10 ? bytes.varint() : 0;
-  const stub = more & 0x20 ? number - bytes.varint() : 0;
-  const batch = more & 0x40 ? number - bytes.varint() : 0;
-  const key = bytes.take(keyLength).toString();
-  const token = bytes.take(tokenLength);
-  const owner = bytes.take(ownerLength).toString();
-  const metadata = bytes.take(metadataLength).toString();
-  const principal = bytes.take(principalLength).toString();
-  const numbers = {
-    number,
-    hash,
-    ttlMs,
-    mode: more & 3,
-    limit,
-    permits,
-    lockDelayMs,
-    keyed: (more & 4) !== 0,
-  };
-  return { ...numbers, stub, batch, key, token, owner, metadata, principal };
-}
-
-function readStub(bytes: Bytes, flags: number, number: number): StubRead {
-  const hash = bytes.u32();
-  const ttlMs = bytes.varint();
-  const keyLength = bytes.varint();
-  const ownerLength = flags & 0x20 ? bytes.varint() : 0;
-  const principalLength = flags & 0x40 ? bytes.varint() : 0;
-  const key = bytes.take(keyLength);
-  const owner = bytes.take(ownerLength).toString();
-  return { number, hash, ttlMs, key, owner, principal: bytes.take(principalLength).toString() };
-}
-
-export function readEntry(entry: Buffer): EffectRead[] {
-  const bytes = new Bytes(entry);
-  if (bytes.u8() !== 1) throw new Error('version');
-  const effects: EffectRead[] = [];
-  while (bytes.left > 0) effects.push(readEffect(bytes));
+/** @throws Error if the bytes are not a valid entry */
+export function readJournalEntry(entry: Uint8Array): JournalEffect[] {
+  const reader = new Reader(Buffer.from(entry));
+  const version = reader.u8();
+  if (version !== VERSION) throw new Error(`entry of version ${version}`);
+  const effects: JournalEffect[] = [];
+  while (!reader.isOver) effects.push(reader.effect());
   return effects;
 }
 
-function readEffect(bytes: Bytes): EffectRead {
-  const head = bytes.u8();
-  const slot = bytes.varint();
-  const number = bytes.varint();
-  const kind = head & 0x0f;
-  if (kind === 1 || kind === 4) return { slot, number, kind, claim: readClaim(bytes, head & 0xf0, number) };
-  if (kind === 8) return { slot, number, kind, stub: readStub(bytes, head & 0xf0, number) };
-  const hash = bytes.u32();
-  const meant = { slot, number, hash, of: number - bytes.varint() };
-  switch (kind) {
-    case 2: {
-      const ttlMs = bytes.varint();
-      return { ...meant, kind, ttlMs, metadata: head & 0x40 ? bytes.take(bytes.varint()).toString() : '' };
-    }
-    case 7: {
-      const reasonLength = head & 0x20 ? bytes.varint() : 0;
-      const principalLength = head & 0x40 ? bytes.varint() : 0;
-      const reason = bytes.take(reasonLength).toString();
-      const principal = bytes.take(principalLength).toString();
-      return { ...meant, kind, one: (head & 0x10) !== 0, reason, principal };
-    }
-    case 11:
-      return { ...meant, kind, sessionSlot: bytes.varint(), active: (head & 0x10) !== 0 };
-    case 3:
-    case 5:
-    case 6:
-    case 9:
-    case 10:
-    case 12:
-      return { ...meant, kind, reason: head & 0xf0 };
-    default:
-      throw new Error(`kind ${kind}`);
-  }
-}
-
-export function readCheckpoint(chunks: readonly Buffer[]): CheckpointRead {
-  const read: CheckpointRead = { slot: 0, counter: 0, records: [] };
-  for (const chunk of chunks) {
-    const bytes = new Bytes(chunk.subarray(0, -4));
-    const [version, flags] = [bytes.u8(), bytes.u8()];
-    if (version !== 1 || flags !== (chunk === chunks[chunks.length - 1] ? 1 : 0)) throw new Error('chunk');
+/** @throws Error if the chunks are not a valid checkpoint */
+export function readCheckpoint(chunks: readonly Buffer[]): Checkpoint {
+  const read: Checkpoint = { slot: 0, counter: 0, records: [] };
+  for (const [index, chunk] of chunks.entries()) {
+    const reader = new Reader(chunk.subarray(0, -4));
+    const [version, flags] = [reader.u8(), reader.u8()];
+    if (version !== VERSION || flags !== Number(index === chunks.length - 1)) throw new Error('chunk');
     if (crc32(chunk.subarray(0, -4)) !== chunk.readUInt32LE(chunk.length - 4)) throw new Error('crc');
-    read.slot = bytes.varint();
-    read.counter = bytes.varint();
-    if (bytes.varint() !== chunks.indexOf(chunk)) throw new Error('index');
-    while (bytes.left > 0) readRecord(bytes, read.records);
+    read.slot = reader.varint();
+    read.counter = reader.varint();
+    if (reader.varint() !== index) throw new Error('index');
+    while (!reader.isOver) {
+      const record = reader.record(read.records);
+      if (record !== undefined) read.records.push(record);
+    }
   }
   return read;
 }
 
-function readRecord(bytes: Bytes, records: RecordRead[]): void {
-  const head = bytes.u8();
-  const kind = head & 0x0f;
-  const before = records.at(-1)?.kind ?? 0;
-  if (kind === 1 || kind === 5 || kind === 7) {
-    records.push({ kind, claim: readClaim(bytes, head & 0xf0, bytes.varint()) });
-  } else if (kind === 6) {
-    records.push({ kind, stub: readStub(bytes, head & 0xf0, bytes.varint()) });
-  } else if (head === 4) {
-    if (![1, 6, 7].includes(before)) throw new Error('a time of nothing');
-    records.push({ kind: 4, leftMs: bytes.varint() });
-  } else if (kind === 8) {
-    records.push({ kind, sessionSlot: bytes.varint(), active: (head & 0x10) !== 0 });
-  } else if (head === 2 || head === 9) {
-    const ageMs = bytes.varint();
-    const low = bytes.u32();
-    records.push({ kind: head, ageMs, fingerprint: bytes.u32() + low });
-  } else {
-    const counts = [1, 2].map((of) => records.filter((record) => record.kind === of).length);
-    if (head !== 3 || bytes.varint() !== counts[0] || bytes.varint() !== counts[1]) throw new Error('sum');
+class Reader {
+  private readonly bytes: Buffer;
+  private at = 0;
+
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
+  }
+
+  get isOver(): boolean {
+    return this.at >= this.bytes.length;
+  }
+
+  u8(): number {
+    return this.bytes.readUInt8(this.at++);
+  }
+
+  effect(): JournalEffect {
+    const head = this.u8();
+    const kind = KINDS[head & 0x0f];
+    const slot = this.varint();
+    const number = this.varint();
+    switch (kind) {
+      case 'granted':
+      case 'queued':
+        return { kind, slot, number, of: number, ...this.row(head, number) };
+      case 'opened':
+        return { kind, slot, number, of: number, ...this.stub(head) };
+      case '':
+      case undefined:
+        throw new Error(`an effect of kind ${head & 0x0f}`);
+    }
+    const hash = this.hash();
+    const meant = { slot, number, hash, of: number - this.varint() };
+    switch (kind) {
+      case 'renewed': {
+        const ttlMs = this.varint();
+        return { kind, ...meant, ttlMs, metadata: head & FLAG[2] ? this.take(this.varint()).toString() : '' };
+      }
+      case 'ended':
+      case 'withdrawn':
+      case 'closed':
+        return { kind, ...meant, reason: head >>> 4 };
+      case 'cleared': {
+        const reasonLength = head & FLAG[1] ? this.varint() : 0;
+        const principalLength = head & FLAG[2] ? this.varint() : 0;
+        const [reason, principal] = [reasonLength, principalLength].map((length) =>
+          this.take(length).toString(),
+        );
+        return { kind, ...meant, onlyOne: (head & FLAG[0]) !== 0, reason, principal };
+      }
+      case 'joined':
+        return { kind, ...meant, to: this.varint(), active: (head & FLAG[0]) !== 0 };
+      default:
+        return { kind, ...meant };
+    }
+  }
+
+  /** Returns undefined for the sum, after comparing it with the `earlier` records. */
+  record(earlier: readonly CheckpointRecord[]): CheckpointRecord | undefined {
+    const head = this.u8();
+    const kind = RECORDS[head & 0x0f];
+    if (kind === 'claim' || kind === 'waiter' || kind === 'delay') {
+      const number = this.varint();
+      return { kind, number, ...this.row(head, number) };
+    }
+    if (kind === 'stub') return { kind, number: this.varint(), ...this.stub(head) };
+    if (kind === 'joined') return { kind, to: this.varint(), active: (head & FLAG[0]) !== 0 };
+    if (!kind || head > 0x0f) throw new Error(`a record with the head ${head}`);
+    if (kind === 'left') {
+      if (!['claim', 'stub', 'delay'].includes(earlier.at(-1)?.kind ?? ''))
+        throw new Error('a time of nothing');
+      return { kind, leftMs: this.varint() };
+    }
+    if (kind !== 'sum')
+      return {
+        kind,
+        ageMs: this.varint(),
+        fingerprint: this.take(8).readBigUInt64LE().toString(16).padStart(16, '0'),
+      };
+    for (const counted of ['claim', 'ended'])
+      if (this.varint() !== earlier.filter((one) => one.kind === counted).length) throw new Error('sum');
+    return undefined;
+  }
+
+  private row(head: number, number: number): JournalRow {
+    const more = head & FLAG[3] ? this.u8() : 0;
+    const hash = this.hash();
+    const ttlMs = this.varint();
+    const keyLength = this.varint();
+    const tokenLength = head & FLAG[0] ? 16 : this.u8();
+    const ownerLength = head & FLAG[1] ? this.varint() : 0;
+    const metadataLength = head & FLAG[2] ? this.varint() : 0;
+    const mode = more & 3;
+    const limit = mode === 2 ? this.varint() : 0;
+    const permits = more & 0x80 ? this.varint() : 1;
+    const lockDelayMs = more & 0x08 ? this.varint() : 0;
+    const principalLength = more & 0x10 ? this.varint() : 0;
+    const stub = more & 0x20 ? number - this.varint() : 0;
+    const batch = more & 0x40 ? number - this.varint() : 0;
+    const name = this.take(keyLength).toString();
+    const token = this.take(tokenLength).toString('hex');
+    const owner = this.take(ownerLength).toString();
+    const metadata = this.take(metadataLength).toString();
+    const principal = this.take(principalLength).toString();
+    const keyed = (more & 0x04) !== 0;
+    return {
+      hash,
+      name,
+      token,
+      owner,
+      metadata,
+      principal,
+      ttlMs,
+      mode,
+      limit,
+      permits,
+      lockDelayMs,
+      keyed,
+      stub,
+      batch,
+    };
+  }
+
+  private stub(head: number): JournalStub {
+    const hash = this.hash();
+    const ttlMs = this.varint();
+    const keyLength = this.varint();
+    const ownerLength = head & FLAG[1] ? this.varint() : 0;
+    const principalLength = head & FLAG[2] ? this.varint() : 0;
+    const name = this.take(keyLength).toString('latin1');
+    const owner = this.take(ownerLength).toString();
+    return { hash, name, ttlMs, owner, principal: this.take(principalLength).toString() };
+  }
+
+  private hash(): number {
+    return this.take(4).readUInt32LE();
+  }
+
+  varint(): number {
+    let value = 0;
+    for (let scale = 1; ; scale *= 128) {
+      const byte = this.u8();
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) return value;
+    }
+  }
+
+  private take(length: number): Buffer {
+    const end = this.at + length;
+    if (end > this.bytes.length) throw new RangeError(`the entry ends at ${this.bytes.length}, not ${end}`);
+    const taken = this.bytes.subarray(this.at, end);
+    this.at = end;
+    return taken;
   }
 }
 
 /** Uses integers without a size limit, and cuts them to 32 bits where docs/internals/journal.md says so. */
-export function fingerprint(hashHex: string, token: Buffer): string {
+export function fingerprint(nameHash: number, token: Buffer): string {
   const word = (value: bigint) => value & 0xffff_ffffn;
-  const hash = BigInt(`0x${hashHex}`);
+  const hash = BigInt(nameHash);
   const length = BigInt(token.length);
   let a = word((hash ^ length) * 0x9e3779b1n);
   let b = word(word(hash + length) * 0x85ebca77n);

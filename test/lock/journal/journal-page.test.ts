@@ -15,29 +15,23 @@ import {
 } from '../../../src/storage/slots/records.ts';
 import { classOf, keptMsMax } from '../../../src/storage/slots/longest-ttl.ts';
 import {
-  type EffectRead,
+  type CheckpointRecord,
   fingerprint,
+  type JournalEffect,
+  type JournalRow,
+  type JournalStub,
   readCheckpoint,
-  readEntry,
-  type RecordRead,
+  readJournalEntry,
 } from './documented-reader.ts';
 import { history, richHistory, runStep } from '../reference/histories.ts';
 import { SLOT, SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
 
-const REASONS: Readonly<Record<number, readonly string[]>> = {
-  3: ['', 'released', 'expired', 'forced', 'session_ended'],
-  6: ['', 'released', 'cancelled', 'wait_timeout', 'lost'],
-  9: ['', 'released', 'expired'],
+const REASONS = {
+  ended: ['', 'released', 'expired', 'forced', 'session_ended'],
+  withdrawn: ['', 'released', 'cancelled', 'wait_timeout', 'lost'],
+  closed: ['', 'released', 'expired'],
 };
-const NAMES = {
-  3: 'ended',
-  5: 'promoted',
-  6: 'withdrawn',
-  9: 'closed',
-  10: 'confirmed',
-  12: 'downgraded',
-} as const;
 const page = readFileSync(new URL('../../../docs/internals/journal.md', import.meta.url), 'utf8');
 const vectors = readFileSync(new URL('vectors.txt', import.meta.url), 'utf8');
 
@@ -56,55 +50,47 @@ function examples(): Buffer[] {
   });
 }
 
+const hex = (hash: number): string => hash.toString(16).padStart(8, '0');
+
 /** The effect in the form that dump.ts gives. */
-function inWords(effect: EffectRead): unknown {
+function inWords(effect: JournalEffect): unknown {
   const { slot, number, kind } = effect;
-  const where = { slot, number };
+  const where = { slot, number, effect: kind };
+  const meant = { ...where, fencingToken: effect.of, hash: hex(effect.hash) };
   switch (kind) {
-    case 1:
-      return { ...where, effect: 'granted', fencingToken: number, ...claimInWords(effect.claim) };
-    case 4:
-      return { ...where, effect: 'queued', ...claimInWords(effect.claim) };
-    case 8:
-      return { ...where, effect: 'opened', ...stubInWords(effect.stub) };
-  }
-  const meant = { ...where, fencingToken: effect.of, hash: effect.hash };
-  switch (kind) {
-    case 2: {
-      const { ttlMs, metadata } = effect;
-      return { ...meant, effect: 'renewed', ttlMs, ...(metadata && { metadata }) };
+    case 'granted':
+      return { ...meant, ...claimInWords(effect) };
+    case 'queued':
+      return { ...where, ...claimInWords(effect) };
+    case 'opened':
+      return { ...where, ...stubInWords(effect) };
+    case 'renewed':
+      return { ...meant, ttlMs: effect.ttlMs, ...(effect.metadata && { metadata: effect.metadata }) };
+    case 'cleared': {
+      const { onlyOne, reason, principal } = effect;
+      return { ...meant, all: !onlyOne, ...(reason && { reason }), ...(principal && { principal }) };
     }
-    case 7: {
-      const { one, reason, principal } = effect;
-      return {
-        ...meant,
-        effect: 'cleared',
-        all: !one,
-        ...(reason && { reason }),
-        ...(principal && { principal }),
-      };
-    }
-    case 11:
-      return { ...meant, effect: 'joined', ...joinedInWords(effect) };
-    case 5:
-    case 10:
-    case 12:
-      return { ...meant, effect: NAMES[kind] };
+    case 'joined':
+      return { ...meant, ...joinedInWords(effect) };
+    case 'ended':
+    case 'withdrawn':
+    case 'closed':
+      return { ...meant, reason: REASONS[kind][effect.reason] };
     default:
-      return { ...meant, effect: NAMES[kind], reason: REASONS[kind][effect.reason >> 4] };
+      return meant;
   }
 }
 
-function claimInWords(claim: Extract<EffectRead, { kind: 1 | 4 }>['claim']): object {
-  const { hash, ttlMs, key, token, owner, metadata, principal, limit, lockDelayMs, keyed } = claim;
-  const [name, namespace] = key.split('\0').reverse();
+function claimInWords(claim: JournalRow): object {
+  const { hash, ttlMs, token, owner, metadata, principal, limit, lockDelayMs, keyed } = claim;
+  const [name, namespace] = claim.name.split('\0').reverse();
   const mode = ['', 'shared', 'semaphore'][claim.mode];
   return {
     name,
     ...(namespace && { namespace }),
-    hash,
+    hash: hex(hash),
     ttlMs,
-    tokenFingerprint: fingerprint(hash, token),
+    tokenFingerprint: fingerprint(hash, Buffer.from(token, 'hex')),
     ...(mode && { mode }),
     ...(limit && { limit }),
     ...(claim.permits > 1 && { permits: claim.permits }),
@@ -118,50 +104,42 @@ function claimInWords(claim: Extract<EffectRead, { kind: 1 | 4 }>['claim']): obj
   };
 }
 
-function stubInWords({
-  key,
-  hash,
-  ttlMs,
-  owner,
-  principal,
-}: Extract<EffectRead, { kind: 8 }>['stub']): object {
+function stubInWords({ name, hash, ttlMs, owner, principal }: JournalStub): object {
+  const key = Buffer.from(name, 'latin1');
   const markAt = key[0] < 4 ? 0 : key.indexOf(0) + 1;
   const namespace = key.subarray(0, Math.max(0, markAt - 1)).toString();
   return {
     ...(namespace && { namespace }),
     of: ['', 'session', 'session stub', 'batch'][key[markAt]],
-    idFingerprint: fingerprint('0', key.subarray(markAt + 1)),
-    hash,
+    idFingerprint: fingerprint(0, key.subarray(markAt + 1)),
+    hash: hex(hash),
     ttlMs,
     ...(owner && { owner }),
     ...(principal && { principal }),
   };
 }
 
-function joinedInWords({ sessionSlot, active }: { sessionSlot: number; active: boolean }): object {
-  return { sessionSlot, state: active ? 'active' : 'pending' };
+function joinedInWords({ to, active }: { to: number; active: boolean }): object {
+  return { sessionSlot: to, state: active ? 'active' : 'pending' };
 }
 
 /** The record in the form that dump.ts gives. */
-function recordInWords(record: RecordRead): object {
-  switch (record.kind) {
-    case 1:
-    case 7: {
-      const { claim, kind } = record;
-      return { record: kind === 1 ? 'claim' : 'delay', fencingToken: claim.number, ...claimInWords(claim) };
-    }
-    case 5:
-      return { record: 'waiter', number: record.claim.number, ...claimInWords(record.claim) };
-    case 6:
-      return { record: 'stub', number: record.stub.number, ...stubInWords(record.stub) };
-    case 4:
-      return { record: 'left', leftMs: record.leftMs };
-    case 8:
-      return { record: 'joined', ...joinedInWords(record) };
-    default: {
-      const { kind, ageMs, fingerprint: tokenFingerprint } = record;
-      return { record: kind === 2 ? 'ended' : 'keyed', ageMs, tokenFingerprint };
-    }
+function recordInWords(record: CheckpointRecord): object {
+  const { kind } = record;
+  switch (kind) {
+    case 'claim':
+    case 'delay':
+      return { record: kind, fencingToken: record.number, ...claimInWords(record) };
+    case 'waiter':
+      return { record: kind, number: record.number, ...claimInWords(record) };
+    case 'stub':
+      return { record: kind, number: record.number, ...stubInWords(record) };
+    case 'left':
+      return { record: kind, leftMs: record.leftMs };
+    case 'joined':
+      return { record: kind, ...joinedInWords(record) };
+    default:
+      return { record: kind, ageMs: record.ageMs, tokenFingerprint: record.fingerprint };
   }
 }
 
@@ -204,7 +182,7 @@ describe('docs/internals/journal.md', () => {
       { record: 'ended', ageMs: 0 },
     ]);
     const [, high, low] = /→ high ([0-9a-f]{8}), low ([0-9a-f]{8})/.exec(page)!;
-    expect(fingerprint('12345678', Buffer.from('0123456789abcdef'))).toBe(high + low);
+    expect(fingerprint(0x12345678, Buffer.from('0123456789abcdef'))).toBe(high + low);
   });
 
   it('has examples that match what Holdfast writes', () => {
@@ -239,13 +217,13 @@ describe('docs/internals/journal.md', () => {
         for (const step of steps) runStep(rig, step);
         rig.seal();
         for (const entry of rig.entries) {
-          expect(describeEntry(entry)).toEqual(readEntry(Buffer.from(entry)).map(inWords));
+          expect(describeEntry(entry)).toEqual(readJournalEntry(entry).map(inWords));
         }
         const chunks = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN, handedOver ? rig.now : undefined);
         const read = readCheckpoint(chunks.map((chunk) => Buffer.from(chunk)));
         expect(read).toMatchObject({ slot: SLOT, counter: rig.slot.counter });
         expect(describeCheckpoint(chunks).slice(1)).toEqual(read.records.map(recordInWords));
-        const locks = read.records.flatMap((record) => ('claim' in record ? [record.claim.number] : []));
+        const locks = read.records.flatMap((record) => ('token' in record ? [record.number] : []));
         const wanted = rowsOf(rig.slot).filter(({ kind }) => ['claim', 'waiter', 'delay'].includes(kind));
         expect(locks.sort((a, b) => a - b)).toEqual(wanted.map(({ fencingToken }) => fencingToken));
       }),

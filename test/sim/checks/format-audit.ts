@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { decodeTermRecord } from '../../../src/storage/slots/records.ts';
 import type { Violation } from './history.ts';
-import { readJournalEntry } from './journal-reader.ts';
+import { readJournalEntry } from '../../lock/journal/documented-reader.ts';
 import type { AuditedStore } from './store-audit.ts';
 
 /** The time until all workers know of a new term, if the store responds and no thread is paused. */

@@ -4,7 +4,7 @@
  */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Rule } from './history.ts';
-import type { JournalEffect, JournalRow } from './journal-reader.ts';
+import type { JournalEffect, JournalRow } from '../../lock/journal/documented-reader.ts';
 import { JournalState } from './journal-state.ts';
 
 const MODES = { exclusive: 0, shared: 1, semaphore: 2 } as const;

@@ -9,7 +9,7 @@
  *   durability an effect refers to something that exists
  */
 import type { Rule } from './history.ts';
-import type { JournalEffect, JournalRow } from './journal-reader.ts';
+import type { JournalEffect, JournalRow } from '../../lock/journal/documented-reader.ts';
 
 export interface Grant {
   readonly name: string;

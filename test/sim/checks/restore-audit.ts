@@ -3,7 +3,7 @@
  * the journals remains: the effects of a slot have rising numbers, so no fencing token is used again.
  */
 import type { Violation } from './history.ts';
-import { readJournalEntry } from './journal-reader.ts';
+import { readJournalEntry } from '../../lock/journal/documented-reader.ts';
 import { type AuditedStore, writesOf } from './store-audit.ts';
 
 export function checkNumbersRise(stores: readonly AuditedStore[]): Violation[] {

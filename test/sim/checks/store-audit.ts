@@ -34,7 +34,7 @@ import {
   SIDE_PREFIX,
   type Violation,
 } from './history.ts';
-import { readJournalEntry, type JournalEffect } from './journal-reader.ts';
+import { readJournalEntry, type JournalEffect } from '../../lock/journal/documented-reader.ts';
 import { type Grant, JournalState } from './journal-state.ts';
 import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
 import { readTrail } from '../../../src/lock/journal/trail.ts';
@@ -309,7 +309,7 @@ class StoreAudit {
 
   private withPlainName(effect: JournalEffect, applied: Applied): JournalEffect {
     const { callers } = this;
-    if (callers === undefined || !('principal' in effect)) return effect;
+    if (callers === undefined || !('owner' in effect)) return effect;
     const { owner, principal } = effect;
     const name = effect.kind === 'opened' ? effect.name : callers.nameOfKey(effect.name);
     // An owner begins with the name of its client. Stubs have none.
