@@ -46,7 +46,7 @@ import {
   sinceOf,
   TAGS,
 } from './entries.ts';
-import { Part, type Reader } from './part.ts';
+import { CallBatcher, type Reader } from './call-batcher.ts';
 import { RecentStates } from './recent-states.ts';
 import { type RedisLink, remedyFor } from './redis-link.ts';
 
@@ -92,7 +92,7 @@ export class RedisReadCache implements Reader {
   /** Reads that were sent to the owner because Redis could not be used. */
   unavailable = 0;
   private readonly dependencies: ReadCacheDependencies;
-  private readonly parts: readonly Part[];
+  private readonly batchers: readonly CallBatcher[];
   private readonly prefixes: readonly string[];
   private readonly times: CacheTimes;
   private readonly recent: RecentStates;
@@ -103,9 +103,9 @@ export class RedisReadCache implements Reader {
   private lastId = 0;
   private readonly out = new ResponseBytes();
   private readonly groups = new ResponseGroups();
-  /** The key and the part of the lock whose changed state is reported next. */
+  /** The key and the batcher of the lock whose changed state is reported next. */
   private changedKey: string | undefined;
-  private changedPart: Part | undefined;
+  private changedBatcher: CallBatcher | undefined;
   private timer: { cancel(): void } | undefined;
 
   constructor(dependencies: ReadCacheDependencies) {
@@ -130,24 +130,24 @@ export class RedisReadCache implements Reader {
         log.error({}, `${message}; ${remedy}`);
       } else if (hasChanged) log.warn({}, message);
     };
-    this.parts = this.prefixes
+    this.batchers = this.prefixes
       .slice(0, link.isCluster ? TAGS : 1)
-      .map((prefix) => new Part(link, clock, times.cacheCallMsMax, prefix, this, onChange));
+      .map((prefix) => new CallBatcher(link, clock, times.cacheCallMsMax, prefix, this, onChange));
     this.probeLater();
   }
 
   /** Whether every Redis server is available. */
   get isUp(): boolean {
-    return this.parts.every((part) => part.isUp);
+    return this.batchers.every((batcher) => batcher.isUp);
   }
 
   /** Calls to Redis that failed or took too long. */
   get failedReads(): number {
-    return this.parts.reduce((sum, part) => sum + part.failedReads, 0);
+    return this.batchers.reduce((sum, batcher) => sum + batcher.failedReads, 0);
   }
 
   get failedWrites(): number {
-    return this.parts.reduce((sum, part) => sum + part.failedWrites, 0);
+    return this.batchers.reduce((sum, batcher) => sum + batcher.failedWrites, 0);
   }
 
   /** The checker's results, or undefined if responses are not checked. */
@@ -159,7 +159,7 @@ export class RedisReadCache implements Reader {
 
   take(op: Op): boolean {
     const key = this.keyOfOp(op);
-    if (this.respondFromRecent(key, op) || this.partOf(op.hash).read(key, op)) return true;
+    if (this.respondFromRecent(key, op) || this.batcherOf(op.hash).read(key, op)) return true;
     this.unavailable++;
     op.set(KindFlag.cached, false);
     return false;
@@ -325,11 +325,11 @@ export class RedisReadCache implements Reader {
     if (response.sections === Section.detail) {
       const { id, detailAt, detailLength } = response;
       this.changedKey = this.keyOf(id, source.bytes, detailAt, detailAt + detailLength);
-      this.changedPart = this.partOf(id);
+      this.changedBatcher = this.batcherOf(id);
     } else if (this.changedKey !== undefined) {
       const revision = readU64(source.view, at + STATE_REVISION_AT);
       const entry = entryOf(revision, NEVER_MS, source.bytes, at, endOfState(at, end));
-      this.changedPart!.write(this.changedKey, entry);
+      this.changedBatcher!.write(this.changedKey, entry);
       this.recent.change(this.changedKey, entry);
     }
   }
@@ -347,12 +347,12 @@ export class RedisReadCache implements Reader {
     const isOwn = askedMs === undefined;
     const sinceMs = isOwn ? NEVER_MS : askedMs - ageMs;
     const entry = entryOf(revision, sinceMs, source.bytes, at, endOfState(at, end));
-    if (!isOwn) this.partOf(hash).write(key, entry);
+    if (!isOwn) this.batcherOf(hash).write(key, entry);
     this.recent.add(key, { entry, since: askedAt - ageMs, isOwn }, this.dependencies.clock.now());
   }
 
-  private partOf(hash: number): Part {
-    return this.parts[hash % this.parts.length];
+  private batcherOf(hash: number): CallBatcher {
+    return this.batchers[hash % this.batchers.length];
   }
 
   private keyOfOp({ hash, bytes, keyAt, keyLength }: Op): string {
@@ -365,7 +365,7 @@ export class RedisReadCache implements Reader {
 
   private probeLater(): void {
     this.timer = this.dependencies.clock.after(LIMITS.cacheProbeMs, () => {
-      for (const part of this.parts) part.probe();
+      for (const batcher of this.batchers) batcher.probe();
       this.probeLater();
     });
   }

@@ -43,7 +43,7 @@ const RECORDS_BYTES = 64 * 1024;
 /** Redis reports whole milliseconds, and its clock may run faster than this process's clock. */
 const CLOCK_ERROR_MS = 2;
 
-export class Part {
+export class CallBatcher {
   isUp = false;
   /** Calls that failed or took too long. */
   failedReads = 0;
