@@ -9,11 +9,36 @@ permissions:
   contents: read
 
 jobs:
+  # The names come from test/ci/stages.ts.
+  stages:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npm ci
+      - id: list
+        run: |
+          names=$(npm run --silent ci:full -- --names)
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
   full:
+    needs: stages
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.stages.outputs.names) }}
     uses: ./.github/workflows/level.yml
     with:
       script: ci:full
-      minutes: 300
+      stage: ${{ matrix.stage }}
+      minutes: 180
 
   # It has a machine of its own, so that no test competes with it.
   compare:

@@ -1,4 +1,4 @@
-# Prepares a machine, and runs one level of CI. Everything else is in the npm script.
+# Prepares a machine, and runs one level of CI, or one stage. Everything else is in the npm script.
 name: Level
 
 on:
@@ -7,6 +7,9 @@ on:
       script:
         type: string
         required: true
+      stage:
+        type: string
+        default: ''
       minutes:
         type: number
         required: true
@@ -41,11 +44,19 @@ jobs:
             !~/.cache/holdfast/images
             ~/.cache/go-build
             ~/go/pkg/mod
-          key: ${{ inputs.script }}-${{ hashFiles('src/cli/dev/programs/**', 'harness/servers/programs/**', 'test/servers/needs.ts', 'harness/servers/release.ts') }}
+          key: ${{ inputs.script }}-${{ inputs.stage }}-${{ hashFiles('src/cli/dev/programs/**', 'harness/servers/programs/**', 'test/servers/needs.ts', 'harness/servers/release.ts') }}
           restore-keys: ${{ inputs.script }}-
       # Root installs the missing system packages, and builds the image.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT"
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT" -- ${STAGE:+"$STAGE"}
         env:
           SCRIPT: ${{ inputs.script }}
+          STAGE: ${{ inputs.stage }}
+      # Unpacked into reports/ci/, the results count for `--resume` and `npm run release`.
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: results-${{ inputs.stage || 'first-level' }}
+          path: reports/ci/
+          overwrite: true
       # The cache is saved without root.
       - run: sudo chown -R "$USER" ~/.cache ~/go

@@ -39,7 +39,7 @@ function errorLines({ errors = [] }: FileResult): string[] {
   return errors.slice(0, ERRORS_PER_FILE).map((error) => `${' '.repeat(12)}${error}`);
 }
 
-function totalsOf(files: readonly Counts[]): string {
+export function totalsOf(files: readonly Counts[]): string {
   const sum = (key: keyof Counts): string => `${files.reduce((total, file) => total + file[key], 0)} ${key}`;
   return [sum('passed'), sum('failed'), sum('skipped')].join(', ');
 }

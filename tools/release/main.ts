@@ -9,6 +9,8 @@ import { ROOT } from '../../harness/servers/holdfast.ts';
 import { provideJdk } from '../../harness/servers/programs/java.ts';
 import { provideVirtualEnvironment } from '../../harness/servers/programs/languages.ts';
 import { provideTool } from '../../harness/servers/programs/table.ts';
+import { Records } from '../../test/ci/records.ts';
+import { STAGES } from '../../test/ci/stages.ts';
 import {
   checksumsOf,
   FILES,
@@ -57,7 +59,19 @@ async function compareSpeed(): Promise<void> {
   throw new Error(`${reason}. To release it anyway: npm run release -- --no-compare`);
 }
 
+/** Says which stages of CI have not passed on exactly these files. */
+function reportStages(): void {
+  const records = new Records(ROOT);
+  const names = STAGES.map(({ name }) => name);
+  const missing = records.notPassed(records.commit(), names);
+  if (missing.length === 0) return console.log('every stage of CI has passed on this commit');
+  console.log(`these stages of CI have not passed on this commit: ${missing.join(', ')}`);
+  console.log('to run them: npm run ci:full -- --resume');
+}
+
 try {
+  // First for those who would rather stop now, and again where the output ends.
+  reportStages();
   rmSync(destination, { recursive: true, force: true });
   const out = step(`building ${VERSION}`);
   await run(ROOT, process.execPath, 'tools/sync-version.js', '--check');
@@ -89,6 +103,7 @@ try {
   for (const name of [...Object.values(FILES), 'SHA256SUMS'])
     cpSync(join(out, name), join(destination, name));
   console.log(`\n${checksums}\nbuild/release/ has ${VERSION}, commit ${commit ?? 'unknown'}`);
+  reportStages();
   if (commit === undefined || commit.endsWith('-dirty'))
     console.error(
       'warning: these files match no commit; build from a clean checkout before you distribute them',
