@@ -65,7 +65,7 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   const packed = JSON.parse((await run('npm', pack, { cwd: ROOT })).stdout);
   const [{ files }] = Object.values(packed) as { files: { path: string }[] }[];
   const folders = new Set(files.map(({ path }) => (path.includes('/') ? path.split('/')[0] : '')));
-  expect([...folders].sort()).toEqual(['', 'deploy', 'dist', 'docs']);
+  expect([...folders].sort()).toEqual(['', 'deploy', 'dist', 'docs', 'tools']);
 
   await writeFile(join(cwd, 'package.json'), '{"private":true,"type":"module"}');
   await run('npm', [...INSTALL, await makeRepository(join(cwd, 'repository'))], { cwd });
@@ -73,6 +73,11 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   expect(installed.filter((path) => !path.startsWith('node_modules/')).sort()).toEqual(
     files.map(({ path }) => path).sort(),
   );
+  // The install script has deleted the binaries for other platforms.
+  const binaries = (await filesBelow(join(cwd, 'node_modules'))).filter((path) =>
+    /^uwebsockets-node20.*\.node$/.test(path),
+  );
+  expect(binaries).toEqual([`uwebsockets-node20/binaries/uws_${process.platform}_${process.arch}_115.node`]);
   const version = await run('npx', ['--no', '--', 'holdfast', '--version'], { cwd });
   expect(version.stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
   const head = await run('git', ['rev-parse', 'HEAD'], { cwd: join(cwd, 'repository') });

@@ -26,13 +26,13 @@ export const JARS = [FILES.clientJar, FILES.shedlockJar, FILES.springIntegration
 export async function packServer(folder: string, out: string): Promise<void> {
   await run(ROOT, 'npm', 'pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', folder);
   await run(folder, 'tar', '-xzpf', FILES.server);
-  for (const path of ['CHANGELOG.md', 'package-lock.json', 'tools/prune-binaries.js'])
+  for (const path of ['CHANGELOG.md', 'package-lock.json'])
     cpSync(join(ROOT, path), join(folder, 'package', path));
   const path = join(folder, 'package/package.json');
   const manifest = JSON.parse(readFileSync(path, 'utf8')) as { scripts: Record<string, string> };
   // The other scripts need the sources.
-  const { start, up } = manifest.scripts;
-  manifest.scripts = { prepare: 'node tools/prune-binaries.js', start, up };
+  const { postinstall, start, up } = manifest.scripts;
+  manifest.scripts = { postinstall, start, up };
   writeFileSync(path, `${JSON.stringify(manifest, undefined, 2)}\n`);
   await run(folder, 'tar', '-czf', join(out, FILES.server), 'package');
 }
