@@ -12,7 +12,7 @@ import { readTrail, TRAIL_VERSION, TrailKind, type TrailRecord } from '../lock/j
 import { viewOf } from '../platform/byte-ranges.ts';
 import { HASH_CHARACTERS, writeHashOfEvent } from './event.ts';
 import { type CurrentEvent, EventWriter } from './event-writer.ts';
-import { type Head, Heads, SLOTS } from './heads.ts';
+import { type Head, Heads, SLOT_COUNT_MAX } from './heads.ts';
 
 export interface ChainIdentity {
   /** Id of the cluster. */
@@ -55,7 +55,7 @@ export class Chain {
   private readonly heads: Heads;
   private readonly event: EventWriter;
   /** By slot: the last call of `earlySlots` that saw a record of it. */
-  private readonly seenIn = new Float64Array(SLOTS);
+  private readonly seenIn = new Float64Array(SLOT_COUNT_MAX);
   private checks = 0;
   /** By unfinished slot: the entries up to this revision were added before this chain was created. */
   private readonly skipUpTo: Map<number, number>;
@@ -65,7 +65,7 @@ export class Chain {
   constructor(
     { cluster, secret }: ChainIdentity,
     heads: ReadonlyMap<number, Head>,
-    filter: SlotFilter = { slots: new Uint8Array(SLOTS).fill(1), admits: () => true },
+    filter: SlotFilter = { slots: new Uint8Array(SLOT_COUNT_MAX).fill(1), admits: () => true },
   ) {
     this.filter = filter;
     this.heads = new Heads(heads);
@@ -130,25 +130,25 @@ export class Chain {
     }
     if (record.isUnfinished && revision !== Infinity) heads.revisions.set(slot, revision);
     if (last > 0 && heads.shards[slot] !== shard) {
-      heads.set(slot, last, this.nextPlace(slot, last), wasUnfinished, shard);
+      heads.set(slot, last, this.nextOrdinal(slot, last), wasUnfinished, shard);
       event.writeMove(record, shard);
       this.link(consumer);
     }
     if (number > expected) {
-      heads.set(slot, number - 1, this.nextPlace(slot, number - 1), false, shard);
+      heads.set(slot, number - 1, this.nextOrdinal(slot, number - 1), false, shard);
       event.writeGap(record, last === 0 ? 'before' : 'missing', expected);
       this.link(consumer);
     }
-    const place = this.nextPlace(slot, number);
+    const ordinal = this.nextOrdinal(slot, number);
     const hasEvent = record.kind !== TrailKind.none;
-    heads.set(slot, number, hasEvent ? place : place - 1, record.isUnfinished, shard);
+    heads.set(slot, number, hasEvent ? ordinal : ordinal - 1, record.isUnfinished, shard);
     if (!hasEvent) return;
     event.writeRecord(record);
     this.link(consumer);
   }
 
-  private nextPlace(slot: number, number: number): number {
-    return this.heads.numbers[slot] === number ? this.heads.places[slot] + 1 : 0;
+  private nextOrdinal(slot: number, number: number): number {
+    return this.heads.numbers[slot] === number ? this.heads.ordinals[slot] + 1 : 0;
   }
 
   /** Passes on the event that was just written, and makes its hash the slot's. */

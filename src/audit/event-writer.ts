@@ -255,7 +255,7 @@ export class EventWriter implements CurrentEvent {
     out.number(this.heads.numbers[slot]);
     out.character('/');
     const placeAt = out.at;
-    out.number(this.heads.places[slot]);
+    out.number(this.heads.ordinals[slot]);
     const idEnd = out.at;
     this.fieldCount = 0;
     this.startField(Field.time, idEnd + '",'.length);

@@ -1,5 +1,5 @@
 /**
- * Where the chain of each slot ends. Heads change in place: an object or a string per event would live until
+ * Where the chain of each slot ends. Heads change in ordinal: an object or a string per event would live until
  * the slot's next event, which is long enough for the garbage collector to copy it.
  */
 import { Buffer } from 'node:buffer';
@@ -8,8 +8,11 @@ import { HASH_CHARACTERS } from './event.ts';
 export interface Head {
   /** The number of the last record. */
   readonly number: number;
-  /** The `place` of the last event with this number, or −1 if there is none. */
-  readonly place: number;
+  /**
+   * The last event's index among the events with this number, or −1 if there is none. Events and stored heads call
+   * it `place`.
+   */
+  readonly ordinal: number;
   /** Whether more events with this number will follow. */
   readonly unfinished: boolean;
   /** Hash of the last event, if there has been one. */
@@ -23,34 +26,34 @@ export interface Head {
 }
 
 /** A record can name any slot of 16 bits. */
-export const SLOTS = 0x1_0000;
+export const SLOT_COUNT_MAX = 0x1_0000;
 
 export class Heads {
   // ---- the fields of `Head`, by slot. A slot without a record has the number 0
-  readonly numbers = new Float64Array(SLOTS);
-  readonly places = new Int32Array(SLOTS);
-  readonly unfinished = new Uint8Array(SLOTS);
+  readonly numbers = new Float64Array(SLOT_COUNT_MAX);
+  readonly ordinals = new Int32Array(SLOT_COUNT_MAX);
+  readonly unfinished = new Uint8Array(SLOT_COUNT_MAX);
   /** Only the slots that are unfinished. */
   readonly revisions = new Map<number, number>();
-  readonly shards: string[] = Array<string>(SLOTS).fill('');
+  readonly shards: string[] = Array<string>(SLOT_COUNT_MAX).fill('');
   /** HASH_CHARACTERS bytes per slot; zeros if it has no event. */
-  readonly hashes = Buffer.alloc(SLOTS * HASH_CHARACTERS);
+  readonly hashes = Buffer.alloc(SLOT_COUNT_MAX * HASH_CHARACTERS);
   readonly hashesView = new DataView(this.hashes.buffer);
-  private readonly isChanged = new Uint8Array(SLOTS);
+  private readonly isChanged = new Uint8Array(SLOT_COUNT_MAX);
   private readonly changed: number[] = [];
 
   constructor(stored: ReadonlyMap<number, Head>) {
-    for (const [slot, { number, place, unfinished, hash = '', shard, revision }] of stored) {
+    for (const [slot, { number, ordinal, unfinished, hash = '', shard, revision }] of stored) {
       if (revision !== undefined) this.revisions.set(slot, revision);
-      this.set(slot, number, place, unfinished, shard);
+      this.set(slot, number, ordinal, unfinished, shard);
       this.hashes.write(hash, slot * HASH_CHARACTERS, HASH_CHARACTERS, 'latin1');
     }
     this.forgetChanges();
   }
 
-  set(slot: number, number: number, place: number, unfinished: boolean, shard: string): void {
+  set(slot: number, number: number, ordinal: number, unfinished: boolean, shard: string): void {
     this.numbers[slot] = number;
-    this.places[slot] = place;
+    this.ordinals[slot] = ordinal;
     this.unfinished[slot] = unfinished ? 1 : 0;
     this.shards[slot] = shard;
     if (this.isChanged[slot] === 1) return;
@@ -73,7 +76,7 @@ export class Heads {
     for (const slot of this.changed)
       heads.set(slot, {
         number: this.numbers[slot],
-        place: this.places[slot],
+        ordinal: this.ordinals[slot],
         unfinished: this.unfinished[slot] === 1,
         hash: this.hashOf(slot),
         shard: this.shards[slot],

@@ -51,8 +51,8 @@ export function signHeads(
 ): string {
   const seed = Buffer.from(hkdfSync('sha256', secret, '', 'holdfast audit heads', SEED_BYTES));
   const key = createPrivateKey({ key: Buffer.concat([PRIVATE, seed]), format: 'der', type: 'pkcs8' });
-  const rows = [...heads].flatMap(([slot, { number, place, hash }]) =>
-    hash === undefined ? [] : [[slot, number, place, hash]],
+  const rows = [...heads].flatMap(([slot, { number, ordinal, hash }]) =>
+    hash === undefined ? [] : [[slot, number, ordinal, hash]],
   );
   const time = new Date(wallMs).toISOString();
   const body = JSON.stringify({ version: 1, cluster, time, heads: rows, key: encodePublicKey(key) });

@@ -81,6 +81,17 @@ describe('the audit log', () => {
     expect(verifySlot(log.eventsOfSlot(SLOT), head.hash)).toMatchObject({ events: 4, problems: [] });
   });
 
+  it('stores heads under the names that all releases read', async () => {
+    await hold('a', 'ci');
+    await log.close();
+    const db = openLmdb({ path: folder, noSubdir: false, encoding: 'string', keyEncoding: 'binary' });
+    const [{ value }] = db.getRange({ start: Buffer.from('h'), limit: 1 });
+    await db.close();
+    expect(value).toMatch(/^\{"number":2,"place":0,"unfinished":false,"hash":"[\w-]{22}","shard":"s0"\}$/);
+    open();
+    expect(log.heads().get(SLOT)).toMatchObject({ number: 2, ordinal: 0 });
+  });
+
   it('reads the complete events that older versions wrote', async () => {
     await hold('a', 'ci');
     const texts = [...log.eventsOfSlot(SLOT)];

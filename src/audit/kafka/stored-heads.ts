@@ -11,13 +11,13 @@ import {
   type KeyValue,
   type ShardStore,
 } from '../../storage/store.ts';
-import { type Head, SLOTS } from '../heads.ts';
+import { type Head, SLOT_COUNT_MAX } from '../heads.ts';
 
 /** `hash` is '' if the slot has no event yet. Older versions ignore `revision`. */
 type StoredHead = [
   slot: number,
   number: number,
-  place: number,
+  ordinal: number,
   unfinished: 0 | 1,
   hash: string,
   shard: string,
@@ -26,8 +26,8 @@ type StoredHead = [
 
 /** Returns, by slot, 1 if the slot belongs to member `index` of `count`. */
 export function shareOf(index: number, count: number): Uint8Array {
-  const share = new Uint8Array(SLOTS);
-  for (let key = index; firstSlotOf(key) < SLOTS; key += count)
+  const share = new Uint8Array(SLOT_COUNT_MAX);
+  for (let key = index; firstSlotOf(key) < SLOT_COUNT_MAX; key += count)
     share.fill(1, firstSlotOf(key), firstSlotOf(key + 1));
   return share;
 }
@@ -62,7 +62,7 @@ function keepIfLater(heads: Map<number, Head>, slot: number, head: Head): boolea
     known === undefined
       ? 1
       : head.number - known.number ||
-        head.place - known.place ||
+        head.ordinal - known.ordinal ||
         Number(known.unfinished) - Number(head.unfinished);
   if (order > 0) heads.set(slot, head);
   return order > 0;
@@ -156,8 +156,8 @@ export class StoredHeads {
     for (let slot = firstSlotOf(key); slot < firstSlotOf(key + 1); slot++) {
       const head = this.heads.get(slot);
       if (head === undefined) continue;
-      const { number, place, unfinished, hash = '', shard, revision } = head;
-      const row: StoredHead = [slot, number, place, unfinished ? 1 : 0, hash, shard];
+      const { number, ordinal, unfinished, hash = '', shard, revision } = head;
+      const row: StoredHead = [slot, number, ordinal, unfinished ? 1 : 0, hash, shard];
       if (revision !== undefined) row.push(revision);
       rows.push(row);
     }
@@ -167,8 +167,8 @@ export class StoredHeads {
 
 function decode(value: Uint8Array): [number, Head][] {
   const rows = JSON.parse(Buffer.from(value).toString()) as StoredHead[];
-  return rows.map(([slot, number, place, unfinished, hash, shard, revision]) => [
+  return rows.map(([slot, number, ordinal, unfinished, hash, shard, revision]) => [
     slot,
-    { number, place, unfinished: unfinished === 1, hash: hash || undefined, shard, revision },
+    { number, ordinal, unfinished: unfinished === 1, hash: hash || undefined, shard, revision },
   ]);
 }

@@ -68,6 +68,8 @@ interface Group {
   readonly principals: readonly string[];
 }
 
+type StoredHead = Omit<Head, 'ordinal'> & { readonly place: number };
+
 /** A group that is ready to be written. */
 type SealedGroup = Progress & CompressedEvents;
 
@@ -154,7 +156,7 @@ export class AuditLog {
   heads(): Map<number, Head> {
     const heads = new Map<number, Head>();
     for (const { key: at, value } of this.db.getRange({ start: key('h'), end: key('i') }))
-      heads.set(at.readUInt16BE(1), JSON.parse(value.toString()) as Head);
+      heads.set(at.readUInt16BE(1), decodeHead(value));
     return heads;
   }
 
@@ -196,7 +198,7 @@ export class AuditLog {
     // LMDB prints each failed commit to standard error, bypassing the process's log.
     if (!(await this.makeRoom(bytes, slots.size + heads.size, now)))
       throw new Error(`${UNWRITABLE}: No space left on device. Enlarge its disk, or lower --audit-mib`);
-    for (const [slot, head] of heads) values.push([headKey(slot), Buffer.from(JSON.stringify(head))]);
+    for (const [slot, head] of heads) values.push([headKey(slot), encodeHead(head)]);
     for (const [principal, of] of principals)
       values.push([principalKey(principal, number), slotList([...of])]);
     const group: Group = { at: now, bytes, slots: [...slots.keys()], principals: [...principals.keys()] };
@@ -381,6 +383,15 @@ function collect(
     }
   }
   return { events, next: undefined };
+}
+
+function encodeHead({ number, ordinal, ...rest }: Head): Buffer {
+  return Buffer.from(JSON.stringify({ number, place: ordinal, ...rest } satisfies StoredHead));
+}
+
+function decodeHead(value: Buffer): Head {
+  const { place, ...rest } = JSON.parse(value.toString()) as StoredHead;
+  return { ...rest, ordinal: place };
 }
 
 function key(kind: string): Buffer {

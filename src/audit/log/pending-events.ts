@@ -6,7 +6,7 @@ import type { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
 import { EVENT_VERSION } from '../event.ts';
 import type { CurrentEvent } from '../event-writer.ts';
-import { SLOTS } from '../heads.ts';
+import { SLOT_COUNT_MAX } from '../heads.ts';
 import { Buckets } from './buckets.ts';
 import { Deflater, type Line } from './deflater.ts';
 import { ZlibLines } from './zlib-lines.ts';
@@ -30,9 +30,9 @@ export class PendingEvents {
   private busyAt = -Infinity;
   private principals = new Map<string, Set<number>>();
   // ---- by slot
-  private readonly buffers = Array.from<Deflater | ZlibLines | undefined>({ length: SLOTS });
-  private readonly hasEvents = new Uint8Array(SLOTS);
-  private readonly lastPrincipals = Array.from<string | undefined>({ length: SLOTS });
+  private readonly buffers = Array.from<Deflater | ZlibLines | undefined>({ length: SLOT_COUNT_MAX });
+  private readonly hasEvents = new Uint8Array(SLOT_COUNT_MAX);
+  private readonly lastPrincipals = Array.from<string | undefined>({ length: SLOT_COUNT_MAX });
   /** The slots that have a buffer. */
   private readonly allocated = new Set<number>();
 

@@ -91,7 +91,13 @@ describe.each(RELEASES)(
       const entries = randomTrail(seed, Date.parse(OLD_DAY), hasPermits);
       const [actual, expected] = [CopyingChain, old.Chain].map((Version: typeof CopyingChain) => {
         const chain = new Version(IDENTITY, new Map());
-        return { events: eventsOf(entries, chain).map(textOf), heads: chain.takeChanged() };
+        const events = eventsOf(entries, chain).map(textOf);
+        // Up to 0.9.0, `ordinal` is called `place`.
+        const heads = [...chain.takeChanged()].map(([slot, { place, ordinal = place, ...rest }]: any) => [
+          slot,
+          { ...rest, ordinal },
+        ]);
+        return { events, heads: new Map(heads as any) };
       });
       expect(expected.events.length).toBeGreaterThan(1_000);
       expect(actual).toEqual(expected);
