@@ -4,11 +4,13 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
+import fc from 'fast-check';
 import { open as openLmdb } from 'lmdb';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Chain } from '../../src/audit/chain.ts';
 import type { Head } from '../../src/audit/heads.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
+import { type Deletion, DeletionReports } from '../../src/audit/log/deletions.ts';
 import { AuditLog, type Retention } from '../../src/audit/log/log.ts';
 import type { Found, Query } from '../../src/audit/query.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
@@ -22,15 +24,18 @@ let folder: string;
 let log: AuditLog;
 let entries: Entries;
 let chain: Chain;
+let deleted: Deletion[];
 
 function open(retention = PLENTY): void {
   log = AuditLog.open(folder, 'c', retention);
+  log.onDeleted = (deletion) => deleted.push(deletion);
   chain = new Chain({ cluster: 'c', secret: 's' }, log.heads());
 }
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-test-audit-'));
   entries = new Entries();
+  deleted = [];
   open();
 });
 afterEach(async () => {
@@ -39,10 +44,14 @@ afterEach(async () => {
 });
 
 /** Acquires and releases the lock, which makes two events in one group. */
-async function hold(lock: string, principal: string, at = WALL): Promise<void> {
+async function hold(lock: string, principal: string, now = WALL, wallMs = now): Promise<void> {
   const op = { name: lock, token: `uuid:${entries.rig.slot.counter}`, principal };
   for (const kind of ['acquire', 'release'] as const) chain.stream('s0', entries.run({ kind, ...op }), log);
-  await log.write({ heads: chain.takeChanged(), positions: { s0: entries.rig.slot.counter } }, at);
+  await log.write({ heads: chain.takeChanged(), positions: { s0: entries.rig.slot.counter } }, now, wallMs);
+}
+
+function idle(now: number): Promise<void> {
+  return log.write({ ...log.bookmark, heads: new Map() }, now);
 }
 
 function ask(about: Query['about'], more: Partial<Query> = {}): Found {
@@ -111,6 +120,7 @@ describe('the audit log', () => {
     expect(numbers(ask({ slot: SLOT, lock: 'a' }))).toEqual([6, 5, 4, 3]);
     expect(numbers(ask({ principal: 'ci' }))).toEqual([6, 5, 4, 3]);
     expect(log.isShortened).toBe(true);
+    expect(deleted.splice(0)).toMatchObject([{ limit: 'audit-days', writtenMs: WALL }]);
     await log.close();
     open({ days: 30, bytesMax: 2_000 });
     for (let i = 0; i < 50; i++) await hold('a', 'ci', WALL + 32 * DAY_MS);
@@ -118,7 +128,75 @@ describe('the audit log', () => {
     expect(left[0]).toBe(106);
     expect(left.length).toBeGreaterThan(2);
     expect(left.length).toBeLessThan(40);
+    expect(deleted.map(({ limit }) => limit)).toEqual(Array(52 - left.length / 2).fill('audit-mib'));
     expect(verifySlot(log.eventsOfSlot(SLOT), log.heads().get(SLOT)!.hash).problems).toEqual([]);
+  });
+
+  it('deletes by running time alone, whatever the wall clock does, also across restarts', async () => {
+    const step = fc.record({
+      runsDays: fc.nat(12),
+      wallDays: fc.constantFrom(0, 0, 40, -40, 4_000, -4_000),
+      restarts: fc.boolean(),
+    });
+    const check = fc.asyncProperty(fc.array(step, { minLength: 6, maxLength: 12 }), async (steps) => {
+      await log.close();
+      rmSync(folder, { recursive: true });
+      [entries, deleted] = [new Entries(), []];
+      open();
+      const writtenOn: number[] = [];
+      let [day, now] = [0, 0];
+      for (const { runsDays, wallDays, restarts } of steps) {
+        await hold('a', 'ci', now, WALL + (day + wallDays) * DAY_MS);
+        writtenOn.push(day);
+        const kept = writtenOn.filter((written) => day - written <= PLENTY.days).length;
+        expect(numbers(ask({ slot: SLOT, lock: 'a' }))).toHaveLength(2 * kept);
+        expect(deleted).toHaveLength(writtenOn.length - kept);
+        day += runsDays;
+        await idle((now += runsDays * DAY_MS));
+        if (!restarts) continue;
+        await log.close();
+        open();
+        // Another boot has another monotonic clock.
+        now = wallDays * DAY_MS;
+      }
+    });
+    await fc.assert(check, { numRuns: 15 });
+  });
+
+  it('keeps the groups of an older version for the whole time from the upgrade on', async () => {
+    await hold('a', 'ci', 0);
+    await idle(25 * DAY_MS);
+    await hold('a', 'ci', 25 * DAY_MS, WALL - 40 * DAY_MS);
+    await log.close();
+    // The second group becomes one that was written after a rollback.
+    const db = openLmdb({ path: folder, noSubdir: false, encoding: 'json', keyEncoding: 'binary' });
+    const second = Buffer.from('g\0\0\0\0\0\x02');
+    await db.put(second, { ...db.get(second), ranMs: undefined });
+    await db.close();
+    open();
+    await idle(0);
+    await idle(20 * DAY_MS);
+    await log.close();
+    open();
+    await hold('a', 'ci', 0);
+    expect(numbers(ask({ slot: SLOT, lock: 'a' }))).toEqual([6, 5, 4, 3]);
+    await hold('a', 'ci', 11 * DAY_MS);
+    expect(numbers(ask({ slot: SLOT, lock: 'a' }))).toEqual([8, 7, 6, 5]);
+  });
+
+  it('reports every deleted byte, at once and then in one line per minute', () => {
+    const lines: object[] = [];
+    const reports = new DeletionReports((_level, _message, fields) => lines.push(fields));
+    for (let second = 0; second <= 70; second++) {
+      reports.add({ limit: 'audit-mib', bytes: 1, writtenMs: 1_000 * second });
+      reports.flushIfDue(1_000 * second);
+    }
+    reports.flush();
+    expect(lines).toMatchObject([
+      { bytes: 1 },
+      { limit: 'audit-mib', bytes: 60, from: '1970-01-01T00:00:01.000Z', to: '1970-01-01T00:01:00.000Z' },
+      { bytes: 10 },
+    ]);
   });
 
   it('loses nothing on a full disk, and continues when there is space', async ({ skip }) => {

@@ -5,6 +5,7 @@ import type { ShardStore } from '../../storage/store.ts';
 import type { Bookmark } from '../../storage/trail/readers.ts';
 import type { ChainIdentity } from '../chain.ts';
 import { Follower, type Sink, UNDELIVERED } from '../follower.ts';
+import { DeletionReports } from './deletions.ts';
 import type { AuditLog } from './log.ts';
 import { AuditUnavailable, type Found, type Query } from '../query.ts';
 import type { Stage } from '../stage.ts';
@@ -14,6 +15,7 @@ export class History {
   readonly follower: Follower;
   private readonly stage: Stage;
   private readonly onWritten: (bookmark: Bookmark) => void;
+  private readonly deletions: DeletionReports;
   private isStopping = false;
   private writtenAt = -Infinity;
   /** Why the last write failed, or undefined if it succeeded. */
@@ -32,6 +34,8 @@ export class History {
     this.log = log;
     this.stage = stage;
     this.onWritten = onWritten;
+    this.deletions = new DeletionReports(stage.report);
+    log.onDeleted = (deletion) => this.deletions.add(deletion);
     const sink: Sink = {
       append: (event) => log.append(event),
       endGroup: () => () => this.writeIfDue(),
@@ -61,6 +65,7 @@ export class History {
   async stop(): Promise<void> {
     this.isStopping = true;
     await this.follower.stop();
+    this.deletions.flush();
   }
 
   /** A few large groups are cheaper than many small ones. */
@@ -72,13 +77,15 @@ export class History {
 
   private async write(): Promise<void> {
     try {
-      await this.log.write(this.follower.takeProgress(), systemClock.wallMs());
+      await this.log.write(this.follower.takeProgress(), systemClock.now(), systemClock.wallMs());
     } catch (error) {
       this.failure = new AuditUnavailable((error as Error).message);
       this.stage.failed('deliver', UNDELIVERED, this.failure);
       for (const reject of this.waiting) reject(this.failure);
       this.waiting.clear();
       throw this.failure;
+    } finally {
+      this.deletions.flushIfDue(systemClock.now());
     }
     this.failure = undefined;
     this.onWritten(this.log.bookmark);

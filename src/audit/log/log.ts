@@ -9,7 +9,10 @@
  *   'g' group:u48                      JSON: time, bytes, slots, principals
  *   'p' principal 0 group:u48          slots:u16*, which have events of this principal
  *   'h' slot:u16                       JSON: where the chain of the slot ends
- *   's'                                JSON: format, last group, bytes, how far each shard was read
+ *   's'                                JSON: format, last group, bytes, running time, how far each shard was read
+ *
+ * Age is measured in running time: how long the log has been open, by the monotonic clock, summed over restarts.
+ * The wall clock can't be used even for the time between two runs, because a wrong clock looks like a long stop.
  */
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
@@ -27,6 +30,7 @@ import type { Bookmark } from '../../storage/trail/readers.ts';
 import type { Progress } from '../follower.ts';
 import type { Head } from '../heads.ts';
 import { DICTIONARY } from './deflater.ts';
+import type { Deletion } from './deletions.ts';
 import { type CompressedEvents, PendingEvents } from './pending-events.ts';
 import { type Found, matches, type Query } from '../query.ts';
 
@@ -46,6 +50,8 @@ const BRACE = 0x7b;
 const LAST_GROUP = 2 ** 48 - 1;
 const MAP_BYTES = 1024 * 1024 * 1024;
 const DAY_MS = 86_400_000;
+/** An idle log stores its running time this often. A restart forgets the rest, which only delays deletions. */
+const SAVE_RUNNING_TIME_MS = 600_000;
 /** Estimated size of the keys and records that accompany a slot's events. */
 const OVERHEAD_BYTES = 64;
 
@@ -58,17 +64,28 @@ interface State extends Bookmark {
   readonly reader: string;
   readonly group: number;
   readonly bytes: number;
+  /** The running time. Versions up to 0.9.0 don't advance it, but preserve it. */
+  readonly ranMs?: number;
+  /** The groups of those versions count as written at the last upgrade. */
+  readonly upgrade?: { readonly lastGroup: number; readonly ranMs: number };
 }
 
 interface Group {
   /** When the group was written, in ms since the epoch. */
   readonly at: number;
+  /** The running time at which it was written. Absent in groups of versions up to 0.9.0. */
+  readonly ranMs?: number;
   readonly bytes: number;
   readonly slots: readonly number[];
   readonly principals: readonly string[];
 }
 
 type StoredHead = Omit<Head, 'ordinal'> & { readonly place: number };
+
+/** A group beyond the retention limits. Queries keep working if its keys are deleted in order. */
+interface OldGroup extends Deletion {
+  readonly keys: Buffer[];
+}
 
 /** A group that is ready to be written. */
 type SealedGroup = Progress & CompressedEvents;
@@ -79,6 +96,8 @@ export interface Retention {
 }
 
 export class AuditLog {
+  /** Called for each group that retention has deleted. */
+  onDeleted: (deletion: Deletion) => void = () => {};
   private readonly folder: string;
   private readonly db: RootDatabase<Buffer, Buffer>;
   private state: State;
@@ -87,12 +106,19 @@ export class AuditLog {
   /** Groups queued for writing. There is more than one only after a failure. */
   private readonly unwritten: SealedGroup[] = [];
   private writing: Promise<void> = Promise.resolve();
+  private ranMs: number;
+  /** When `ranMs` was last advanced, on the monotonic clock. */
+  private countedAt = Infinity;
 
   private constructor(folder: string, db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
     this.folder = folder;
     this.db = db;
-    this.state = state;
     this.retention = retention;
+    this.ranMs = state.ranMs ?? 0;
+    const last = db.getBinary(groupKey(state.group));
+    const isOlder = last !== undefined && (JSON.parse(last.toString()) as Group).ranMs === undefined;
+    const isUpgrade = isOlder && state.upgrade?.lastGroup !== state.group;
+    this.state = isUpgrade ? { ...state, upgrade: { lastGroup: state.group, ranMs: this.ranMs } } : state;
   }
 
   /** @throws ConfigError if the folder contains other data, or the log of another cluster */
@@ -143,7 +169,7 @@ export class AuditLog {
   /** Whether retention has deleted old events, in which case a slot may have none left. */
   get isShortened(): boolean {
     const [oldest] = this.db.getKeys({ start: key('g'), end: key('h'), limit: 1 });
-    return oldest !== undefined && oldest.readUIntBE(1, GROUP_BYTES) > 1;
+    return (oldest?.readUIntBE(1, GROUP_BYTES) ?? this.state.group + 1) > 1;
   }
 
   /** When the oldest events were written, in ms since the epoch. Null if there are none. */
@@ -174,20 +200,37 @@ export class AuditLog {
    * Writes the buffered events and applies the retention limits. Resolves when the result is durable.
    *
    * @param progress must cover exactly the events that were appended so far
+   * @param now on the monotonic clock
+   * @param wallMs only labels the group
    */
-  write(progress: Progress, now: number): Promise<void> {
+  write(progress: Progress, now: number, wallMs = Date.now()): Promise<void> {
+    this.ranMs += Math.max(0, now - this.countedAt);
+    this.countedAt = now;
     if (progress.heads.size > 0) this.unwritten.push({ ...progress, ...this.pending.take(now) });
     const write = async (): Promise<void> => {
-      for (; this.unwritten.length > 0; this.unwritten.shift()) await this.writeGroup(this.unwritten[0], now);
+      for (; this.unwritten.length > 0; this.unwritten.shift())
+        await this.writeGroup(this.unwritten[0], wallMs);
+      await this.saveRunningTime();
     };
     this.writing = this.writing.then(write, write);
     return this.writing;
   }
 
+  private async saveRunningTime(): Promise<void> {
+    const isDue = this.ranMs - (this.state.ranMs ?? 0) >= SAVE_RUNNING_TIME_MS;
+    if (!isDue || this.state.group === 0 || !(await this.makeRoom(0, 1))) return;
+    this.state = await this.commit(() => {
+      const next = { ...this.state, ranMs: this.ranMs };
+      void this.db.put(key('s'), Buffer.from(JSON.stringify(next)));
+      return next;
+    });
+  }
+
   private async writeGroup(
     { slots, principals, heads, positions, histories }: SealedGroup,
-    now: number,
+    wallMs: number,
   ): Promise<void> {
+    const { ranMs } = this;
     const number = this.state.group + 1;
     let bytes = 0;
     const values: [Buffer, Buffer][] = [];
@@ -196,22 +239,30 @@ export class AuditLog {
       values.push([slotKey(slot, number), value]);
     }
     // LMDB prints each failed commit to standard error, bypassing the process's log.
-    if (!(await this.makeRoom(bytes, slots.size + heads.size, now)))
+    if (!(await this.makeRoom(bytes, slots.size + heads.size)))
       throw new Error(`${UNWRITABLE}: No space left on device. Enlarge its disk, or lower --audit-mib`);
     for (const [slot, head] of heads) values.push([headKey(slot), encodeHead(head)]);
     for (const [principal, of] of principals)
       values.push([principalKey(principal, number), slotList([...of])]);
-    const group: Group = { at: now, bytes, slots: [...slots.keys()], principals: [...principals.keys()] };
+    const group: Group = {
+      at: wallMs,
+      ranMs,
+      bytes,
+      slots: [...slots.keys()],
+      principals: [...principals.keys()],
+    };
+    const deleted: Deletion[] = [];
     this.state = await this.commit(() => {
       for (const [at, value] of values) void this.db.put(at, value);
-      let next: State = { ...this.state, positions, histories };
+      let next: State = { ...this.state, ranMs, positions, histories };
       if (slots.size > 0) {
         void this.db.put(groupKey(number), Buffer.from(JSON.stringify(group)));
-        next = { ...next, group: number, bytes: this.deleteOld(this.state.bytes + bytes, now) };
+        next = { ...next, group: number, bytes: this.deleteOld(this.state.bytes + bytes, deleted) };
       }
       void this.db.put(key('s'), Buffer.from(JSON.stringify(next)));
       return next;
     });
+    for (const deletion of deleted) this.onDeleted(deletion);
   }
 
   /** Runs `change` in a transaction, so a failure changes nothing. */
@@ -226,10 +277,12 @@ export class AuditLog {
     }
   }
 
-  /** Deletes the oldest groups. Returns how many bytes are left of `total`. */
-  private deleteOld(total: number, now: number): number {
-    for (let old; (old = this.oldestIfDue(total, now)); total -= old.bytes)
-      for (const at of old.keys) void this.db.remove(at);
+  /** Deletes the oldest groups, and adds them to `deleted`. Returns how many bytes are left of `total`. */
+  private deleteOld(total: number, deleted: Deletion[]): number {
+    for (let old; (old = this.oldestIfDue(total)); total -= old.bytes) {
+      for (const at of old.keys.splice(0)) void this.db.remove(at);
+      deleted.push(old);
+    }
     return total;
   }
 
@@ -237,14 +290,15 @@ export class AuditLog {
    * Returns whether a write of this size fits on the disk. If not, it first applies the retention limits, and counts
    * whole pages towards the size.
    */
-  private async makeRoom(bytes: number, keys: number, now: number): Promise<boolean> {
+  private async makeRoom(bytes: number, keys: number): Promise<boolean> {
     for (;;) {
       const { room, reserve, bytesInUse } = this.space();
       // Each key may copy a page, and the pages that the last write has freed can't be reused yet.
       const copied = 2 * Math.min(bytesInUse, keys * PAGE_BYTES);
       if (room >= Math.max(reserve, copied) + 2 * bytes) return true;
-      const old = this.oldestIfDue(Math.max(this.state.bytes, bytesInUse) + bytes, now);
+      const old = this.oldestIfDue(Math.max(this.state.bytes, bytesInUse) + bytes);
       if (old === undefined || !(await this.deleteInSteps(old.keys, old.bytes))) return false;
+      this.onDeleted(old);
     }
   }
 
@@ -263,15 +317,16 @@ export class AuditLog {
     return true;
   }
 
-  /** The oldest group, if it is beyond the retention limits. Queries keep working if its keys are deleted in order. */
-  private oldestIfDue(total: number, now: number): { keys: Buffer[]; bytes: number } | undefined {
+  private oldestIfDue(total: number): OldGroup | undefined {
     const [oldest] = this.db.getRange({ start: key('g'), end: key('h'), limit: 1 });
     if (oldest === undefined) return undefined;
-    const { at, bytes, slots, principals } = JSON.parse(oldest.value.toString()) as Group;
-    if (total <= this.retention.bytesMax && now - at <= this.retention.days * DAY_MS) return undefined;
+    const { at, ranMs, bytes, slots, principals } = JSON.parse(oldest.value.toString()) as Group;
+    const isTooOld = this.ranMs - (ranMs ?? this.state.upgrade?.ranMs ?? 0) > this.retention.days * DAY_MS;
+    if (total <= this.retention.bytesMax && !isTooOld) return undefined;
     const number = oldest.key.readUIntBE(1, GROUP_BYTES);
     const indexes = principals.map((principal) => principalKey(principal, number));
-    return { keys: [...indexes, ...slots.map((slot) => slotKey(slot, number)), groupKey(number)], bytes };
+    const keys = [...indexes, ...slots.map((slot) => slotKey(slot, number)), groupKey(number)];
+    return { keys, bytes, limit: isTooOld ? 'audit-days' : 'audit-mib', writtenMs: at };
   }
 
   private space(): { room: number; reserve: number; bytesInUse: number } {

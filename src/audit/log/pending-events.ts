@@ -69,7 +69,7 @@ export class PendingEvents {
   take(now: number): CompressedEvents {
     this.buckets?.flush();
     // A query can end a group early. One short quiet group is no reason to drop the buffers.
-    const share = Math.min(1, Math.abs(now - this.takenAt) / LIMITS.auditGroupMs);
+    const share = Math.min(1, (now - this.takenAt) / LIMITS.auditGroupMs);
     if (this.events >= share * AUDIT_BUSY_EVENTS) this.busyAt = now;
     if (now - this.busyAt > LIMITS.auditGroupMs) this.buckets = undefined;
     else this.buckets ??= new Buckets(this.addLine);

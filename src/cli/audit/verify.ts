@@ -20,6 +20,8 @@ interface Checked {
   readonly holders: Map<string, Holder>;
   /** For each slot, the fencing token up to which grants may have been deleted because of their age. */
   readonly deletedUpTo: Map<number, number>;
+  /** Undefined if retention has deleted nothing. Otherwise when the oldest events left were written, if any are. */
+  readonly keptSince: string | null | undefined;
 }
 
 const PAGE = 1_000;
@@ -37,7 +39,7 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
   if (before !== undefined) await historyOf('-', flags);
   const checked = await checkLog(flags.audit);
   const after = flags.offline ? undefined : await readHeld(flags);
-  const { problems, events, slots, holders } = checked;
+  const { problems, events, slots, holders, keptSince } = checked;
   if (before !== undefined && after !== undefined) {
     for (const [key, name] of before) {
       if (!after.has(key) || holders.has(key)) continue;
@@ -46,8 +48,10 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
       problems.push(`${quoted(name)} is held with fencing token ${fencingToken}, but not in the log`);
     }
     const settled = new Date(startedAt - SETTLED_MS).toISOString();
+    // A grant with a later time than this was recorded by a wrong clock, and may be old.
+    const future = new Date(Date.now() + SETTLED_MS).toISOString();
     for (const [key, { lock, namespace, fencingToken, since }] of holders)
-      if (namespace === undefined && since < settled && !before.has(key))
+      if (namespace === undefined && (since < settled || since > future) && !before.has(key))
         problems.push(
           `${quoted(lock)} is held in the log with fencing token ${fencingToken}, but not in the service`,
         );
@@ -55,18 +59,28 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
   const compared = before === undefined ? '' : `, and the service has the same holders (${before.size})`;
   const found =
     problems.length === 0 ? `nothing is missing or changed${compared}` : `${problems.length} problems`;
-  if (flags.json) process.stdout.write(`${JSON.stringify({ events, slots, problems })}\n`);
+  const deleted = keptSince === null ? 'all events' : `the events before ${keptSince}`;
+  const scope = keptSince === undefined ? '' : `; retention has deleted ${deleted}`;
+  if (flags.json) process.stdout.write(`${JSON.stringify({ events, slots, problems, keptSince })}\n`);
   else
     process.stdout.write(
-      `${problems.map((one) => `${one}\n`).join('')}${events} events of ${slots} slots: ${found}\n`,
+      `${problems.map((one) => `${one}\n`).join('')}${events} events of ${slots} slots: ${found}${scope}\n`,
     );
   return problems.length === 0;
 }
 
 async function checkLog(folder: string): Promise<Checked> {
   const log = AuditLog.openToRead(folder);
-  const checked: Checked = { events: 0, slots: 0, problems: [], holders: new Map(), deletedUpTo: new Map() };
-  const { isShortened } = log;
+  const { isShortened, oldestMs } = log;
+  const oldest = oldestMs === null ? null : new Date(oldestMs).toISOString();
+  const checked: Checked = {
+    events: 0,
+    slots: 0,
+    problems: [],
+    holders: new Map(),
+    deletedUpTo: new Map(),
+    keptSince: isShortened ? oldest : undefined,
+  };
   for (const [slot, head] of log.heads()) {
     const { events, problems, holders, knownAfter } = verifySlot(log.eventsOfSlot(slot), head.hash);
     if (isShortened) checked.deletedUpTo.set(slot, events === 0 ? head.number : knownAfter);

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { open as openLmdb } from 'lmdb';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../../e2e/http.ts';
@@ -9,6 +10,7 @@ import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../ha
 import { until } from '../../../harness/patience.ts';
 
 const ARGS = ['--audit', 'audit'];
+const DAY_MS = 86_400_000;
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 beforeAll(async () => {
@@ -91,14 +93,21 @@ describe.concurrent('a process with an audit log', () => {
   }) => {
     const own = subfolder('old');
     const args = [...ARGS, '--audit-days', '7', '--workers', '1'];
-    writeFileSync(join(own, 'past.cjs'), 'const { now } = Date; Date.now = () => now() - 9 * 86_400_000;');
-    let server = await startHoldfast({ folder: own, args, nodeArgs: ['--require', './past.cjs'] });
+    let server = await startHoldfast({ folder: own, args });
     onTestFinished(() => server.kill());
     const http = new HttpClient(server.url);
     const ttlMs = 3_600_000;
     for (const name of ['leader', 'quiet']) await http.acquire(name, { owner: 'first', ttlMs });
     await http.acquire('readers', { owner: 'first', mode: 'shared', ttlMs });
     await server.stop();
+    const db = openLmdb({
+      path: join(own, 'audit'),
+      noSubdir: false,
+      encoding: 'json',
+      keyEncoding: 'binary',
+    });
+    await db.put(Buffer.from('s'), { ...db.get(Buffer.from('s')), ranMs: 9 * DAY_MS });
+    await db.close();
     const loads = join(own, 'loads');
     // Each thread lists its CommonJS modules. The Kafka client depends on one: ajv.
     const spy = `process.on('exit', () => require('fs').appendFileSync('loads', Object.keys(require.cache).join()));`;
@@ -133,10 +142,32 @@ describe.concurrent('a process with an audit log', () => {
       stdout: '',
       stderr: expect.stringContaining('cannot tell who held'),
     });
-    expect(verified).toMatchObject({ code: 0 });
+    expect(verified).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('retention has deleted the events before'),
+    });
     await server.stop();
+    expect(server.output).toMatch(/deleted the oldest events of the audit log.*audit-days/);
     expect(readFileSync(loads, 'utf8')).toMatch(/lmdb/);
     expect(readFileSync(loads, 'utf8')).not.toMatch(/\bajv\b/);
+  });
+
+  it('keeps all events when its wall clock is wrong in one of its runs', async ({ onTestFinished }) => {
+    const own = subfolder('steps');
+    const steps = [-40, 0, 40, 0];
+    for (const [run, days] of steps.entries()) {
+      writeFileSync(
+        join(own, 'step.cjs'),
+        `const { now } = Date; Date.now = () => now() + ${days * DAY_MS};`,
+      );
+      const args = [...ARGS, '--workers', '1'];
+      const server = await startHoldfast({ folder: own, args, nodeArgs: ['--require', './step.cjs'] });
+      onTestFinished(() => server.kill());
+      const http = new HttpClient(server.url);
+      await http.release('job', (await http.acquire('job', {})).body.lockToken);
+      expect((await http.call('GET', '/v1/locks/job/history')).body.events).toHaveLength(2 * (run + 1));
+      await server.stop();
+    }
   });
 
   it('responds to history requests on a full disk, and recovers', async ({ skip, onTestFinished }) => {
