@@ -3,14 +3,14 @@
  * fencing token. So a claim that is granted meanwhile stays, even on a listed lock.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Holdfast, HoldfastError, type LockState } from '../../client/index.ts';
-import { queryOf, readJson } from '../../client/transport/reading.ts';
+import { type Holdfast, HoldfastError } from '../../client/index.ts';
 import { CommandError, Exit } from '../exit.ts';
+import { lockPages } from './lock-pages.ts';
 import { writeJson, writeTable } from './output.ts';
-import { noticeLine, openClient, serversOf } from './service.ts';
+import { noticeLine, openClient } from './service.ts';
 import type { ForceFlags } from './states.ts';
+import { quoted } from './text.ts';
 
-const PAGE = 1_000;
 const SAMPLE = 10;
 /** Enough for large commits, and too few to delay the renewals of others. */
 const OPEN_RELEASES = 1_000;
@@ -29,7 +29,8 @@ class Matches {
   released = 0;
   /** Claims that had ended by the time of their release. */
   ended = 0;
-  readonly sample: { name: string; owner: string; fencingToken: number }[] = [];
+  readonly sample: { name: string; owner: string; sessionOwner: string | undefined; fencingToken: number }[] =
+    [];
   /** Arrays of `Claim` as JSON, because millions of objects would exceed the heap. */
   readonly pages: Buffer[] = [];
 
@@ -66,6 +67,15 @@ export async function forceMatching(flags: ForceFlags): Promise<void> {
   else if (flags.yes) process.stdout.write(`${matches.progress}.\n`);
   else if (matched > 0)
     process.stdout.write('Nothing was released. To release them, add --yes and --reason.\n');
+  // The exit code stays 0: a cleanup script that finds nothing to do has succeeded.
+  if (matched === 0 && !flags.json)
+    say(`nothing matched, so nothing was released: no claim has ${describeFilter(flags)}`);
+}
+
+function describeFilter({ prefix, owner }: ForceFlags): string {
+  const ofName = prefix === undefined ? [] : [`a lock name that begins with ${quoted(prefix)}`];
+  const ofOwner = owner === undefined ? [] : [`the owner ${quoted(owner)}`];
+  return [...ofName, ...ofOwner].join(' and ');
 }
 
 function checkFlags({ prefix, owner, yes, reason }: ForceFlags): void {
@@ -79,26 +89,23 @@ function checkFlags({ prefix, owner, yes, reason }: ForceFlags): void {
 }
 
 async function list(flags: ForceFlags, matches: Matches): Promise<void> {
-  const { prefix, owner: wanted } = flags;
-  const servers = serversOf(flags);
-  let cursor: string | undefined;
-  do {
-    const path = `/v1/locks?${queryOf({ prefix, owner: wanted, limit: PAGE, cursor })}`;
-    const read = () =>
-      readJson<{ locks: LockState[]; nextCursor?: string | null }>(servers, path, PAGE_TIMEOUT_MS);
-    const page = await retrying(read, cursor === undefined ? FIRST_RETRY_FOR_MS : RETRY_FOR_MS);
+  const { owner: wanted } = flags;
+  const pages = lockPages(flags, PAGE_TIMEOUT_MS, (read, isFirst) =>
+    retrying(read, isFirst ? FIRST_RETRY_FOR_MS : RETRY_FOR_MS),
+  );
+  for await (const locks of pages) {
     const claims: Claim[] = [];
-    for (const { name, holders } of page.locks) {
+    for (const { name, holders, sessionOwners } of locks) {
       for (const { owner, fencingToken } of holders) {
+        const sessionOwner = sessionOwners?.[fencingToken];
         // A shared lock is listed with all its holders.
-        if (wanted !== undefined && owner !== wanted) continue;
+        if (wanted !== undefined && owner !== wanted && sessionOwner !== wanted) continue;
         claims.push([name, fencingToken]);
-        if (matches.matched++ < SAMPLE) matches.sample.push({ name, owner, fencingToken });
+        if (matches.matched++ < SAMPLE) matches.sample.push({ name, owner, sessionOwner, fencingToken });
       }
     }
     if (flags.yes) matches.pages.push(Buffer.from(JSON.stringify(claims)));
-    cursor = page.nextCursor ?? undefined;
-  } while (cursor !== undefined);
+  }
 }
 
 function describe({ matched, sample }: Matches): void {
@@ -107,7 +114,11 @@ function describe({ matched, sample }: Matches): void {
   if (matched === 0) return;
   writeTable({
     header: ['NAME', 'OWNER', 'FENCING TOKEN'],
-    rows: sample.map(({ name, owner, fencingToken }) => [name, owner ?? '', String(fencingToken)]),
+    rows: sample.map(({ name, owner, sessionOwner = '', fencingToken }) => [
+      name,
+      owner || sessionOwner,
+      String(fencingToken),
+    ]),
     layout: { text: ['NAME', 'OWNER'], optional: [] },
   });
 }

@@ -226,7 +226,7 @@ holdfast force-release --owner billing-7 --yes --reason "leaked locks"`,
         .conflicts(['prefix', 'owner']),
     )
     .option('--prefix <prefix>', 'instead of one lock: the claims on all locks with this prefix')
-    .option('--owner <label>', 'instead of one lock: all claims of this owner')
+    .option('--owner <label>', 'instead of one lock: all claims of this owner, or of its sessions')
     .option('--yes', 'release the claims that match --prefix and --owner, instead of only showing them')
     .action((name: string | undefined, flags: ForceFlags) =>
       respond(flags, async () =>

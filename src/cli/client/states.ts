@@ -1,9 +1,9 @@
 /** `holdfast get`, `ls`, `watch`, `verify` and `force-release`. */
-import type { LockState } from '../../client/index.ts';
 import { CommandError, Exit } from '../exit.ts';
 import type { Layout } from './fitting.ts';
+import { type ListedLock, lockPages } from './lock-pages.ts';
 import { isTerminal, type Row, terminalWidth, writeJson, writeTable } from './output.ts';
-import { openClient, type ServiceFlags } from './service.ts';
+import { noticeLine, openClient, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
 export interface ListFlags extends ServiceFlags {
@@ -28,10 +28,18 @@ const LAYOUT: Layout = { text: ['NAME', 'OWNER'], optional: ['FENCING TOKEN', 'M
 const WATCH_LAYOUT: Layout = { ...LAYOUT, optional: ['NAME', ...LAYOUT.optional] };
 /** A terminal of this width has space for the date, too. */
 const WIDTH_WITH_DATE = 120;
-const PAGE = 1_000;
+const PAGE_TIMEOUT_MS = 10_000;
 
 /** Returns one row per holder, or a single row for a free lock. */
-export function rowsOf({ name, mode, limit, holders, queueLength, delayEndsInMs }: LockState): Row[] {
+export function rowsOf({
+  name,
+  mode,
+  limit,
+  holders,
+  queueLength,
+  delayEndsInMs,
+  sessionOwners,
+}: ListedLock): Row[] {
   const waiting = String(queueLength);
   if (holders.length === 0 && delayEndsInMs !== undefined)
     return [[name, 'delayed', '', '', showDuration(delayEndsInMs), waiting]];
@@ -39,7 +47,14 @@ export function rowsOf({ name, mode, limit, holders, queueLength, delayEndsInMs 
   const kind = limit === undefined ? (mode ?? 'free') : `${mode} ${taken}/${limit}`;
   if (holders.length === 0) return [[name, kind, '', '', '', waiting]];
   return holders.map(({ owner, fencingToken, expiresInMs }) => {
-    return [name, kind, owner ?? '', String(fencingToken), showDuration(expiresInMs), waiting];
+    return [
+      name,
+      kind,
+      owner || (sessionOwners?.[fencingToken] ?? ''),
+      String(fencingToken),
+      showDuration(expiresInMs),
+      waiting,
+    ];
   });
 }
 
@@ -50,16 +65,16 @@ export async function get(name: string, flags: ServiceFlags): Promise<void> {
 }
 
 export async function ls(prefix: string | undefined, flags: ListFlags): Promise<void> {
-  const list = openClient(flags).list({ prefix, owner: flags.owner, limit: PAGE });
   const rows: Row[] = [];
   let count = 0;
   if (flags.json) process.stdout.write('{"locks":[');
-  for await (const state of list) {
-    if (flags.json) process.stdout.write(`${count++ === 0 ? '' : ',\n'}${JSON.stringify(state)}`);
-    // A table needs all rows to compute its column widths. A pipe gets each row immediately.
-    else if (isTerminal()) rows.push(...rowsOf(state));
-    else writeTable({ header: HEADER, rows: rowsOf(state) });
-  }
+  for await (const locks of lockPages({ ...flags, prefix }, PAGE_TIMEOUT_MS))
+    for (const state of locks) {
+      if (flags.json) process.stdout.write(`${count++ === 0 ? '' : ',\n'}${JSON.stringify(state)}`);
+      // A table needs all rows to compute its column widths. A pipe gets each row immediately.
+      else if (isTerminal()) rows.push(...rowsOf(state));
+      else writeTable({ header: HEADER, rows: rowsOf(state) });
+    }
   if (flags.json) process.stdout.write(']}\n');
   else if (isTerminal()) writeTable({ header: HEADER, rows, layout: LAYOUT });
 }
@@ -114,5 +129,6 @@ export async function forceRelease(name: string, flags: ForceFlags): Promise<voi
   if (flags.json) writeJson({ released });
   else if (isTerminal()) {
     process.stdout.write(released === 0 ? `Nobody held ${quoted(name)}.\n` : `${released} released.\n`);
-  }
+  } else if (released === 0)
+    process.stderr.write(noticeLine(`nothing was released: nobody held ${quoted(name)}`));
 }

@@ -3,10 +3,12 @@
  * `page` section of a response. Clients receive it as JSON.
  *
  *   page  := next:u32 count:u32 entry* cover           little-endian
- *   entry := slot:u16 keyLength:u16 key state permits?     as in response.ts
+ *   entry := slot:u16 keyLength:u16 key state permits? session*     `state` and `permits` as in response.ts
+ *   session := idLength:u8 id principalLength:u8 principal           the id is empty for a holder without one
  *   cover := from:u16 bits:u8*                         to the end of the page
  *
- * The top bit of `keyLength` is set if the entry has `permits`.
+ * The top bit of `keyLength` is set if the entry has `permits`. The top bit of `next` is set if each entry has one
+ * `session` per holder, which only a query `withSessions` asks for.
  *
  * Entries are ordered by slot, then by the bytes of the key. `next` is the slot where
  * the next page begins, or the number of slots at the end of the list. If the last entry
@@ -19,6 +21,7 @@
  *
  * The request is a list query (queries.ts), whose `queriedShard` is the index of the shard in the shards file.
  */
+import { Buffer } from 'node:buffer';
 import { copyBytes, type GrowingBytes, need, ProtocolError, type ByteSource } from '../bytes.ts';
 import {
   type OpResponse,
@@ -32,6 +35,13 @@ import {
 const PAGE_HEAD_BYTES = 8;
 const ENTRY_HEAD_BYTES = 4;
 const HAS_PERMITS = 0x8000;
+const HAS_SESSIONS = 0x8000_0000;
+
+/** Both strings have one character per byte. The id is a secret, and must not reach a client. */
+export interface ListedSession {
+  readonly id: string;
+  readonly principal: string;
+}
 
 /** Begins a new page in `page` and discards its old content. */
 export function beginListPage(page: GrowingBytes): void {
@@ -64,6 +74,15 @@ export function beginListEntry(
   page.view.setUint32(4, page.view.getUint32(4, true) + 1, true);
 }
 
+/** Call for each holder at the end of an entry. */
+export function addListedSession(page: GrowingBytes, id: Uint8Array, principal: Uint8Array): void {
+  page.ensure(2 + id.length + principal.length);
+  for (const string of [id, principal]) {
+    page.bytes[page.length] = string.length;
+    page.length = copyBytes(string, 0, string.length, page.bytes, page.length + 1);
+  }
+}
+
 /**
  * Ends the page and makes it the detail of `response`, which gets status 200 and no error code.
  * @param covered the slots that the page includes, in ascending order
@@ -73,8 +92,9 @@ export function endListPage(
   nextSlot: number,
   covered: readonly number[],
   response: OpResponse,
+  hasSessions = false,
 ): void {
-  page.view.setUint32(0, nextSlot, true);
+  page.view.setUint32(0, nextSlot + (hasSessions ? HAS_SESSIONS : 0), true);
   writeCover(page, covered);
   response.status = 200;
   response.code = 0;
@@ -100,17 +120,21 @@ function writeCover(page: GrowingBytes, covered: readonly number[]): void {
 export class ListPage {
   next = 0;
   count = 0;
+  hasSessions = false;
   /** The entry that `readListEntry` has read last. */
   slot = 0;
   keyAt = 0;
   keyLength = 0;
   stateAt = 0;
+  /** By holder, if the page has sessions. */
+  sessions: (ListedSession | undefined)[] = [];
 }
 
 /** Reads the head of the page at `at`, which ends at `end`; returns the offset of its first entry. */
 export function readListPage({ view }: ByteSource, at: number, end: number, page: ListPage): number {
   if (at + PAGE_HEAD_BYTES > end) throw new ProtocolError(`page at ${at}: incomplete head`);
-  page.next = view.getUint32(at, true);
+  page.next = view.getUint32(at, true) % HAS_SESSIONS;
+  page.hasSessions = view.getUint32(at, true) >= HAS_SESSIONS;
   page.count = view.getUint32(at + 4, true);
   return at + PAGE_HEAD_BYTES;
 }
@@ -131,7 +155,28 @@ export function readListEntry(
   page.stateAt = page.keyAt + page.keyLength;
   const next = readState(source, page.stateAt, end, state);
   state.permitsAt = lengthAndFlag & HAS_PERMITS ? next : 0;
-  return state.permitsAt === 0 ? next : need(next, state.holderCount * PERMITS_BYTES, end);
+  const sessionsAt = state.permitsAt === 0 ? next : need(next, state.holderCount * PERMITS_BYTES, end);
+  return page.hasSessions ? readSessions(source, sessionsAt, end, page, state.holderCount) : sessionsAt;
+}
+
+function readSessions(
+  { bytes }: ByteSource,
+  from: number,
+  end: number,
+  page: ListPage,
+  count: number,
+): number {
+  let at = from;
+  const readString = (): string => {
+    const start = need(at, 1, end);
+    at = need(start, bytes[at], end);
+    return Buffer.from(bytes.subarray(start, at)).toString('latin1');
+  };
+  page.sessions = Array.from({ length: count }, () => {
+    const session = { id: readString(), principal: readString() };
+    return session.id === '' ? undefined : session;
+  });
+  return at;
 }
 
 /** The slots that the page includes. `at` is the end of its last entry, `end` is the end of the page. */

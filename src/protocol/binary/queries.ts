@@ -3,13 +3,14 @@
  * another version, so its place in the op's fields is fixed. Only this file knows that place.
  *
  *   type      token                             other fields                               response
- *   list      none                              key, owner, metadata, argument and ttlMs   page.ts
+ *   list      none, or 0:u24 `withSessions`     key, owner, metadata, argument and ttlMs   page.ts
  *   activity  log2(historyMs):u8, or 0                                                     activity.ts
  *   relay     0:u16                             metadata: the call                         activity.ts
  *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
  *
  * A version that doesn't know a query takes it for a listing with a limit of 0, and returns an empty page. It closes
- * the link if a relayed call is longer than the metadata of a lock. Version 0.2.0 ignores `historyMs`.
+ * the link if a relayed call is longer than the metadata of a lock. Version 0.2.0 ignores `historyMs`, and
+ * versions up to 0.9.0 ignore `withSessions`.
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';
@@ -30,6 +31,8 @@ export interface ListQuery {
   readonly cursor: ListCursor;
   /** The most locks that the page may have. */
   readonly limit: number;
+  /** The page names each holder's session, and `owner` excludes no holder that has one. */
+  readonly withSessions?: true | undefined;
 }
 
 /** The busiest of the locks whose keys begin with `prefix`. */
@@ -50,6 +53,7 @@ export type Query =
   | { readonly type: 'relay'; readonly call: string };
 
 const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Query['type']>> = { 1: 'activity', 2: 'relay', 4: 'top' };
+const WITH_SESSIONS: Uint8Array = new Uint8Array(3);
 const NONE: Uint8Array = new Uint8Array(0);
 
 export function queryTypeOf(op: Op): Query['type'] {
@@ -66,7 +70,15 @@ export function readQuery(op: Op): Query {
   switch (type) {
     case 'list': {
       const owner = string(op.ownerAt, op.ownerLength);
-      return { type, prefix, owner, cursor: { slot: op.argument, key: metadata }, limit: op.ttlMs };
+      const withSessions = token.length === WITH_SESSIONS.length || undefined;
+      return {
+        type,
+        prefix,
+        owner,
+        cursor: { slot: op.argument, key: metadata },
+        limit: op.ttlMs,
+        withSessions,
+      };
     }
     case 'activity':
       return { type, historyMs: token[0] === 0 ? 0 : 2 ** token[0] };
@@ -88,7 +100,12 @@ export function queryOp(query: Query, op = new Op()): Op {
       op.ttlMs = query.limit;
       op.argument = query.cursor.slot;
       op.slot = query.cursor.slot;
-      return withStrings(op, { key: query.prefix, owner: query.owner, metadata: query.cursor.key });
+      return withStrings(op, {
+        key: query.prefix,
+        token: query.withSessions ? WITH_SESSIONS : NONE,
+        owner: query.owner,
+        metadata: query.cursor.key,
+      });
     case 'activity': {
       const exponent = Math.ceil(Math.log2(Math.max(1, query.historyMs)));
       return withStrings(op, { token: Uint8Array.of(Math.min(255, exponent)) });

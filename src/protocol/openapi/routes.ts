@@ -194,11 +194,12 @@ export const ROUTES = {
     parameters: [
       PREFIX,
       query('owner', jsonSchema(schemas.owner)),
+      query('sessionOwners', FLAG, "Show the owners of the holders' sessions, and let owner match them too"),
       PAGE_LIMIT,
       query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR),
     ],
     responses: { 200: 'LockList' },
-    errors: [...TOP_ERRORS, 'moving'],
+    errors: [...TOP_ERRORS, 'moving', 'mixed_versions'],
   },
   getTopLocks: {
     method: 'GET',

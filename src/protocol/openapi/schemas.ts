@@ -158,6 +158,12 @@ export const lockState = z.object({
   queueLength: z.int().min(0),
   heldMs: durationMs.optional(),
   waiters: z.array(waiter).optional(),
+  sessionOwners: z
+    .record(z.string(), owner)
+    .optional()
+    .describe(
+      "Only in a list with sessionOwners. By fencing token: the owner of a holder's session, if the holder has another",
+    ),
   delayEndsInMs: durationMs
     .optional()
     .describe(

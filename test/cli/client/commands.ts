@@ -1,9 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { useServer } from '../../client/live/server.ts';
-import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { HttpClient } from '../../e2e/http.ts';
+import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { Started } from './started.ts';
 
@@ -144,6 +145,77 @@ describe('inspecting locks', () => {
     expect((await client.get('bulk/queued')).holders).toMatchObject([{ fencingToken }]);
     expect((await client.get('bulk/shared')).holders).toMatchObject([{ owner: 'healthy' }]);
     expect((await client.get('not-bulk')).held).toBe(true);
+  });
+
+  it('ls and force-release find claims by the owner of their session, and spare other sessions', async () => {
+    const http = new HttpClient(live.server.url);
+    const open = async (owner: string): Promise<string> =>
+      (await http.call('POST', '/v1/sessions', { body: { owner, ttlMs: 600_000 } })).body.sessionId;
+    const [leaky, healthy] = await Promise.all([open('worker-7'), open('worker-8')]);
+    // So many locks make the session wide.
+    for (let i = 0; i < 30; i++) await http.acquire(`session/${i}`, { sessionId: leaky });
+    await http.acquire('session/labelled', { sessionId: leaky, owner: 'job-1' });
+    for (const sessionId of [leaky, healthy])
+      await http.acquire('session/shared', { sessionId, mode: 'shared' });
+    await http.acquire('session/healthy', { sessionId: healthy });
+    const rows = (await call(['ls', 'session/', '--owner', 'worker-8'])).stdout;
+    expect(
+      rows
+        .trimEnd()
+        .split('\n')
+        .map((row) => row.split('\t', 3).join(' '))
+        .sort(),
+    ).toEqual([
+      'session/healthy exclusive worker-8',
+      'session/shared shared worker-7',
+      'session/shared shared worker-8',
+    ]);
+    expect(await json('force-release', '--owner', 'job-1')).toMatchObject({ matched: 1 });
+    expect(await json('force-release', '--owner', 'worker-7', '--yes', '--reason', 'leak')).toMatchObject({
+      matched: 32,
+      released: 32,
+    });
+    expect((await call(['ls', 'session/'])).stdout).toMatch(/^(session\/\w+\t\w+\tworker-8\t.*\n){2}$/);
+  });
+
+  it('an admin finds the sessions of other principals, in its own namespace only', async () => {
+    const folder = await temporaryFolder();
+    onTestFinished(() => folder.remove());
+    const keys: string[] = [];
+    for (const words of ['app --namespace team', 'app', 'ops --namespace team --right admin'])
+      keys.push((await holdfast(`keys create --principal ${words}`.split(' '), folder.path)).stdout.trim());
+    const server = await startHoldfast({
+      folder: folder.path,
+      args: ['--keys', 'keys.yaml', '--workers', '1'],
+      apiKey: keys[2],
+    });
+    onTestFinished(() => server.kill());
+    for (const key of keys.slice(0, 2)) {
+      const headers = { authorization: `Bearer ${key}`, 'content-type': 'application/json' };
+      const post = async (path: string, body: object): Promise<any> =>
+        (await fetch(server.url + path, { method: 'POST', headers, body: JSON.stringify(body) })).json();
+      const { sessionId } = await post('/v1/sessions', { owner: 'worker-7', ttlMs: 600_000 });
+      expect(await post('/v1/locks/machine', { sessionId })).toHaveProperty('fencingToken');
+    }
+    expect(
+      await json('force-release', '--owner', 'worker-7', '--url', server.url, '--api-key', keys[2]),
+    ).toMatchObject({
+      matched: 1,
+      sample: [{ name: 'machine', sessionOwner: 'worker-7' }],
+    });
+  });
+
+  it('force-release says when nothing matched, and succeeds', async () => {
+    expect(await call(['force-release', '--owner', 'typo', '--yes', '--reason', 'leak'])).toEqual({
+      code: 0,
+      stdout: '0 claims match.\n0 of 0 claims released.\n',
+      stderr: 'holdfast: nothing matched, so nothing was released: no claim has the owner "typo"\n',
+    });
+    expect(await call(['force-release', 'typo', '--reason', 'leak'])).toEqual({
+      code: 0,
+      stdout: '',
+      stderr: 'holdfast: nothing was released: nobody held "typo"\n',
+    });
   });
 
   it.each(['--yes --reason r', '--prefix= --yes --reason r', '--owner o --yes', 'a --owner o --reason r'])(

@@ -8,6 +8,7 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../../platform/limits.ts';
 import { hasWeightedHolder, heldLocks, holdersOf } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
+import { sessionIdAt, sessionIdLength } from '../../../lock/table/stubs.ts';
 import type { Op } from '../../../platform/op.ts';
 import {
   addClaimEntry,
@@ -17,7 +18,12 @@ import {
 } from '../../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../../protocol/bytes.ts';
 import type { ListQuery } from '../../../protocol/binary/queries.ts';
-import { beginListEntry, beginListPage, endListPage } from '../../../protocol/binary/page.ts';
+import {
+  addListedSession,
+  beginListEntry,
+  beginListPage,
+  endListPage,
+} from '../../../protocol/binary/page.ts';
 import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
 import { costMsOf } from './state-cost.ts';
 import type { Round } from './round.ts';
@@ -75,7 +81,7 @@ export class ListingPage {
     const { bytes, op, times } = this;
     for (const [at, until] of times) bytes.view.setUint32(at, Math.max(0, Math.floor(until - now)), true);
     response.id = op.id;
-    endListPage(bytes, Math.min(this.nextSlot, this.slots), this.covered, response);
+    endListPage(bytes, Math.min(this.nextSlot, this.slots), this.covered, response, this.query.withSessions);
     round.add(op, 0, 0, writeResponse(round.responses, response));
     return costMsOf(times.length, bytes.length);
   }
@@ -112,8 +118,17 @@ export class ListingPage {
       this.times.push([entryExpiresAt(addClaimEntry(bytes, response)), claims.promisedUntil(holder)]);
     }
     if (hasPermits) addHolderPermits(bytes, slot, row);
+    if (this.query.withSessions) for (const holder of holdersOf(slot, row)) addSession(bytes, slot, holder);
     this.locks++;
   }
+}
+
+function addSession(page: GrowingBytes, { claims }: Slot, row: number): void {
+  const stub = claims.stub(row);
+  const string = (at: number, length: number): Uint8Array => claims.bytes.subarray(at, at + length);
+  if (stub === 0) return addListedSession(page, string(0, 0), string(0, 0));
+  const id = string(sessionIdAt(claims.arena, stub), sessionIdLength(claims.arena, stub));
+  addListedSession(page, id, string(claims.principalAt(row), claims.principalLength(row)));
 }
 
 /** Returns one row of each matching lock of the slot, sorted by name, starting after the cursor. */
@@ -159,7 +174,9 @@ function hasWantedHolder(slot: Slot, row: number, query: Query): boolean {
   return false;
 }
 
-/** True when the claim in `row` has not ended, and has the owner that the query names, if any. */
-function isWanted(slot: Slot, row: number, { owner, now }: Query): boolean {
-  return slot.freeAt(row) > now && (owner.length === 0 || slot.hasOwner(row, owner, 0, owner.length));
+/** True when the claim in `row` has not ended, and it or its session may have the owner that the query names. */
+function isWanted(slot: Slot, row: number, { owner, withSessions, now }: Query): boolean {
+  if (slot.freeAt(row) <= now) return false;
+  if (withSessions && slot.claims.stub(row) !== 0) return true;
+  return owner.length === 0 || slot.hasOwner(row, owner, 0, owner.length);
 }

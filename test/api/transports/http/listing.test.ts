@@ -1,4 +1,5 @@
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Kind } from '../../../../src/platform/op.ts';
 import { problem } from '../../../../src/protocol/openapi/schemas.ts';
 import { type Rig, slotsOf, startRig } from '../../rig/rig.ts';
 import { sleep } from '../../rig/turn-clock.ts';
@@ -159,4 +160,39 @@ test('a list with gaps is not returned', async () => {
   rig.worker.failWith = 'outcome_unknown';
   const failed = await fetch(`${rig.url}/v1/locks`);
   expect([failed.status, problem.parse(await failed.json()).code]).toEqual([503, 'shard_unavailable']);
+});
+
+test('sessionOwners adds the owners of sessions, and matches them, without showing a session id', async () => {
+  const post = async (path: string, body: object): Promise<any> =>
+    (await fetch(rig.url + path, { method: 'POST', headers: JSON_TYPE, body: JSON.stringify(body) })).json();
+  const { sessionId } = await post('/v1/sessions', { owner: 'wörker' });
+  const { fencingToken } = await post('/v1/locks/plain', {
+    sessionId,
+    limit: 3,
+    permits: 2,
+    mode: 'semaphore',
+  });
+  await post('/v1/locks/same', { sessionId, owner: 'wörker' });
+  await post('/v1/locks/other', { sessionId: (await post('/v1/sessions', {})).sessionId });
+  expect((await listAll('owner=w%C3%B6rker')).names).toEqual(['same']);
+  expect((await listAll('owner=w%C3%B6rker&sessionOwners=true&limit=1')).names.sort()).toEqual([
+    'plain',
+    'same',
+  ]);
+  const { locks } = await list('?sessionOwners=true');
+  expect(locks).toHaveLength(3);
+  expect(locks.filter((lock) => 'sessionOwners' in lock)).toMatchObject([
+    { name: 'plain', sessionOwners: { [fencingToken]: 'wörker' } },
+  ]);
+  expect(JSON.stringify(locks)).not.toContain(sessionId);
+});
+
+test('sessionOwners is rejected if a worker ignores it, as older versions do', async () => {
+  const submitTo = rig.routing.submitTo.bind(rig.routing);
+  vi.spyOn(rig.routing, 'submitTo').mockImplementation((worker, op) => {
+    if (op.kind === Kind.list && worker === 1) op.tokenLength = 0;
+    return submitTo(worker, op);
+  });
+  const response = await fetch(`${rig.url}/v1/locks?sessionOwners=true`);
+  expect(await response.json()).toMatchObject({ status: 409, code: 'mixed_versions' });
 });

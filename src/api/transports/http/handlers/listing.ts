@@ -14,6 +14,8 @@
  *   querying ─ a page from each term ─► responded
  *     ▲ └─ a slot without an owner, a term that ended ─► waiting ─ no time left ─► rejected
  *     └──────── after LIMITS.resumeMs, doubled each time ──┘
+ *
+ * With `sessionOwners`, the owners of the page's sessions are read last. Only then can `owner` exclude their locks.
  */
 import type { Timer } from '../../../../platform/clock.ts';
 import type { OwnerShare } from '../../../../cluster/routing/owner-shares.ts';
@@ -21,7 +23,12 @@ import { CODES, codeOfWire, type ErrorCode } from '../../../../platform/errors.t
 import { LIMITS } from '../../../../platform/limits.ts';
 import { nextBackoffMs } from '../../../../platform/backoff.ts';
 import { queryOp } from '../../../../protocol/binary/queries.ts';
-import { OpResponse, type ResponseBytes, readResponse } from '../../../../protocol/binary/response.ts';
+import {
+  OpResponse,
+  type ResponseBytes,
+  readClaimEntry,
+  readResponse,
+} from '../../../../protocol/binary/response.ts';
 import { renderState } from '../../../../protocol/json/response.ts';
 import { ListPage, readListCover, readListEntry, readListPage } from '../../../../protocol/binary/page.ts';
 import { checkName, checkOwner, decodeText } from '../../../../protocol/field-checks.ts';
@@ -30,12 +37,13 @@ import { reportShed } from '../../../admission/expensive-reads.ts';
 import type { Exchange } from '../exchange.ts';
 import type { HttpContext } from './ops.ts';
 import { ListScope, type Position } from './list-scope.ts';
+import { type ListedHolder, SessionOwners } from './session-owners.ts';
 import { readQuery } from '../request-target.ts';
 
 /** After this many steps, a listing returns a shorter page. Each step takes a round trip to the shards. */
 const LIST_STEPS_MAX = 16;
 
-const PARAMETERS = ['prefix', 'owner', 'limit', 'cursor'];
+const PARAMETERS = ['prefix', 'owner', 'limit', 'cursor', 'sessionOwners'];
 
 /** Longest key of a position: it may be one byte longer than any key of a lock. */
 const POSITION_BYTES_MAX = LIMITS.namespaceBytesMax + 1 + LIMITS.nameBytesMax + 1;
@@ -45,11 +53,14 @@ interface Query {
   readonly owner: Buffer;
   readonly limit: number;
   readonly from: Position;
+  readonly withSessions: true | undefined;
 }
 
 interface Found extends Position {
   /** The state of the lock as JSON, without braces. */
   readonly members: string;
+  /** Only with `sessionOwners`. */
+  readonly holders: readonly ListedHolder[];
 }
 
 /** The list is complete up to this position. */
@@ -62,6 +73,8 @@ interface Bound extends Position {
 const UNSERVED: ReadonlySet<ErrorCode> = new Set(['shard_unavailable', 'moving', 'not_owner']);
 
 const GAP = 'Some slots have no owner at the moment, so the list would be incomplete.';
+const NO_SESSIONS = 'sessionOwners needs version 0.10.0 or newer in every process.';
+const NO_HOLDERS: readonly ListedHolder[] = [];
 
 export function submitListing(context: HttpContext, exchange: Exchange): void {
   const query = readListQuery(exchange, context.routing.slots);
@@ -85,7 +98,11 @@ function readListQuery(exchange: Exchange, slots: number): Query | undefined {
   const cursor = given.get('cursor');
   const from = cursor === undefined ? { slot: 0, key: Buffer.alloc(0) } : readCursor(cursor, slots);
   if (from === undefined) exchange.problem('query/cursor', 'must be the nextCursor of an earlier response');
-  return exchange.problems.length > 0 || from === undefined ? undefined : { prefix, owner, limit, from };
+  const sessionOwners = given.get('sessionOwners') ?? 'false';
+  if (!['true', 'false'].includes(sessionOwners))
+    exchange.problem('query/sessionOwners', 'must be true or false');
+  if (exchange.problems.length > 0 || from === undefined) return undefined;
+  return { prefix, owner, limit, from, withSessions: sessionOwners === 'true' || undefined };
 }
 
 export function readPrefix(exchange: Exchange, given: ReadonlyMap<string, string>): Buffer {
@@ -179,7 +196,7 @@ class Listing implements Connection {
   }
 
   private submit(shares: readonly OwnerShare[]): void {
-    const { owner } = this.query;
+    const { owner, withSessions } = this.query;
     const { routing } = this.context;
     const op = queryOp({
       type: 'list',
@@ -187,6 +204,7 @@ class Listing implements Connection {
       owner,
       cursor: this.from,
       limit: this.termLimit,
+      withSessions,
     });
     op.connection = this.number;
     op.receivedAt = this.receivedAt;
@@ -206,6 +224,7 @@ class Listing implements Connection {
       at = readResponse(source, at, this.response);
       if (this.response.code !== 0) return this.rejected(codeOfWire(this.response.code) ?? 'internal');
       this.addPage(source, this.response.detailAt, this.response.detailAt + this.response.detailLength);
+      if (this.query.withSessions && !this.page.hasSessions) return this.rejectAsMixed();
       this.left--;
       this.context.connections.open--;
       if (this.left === 0) this.finish();
@@ -235,7 +254,13 @@ class Listing implements Connection {
       const key = Buffer.from(source.bytes.subarray(page.keyAt, page.keyAt + page.keyLength));
       const nameBytes = scope.nameOf(key);
       const name = JSON.stringify(decodeText(nameBytes, 0, nameBytes.length));
-      entries.push({ slot: page.slot, key, members: renderState(source, response, name) });
+      const members = renderState(source, response, name);
+      entries.push({
+        slot: page.slot,
+        key,
+        members,
+        holders: page.hasSessions ? this.readHolders(source, end) : NO_HOLDERS,
+      });
     }
     const fresh = new Set(readListCover(source, at, end).filter((slot) => this.covered[slot] === 0));
     for (const slot of fresh) this.covered[slot] = 1;
@@ -249,6 +274,17 @@ class Listing implements Connection {
     if (this.bound === undefined || compare(stopped, this.bound) < 0) this.bound = { ...stopped, isPlanned };
   }
 
+  /** The holders of the entry that was read last. */
+  private readHolders(source: ResponseBytes, end: number): ListedHolder[] {
+    const { page, response } = this;
+    let at = response.entriesAt;
+    return page.sessions.map((session) => {
+      at = readClaimEntry(source, at, end, response);
+      const { fencingToken, ownerBytes, ownerAt, ownerLength } = response;
+      return { fencingToken, owner: decodeText(ownerBytes, ownerAt, ownerLength), session };
+    });
+  }
+
   private finish(): void {
     const { bound } = this;
     const found = bound === undefined ? this.found : this.found.filter((lock) => compare(lock, bound) <= 0);
@@ -259,7 +295,37 @@ class Listing implements Connection {
     const isFull = shown.length < sure.length || shown.length === this.query.limit;
     if (bound?.isPlanned && !isFull && this.steps < LIST_STEPS_MAX) return this.continueAt(bound, sure);
     this.leave();
-    const locks = shown.map((lock) => `{${lock.members}}`).join(',');
+    if (this.query.withSessions)
+      this.respondWithSessionOwners(shown, next).catch((error: unknown) => this.exchange.crashed(error));
+    else
+      this.respond(
+        shown.map(({ members }) => members),
+        next,
+      );
+  }
+
+  private async respondWithSessionOwners(found: readonly Found[], next: Position | undefined): Promise<void> {
+    const { context, exchange, query } = this;
+    const owners = new SessionOwners(
+      context.coordinators.sessions,
+      exchange.identity.caller.prefix,
+      this.receivedAt,
+    );
+    const failure = await owners.load(found.flatMap(({ holders }) => holders));
+    if (failure !== undefined) return this.sendFault(failure);
+    const wanted = query.owner.toString();
+    const matches = (holder: ListedHolder): boolean =>
+      ['', holder.owner, owners.ownerOf(holder)].includes(wanted);
+    const shown = found.filter(({ holders }) => holders.some(matches));
+    this.respond(
+      shown.map(({ members, holders }) => members + owners.render(holders)),
+      next,
+    );
+  }
+
+  /** @param states each as JSON without braces */
+  private respond(states: readonly string[], next: Position | undefined): void {
+    const locks = states.map((members) => `{${members}}`).join(',');
     const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
     this.exchange.json(200, `{"locks":[${locks}]${cursor}}`);
   }
@@ -298,8 +364,17 @@ class Listing implements Connection {
     this.delayMs = nextBackoffMs(this.delayMs, LIMITS.resumeMsMax);
   }
 
+  private rejectAsMixed(): void {
+    this.leave();
+    this.exchange.fault('mixed_versions', NO_SESSIONS);
+  }
+
   private fail(code: ErrorCode, detail?: string): void {
     this.leave();
+    this.sendFault(code, detail);
+  }
+
+  private sendFault(code: ErrorCode, detail?: string): void {
     if (code === 'overloaded' && this.exchange.waiting) reportShed(this.context, this.exchange);
     this.exchange.fault(CODES[code].status === 503 ? code : 'shard_unavailable', detail);
   }
