@@ -1,6 +1,7 @@
 /** The flags that `load` and `slo` share. */
 import { type Command, CommanderError, InvalidArgumentError } from 'commander';
 import { choice, integer } from '../src/cli/flag-values.ts';
+import { parseTime } from '../src/cli/times.ts';
 import { ConfigError } from '../src/platform/config/error.ts';
 
 /** Half of a lock name. */
@@ -61,7 +62,7 @@ function prefix(text: string): string {
 /** A time needs its zone, because the drivers' machines may be in different ones. */
 function startTime(text: string): number {
   const hasZone = /^\d{4}-\d\d-\d\d[T ].*(Z|[+-]\d\d:?\d\d)$/i.test(text);
-  const at = hasZone ? Date.parse(text) : 1000 * Number(text);
+  const at = hasZone ? parseTime(text) : 1000 * Number(text);
   if (at < Date.now())
     throw new InvalidArgumentError(`that time has passed; it is ${new Date().toISOString()}`);
   if (at < Date.now() + START_MS_MAX) return at;

@@ -56,15 +56,19 @@ function play(script: Steps): { events: ShownEvent[]; states: Claim[][] } {
   return { events, states };
 }
 
+function trailOf(events: readonly ShownEvent[]): Trail {
+  async function* eventsFrom(from: string): AsyncIterable<ShownEvent> {
+    yield* events.filter(({ time }) => time >= from).toReversed();
+  }
+  return { events: eventsFrom(''), eventsFrom, latestTime: timeOf(100) };
+}
+
 async function ask(
   events: readonly ShownEvent[],
   at: number,
-  more: Omit<Trail, 'events'>,
+  more: Partial<Trail>,
 ): Promise<{ tokens: number[]; complete: boolean }> {
-  async function* newestFirst(): AsyncIterable<ShownEvent> {
-    yield* events.toReversed();
-  }
-  const { holders, complete } = await holdersAt({ events: newestFirst(), ...more }, timeOf(at));
+  const { holders, complete } = await holdersAt({ ...trailOf(events), ...more }, timeOf(at));
   return { tokens: tokensOf(holders.map(({ claim }) => claim)), complete };
 }
 
@@ -117,6 +121,48 @@ it('knows all holders if the trail has no gap and an event of the lock up to tha
   );
 });
 
+it('is right or says that it cannot tell if the clock was wrong for some events', async () => {
+  // The first event has the right time. Without one, a clock that is behind looks like an earlier history.
+  const wrong = fc.record({
+    from: fc.integer({ min: 2, max: 25 }),
+    count: fc.integer({ min: 1, max: 25 }),
+    days: fc.constantFrom(-40, -1, 1, 40),
+  });
+  await fc.assert(
+    fc.asyncProperty(
+      steps,
+      fc.nat(24),
+      wrong,
+      fc.boolean(),
+      async (script, when, { from, count, days }, isService) => {
+        const { events, states } = play(script);
+        const at = 1 + (when % events.length);
+        const isWrong = (number: number): boolean =>
+          number >= from && number < from + count && number <= events.length;
+        const dated = events.map((event) =>
+          isWrong(event.number) ? { ...event, time: timeOf(event.number + days * 86_400) } : event,
+        );
+        const more = isService ? { holdersNow: states.at(-1)! } : { hasBeginning: async () => true };
+        const { tokens, complete } = await ask(dated, at, more);
+        expect(tokensOf(states[at])).toEqual(complete ? tokens : expect.arrayContaining(tokens));
+        if (days > 0 && !isWrong(at) && !isWrong(at + 1)) expect(complete).toBe(true);
+      },
+    ),
+    { ...RUNS, numRuns: 3_000 },
+  );
+});
+
+it('cannot tell after a small step that has put the events out of order', async () => {
+  const actions = ['exclusive', 'end', 'exclusive', 'end'] as const;
+  const { events } = play(actions.map((action) => ({ action, pick: 0, knowsStart: true })));
+  const dated = (...seconds: number[]): ShownEvent[] =>
+    events.map((event, i) => ({ ...event, time: timeOf(seconds[i]) }));
+  const unknown = { tokens: [], complete: false };
+  expect(await ask(dated(10, 20, 12, 14), 15, { holdersNow: [] })).toEqual(unknown);
+  expect(await ask(dated(10, 20, 60, 40), 35, { holdersNow: [] })).toEqual(unknown);
+  expect(await ask(dated(10, 20, 60, 40), 15, { holdersNow: [] })).toEqual({ tokens: [1], complete: true });
+});
+
 it('does not trust a trail that disagrees with the present holders', async () => {
   const granted = { time: timeOf(1), number: 1, event: 'granted', fencingToken: 1 };
   const released = { ...granted, time: timeOf(2), number: 2, event: 'released' };
@@ -134,11 +180,8 @@ it('does not look back across days that the archive lacks', async () => {
 it('shows a claim in the mode that it had at the time', async () => {
   const actions = ['exclusive', 'downgrade', 'end'] as const;
   const { events } = play(actions.map((action) => ({ action, pick: 0, knowsStart: true })));
-  async function* newestFirst(): AsyncIterable<ShownEvent> {
-    yield* events.toReversed();
-  }
   const modeAt = async (at: number) =>
-    (await holdersAt({ events: newestFirst() }, timeOf(at))).holders.map(({ claim }) => claim.mode);
+    (await holdersAt(trailOf(events), timeOf(at))).holders.map(({ claim }) => claim.mode);
   expect([await modeAt(1), await modeAt(2)]).toEqual([[undefined], ['shared']]);
 });
 

@@ -12,8 +12,10 @@ import { LIMITS } from '../../platform/limits.ts';
 import { AUDIT_TOPIC } from '../kafka/producer.ts';
 import { BatchConsumer, type BatchValues } from './batches.ts';
 import { ANY_EPOCH, type Reading, readTopic } from './consumer.ts';
-import { type Database, isBadValue } from './postgres/database.ts';
+import { type Database, daysOf, isBadValue } from './postgres/database.ts';
+import type { Retention } from './postgres/retention.ts';
 import { type ArchivedEvent, readArchived } from './postgres/rows.ts';
+import { type SinkProgress, storedUntil } from './progress.ts';
 import { reasonOf, type SinkRun, untilDone } from './retries.ts';
 
 /** The events of a batch, and the offset of the last one. */
@@ -25,6 +27,7 @@ const LEFT_OUT = 'a message in Kafka is not an audit event and was skipped';
 export class Intake {
   private readonly kafka: KafkaSettings;
   private readonly database: Database;
+  private readonly retention: Retention;
   private readonly run: SinkRun;
   private reading: Reading<BatchValues> | undefined;
   /** The time of the last event that this sink has stored, by partition. */
@@ -33,9 +36,10 @@ export class Intake {
   /** Events sent to PostgreSQL, including duplicates. */
   count = 0;
 
-  constructor(kafka: KafkaSettings, database: Database, run: SinkRun) {
+  constructor(kafka: KafkaSettings, database: Database, retention: Retention, run: SinkRun) {
     this.kafka = kafka;
     this.database = database;
+    this.retention = retention;
     this.run = run;
     run.stop.addEventListener('abort', () => this.wake());
   }
@@ -103,20 +107,13 @@ export class Intake {
     return ownOf(await this.allLags());
   }
 
-  /**
-   * Returns the number of partitions and, for each partition that this sink reads, the time up to which its
-   * events are stored.
-   *
-   * @throws Error if Kafka doesn't respond
-   */
-  async progress(): Promise<{ partitions: number; storedUntil: Map<number, string> }> {
-    const now = new Date().toISOString();
+  /** @throws Error if Kafka doesn't respond */
+  async progress(): Promise<SinkProgress> {
+    const now = Date.now();
     const lags = await this.allLags();
-    const times = [...ownOf(lags)].map(([partition, lag]) => {
-      const last = this.lastTimes.get(partition) ?? '';
-      // Other producers may write to the topic, with arbitrary times.
-      return [partition, lag === 0 || last > now ? now : last > '1970' ? last : '-infinity'] as const;
-    });
+    const times = [...ownOf(lags)].map(
+      ([partition, lag]) => [partition, storedUntil(lag, this.lastTimes.get(partition), now)] as const,
+    );
     return { partitions: lags.length, storedUntil: new Map(times) };
   }
 
@@ -148,6 +145,7 @@ export class Intake {
    */
   private async insert(events: readonly ArchivedEvent[]): Promise<void> {
     try {
+      await this.retention.keep(daysOf(events));
       await this.database.insert(events);
     } catch (error) {
       if (!isBadValue(error)) throw error;

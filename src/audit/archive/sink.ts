@@ -9,9 +9,9 @@ import { SecretWatcher } from '../../platform/secrets/watcher.ts';
 import type { Report } from '../stage.ts';
 import { Database } from './postgres/database.ts';
 import { DAY_MS, dayOf } from './postgres/days.ts';
+import { Retention } from './postgres/retention.ts';
 import { archiveHeads } from './s3/heads.ts';
 import { Intake } from './intake.ts';
-import type { Objects } from './s3/objects.ts';
 import { OldDays } from './s3/old-days.ts';
 import { serveMetrics } from './metrics.ts';
 import { recordProgress } from './progress.ts';
@@ -49,7 +49,8 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
   setMaxListeners(0, stop);
   const run = { report, stop, health: new SinkHealth() };
   const database = new Database(settings.postgres);
-  const intake = new Intake(settings.kafka, database, run);
+  const retention = new Retention(database, settings.s3 !== undefined);
+  const intake = new Intake(settings.kafka, database, retention, run);
   let metrics: Awaited<ReturnType<typeof serveMetrics>> | undefined;
   const parts: Promise<unknown>[] = [];
   const secrets = [
@@ -67,7 +68,8 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
       metrics = await serveMetrics(settings.metrics, intake, run.health, watcher);
     // The AWS SDK is slow to load.
     const objects = settings.s3 && new (await import('./s3/objects.ts')).Objects(settings.s3, run);
-    parts.push(intake.start(), createComingDays(database, run), archiveOldDays(database, objects, run));
+    const oldDays = new OldDays(database, objects, run, retention);
+    parts.push(intake.start(), createComingDays(database, run), archiveOldDays(database, oldDays, run));
     parts.push(recordProgress(database, intake, run));
     if (objects !== undefined) parts.push(archiveHeads(settings.kafka, objects, run));
     // Parts that wait for a hung server do not notice the signal.
@@ -94,8 +96,7 @@ async function createComingDays(database: Database, run: SinkRun): Promise<void>
 }
 
 /** @throws AbortError */
-async function archiveOldDays(database: Database, objects: Objects | undefined, run: SinkRun): Promise<void> {
-  const oldDays = new OldDays(database, objects, run);
+async function archiveOldDays(database: Database, oldDays: OldDays, run: SinkRun): Promise<void> {
   await untilDone('PostgreSQL', run, () => database.prepare());
   for (;;) {
     const isDone = await untilDone('archiving old days', run, () => oldDays.archive());

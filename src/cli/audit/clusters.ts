@@ -24,6 +24,7 @@ export function combine(
   const reasons: string[] = [];
   const results = [...found].flatMap(([cluster, result]) => {
     const span = spans.find((one) => one.cluster === cluster);
+    if (result.ambiguity !== undefined) reasons.push(result.ambiguity);
     if (span === undefined || spans.length === 1) return [{ cluster, ...result }];
     if (result.holders.length === 0 && at < span.first) return [];
     const doubtful = result.holders.filter((held) => mayBeLost(held, span, spans, at));

@@ -13,6 +13,7 @@ import type { AtFlags, HistoryFlags } from '../client/history.ts';
 import type { VerifyFlags } from './verify.ts';
 import type { SinkFlags } from './sink.ts';
 import { choice, integer } from '../flag-values.ts';
+import { describeTime, isDay, TIME_FORMS, timeOf } from '../times.ts';
 
 const EVENTS = 100;
 const EVENTS_MAX = 1_000_000;
@@ -28,8 +29,9 @@ export function addAudit(program: Command): void {
 holdfast audit history deploy
 holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, and how that ended`,
     ).option('--at <time>', 'show who held the lock at this time'),
-  ).action((name: string, flags: AtFlags & ArchiveFlags) =>
-    respond(flags, async () => {
+  ).action((name: string, given: AtFlags & ArchiveFlags) =>
+    respond(given, async () => {
+      const flags = withExactTimes(given);
       const postgres = archiveOf(flags);
       if (postgres === undefined) await (await import('../client/history.ts')).history(name, flags);
       else await (await import('./queries.ts')).archivedHistory(name, { ...flags, postgres });
@@ -42,8 +44,9 @@ holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, a
       'show what a principal (the identity behind an API key) did',
       'holdfast audit who billing --from 2026-12-18',
     ),
-  ).action((principal: string, flags: HistoryFlags & ArchiveFlags) =>
-    respond(flags, async () => {
+  ).action((principal: string, given: HistoryFlags & ArchiveFlags) =>
+    respond(given, async () => {
+      const flags = withExactTimes(given);
       const postgres = archiveOf(flags);
       if (postgres === undefined) await (await import('../client/history.ts')).who(principal, flags);
       else await (await import('./queries.ts')).archivedWho(principal, { ...flags, postgres });
@@ -60,6 +63,24 @@ holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, a
       const { eventSchema } = await import('../../audit/event.ts');
       process.stdout.write(`${JSON.stringify(eventSchema(), null, 2)}\n`);
     });
+}
+
+/**
+ * Converts the times to UTC here, because the service may be in another zone, and says what they became. With
+ * `--json`, the result says that.
+ *
+ * @throws CommandError
+ */
+function withExactTimes<Flags extends AtFlags>(flags: Flags): Flags {
+  const exact: { at?: string; from?: string; to?: string } = {};
+  for (const name of ['at', 'from', 'to'] as const) {
+    const text = flags[name];
+    if (text === undefined) continue;
+    const time = (exact[name] = timeOf(text, `--${name}`));
+    if (!flags.json && time !== text)
+      process.stderr.write(`holdfast: --${name} is read as ${describeTime(time)}\n`);
+  }
+  return { ...flags, ...exact };
 }
 
 function addVerify(audit: Command): void {
@@ -175,10 +196,10 @@ function addRestore(audit: Command): void {
   withStores(
     audit.command('restore <day>').description('restore one day, such as 2026-12-18, from S3 to PostgreSQL'),
   ).action(async (day: string, options: StoreOptions) => {
-    const isDay = /^\d{4}-\d\d-\d\d$/.test(day) && !Number.isNaN(Date.parse(day));
-    if (!isDay) throw new ConfigError(`the day is ${shown(day)}; allowed: a day such as 2026-12-18`);
+    if (!isDay(day)) throw new ConfigError(`the day is ${shown(day)}; allowed: a day such as 2026-12-18`);
     const { postgres, s3 } = storesOf(options);
     if (s3 === undefined) throw new ConfigError(`--s3 is missing; allowed: ${S3_URL}`);
+    process.stderr.write(`holdfast: the day is read as the 24 hours from ${describeTime(day)}\n`);
     await (await import('./sink.ts')).restore(day, postgres, s3);
   });
 }
@@ -217,7 +238,7 @@ function withRange(command: Command): Command {
     .option('--postgres <url>', 'query the database of holdfast audit sink instead of the service')
     .option('--namespace <name>', 'with --postgres: the namespace of the lock or the principal')
     .option('--cluster <id>', 'with --postgres: only events of this cluster, if the database has several')
-    .option('--from <time>', 'only events from this time on, such as 2026-12-18 or 2026-12-18T03:12:00Z')
+    .option('--from <time>', `only events from then on: ${TIME_FORMS}`)
     .option('--to <time>', 'only events up to this time')
     .option('--limit <count>', 'number of most recent events to show', integer(1, EVENTS_MAX), EVENTS);
 }

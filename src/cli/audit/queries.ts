@@ -6,12 +6,13 @@ import {
   eventsOfPrincipal,
   firstCompleteDay,
   isBehind,
+  lastRemoved,
   locate,
   type Range,
   spansOfClusters,
 } from '../../audit/archive/postgres/queries.ts';
 import { reasonOf } from '../../audit/archive/retries.ts';
-import { type AtFlags, history, type HistoryFlags, showHolders, timeOf, who } from '../client/history.ts';
+import { type AtFlags, history, type HistoryFlags, latestTime, showHolders, who } from '../client/history.ts';
 import { holdersAt, type HoldersAt, type ShownEvent, type Trail } from '../client/holders-at.ts';
 import { quoted } from '../client/text.ts';
 import { CommandError, Exit } from '../exit.ts';
@@ -28,7 +29,7 @@ interface ArchiveFlags {
 
 export async function archivedHistory(name: string, flags: AtFlags & ArchiveFlags): Promise<void> {
   const range = rangeOf(flags);
-  const at = flags.at === undefined ? undefined : timeOf(flags.at, '--at');
+  const { at } = flags;
   await withDatabase(flags, async (database) => {
     if (at === undefined) await history(name, flags, parsed(eventsOfLock(database, name, range)));
     else showHolders(await holdersInArchive(at, database, name, range), at, name, flags);
@@ -51,9 +52,14 @@ async function holdersInArchive(
   const isLagging = await isBehind(database, at);
   const found = new Map<string, HoldersAt>();
   for (const location of await locate(database, name, range)) {
+    // `--from` and `--to` could hide grants and releases that decide the result.
+    const eventsFrom = (from?: string): AsyncIterable<ShownEvent> =>
+      parsed(eventsOfLock(database, name, { ...range, from, to: undefined }, [location]));
     const trail: Trail = {
-      // `--from` and `--to` could hide grants and releases that decide the result.
-      events: parsed(eventsOfLock(database, name, { ...range, from: undefined, to: undefined }, [location])),
+      events: eventsFrom(),
+      eventsFrom,
+      latestTime: latestTime(),
+      lastRemoved: await lastRemoved(database, location),
       completeSince: first,
       ...(isLagging && { holdersNow: 'unknown' }),
       hasBeginning: () => beginsSince(database, location, first),
@@ -75,12 +81,7 @@ async function* parsed(rows: AsyncIterable<string>): AsyncIterable<ShownEvent> {
 }
 
 function rangeOf({ namespace, cluster, from, to }: HistoryFlags & ArchiveFlags): Range {
-  return {
-    namespace: namespace === 'default' ? undefined : namespace,
-    cluster,
-    from: from === undefined ? undefined : timeOf(from, '--from'),
-    to: to === undefined ? undefined : timeOf(to, '--to'),
-  };
+  return { namespace: namespace === 'default' ? undefined : namespace, cluster, from, to };
 }
 
 /** A mistyped id would otherwise look like a cluster in which nothing happened. */

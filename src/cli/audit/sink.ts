@@ -96,8 +96,7 @@ export async function verifyStored(
 ): Promise<boolean> {
   const database = new Database(postgres);
   try {
-    const now = Date.now();
-    const spans = (await signedSpans(new Objects(s3), now)).filter(
+    const spans = (await signedSpans(new Objects(s3), Date.now())).filter(
       ({ first, last }) => first.key === last.key && (key ?? last.key) === last.key,
     );
     if (spans.length === 0)
@@ -107,7 +106,7 @@ export async function verifyStored(
       );
     let isIntact = true;
     for (const span of spans) {
-      const { events, problems } = await verifySpan(database, span, now);
+      const { events, problems } = await verifySpan(database, span);
       const { cluster, key: signedWith, time: to } = span.last;
       const from = span.first.time;
       const found = problems.length === 0 ? 'nothing is missing or changed' : `${problems.length} problems`;

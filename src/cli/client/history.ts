@@ -15,6 +15,7 @@ interface Page {
 
 type ReadPage = (query: string) => Promise<Page>;
 
+/** The times are in UTC, in the format of the events. */
 export interface HistoryFlags extends ServiceFlags {
   readonly limit: number;
   readonly from?: string;
@@ -41,6 +42,10 @@ const HEADER: Row = [
 /** A time this far ahead of the clock of this machine still counts as the present. */
 const CLOCK_SKEW_MS = 60_000;
 
+export function latestTime(): string {
+  return new Date(Date.now() + CLOCK_SKEW_MS).toISOString();
+}
+
 /** @param events the events of this lock, newest first; by default they are read from the service */
 export async function history(
   name: string,
@@ -49,7 +54,7 @@ export async function history(
 ): Promise<void> {
   const read: ReadPage = (query) => readLock(name, `/history?${query}`, flags);
   if (flags.at === undefined) return show(events ?? eventsOf(read, flags), flags);
-  const at = timeOf(flags.at, '--at');
+  const { at } = flags;
   const state = await readLock<LockState>(name, '', flags).catch(() => undefined);
   const holdersNow = state?.holders.map(({ fencingToken, mode, permits, owner }) => {
     return {
@@ -64,6 +69,8 @@ export async function history(
   const { from: _from, to: _to, ...unbounded } = flags;
   const trail: Trail = {
     events: eventsOf(read, unbounded),
+    eventsFrom: (from) => eventsOf(read, { ...unbounded, from }),
+    latestTime: latestTime(),
     holdersNow: holdersNow ?? 'unknown',
   };
   showHolders(await holdersAt(trail, at), at, name, flags);
@@ -92,14 +99,17 @@ async function* eventsOf(read: ReadPage, flags: HistoryFlags, principal?: string
 }
 
 /** Prints the most recent events. The newest comes last, next to the prompt. */
-async function show(events: AsyncIterable<ShownEvent>, { limit, json }: HistoryFlags): Promise<void> {
+async function show(
+  events: AsyncIterable<ShownEvent>,
+  { limit, json, from, to }: HistoryFlags,
+): Promise<void> {
   const last: ShownEvent[] = [];
   for await (const event of events) {
     last.push(event);
     if (last.length === limit) break;
   }
   last.reverse();
-  if (json) writeJson({ events: last });
+  if (json) writeJson({ from, to, events: last });
   else if (last.length === 0 && isTerminal()) process.stdout.write('There are no events.\n');
   else writeTable({ header: HEADER, rows: last.map(rowOf) });
 }
@@ -125,7 +135,7 @@ function rowOf(event: ShownEvent): Row {
  * @throws CommandError: the audit trail is not complete enough to decide
  */
 export function showHolders(found: HoldersAt, at: string, name: string, flags: AtFlags): void {
-  if (Date.parse(at) > Date.now() + CLOCK_SKEW_MS)
+  if (at > latestTime())
     throw new CommandError(
       Exit.unavailable,
       `cannot tell who holds ${quoted(name)} at ${at}: that is in the future`,
@@ -149,14 +159,4 @@ export function showHolders(found: HoldersAt, at: string, name: string, flags: A
 function rowsOf({ claim, granted, ended }: HeldClaim, lock: string): Row[] {
   const held = { ...claim, time: '', number: 0, event: 'held', lock, why: 'the grant is not in the log' };
   return [granted ?? held, ...(ended ? [ended] : [])].map(rowOf);
-}
-
-/** @throws CommandError: `text` is not a valid time */
-export function timeOf(text: string, flag: string): string {
-  const time = Date.parse(text);
-  if (!Number.isNaN(time)) return new Date(time).toISOString();
-  throw new CommandError(
-    Exit.usage,
-    `${flag} is ${quoted(text)}; allowed: a time such as 2026-12-18T03:12:00Z`,
-  );
 }

@@ -5,6 +5,9 @@
  *   looking back      the events lead, without a gap, to an exclusive claim or to the start of the trail
  *   looking forward   the events lead, without a gap, to the present, and the present holders are known
  *   at capacity       the holders found so far exclude any further holder
+ *
+ * All three rely on the times of the two events around the given time. If a clock has stepped so that either is out of
+ * order with the lock's other events, the time has no certain position in the trail, and no holder is known.
  */
 
 export interface Claim {
@@ -34,6 +37,12 @@ export interface ShownEvent extends Claim {
 export interface Trail {
   /** The events of one lock and the gaps of its slot, newest first. */
   readonly events: AsyncIterable<ShownEvent>;
+  /** Returns the events again, but only those whose time is `from` or later. */
+  eventsFrom(from: string): AsyncIterable<ShownEvent>;
+  /** The present, with a margin for skew. A later time comes from a wrong clock. */
+  readonly latestTime: string;
+  /** The last event of the slot that has been removed, if that is known. */
+  readonly lastRemoved?: { readonly number: number; readonly day: string } | undefined;
   /**
    * The holders just before the events were read. It is `unknown` if they could not be read or the trail
    * lags, so that the newest events may be missing. It is undefined if this kind of trail has no access to
@@ -62,7 +71,7 @@ export interface HoldersAt {
   /** True if there was no other holder. */
   readonly complete: boolean;
   readonly gaps: readonly ShownEvent[];
-  /** Why the trails of several clusters leave the result open, if they do. */
+  /** Why a wrong clock or the trails of several clusters leave the result open, if they do. */
   readonly ambiguity?: string;
 }
 
@@ -72,21 +81,52 @@ const ENDS: ReadonlySet<string> = new Set(['released', 'expired', 'forced']);
 export async function holdersAt(trail: Trail, at: string): Promise<HoldersAt> {
   const search = new Search(trail, at);
   for await (const event of trail.events) if (search.add(event)) break;
+  const ambiguity = await findWrongTime(trail, search);
+  if (ambiguity !== undefined) return { holders: [], complete: false, gaps: search.gaps, ambiguity };
   const complete = search.isComplete || (search.canLookBack && ((await trail.hasBeginning?.()) ?? false));
   const holders = [...search.holders].sort(([a], [b]) => b - a).map(([, holder]) => holder);
   return { holders, complete, gaps: search.gaps };
+}
+
+/** Describes why the time of an event next to `at` can't be trusted, if there is a reason. */
+async function findWrongTime(
+  trail: Trail,
+  { before, after, earliestAfter }: Search,
+): Promise<string | undefined> {
+  const stepped = ({ number, time }: ShownEvent, why: string): string =>
+    `a clock was wrong: event ${number} has the time ${time}, ${why}`;
+  if (after !== undefined && after.time > earliestAfter)
+    return stepped(
+      after,
+      after.time > trail.latestTime ? 'which is in the future' : `but a later one has ${earliestAfter}`,
+    );
+  if (before === undefined) return undefined;
+  const { lastRemoved: removed, latestTime } = trail;
+  if (removed !== undefined && removed.number > before.number && removed.day < before.time.slice(0, 10))
+    return stepped(
+      before,
+      `but later ones have left with their day; if S3 has it, run holdfast audit restore ${removed.day}`,
+    );
+  for await (const { number, time } of trail.eventsFrom(before.time))
+    if (number < before.number && time > before.time && time <= latestTime)
+      return stepped(before, `but an earlier one has ${time}`);
+  return undefined;
 }
 
 class Search {
   /** Keyed by fencing token. */
   readonly holders = new Map<number, HeldClaim>();
   readonly gaps: ShownEvent[] = [];
+  /** The last event whose time is not after `at`, and the event that follows it. */
+  before: ShownEvent | undefined;
+  after: ShownEvent | undefined;
+  /** The earliest time among the events from `after` on, and the present. */
+  earliestAfter: string;
   private readonly trail: Trail;
   private readonly at: string;
   /** Claims that existed after `at`, and for which no grant after `at` has been seen. */
   private readonly later = new Map<number, HeldClaim>();
   private readonly endedBefore = new Set<number>();
-  private hasPassed = false;
   /** Every change between `at` and the present holders is in the trail. */
   private reachesPresent: boolean;
   /** No event is missing between `at` and the event that was added last. */
@@ -96,6 +136,7 @@ class Search {
   constructor(trail: Trail, at: string) {
     this.trail = trail;
     this.at = at;
+    this.earliestAfter = trail.latestTime;
     const { holdersNow } = trail;
     this.reachesPresent = typeof holdersNow === 'object';
     this.isUnbroken = holdersNow !== 'unknown';
@@ -108,6 +149,8 @@ class Search {
     const isGap = event.event === 'gap';
     if (isGap && event.why !== 'before') this.gaps.push(event);
     if (!this.hasPassed && event.time > this.at) {
+      this.after = event;
+      if (event.time < this.earliestAfter) this.earliestAfter = event.time;
       // A gap has the time of its end. It began at some time after the previous event.
       this.isUnbroken = !isGap;
       if (isGap) this.reachesPresent = false;
@@ -121,6 +164,10 @@ class Search {
     // All claims before an exclusive one had ended when it was granted.
     if (isExclusive && event.event !== 'renewed') return true;
     return this.isComplete && [...this.holders.values()].every(({ granted }) => granted !== undefined);
+  }
+
+  private get hasPassed(): boolean {
+    return this.before !== undefined;
   }
 
   get isComplete(): boolean {
@@ -163,11 +210,11 @@ class Search {
   }
 
   /** Called with the last event at or before `at`. */
-  private pass({ number }: ShownEvent): void {
-    this.hasPassed = true;
+  private pass(event: ShownEvent): void {
+    this.before = event;
     for (const [token, held] of this.later) {
       // A fencing token is the number of its grant. A higher one was granted in a gap, at an unknown time.
-      if (token > number) continue;
+      if (token > event.number) continue;
       this.holders.set(token, held);
       this.later.delete(token);
     }

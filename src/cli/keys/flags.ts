@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { DEFAULT_NAMESPACE } from '../../platform/config/access/keys.ts';
 import { RIGHTS } from '../../platform/config/access/rights.ts';
 import { environmentName } from '../../platform/config/settings.ts';
+import { TIME_FORMS } from '../times.ts';
 import { createKey, type CreateOptions, type FileOptions, listKeys, type Output, revokeKey } from './keys.ts';
 
 const FILE = 'keys.yaml';
@@ -32,7 +33,7 @@ export function addKeys(program: Command): void {
     )
     .option('--prefix <prefix>', 'prefix that lock names must have (repeatable; default: all names)', append)
     .option('--right <right>', `one of ${RIGHTS.join(', ')} (repeatable; default: lock)`, append)
-    .option('--expires <time>', 'a time such as 2027-01-31 or 2027-01-31T12:00:00Z, or days such as 90d')
+    .option('--expires <time>', `${TIME_FORMS}, or days such as 90d`)
     .option('--comment <text>', 'comment to store with the key')
     .action((options: CreateOptions) => createKey(options, output, Date.now()));
   withFile(keys.command('list').description('list the keys, without secrets')).action(

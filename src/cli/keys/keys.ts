@@ -14,6 +14,7 @@ import {
 } from '../../platform/config/access/keys.ts';
 import { aligned } from '../client/text.ts';
 import { CommandError, Exit } from '../exit.ts';
+import { describeTime, timeOf } from '../times.ts';
 import { addEntry, removeEntry } from './key-file.ts';
 
 export interface CreateOptions {
@@ -50,7 +51,7 @@ const FLAGS: Readonly<Record<string, string>> = { prefixes: 'prefix', rights: 'r
 export function createKey(options: CreateOptions, output: Output, now: number): void {
   const { key, id, hash } = makeKey();
   const { file, principal, namespace, prefix, right, comment, json } = options;
-  const expires = options.expires === undefined ? undefined : timeOf(options.expires, now);
+  const expires = options.expires === undefined ? undefined : expiryOf(options.expires, now);
   const entry = {
     id,
     hash,
@@ -69,8 +70,9 @@ export function createKey(options: CreateOptions, output: Output, now: number): 
   }
   addEntry(file, entry as KeyInput);
   output.write(json ? JSON.stringify({ id, key }) : key);
+  const until = expires === undefined ? '' : `; it expires at ${describeTime(expires)}`;
   output.say(
-    `added key ${id} to ${file}; the file has only its hash, so the key is not shown again; ${RELOAD}`,
+    `added key ${id} to ${file}${until}; the file has only its hash, so the key is not shown again; ${RELOAD}`,
   );
 }
 
@@ -112,9 +114,11 @@ function printable(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, ' ');
 }
 
-function timeOf(text: string, now: number): string {
+function expiryOf(text: string, now: number): string {
   const days = /^(\d{1,5})d$/.exec(text)?.[1];
-  if (days === undefined) return text;
+  // A time that the file allows is stored as it was given.
+  if (days === undefined)
+    return keySchema.shape.expires.safeParse(text).success ? text : timeOf(text, '--expires');
   if (Number(days) < 1 || Number(days) > DAYS_MAX) throw usage('expires', text, `1d–${DAYS_MAX}d`);
   return new Date(now + Number(days) * DAY_MS).toISOString();
 }

@@ -192,7 +192,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     ]);
     expect(history).toEqual({ events: [granted, forced, next, gap] });
     expect(holder).toMatchObject({ holders: [{ granted, ended: forced }] });
-    expect(who).toEqual({ events: [granted, forced] });
+    expect(who).toEqual({ from: `${granted.time.slice(0, 10)}T00:00:00.000Z`, events: [granted, forced] });
     expect(ops).toEqual({ events: [forced] });
   });
 
@@ -239,7 +239,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
       await query(`DELETE FROM ${table} ${where} > 0`);
       await query(`INSERT INTO ${table} SELECT * FROM kept`);
       await query(change);
-      const { problems } = await verifySpan(database, span, Date.now());
+      const { problems } = await verifySpan(database, span);
       expect(problems.join('\n'), change).toContain(found);
     }
     await database.close();

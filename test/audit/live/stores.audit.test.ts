@@ -3,13 +3,22 @@
  * Kafka.
  */
 import type { ServerResponse } from 'node:http';
+import fc from 'fast-check';
 import { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { Database, isBadValue } from '../../../src/audit/archive/postgres/database.ts';
+import { Database, daysOf, isBadValue } from '../../../src/audit/archive/postgres/database.ts';
 import { DAY_MS, dayOf, tableOf } from '../../../src/audit/archive/postgres/days.ts';
 import { Objects } from '../../../src/audit/archive/s3/objects.ts';
 import { OldDays } from '../../../src/audit/archive/s3/old-days.ts';
-import { eventsOfCluster, eventsOfLock } from '../../../src/audit/archive/postgres/queries.ts';
+import {
+  eventsOfCluster,
+  eventsOfLock,
+  firstCompleteDay,
+  isBehind,
+} from '../../../src/audit/archive/postgres/queries.ts';
+import { Retention } from '../../../src/audit/archive/postgres/retention.ts';
+import { storedUntil, storeProgress } from '../../../src/audit/archive/progress.ts';
+import { systemClock } from '../../../src/platform/clock.ts';
 import { restoreDay } from '../../../src/audit/archive/s3/restore.ts';
 import { SinkHealth, type SinkRun } from '../../../src/audit/archive/retries.ts';
 import { type ArchivedEvent, readArchived } from '../../../src/audit/archive/postgres/rows.ts';
@@ -233,7 +242,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
       await connect(url)
     ).query(
       `SET search_path = holdfast_audit;
-       DROP TABLE removed, archiver, progress; DELETE FROM migrations WHERE name <> '1_events';
+       DROP TABLE removed, archiver, progress, kept, removed_slots; DELETE FROM migrations WHERE name <> '1_events';
        ALTER TABLE events DETACH PARTITION ${tableOf(OLD_DAY)};
        ALTER TABLE ${tableOf(OLD_DAY)} RENAME TO ${tableOf(OLD_DAY).replace('events', 'leaving')}`,
     );
@@ -364,6 +373,115 @@ describe.skipIf(postgresMissing)('the archive', () => {
         expect.soft(result.stderr, args.join(' ')).toMatch(message);
       }),
     );
+  });
+
+  describe('with wall clocks that step', () => {
+    /** A sink whose clocks the test sets. */
+    function startSink(objects?: Objects) {
+      const time = { ranMs: 0, wallMs: NOW };
+      const clock = { ...systemClock, now: () => time.ranMs, wallMs: () => time.wallMs };
+      const retention = new Retention(database, objects !== undefined, clock);
+      const oldDays = new OldDays(database, objects, run, retention);
+      const store = async (...events: ArchivedEvent[]): Promise<void> => {
+        await retention.keep(daysOf(events));
+        await database.insert(events);
+      };
+      return { time, store, archive: () => archive(oldDays) };
+    }
+
+    /** For the countdowns, this looks as if the database's clock had advanced. */
+    const advanceDatabase = (days: number): Promise<unknown> =>
+      database.transaction((client) =>
+        client.query(`UPDATE holdfast_audit.kept SET counted_at = counted_at - $1 * interval '1 day'`, [
+          days,
+        ]),
+      );
+
+    it.each(['with', 'without'])(
+      'keeps recent days %s S3 while the clock of the sink is ahead',
+      async (s3Use) => {
+        await database.insert([eventAt(9, 1), eventAt(6, 2), eventAt(0, 3)]);
+        const sink = startSink(s3Use === 'with' ? objectsOf() : undefined);
+        sink.time.wallMs += 40 * DAY_MS;
+        await sink.archive();
+        expect(await numbersIn(database)).toEqual([3, 2]);
+        expect(logged).toEqual([s3Use === 'with' ? 'moved a day to S3' : 'dropped a day']);
+      },
+    );
+
+    it('keeps an event for 7 days of running sinks, whatever its own time and the wall clocks say', async () => {
+      const step = fc.record({
+        ranDays: fc.integer({ min: 1, max: 3 }),
+        databaseStepDays: fc.constantFrom(0, 40),
+        sinkStepDays: fc.constantFrom(0, 40, 4_000),
+        restarts: fc.boolean(),
+      });
+      const check = fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 8 }), async (steps) => {
+        let sinks = [startSink(), startSink()];
+        await sinks[0].store(eventAt(0, 1));
+        // By all wall clocks, this event is too old from the start.
+        await sinks[0].store(eventAt(40, 2));
+        let days = 0;
+        for (const { ranDays, databaseStepDays, sinkStepDays, restarts } of steps) {
+          if (restarts) sinks = [startSink(), startSink()];
+          for (const sink of sinks) await sink.archive();
+          days += ranDays;
+          await advanceDatabase(ranDays + databaseStepDays);
+          for (const { time, archive: pass } of sinks) {
+            time.ranMs += ranDays * DAY_MS;
+            time.wallMs = NOW + sinkStepDays * DAY_MS;
+            await pass();
+          }
+          // In the seventh day's last minute, the real time that the test takes decides.
+          if (days !== 7) expect(await numbersIn(database)).toEqual(days > 7 ? [1] : [2, 1]);
+        }
+      });
+      await fc.assert(check, { numRuns: 5, endOnFailure: true });
+    });
+
+    it('cannot tell who held a lock whose later events have left for S3, until they are restored', async () => {
+      const sink = startSink(objectsOf());
+      await sink.store(eventAt(1, 1), eventAt(1, 2, { event: 'released', fencingToken: 1 }));
+      await sink.store(eventAt(40, 3));
+      await sink.archive();
+      const ask = (): ReturnType<typeof holdfast> =>
+        holdfast(['audit', 'history', 'a', '--at', timeOf(0), '--postgres', url], folder.path);
+      const day = timeOf(40).slice(0, 10);
+      expect(await ask()).toMatchObject({
+        code: 69,
+        stderr: expect.stringContaining(`audit restore ${day}`),
+      });
+      await restoreDay(database, objectsOf(), day);
+      expect(await ask()).toMatchObject({
+        code: 69,
+        stderr: expect.stringContaining('event 3 has the time'),
+      });
+    });
+
+    it('knows that a day is gone although the clock of the query is behind', async () => {
+      await database.insert([eventAt(9, 1)]);
+      await startSink().archive();
+      expect(await firstCompleteDay(database, OLD_DAY, NOW - 5 * DAY_MS)).toBeUndefined();
+    });
+
+    it('claims no progress because of a clock that is ahead', async () => {
+      const record = (until: string): Promise<void> =>
+        storeProgress(database, { partitions: 1, storedUntil: new Map([[0, until]]) });
+      await record(storedUntil(0, undefined, NOW + 40 * DAY_MS));
+      expect([await isBehind(database, timeOf(1)), await isBehind(database, timeOf(-2))]).toEqual([
+        false,
+        true,
+      ]);
+      for (const last of [timeOf(2), timeOf(-40), undefined]) {
+        await record(storedUntil(5, last, NOW));
+        expect([await isBehind(database, timeOf(2)), await isBehind(database, timeOf(1))]).toEqual([
+          false,
+          true,
+        ]);
+      }
+      await (await connect(url)).query('UPDATE holdfast_audit.progress SET until = $1', [timeOf(-40)]);
+      expect(await isBehind(database, timeOf(1))).toBe(true);
+    });
   });
 
   it('says when it cannot tell who held a lock', async () => {

@@ -42,6 +42,10 @@ export function isBadValue(error: unknown): boolean {
   return /^(?:22|23502|54001)/.test(code);
 }
 
+export function daysOf(events: readonly ArchivedEvent[]): Set<string> {
+  return new Set(events.map(({ time }) => time.slice(0, 10)));
+}
+
 /** Adds the required permissions to an error that says that one is missing. */
 export function withPermissions(error: unknown): unknown {
   const isDenied = error instanceof DatabaseError && error.code === INSUFFICIENT_PRIVILEGE;
@@ -153,7 +157,7 @@ export class Database {
   /** Inserts the events that are not yet stored. Resolves when all of them are durable. */
   async insert(events: readonly ArchivedEvent[]): Promise<void> {
     try {
-      await this.createDays(new Set(events.map(({ time }) => time.slice(0, 10))));
+      await this.createDays(daysOf(events));
       if (this.hasDuplicates || !(await this.copy(events))) await this.insertNew(events);
     } catch (error) {
       this.forgetDays();

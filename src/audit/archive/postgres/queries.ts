@@ -29,6 +29,7 @@ export interface Span {
 }
 
 const PAGE = 1_000;
+const SLACK = `interval '${LIMITS.sinkProgressSlackMs} milliseconds'`;
 const IN_RANGE = `time >= coalesce($2::timestamptz, '-infinity') AND time <= coalesce($3::timestamptz, 'infinity')`;
 const OF_NAMESPACE = 'namespace IS NOT DISTINCT FROM $1';
 
@@ -55,15 +56,19 @@ const OF_PRINCIPAL = `
     WHERE forced_by = $4 AND principal IS DISTINCT FROM $4 AND ${IN_SCOPE}
   ORDER BY time DESC, number DESC, place DESC`;
 
-/** Steps from cluster to cluster in the index, where GROUP BY would read every event. */
+/**
+ * Steps from cluster to cluster in the index, where GROUP BY would read every event. An event from the future doesn't
+ * show that its cluster still runs.
+ */
 const SPANS = `
   WITH RECURSIVE clusters (id) AS (
     SELECT min(cluster) FROM ${EVENTS}
     UNION ALL
     SELECT (SELECT min(cluster) FROM ${EVENTS} WHERE cluster > id) FROM clusters WHERE id IS NOT NULL
   )
-  SELECT id, first, last FROM clusters,
-    LATERAL (SELECT min(time) AS first, max(time) AS last FROM ${EVENTS} WHERE cluster = id) AS span
+  SELECT id, first, coalesce(last, first) AS last FROM clusters,
+    LATERAL (SELECT min(time) AS first FROM ${EVENTS} WHERE cluster = id) AS earliest,
+    LATERAL (SELECT max(time) AS last FROM ${EVENTS} WHERE cluster = id AND time <= now() + ${SLACK}) AS latest
   WHERE id IS NOT NULL`;
 
 /** @param known the lock's locations, if the caller has already selected them */
@@ -138,7 +143,7 @@ export async function firstCompleteDay(
     ? await allRows<{ day: string }>(database, `SELECT day::text FROM ${SCHEMA}.removed`, [])
     : [];
   const isComplete = (one: string): boolean =>
-    one >= oldestDay(now) || (tables.has(tableOf(one)) && !removed.some((row) => row.day === one));
+    (one >= oldestDay(now) || tables.has(tableOf(one))) && !removed.some((row) => row.day === one);
   let first: string | undefined;
   const today = dayOf(now);
   for (let one = day < today ? day : today; isComplete(one); one = dayOf(Date.parse(one) - DAY_MS))
@@ -146,12 +151,27 @@ export async function firstCompleteDay(
   return first;
 }
 
-/** Whether a sink had not yet stored all events up to `time`. false if no sink has recorded its progress. */
+/**
+ * Whether a sink may not yet have stored all events up to `time`. Progress beyond the present was recorded by wrong
+ * clocks, and proves nothing. false if no sink has recorded its progress.
+ */
 export async function isBehind(database: Database, time: string): Promise<boolean> {
   if (!(await tablesOf(database)).has('progress')) return false;
   const query = `SELECT FROM ${SCHEMA}.progress
-    WHERE until < $1::timestamptz - interval '${LIMITS.sinkProgressSlackMs} milliseconds'`;
+    WHERE until < $1::timestamptz - ${SLACK} OR until > now() + ${SLACK}`;
   return (await allRows(database, query, [time])).length > 0;
+}
+
+/** The number and the day of the last event of the lock's slot that has left PostgreSQL, unless it is back. */
+export async function lastRemoved(
+  database: Database,
+  { cluster, slot }: Location,
+): Promise<{ number: number; day: string } | undefined> {
+  const tables = await tablesOf(database);
+  if (!tables.has('removed_slots') || !tables.has('removed')) return undefined;
+  const query = `SELECT number::float8, day::text FROM ${SCHEMA}.removed_slots JOIN ${SCHEMA}.removed USING (day)
+    WHERE cluster = $1 AND slot = $2`;
+  return (await allRows<{ number: number; day: string }>(database, query, [cluster, slot])).at(0);
 }
 
 /** A role that was granted SELECT before an upgrade cannot read the tables that came with it. */

@@ -42,9 +42,17 @@ const CREATE_ARCHIVING = `
   CREATE TABLE ${SCHEMA}.progress (partition integer PRIMARY KEY, until timestamptz NOT NULL);
   COMMENT ON TABLE ${SCHEMA}.progress IS 'up to which time the events of each Kafka partition are stored';`;
 
+const CREATE_RETENTION = `
+  CREATE TABLE IF NOT EXISTS ${SCHEMA}.kept (day date PRIMARY KEY, left_ms bigint NOT NULL, counted_at timestamptz NOT NULL);
+  COMMENT ON TABLE ${SCHEMA}.kept IS 'for how long sinks must still run before each day may leave';
+  CREATE TABLE IF NOT EXISTS ${SCHEMA}.removed_slots (
+    cluster text COLLATE "C", slot integer, number bigint NOT NULL, day date NOT NULL, PRIMARY KEY (cluster, slot));
+  COMMENT ON TABLE ${SCHEMA}.removed_slots IS 'the last event of each slot that was dropped, and its day';`;
+
 const MIGRATIONS: readonly { readonly id: string; readonly up: string }[] = [
   { id: '1_events', up: CREATE_EVENTS },
   { id: '2_archiving', up: CREATE_ARCHIVING },
+  { id: '3_retention', up: CREATE_RETENTION },
 ];
 
 /** Older versions read this table with node-pg-migrate, so it keeps that library's columns. */

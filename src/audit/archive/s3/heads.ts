@@ -100,7 +100,6 @@ export async function signedSpans(objects: Objects, now: number): Promise<Signed
 export async function verifySpan(
   database: Database,
   { first, last }: SignedSpan,
-  now: number,
 ): Promise<{ events: number; problems: string[] }> {
   const problems: string[] = [];
   let events = 0;
@@ -113,7 +112,8 @@ export async function verifySpan(
     problems.push(...checked.problems.map((problem) => `slot ${slot}: ${problem}`));
     left.delete(slot);
   };
-  for await (const row of eventsOfCluster(database, last.cluster, oldestDay(now))) {
+  // A wrong clock may have put events of the span into any day.
+  for await (const row of eventsOfCluster(database, last.cluster, dayOf(0))) {
     const { slot } = row;
     const [before, until] = [first.heads.get(slot), last.heads.get(slot)];
     if (until === undefined || isAfter(row, until) || (before && !isAfter(row, before))) continue;

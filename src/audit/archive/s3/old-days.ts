@@ -16,7 +16,7 @@ import * as z from 'zod';
 import { LIMITS } from '../../../platform/limits.ts';
 import { withArchiverLease } from '../postgres/archiver-lease.ts';
 import type { Database } from '../postgres/database.ts';
-import { oldestDay } from '../postgres/days.ts';
+import { Retention } from '../postgres/retention.ts';
 import type { Objects } from './objects.ts';
 import type { SinkRun } from '../retries.ts';
 import { EVENTS, SCHEMA } from '../postgres/schema.ts';
@@ -31,6 +31,13 @@ const PAGE = 5_000;
 const KEY = 'lock, slot, number, place, cluster, time';
 /** PostgreSQL's codes for a lock timeout and for a deadlock. */
 const BUSY = ['55P03', '40P01'];
+
+/** Queries need this to notice that a wrong clock has put events into a day that left before their predecessors. */
+const RECORD_REMOVED_SLOTS = `
+  INSERT INTO ${SCHEMA}.removed_slots
+  SELECT cluster, slot, number, $2::date FROM json_to_recordset($1) AS (cluster text, slot integer, number bigint)
+  ON CONFLICT (cluster, slot) DO UPDATE SET number = excluded.number, day = excluded.day
+  WHERE removed_slots.number < excluded.number`;
 
 const manifestSchema = z.object({
   format: z.literal('holdfast audit archive 1'),
@@ -56,26 +63,33 @@ export class OldDays {
   private readonly database: Database;
   private readonly objects: Objects | undefined;
   private readonly run: SinkRun;
+  private readonly retention: Retention;
   /** For tables that are exported but not yet dropped: the number of exported events, by oid. */
   private readonly exported = new Map<number, number>();
   private isBlocked = false;
 
   /** @param objects if undefined, old days are dropped without a copy */
-  constructor(database: Database, objects: Objects | undefined, run: SinkRun) {
+  constructor(
+    database: Database,
+    objects: Objects | undefined,
+    run: SinkRun,
+    retention = new Retention(database, objects !== undefined),
+  ) {
     this.database = database;
     this.objects = objects;
     this.run = run;
+    this.retention = retention;
   }
 
   /** Archives the days that are too old. Returns false if some have to wait for a reader or for another sink. */
   async archive(): Promise<boolean> {
     const { database, run } = this;
-    const tables = await database.transaction(oldTables);
+    const tables = await this.oldTables();
     run.health.overdueDays = tables.length;
     if (tables.length === 0) return true;
     await withArchiverLease(database, async () => {
       // Another sink may have just archived some of the tables.
-      const left = await database.transaction(oldTables);
+      const left = await this.oldTables();
       run.health.overdueDays = left.length;
       for (const table of left) {
         if (!(await this.archiveTable(table))) return;
@@ -85,18 +99,23 @@ export class OldDays {
     return run.health.overdueDays === 0;
   }
 
+  private async oldTables(): Promise<OldTable[]> {
+    const tables = await this.database.transaction(unrestoredTables);
+    const due = await this.retention.findDue(tables.map(({ day }) => day));
+    return tables.filter(({ day }) => due.has(day));
+  }
+
   private async archiveTable(table: OldTable): Promise<boolean> {
     const { database, objects, exported, run } = this;
     const { oid, day } = table;
     if (objects !== undefined && !exported.has(oid))
       exported.set(oid, await exportTable(database, table, objects));
-    const events = exported.get(oid);
-    let isDropped: boolean;
+    let events: number | undefined;
     try {
       // Counting a day's events is slow, so first check that the lock for the drop is available.
       await database.transaction(lockEvents);
-      isDropped = await database.transaction(
-        (client) => drop(client, table, events),
+      events = await database.transaction(
+        (client) => drop(client, table, exported.get(oid), this.retention),
         LIMITS.postgresWholeDayMs,
       );
     } catch (error) {
@@ -109,13 +128,14 @@ export class OldDays {
     this.isBlocked = false;
     exported.delete(oid);
     database.forgetDays();
-    if (isDropped) run.report('info', objects ? 'moved a day to S3' : 'dropped a day', { day, events });
-    return isDropped;
+    if (events === undefined) return false;
+    run.report('info', objects ? 'moved a day to S3' : 'dropped a day', { day, events });
+    return true;
   }
 }
 
 /** Older versions renamed a table to `leaving_…` before they exported it. */
-async function oldTables(client: ClientBase): Promise<OldTable[]> {
+async function unrestoredTables(client: ClientBase): Promise<OldTable[]> {
   await client.query(`DELETE FROM ${SCHEMA}.restored WHERE until < now()`);
   const restored = await client.query<{ day: string }>(`SELECT day::text FROM ${SCHEMA}.restored`);
   const kept = new Set(restored.rows.map(({ day }) => day));
@@ -127,8 +147,7 @@ async function oldTables(client: ClientBase): Promise<OldTable[]> {
     const match = /^(?:events|leaving)_(\d{4})(\d\d)(\d\d)$/.exec(name);
     return match === null ? [] : [{ oid, name: `${SCHEMA}.${name}`, day: match.slice(1).join('-') }];
   });
-  const oldest = oldestDay(Date.now());
-  return tables.filter(({ day }) => day < oldest && !kept.has(day));
+  return tables.filter(({ day }) => !kept.has(day));
 }
 
 /** Inserts and queries queue behind this lock, so the wait for it is kept short. */
@@ -139,7 +158,8 @@ async function lockEvents(client: ClientBase): Promise<void> {
 }
 
 /**
- * Returns false, and keeps the table, if it has changed since its export or its day has been restored.
+ * Returns the number of dropped events. Returns undefined, and keeps the table, if it has changed since its export
+ * or its day is no longer due.
  *
  * @param exported the number of events in S3, or undefined if S3 is not configured
  */
@@ -147,24 +167,30 @@ async function drop(
   client: ClientBase,
   { oid, name, day }: OldTable,
   exported: number | undefined,
-): Promise<boolean> {
+  retention: Retention,
+): Promise<number | undefined> {
   // This stops inserts of that day only. Events are never updated or deleted, so the same count means the same events.
   await client.query(
     `SET LOCAL lock_timeout = ${LIMITS.postgresTransactionMs}; LOCK TABLE ${name} IN SHARE MODE`,
   );
-  if (exported !== undefined) {
-    const { rows } = await client.query<{ same: boolean }>(
-      `SELECT count(*) = $1 AND '${name}'::regclass::oid = $2 AS same FROM ${name}`,
-      [exported, oid],
-    );
-    if (!rows[0].same) return false;
-  }
+  const same = await client.query(`SELECT WHERE '${name}'::regclass::oid = $1`, [oid]);
+  if (same.rowCount === 0) return undefined;
+  const { rows: slots } = await client.query<{
+    cluster: string;
+    slot: number;
+    number: string;
+    events: string;
+  }>(`SELECT cluster, slot, max(number) AS number, count(*) AS events FROM ${name} GROUP BY cluster, slot`);
+  const events = slots.reduce((sum, slot) => sum + Number(slot.events), 0);
+  if (events !== (exported ?? events)) return undefined;
+  if (!(await retention.end(client, day))) return undefined;
   await lockEvents(client);
   const restored = await client.query(`SELECT FROM ${SCHEMA}.restored WHERE day = $1`, [day]);
-  if (restored.rowCount === 1) return false;
+  if (restored.rowCount === 1) return undefined;
   await client.query(`DROP TABLE ${name}`);
   await client.query(`INSERT INTO ${SCHEMA}.removed VALUES ($1) ON CONFLICT DO NOTHING`, [day]);
-  return true;
+  await client.query(RECORD_REMOVED_SLOTS, [JSON.stringify(slots), day]);
+  return events;
 }
 
 /** Uploads a table and returns its number of events. The same events always produce the same objects. */

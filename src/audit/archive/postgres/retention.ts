@@ -1,0 +1,106 @@
+/**
+ * Decides when a day may leave PostgreSQL. Any wall clock may step: the sink's, the database's, or the one that dated
+ * the events. So a day must be too old by the first two, and its countdown in the table `kept` must have ended.
+ * Storing an event raises the countdown to the full retention, and running sinks lower it by their monotonic clocks.
+ */
+import type { ClientBase } from 'pg';
+import { type Clock, systemClock } from '../../../platform/clock.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import type { Database } from './database.ts';
+import { DAY_MS } from './days.ts';
+import { EVENTS, SCHEMA } from './schema.ts';
+
+/** While events arrive for a day, a sink raises its countdown this often, and by as much more. */
+const RAISE_EVERY_MS = 60_000;
+const RETENTION_MS = LIMITS.archiveDays * DAY_MS;
+
+/** How long the day has left by the earlier of the two wall clocks. $2 is the sink's. */
+const WALL_LEFT_MS = `(1000 * extract(epoch FROM
+  (day + ${LIMITS.archiveDays + 1})::timestamptz - least(now(), $2::timestamptz)))::bigint`;
+
+/**
+ * Events that are already too old when they arrive were probably dated by a wrong clock, unless the database has no
+ * newer ones yet. Then they are Kafka's backlog.
+ */
+const RAISE = `
+  INSERT INTO ${SCHEMA}.kept SELECT day, ${RETENTION_MS + RAISE_EVERY_MS}, now() FROM unnest($1::date[]) AS day
+  WHERE ${WALL_LEFT_MS} > 0 OR NOT $3 AND EXISTS (
+    SELECT FROM ${EVENTS} WHERE time >= (SELECT min(day) FROM ${SCHEMA}.kept WHERE left_ms > 0))
+  ON CONFLICT (day) DO UPDATE SET left_ms = greatest(kept.left_ms, excluded.left_ms), counted_at = now()`;
+
+/** Empty days, and those that older versions stored, begin with what the wall clocks leave them. */
+const BEGIN_COUNTDOWNS = `
+  INSERT INTO ${SCHEMA}.kept SELECT day, greatest(0, least(${WALL_LEFT_MS}, ${RETENTION_MS + DAY_MS})), now()
+  FROM unnest($1::date[]) AS day ON CONFLICT DO NOTHING`;
+
+/** `counted_at` keeps several sinks from counting the same time. If its clock steps, $1 still limits the count. */
+const COUNT_DOWN = `
+  UPDATE ${SCHEMA}.kept SET counted_at = now(),
+    left_ms = greatest(0, left_ms - least($1, greatest(0, 1000 * extract(epoch FROM now() - counted_at))))`;
+
+const DUE = `SELECT day::text FROM ${SCHEMA}.kept WHERE day = ANY ($1::date[]) AND left_ms = 0 AND ${WALL_LEFT_MS} <= 0`;
+
+export class Retention {
+  private readonly database: Database;
+  private readonly hasArchive: boolean;
+  private readonly clock: Clock;
+  /** By day, on the monotonic clock. */
+  private readonly raisedAt = new Map<string, number>();
+  private countedAt = Infinity;
+
+  /** @param hasArchive whether S3 gets the days that leave. Events that arrive too old then need not wait */
+  constructor(database: Database, hasArchive: boolean, clock: Clock = systemClock) {
+    this.database = database;
+    this.hasArchive = hasArchive;
+    this.clock = clock;
+  }
+
+  /** Call before storing events of these days. */
+  async keep(days: Iterable<string>): Promise<void> {
+    const now = this.clock.now();
+    for (const [day, at] of this.raisedAt) if (now - at >= RAISE_EVERY_MS) this.raisedAt.delete(day);
+    const raised = [...days].filter((day) => !this.raisedAt.has(day));
+    if (raised.length === 0) return;
+    await this.database.prepare();
+    await this.change((client) => client.query(RAISE, [raised, this.wallTime(), this.hasArchive]));
+    for (const day of raised) this.raisedAt.set(day, now);
+  }
+
+  /** Advances the countdowns, and returns those of the days that may leave. */
+  async findDue(days: readonly string[]): Promise<Set<string>> {
+    const now = this.clock.now();
+    const ranMs = Math.max(0, Math.floor(now - this.countedAt));
+    this.countedAt = now;
+    const { rows } = await this.change(async (client) => {
+      await client.query(COUNT_DOWN, [ranMs]);
+      await client.query(BEGIN_COUNTDOWNS, [days, this.wallTime()]);
+      return client.query<{ day: string }>(DUE, [days, this.wallTime()]);
+    });
+    return new Set(rows.map(({ day }) => day));
+  }
+
+  /** Call in the transaction that drops the day. Returns false if events have raised its countdown meanwhile. */
+  async end(client: ClientBase, day: string): Promise<boolean> {
+    await lockCountdowns(client);
+    const { rowCount } = await client.query(`DELETE FROM ${SCHEMA}.kept WHERE day = $1 AND left_ms = 0`, [
+      day,
+    ]);
+    return rowCount === 1;
+  }
+
+  private change<Result>(work: (client: ClientBase) => Promise<Result>): Promise<Result> {
+    return this.database.transaction(async (client) => {
+      await lockCountdowns(client);
+      return work(client);
+    });
+  }
+
+  private wallTime(): string {
+    return new Date(this.clock.wallMs()).toISOString();
+  }
+}
+
+/** Sinks would otherwise lock the rows in different orders, and deadlock. Readers such as pg_dump aren't blocked. */
+async function lockCountdowns(client: ClientBase): Promise<void> {
+  await client.query(`LOCK TABLE ${SCHEMA}.kept IN EXCLUSIVE MODE`);
+}
