@@ -214,6 +214,13 @@ export const STAGES: readonly Stage[] = [
     paths: ['limits.clients'],
     workers: 1,
   },
+  {
+    name: 'client-table',
+    level: 'full',
+    purpose: "each client's groups, long queues, watches, new sessions and routing under seven conditions",
+    paths: ['table.clients'],
+    workers: 1,
+  },
   ...['uws', 'node'].map((front): Stage => ({
     name: `nginx-${front}`,
     level: 'full',

@@ -145,6 +145,13 @@ export class Driver {
     return new Client(this, opening.id);
   }
 
+  /** Lets the program return without closing its clients. TypeScript first aborts its calls. Returns the exit code. */
+  async finish(): Promise<number | null> {
+    this.child.stdin.end();
+    await this.ended;
+    return this.child.exitCode;
+  }
+
   signal(name: NodeJS.Signals): void {
     this.child.kill(name);
   }
@@ -222,8 +229,11 @@ export class Client extends Remote {
   }
 
   /** Returns a function that reads states until one is as wanted. */
-  async watch(name: string): Promise<(isWanted: (state: State) => boolean) => Promise<void>> {
-    const watching = this.send('watch', { name });
+  async watch(
+    name: string,
+    timeoutMs?: number,
+  ): Promise<(isWanted: (state: State) => boolean) => Promise<void>> {
+    const watching = this.send('watch', { name, timeoutMs });
     await watching;
     return async (isWanted) => {
       while (!isWanted(await this.driver.send('next', { target: watching.id })));

@@ -55,6 +55,9 @@ export class Tap {
   heldOp: string | undefined;
   /** What new connections learn about their process. While it is set, the server also sees connections close. */
   process: Process | undefined;
+  /** Each side sees the other one close. */
+  passesCloses = false;
+  dropsResponses = false;
   isDown = false;
   handshakes = 0;
   openLinks = 0;
@@ -62,6 +65,7 @@ export class Tap {
   readonly used: WebSocket[] = [];
   private readonly server = createServer();
   private readonly sockets: WebSocket[] = [];
+  private readonly broken = new Set<WebSocket>();
   private gate: { matches(request: TappedRequest): boolean; deliveries: (() => void)[] } | undefined;
   private trap: { matches(request: TappedRequest): boolean; caught(deliver: () => void): void } | undefined;
 
@@ -105,9 +109,23 @@ export class Tap {
     return new Set(this.requests.filter(({ op }) => op === 'acquire').map((request) => request[field]));
   }
 
+  /** Breaks the client's side of the connections that it has used. The server notices nothing. */
+  breakLinks(): void {
+    for (const link of this.used) {
+      this.broken.add(link);
+      link.terminate();
+    }
+  }
+
+  /** Ends all connections, and accepts no more. */
+  goDown(): void {
+    this.isDown = true;
+    for (const socket of this.sockets) socket.terminate();
+  }
+
   stop(): void {
     this.server.close();
-    for (const socket of this.sockets) socket.terminate();
+    this.goDown();
   }
 
   private connect(to: string, request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -115,7 +133,8 @@ export class Tap {
     if (this.isDown) return void socket.destroy();
     const offered = request.headers['sec-websocket-protocol']!.split(/,\s*/);
     const known = offered.filter((name) => !this.isOldServer || !/v1\.\d/.test(name));
-    const far = new WebSocket(to, known);
+    const { authorization } = request.headers;
+    const far = new WebSocket(to, known, { headers: authorization ? { authorization } : {} });
     this.sockets.push(far);
     socket.on('error', () => undefined);
     far.on('error', () => socket.destroy());
@@ -129,7 +148,9 @@ export class Tap {
     this.sockets.push(near);
     this.openLinks++;
     let unreported = this.process;
+    far.on('close', () => this.passesCloses && near.terminate());
     far.on('message', (frame: Buffer, binary) => {
+      if (this.dropsResponses) return;
       this.messages += countMessages(frame, binary);
       near.send(unreported && far.protocol.includes('v1.3') ? greetingOf(unreported, frame, binary) : frame, {
         binary,
@@ -140,6 +161,7 @@ export class Tap {
     near.on('close', () => {
       this.openLinks--;
       if (this.renewalFault || this.process) far.terminate();
+      else if (this.passesCloses && !this.broken.has(near)) far.close();
     });
     near.on('message', (frame: Buffer, binary) => {
       const requests: TappedRequest[] = binary ? decode(frame) : [JSON.parse(String(frame))].flat();

@@ -7,6 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Holdfast } from 'holdfast/client';
 import { http } from 'holdfast/client/http';
 
+/** After the end of its input, the driver ends by itself, or fails after this time. */
+const ORPHAN_MS = 30_000;
+
 const objects = new Map();
 const aborters = new Map();
 
@@ -53,7 +56,7 @@ const OPS = {
         routing,
       }),
     );
-    if (routing) await misroute(objects.get(id));
+    if (routing && process.env.HOLDFAST_TEST_ROUTING) await misroute(objects.get(id));
   },
   acquire: async (client, c) => keep(c, await client.acquire(c.name, optionsOf(c))),
   try: async (client, c) => keep(c, await client.tryAcquire(c.name, optionsOf(c))),
@@ -66,7 +69,8 @@ const OPS = {
   cancel: (_, { target }) => aborters.get(target).abort({ code: 'cancelled', message: 'cancelled' }),
   get: (client, { name }) => client.get(name),
   verify: async (client, { name, fencingToken }) => (await client.verify(name, fencingToken)).current,
-  watch: (client, { id, name }) => void objects.set(id, client.watch(name)),
+  watch: (client, c) =>
+    void objects.set(c.id, client.watch(c.name, { signal: optionsOf(c).signal, timeoutMs: c.timeoutMs })),
   next: async (watch) => (await watch.next()).value,
   async session(client, { id, ttlMs, owner }) {
     objects.set(id, await client.session({ ttlMs, owner }));
@@ -101,4 +105,7 @@ createInterface(process.stdin).on('line', async (line) => {
     console.log(JSON.stringify({ id, error }));
   }
 });
-process.stdin.on('end', () => process.exit());
+process.stdin.on('end', () => {
+  for (const target of aborters.keys()) OPS.cancel(undefined, { target });
+  setTimeout(() => process.exit(1), ORPHAN_MS).unref();
+});

@@ -17,13 +17,15 @@ from typing import Any
 import holdfast
 
 IS_ASYNC = sys.argv[1] == "asyncio"
+# After the end of its input, the driver ends by itself, or fails after this time.
+ORPHAN_SECONDS = 30
 Command = dict[str, Any]
 
 objects: dict[int, Any] = {}
 tasks: dict[int, asyncio.Task[None]] = {}
 pool = ThreadPoolExecutor(max_workers=2_000)
 # A blocking call can be interrupted only on the main thread.
-for_main_thread: Queue[tuple[Callable[[], Any], Future[Any]]] = Queue()
+for_main_thread: Queue[tuple[Callable[[], Any], Future[Any]] | None] = Queue()
 
 
 async def call(command: Command, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
@@ -134,7 +136,8 @@ async def perform(command: Command) -> Any:
         case "verify":
             return await call(command, target.verify, command["name"], command["fencingToken"])
         case "watch":
-            objects[command["id"]] = target.watch(command["name"])
+            timeout = command["timeoutMs"] / 1000 if "timeoutMs" in command else None
+            objects[command["id"]] = target.watch(command["name"], timeout=timeout)
         case "next":
             return describe(await call(command, anext if IS_ASYNC else next, target))
         case "remaining":
@@ -193,13 +196,14 @@ async def serve() -> None:
     while line := await asyncio.wrap_future(pool.submit(sys.stdin.buffer.readline)):
         command = json.loads(line)
         tasks[command["id"]] = asyncio.create_task(respond(command))
-    os._exit(0)
+    for_main_thread.put(None)
+    await asyncio.sleep(ORPHAN_SECONDS)
+    os._exit(1)
 
 
 signal.signal(signal.SIGINT, signal.default_int_handler)
 threading.Thread(target=asyncio.run, args=(serve(),), daemon=True).start()
-while True:
-    work, outcome = for_main_thread.get()
+for work, outcome in iter(for_main_thread.get, None):
     try:
         outcome.set_result(work())
     except KeyboardInterrupt:

@@ -43,6 +43,18 @@ scenario('close ends calls, signals the loss and releases', async ({ client, nam
   await untilFree(name);
 });
 
+scenario('close starts no lock delay, also in a session', async ({ client, witness, name }) => {
+  const names = [name, `${name}/in-session`, `${name}/in-group`];
+  const delayed = { lockDelayMs: 300_000 };
+  const session = await client.session();
+  await client.acquire(names[0], delayed);
+  await session.acquire(names[1], delayed);
+  await session.acquireAll([names[2]], delayed);
+  await client.close();
+  for (const one of names) await untilFree(one);
+  await witness.acquireAll(names);
+});
+
 scenario('close can leave locks to expire', async ({ client, witness, name }) => {
   const names = [name, `${name}/in-session`];
   const locks = [await client.acquire(names[0]), await (await client.session()).acquire(names[1])];

@@ -161,6 +161,19 @@ for (const call of ['elect', 'watch'] as const) {
   });
 }
 
+scenario('a watch with a timeout reports an outage, and one without goes on', async (scene) => {
+  const { client, relay, witness, name } = scene;
+  const patient = await client.watch(name);
+  await patient(() => true);
+  relay.ownResponse = proxyResponse('502 Bad Gateway');
+  relay.reset();
+  const timed = await client.watch(name, 300);
+  await expect(timed(() => false)).rejects.toMatchObject({ code: 'unavailable' });
+  await witness.acquire(name);
+  relay.ownResponse = undefined;
+  await patient(({ holders }) => holders.length === 1);
+});
+
 for (const fault of ['fails', 'hangs']) {
   scenario(`a token function that ${fault} does not prevent a reconnect`, async (scene) => {
     const { driver, relay, witness, name, onTestFinished } = scene;

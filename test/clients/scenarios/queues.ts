@@ -1,35 +1,20 @@
 /** Acquires that wait in the client: behind a full queue, or in a new session. */
-import { once } from 'node:events';
 import { describe, expect } from 'vitest';
 import { WebSocket } from 'ws';
 import { until } from '../../../harness/patience.ts';
-import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Held } from '../driver.ts';
-import { EVENTUALLY, namesBelow, scenario, type Scene, stage, tapped, untilQueued, WAIT } from '../stage.ts';
+import { fillQueue } from '../full-queue.ts';
+import { EVENTUALLY, namesBelow, scenario, type Scene, stage, tapped, WAIT } from '../stage.ts';
 import type { Tap } from '../tap.ts';
 
 /** An acquire counts against the bounds of new sessions for 2 s. The rest allows for coarse timers. */
 const COUNTED_MS = 1_700;
 
 /** Holds the scene's lock, and fills its queue. The result frees both. */
-async function fillQueue({ witness, name, onTestFinished }: Scene): Promise<() => Promise<void>> {
-  const lock = await witness.acquire(name);
+async function fillSceneQueue({ witness, name, onTestFinished }: Scene): Promise<() => Promise<void>> {
   const socket = new WebSocket(stage.server.wsUrl);
   onTestFinished(() => socket.terminate());
-  await once(socket, 'open');
-  const waits = Array.from({ length: LIMITS.waitersMax }, (_, id) => ({
-    id,
-    op: 'acquire',
-    name,
-    waitMs: 300_000,
-  }));
-  socket.send(JSON.stringify(waits));
-  await untilQueued(name, waits.length);
-  return async () => {
-    socket.close();
-    await untilQueued(name, 0);
-    await lock.release();
-  };
+  return fillQueue(witness, socket, name);
 }
 
 /** Returns the owners of the next few acquires. */
@@ -74,7 +59,7 @@ describe('waits in the client', () => {
     'behind a full queue only the oldest wait is retried, and all are served in order',
     async (scene) => {
       const { tap, client } = await tapped(scene);
-      const free = await fillQueue(scene);
+      const free = await fillSceneQueue(scene);
       const turns: Promise<Held>[] = [];
       const join = () =>
         turns.push(client.acquire(scene.name, { ...WAIT, shared: true, owner: `w${turns.length}` }));
@@ -103,7 +88,7 @@ describe('waits in the client', () => {
     async (scene) => {
       const { name } = scene;
       const { tap, client } = await tapped(scene);
-      await fillQueue(scene);
+      await fillSceneQueue(scene);
       const session = await client.session();
       const head = client.acquireCancellably(name, { ...WAIT, owner: 'head' });
       await retriedOwners(tap);

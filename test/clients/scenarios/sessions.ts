@@ -33,6 +33,17 @@ scenario('a silent cut ends a session and its locks at the client first', async 
   relay.isCut = false;
 });
 
+scenario('a forced release ends one lock, and not its session', async ({ client, witness, name }) => {
+  const session = await client.session();
+  const [lock, other] = [await session.acquire(name), await session.acquire(`${name}/other`)];
+  await witness.forceRelease(name, { reason: 'test' });
+  expect(await lock.lost()).toBe('forced');
+  expect(await other.remainingMs()).toBeGreaterThan(0);
+  await session.acquire(name);
+  await session.release();
+  await untilFree(`${name}/other`);
+});
+
 scenario('a session notices a forced release after a reconnect', async ({ client, relay, witness, name }) => {
   const session = await client.session(6_000);
   const [lock, other] = [await session.acquire(name), await session.acquire(`${name}/other`)];

@@ -98,7 +98,11 @@ func perform(ctx context.Context, c command) (any, error) {
 	case "verify":
 		return client.Verify(ctx, c.Name, c.FencingToken)
 	case "watch":
-		next, _ := iter.Pull2(client.Watch(ctx, c.Name))
+		states := client.Watch(ctx, c.Name)
+		if c.TimeoutMs > 0 {
+			states = client.WatchWithTimeout(ctx, c.Name, c.TimeoutMs*time.Millisecond)
+		}
+		next, _ := iter.Pull2(states)
 		objects.Store(c.ID, next)
 		return nil, nil
 	case "next":

@@ -111,9 +111,10 @@ public final class Driver {
   }
 
   /** The suite expects a watch to report an invalid name when it is read. */
-  private static Supplier<LockState> watch(Holdfast client, String name) {
+  private Supplier<LockState> watch(Holdfast client, String name) {
     try {
-      return client.watch(name)::next;
+      var watch = has("timeoutMs") ? client.watch(name, duration("timeoutMs")) : client.watch(name);
+      return watch::next;
     } catch (HoldfastException e) {
       return () -> {
         throw e;
