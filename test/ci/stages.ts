@@ -195,6 +195,15 @@ export const STAGES: readonly Stage[] = [
     env: () => ({ HOLDFAST_TEST_RELEASES: 'older' }),
   },
   {
+    name: 'etcd-3.7',
+    level: 'full',
+    purpose: 'storage conformance, backup and restore on etcd 3.7, and the upgrade from 3.6 under load',
+    paths: ['etcd-upgrade.etcd'],
+    repeats: ({ path }) => /conformance\/store\.etcd|maintenance\/maintenance\.etcd/.test(path),
+    workers: 1,
+    env: () => ({ HOLDFAST_TEST_ETCD: '3.7' }),
+  },
+  {
     name: 'previous-release',
     level: 'full',
     purpose: "the latest release's own tests of public behaviour, against this version",

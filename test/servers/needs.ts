@@ -21,11 +21,11 @@ import {
   provideNext,
   provideNpmTools,
 } from '../../harness/servers/programs/npm.ts';
-import { provideTool, type ToolName } from '../../harness/servers/programs/table.ts';
+import { IS_ON_NEWER_ETCD, provideTool, type ToolName } from '../../harness/servers/programs/table.ts';
 
 /** Tests find each one in `HOLDFAST_<name>`, or the reason why it is missing in `HOLDFAST_<name>_MISSING`. */
 export const ANNOUNCED = {
-  ETCD: () => provideProgram('etcd'),
+  ETCD: () => (IS_ON_NEWER_ETCD ? provideTool('etcd-3.7') : provideProgram('etcd')),
   HAPROXY: () => provideProgram('haproxy'),
   NGINX: () => provideTool('nginx'),
   KAFKA_SERVER: () => installJavaInCi().then(() => provideProgram('kafka')),
@@ -69,6 +69,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],
+  [/etcd-upgrade\.etcd/, tools('etcd-3.6', 'etcd-3.7')],
   [/soak\.audit/, ['REDIS_SERVER']],
   [/stores\.audit/, tools('pgbouncer')],
   [/rules\.tools/, programs('promtool', 'amtool')],

@@ -11,7 +11,7 @@ import {
 import { aptInstall } from './apt.ts';
 import { debian, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
 import { condaForge } from './sources.ts';
-import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
+import { builtEtcd, ETCD_VERSION, PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
 
 /** For programs whose version does not matter, as long as `--version` succeeds. */
 const runs = printsVersion(/(\d+\.\d+[\d.]*)|$/);
@@ -37,6 +37,13 @@ func main() {
 	}
 }
 `;
+
+const NEWER_ETCD_VERSION = '3.7.4';
+/** Whether the tests run on etcd 3.7 instead of the default version. */
+export const IS_ON_NEWER_ETCD = process.env['HOLDFAST_TEST_ETCD'] === '3.7';
+
+const builtEtcdutl = (version: string): Source =>
+  goBuild('etcdutl', version, 'go.etcd.io/etcd/etcdutl/v3', ETCDUTL_MAIN);
 
 const TOOLS = {
   actionlint: {
@@ -72,9 +79,13 @@ const TOOLS = {
     sources: [installed('deno'), condaForge('deno', '2.8.0')],
   },
   dig: { title: 'dig', sources: [debian('bind9-dnsutils', 'usr/bin/dig')] },
+  'etcd-3.6': { title: 'etcd 3.6', sources: [builtEtcd(ETCD_VERSION)] },
+  'etcd-3.7': { title: 'etcd 3.7', sources: [builtEtcd(NEWER_ETCD_VERSION)] },
   etcdutl: {
     title: 'etcdutl',
-    sources: [installed('etcdutl'), goBuild('etcdutl', '3.6.16', 'go.etcd.io/etcd/etcdutl/v3', ETCDUTL_MAIN)],
+    sources: IS_ON_NEWER_ETCD
+      ? [builtEtcdutl(NEWER_ETCD_VERSION)]
+      : [installed('etcdutl'), builtEtcdutl(ETCD_VERSION)],
   },
   gdnsd: { title: 'gdnsd', sources: [debian('gdnsd', 'usr/sbin/gdnsd')] },
   helm: {

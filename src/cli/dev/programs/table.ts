@@ -19,6 +19,8 @@ import (
 func main() { etcdmain.Main(os.Args) }
 `;
 
+export const ETCD_VERSION = '3.6.16';
+
 /** Debian installs each major version of PostgreSQL in a subfolder of this folder. */
 const POSTGRES_HOME = '/usr/lib/postgresql';
 const GRAFANA_HOME = '/usr/share/grafana';
@@ -30,8 +32,8 @@ export const PROGRAMS = {
     probe: printsVersion(/etcd Version: (\d+\.\d+\.\d+)/),
     sources: [
       { ...installed('etcd'), minVersion: '3.5' },
-      // 3.7.3 is no faster for Holdfast. Older versions are slower and lose leases, so they are the last resort.
-      goBuild('etcd', '3.6.16', 'go.etcd.io/etcd/server/v3', ETCD_MAIN),
+      // 3.7 is no faster for Holdfast. Older versions are slower and lose leases, so they are the last resort.
+      builtEtcd(ETCD_VERSION),
       installed('etcd'),
       debian('etcd-server', 'usr/bin/etcd', { folder: 'etcd-package' }),
     ],
@@ -122,6 +124,10 @@ export type ProgramName = keyof typeof PROGRAMS;
 /** Finds the program, or installs it into the cache. @throws Error: the message lists what was tried */
 export function provideProgram(name: ProgramName, say?: Say): Promise<Binary> {
   return provide(PROGRAMS[name], say);
+}
+
+export function builtEtcd(version: string): Source {
+  return goBuild('etcd', version, 'go.etcd.io/etcd/server/v3', ETCD_MAIN);
 }
 
 /** The row of a program of the Prometheus project. `debianName` is its file name in the Debian package. */

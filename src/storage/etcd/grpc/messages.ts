@@ -2,7 +2,7 @@
  * Encodes and decodes the etcd messages of frequent calls: commits and their
  * reads, lease keep-alives, authentication, and the status of a member.
  * rare-messages.ts has the others. The field numbers are those of rpc.proto of
- * etcd 3.4 – 3.6:
+ * etcd 3.4 – 3.7:
  *
  *   TxnRequest          { compare=1* success=2* }
  *   Compare             { target=2 key=3 mod_revision=6 value=7 }  target MOD = 2, VALUE = 3; result EQUAL = 0

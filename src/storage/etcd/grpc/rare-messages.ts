@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes the etcd messages of rare calls. They share the generic encoder `message`, which
  * takes more CPU time than the specialised encoders in messages.ts. The field numbers are those of
- * rpc.proto and kv.proto of etcd 3.4 – 3.6:
+ * rpc.proto and kv.proto of etcd 3.4 – 3.7:
  *
  *   RangeRequest       { key=1 range_end=2 limit=3 revision=4 serializable=7 keys_only=8 min_mod_revision=10 }
  *   TxnRequest         { compare=1* success=2* failure=3* }     RequestOp  { request_range=1 }
