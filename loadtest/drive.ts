@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MetricsWindow } from './diagnosis/metrics.ts';
 import { clearProgress, showProgress } from './report/terminal.ts';
+import type { Demand } from './results/demand.ts';
 import type { LoadResult } from './results/result.ts';
 import { progressLine } from './results/timeline.ts';
 import { startRun } from './run.ts';
@@ -20,6 +21,9 @@ export interface Drive {
   readonly processes: number;
   /** The objective, which a step of the step profile must meet to count as sustained. */
   readonly limits: StepLimits;
+  readonly demand: Demand;
+  /** What the user should know about the settings before the run. */
+  readonly warnings: readonly string[];
   /** When the warm-up begins, in ms since 1970. */
   readonly startAt: number | undefined;
   readonly readsMetrics: boolean;
@@ -27,8 +31,8 @@ export interface Drive {
 
 /** @param stopped ends the measured time. The locks are released before the result resolves. */
 export async function drive(options: Drive, stopped: AbortSignal): Promise<LoadResult> {
-  const { settings, processes, limits, startAt, readsMetrics } = options;
-  const knee = settings.profile === 'step' ? new Knee(settings.stretches, limits) : undefined;
+  const { settings, processes, limits, demand, startAt, readsMetrics } = options;
+  const knee = settings.profile === 'step' ? new Knee(settings.stretches, limits, demand) : undefined;
   const metrics = readsMetrics ? new MetricsWindow(settings.servers) : undefined;
   // Once the load's sockets are open, a balancer may send no scrape to the process that has most of them.
   await metrics?.open();
@@ -64,6 +68,7 @@ export async function drive(options: Drive, stopped: AbortSignal): Promise<LoadR
     );
   return {
     ...result,
+    demand,
     ...(knee && { steps: knee.found, knee: knee.rate }),
     ...(metrics && { servers: await metrics.close() }),
   };

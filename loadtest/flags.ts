@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { choice, integer } from '../src/cli/flag-values.ts';
 import type { Protocol } from './results/result.ts';
 import { PROFILES, type ProfileName } from './schedule/profile.ts';
-import { addSharedFlags, numberFrom, type SharedFlags } from './shared-flags.ts';
+import { addSharedFlags, amountFrom, numberFrom, type SharedFlags } from './shared-flags.ts';
 
 /** Defaults for settings that neither a flag nor the workload file specifies. */
 export const RATE = 66_667;
@@ -18,6 +18,7 @@ export interface LoadFlags extends SharedFlags {
   readonly protocol?: Protocol | undefined;
   readonly profile?: ProfileName;
   readonly rate?: number;
+  readonly setupRate?: number;
   readonly from?: number;
   readonly to?: number;
   readonly steps?: number;
@@ -43,17 +44,19 @@ export interface LoadFlags extends SharedFlags {
 
 const EXAMPLES = `
 Examples:
-  holdfast load --url https://locks.example --rate 20000 --seconds 30
-  holdfast load --url https://locks.example --profile step --to 1000000
+  holdfast load --url https://locks.example --rate 20k --seconds 30
+  holdfast load --url https://locks.example --profile step --to 1M
   holdfast load --url https://locks.example --workload mine.yaml --protocol http
   holdfast load --merge first.json second.json
 
-Exits with 1 if an op failed, a lock had two holders or a fencing token did not rise.
+Exits with 1 if an op failed, none was measured, a lock had two holders or a fencing
+token did not rise.
 docs/reference/load.md explains the workload files, the profiles and the figures.`;
 
 export function addLoadFlags(command: Command): Command {
   const number = numberFrom(0);
-  const count = numberFrom(1, true);
+  const amount = amountFrom(0);
+  const count = amountFrom(1, true);
   return addSharedFlags(command)
     .description('send load to a running service, and measure its throughput and latency')
     .option('--workload <name|file>', 'a built-in workload, or a YAML file', 'acquire-release')
@@ -61,11 +64,12 @@ export function addLoadFlags(command: Command): Command {
     .addOption(choice('--profile <p>', 'rate over time, default: steady', PROFILES))
     .option(
       '--rate <ops/s>',
-      `total over all processes and drivers (default: from the workload, or ${RATE})`,
-      number,
+      `total over all processes and drivers, such as 23k (default: from the workload, or ${RATE})`,
+      amount,
     )
-    .option('--from <ops/s>', 'ramp, step: initial rate (default: a tenth of the final rate)', number)
-    .option('--to <ops/s>', 'ramp, step: final rate (default: --rate); peak: rate during the peak', number)
+    .option('--setup-rate <ops/s>', "rate of the workload's setup (default: the initial rate)", amountFrom(1))
+    .option('--from <ops/s>', 'ramp, step: initial rate (default: a tenth of the final rate)', amount)
+    .option('--to <ops/s>', 'ramp, step: final rate (default: --rate); peak: rate during the peak', amount)
     .option('--steps <n>', 'step: number of steps (default: 10)', count)
     .option('--seconds <s>', 'measured time (default: 30; soak: an hour; step: 10 per step)', number)
     .option(
@@ -79,8 +83,12 @@ export function addLoadFlags(command: Command): Command {
       `connections (default: from the workload, or ${SOCKETS}; HTTP: ${HTTP_SOCKETS})`,
       count,
     )
-    .option('--ops-per-frame <n>', `ops per frame (default: from the workload, or ${OPS_PER_FRAME})`, count)
-    .option('--names <n>', `distinct locks (default: from the workload, or ${NAMES})`, number)
+    .option(
+      '--ops-per-frame <n>',
+      `ops per frame (default: from the workload, or ${OPS_PER_FRAME} unless the rate is low)`,
+      count,
+    )
+    .option('--names <n>', `distinct locks (default: from the workload, or ${NAMES})`, amount)
     .option('--names-file <file>', 'read the lock names from this file: one per line, all the same length')
     .option(
       '--owners-file <file>',

@@ -26,6 +26,11 @@ export function ownersOf(settings: LoadSettings, count: number): number[] | unde
   return lines.slice(first, first + count).map(Number);
 }
 
+export function readNames(path: string): string[] {
+  const text = readText(path, 'the names file', FILE_BYTES_MAX).replace(/\n+$/, '');
+  return text === '' ? [] : text.split('\n');
+}
+
 /** Returns the `count` names of this process. */
 export function namesOf(settings: LoadSettings, count: number): Names {
   const { namesFile, prefix = '', run, process, areNamesShared } = settings;
@@ -34,7 +39,7 @@ export function namesOf(settings: LoadSettings, count: number): Names {
     const nameOf = (index: number): string => start + String(index).padStart(DIGITS, '0');
     return { nameBytes: Buffer.byteLength(start) + DIGITS, nameOf };
   }
-  const all = readText(namesFile, 'the names file', FILE_BYTES_MAX).replace(/\n+$/, '').split('\n');
+  const all = readNames(namesFile);
   const first = areNamesShared ? 0 : process * count;
   const own = all.slice(first, first + count);
   const nameBytes = Buffer.byteLength(own[0] ?? '');

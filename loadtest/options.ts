@@ -2,19 +2,19 @@
 import { Command } from 'commander';
 import { ConfigError } from '../src/platform/config/error.ts';
 import type { Drive } from './drive.ts';
-import { addLoadFlags, HTTP_SOCKETS, type LoadFlags, NAMES, OPS_PER_FRAME, RATE, SOCKETS } from './flags.ts';
+import { addLoadFlags, type LoadFlags, RATE } from './flags.ts';
 import { parseFlags } from './shared-flags.ts';
 import { readServers } from './transport/target.ts';
 import { stretchesOf } from './schedule/profile.ts';
 import { scaled, secondsOf } from './schedule/rate.ts';
-import type { Protocol } from './results/result.ts';
-import { isForFrames, newRunName, socketsFor, type LoadSettings } from './settings.ts';
+import { demandOf } from './schedule/demand.ts';
+import { sizeOf } from './size.ts';
+import { warningsOf } from './warnings.ts';
+import { newRunName, socketsFor, type LoadSettings } from './settings.ts';
 import { readWorkload, workloadNames, type Step, type Workload } from './workload.ts';
 
 /** Only `npm run load` has a default address. */
 const LOCAL_URL = 'ws://127.0.0.1:7420';
-/** The default number of clients of the general engine. */
-const CLIENTS = 4_096;
 
 export function workloadsHelp(): string {
   const lines = workloadNames().map((name) => `  ${name.padEnd(21)}${readWorkload(name).about}`);
@@ -44,20 +44,25 @@ export function optionsOf(flags: LoadFlags): Drive {
     throw new ConfigError('rates and times must be above 0');
   }
   const protocol = flags.protocol ?? defaults.protocol ?? 'binary';
-  const size = sizeOf(flags, workload, protocol);
+  const inFlight = flags.inFlight && Math.ceil(flags.inFlight / drivers);
+  const isRateCapped = inFlight !== undefined && flags.rate !== undefined;
+  const setupRate =
+    flags.setupRate ?? (inFlight === undefined || isRateCapped ? stretches[0].from : undefined);
+  const load = {
+    ...{ workload, protocol, profile, inFlight, isRateCapped },
+    stretches: scaled(stretches, 1 / drivers),
+    setupRate: setupRate && setupRate / drivers,
+  };
+  const size = sizeOf(flags, load);
   const route = { servers: readServers({ ...flags, url }), isRouted: flags.routing === 'direct' };
   if (route.isRouted && protocol !== 'binary')
     throw new ConfigError(`--routing direct needs the binary protocol, not ${protocol}`);
   const settings: LoadSettings = {
+    ...load,
     ...size,
     ...route,
     sockets: socketsFor(route, size.sockets),
     prefix: flags.prefix,
-    workload,
-    protocol,
-    profile,
-    stretches: scaled(stretches, 1 / drivers),
-    inFlight: flags.inFlight && Math.ceil(flags.inFlight / drivers),
     seconds: secondsOf(stretches),
     warmupSeconds: flags.warmup,
     namesFile: flags.namesFile,
@@ -77,28 +82,9 @@ export function optionsOf(flags: LoadFlags): Drive {
     achieved: flags.achieved,
     isRejectable: workload.expect.length > 0,
   };
-  return { settings, processes, limits, startAt, readsMetrics: flags.metrics };
-}
-
-function sizeOf(
-  flags: LoadFlags,
-  workload: Workload,
-  protocol: Protocol,
-): Pick<LoadSettings, 'sockets' | 'opsPerFrame' | 'names' | 'clients'> {
-  const { defaults, popularity, parts } = workload;
-  const sockets = flags.sockets ?? defaults.sockets ?? (protocol === 'http' ? HTTP_SOCKETS : SOCKETS);
-  const opsPerFrame = protocol === 'http' ? 1 : (flags.opsPerFrame ?? defaults.opsPerFrame ?? OPS_PER_FRAME);
-  const wanted = flags.names ?? defaults.names ?? NAMES;
-  const clients =
-    flags.clients ?? defaults.clients ?? (popularity === 'own' ? Math.min(wanted, CLIENTS) : CLIENTS);
-  if (popularity !== 'own') return { sockets, opsPerFrame, names: wanted, clients };
-  const atOnce = Math.max(...parts.flatMap(({ before, cycle }) => [...before, ...cycle].map(timesOf)));
-  const isFast = isForFrames({ protocol, workload });
-  return { sockets, opsPerFrame, names: isFast ? wanted : Math.max(wanted, clients * atOnce), clients };
-}
-
-function timesOf(step: Step): number {
-  return step.call === 'acquire' ? step.times : 1;
+  const demand = demandOf(settings, processes);
+  const warnings = warningsOf(flags, settings, demand);
+  return { settings, processes, limits, demand, warnings, startAt, readsMetrics: flags.metrics };
 }
 
 function checkSettings({ workload, areNamesShared, inFlight, profile }: LoadSettings): void {

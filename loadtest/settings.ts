@@ -3,7 +3,9 @@ import { randomBytes } from 'node:crypto';
 import type { ProfileName } from './schedule/profile.ts';
 import { scaled, type Stretch } from './schedule/rate.ts';
 import type { Protocol } from './results/result.ts';
-import { opsOf, type Step, type Workload } from './workload.ts';
+import { sum } from './results/statistics.ts';
+import { opsOf, type Step, stepsOf } from './steps.ts';
+import type { Workload } from './workload.ts';
 import type { Server } from './transport/target.ts';
 
 export interface LoadSettings {
@@ -15,8 +17,12 @@ export interface LoadSettings {
   readonly profile: ProfileName;
   /** The rate of this process during the measured time, in ops/s. */
   readonly stretches: readonly Stretch[];
-  /** If set, the load is a closed loop that keeps this many ops in flight, and ignores the rate. */
+  /** If set, the load is a closed loop that keeps this many ops in flight. */
   readonly inFlight?: number | undefined;
+  /** Whether the rate is a maximum for the closed loop, which otherwise ignores it. */
+  readonly isRateCapped: boolean;
+  /** The most ops/s that this process sends for the workload's setup; undefined for no limit. */
+  readonly setupRate: number | undefined;
   readonly seconds: number;
   /** The warm-up runs at the initial rate and is not measured. */
   readonly warmupSeconds: number;
@@ -65,13 +71,14 @@ export function socketsFor(
 
 /** Divides the load among several processes. */
 export function share(settings: LoadSettings, processes: number): LoadSettings[] {
-  const { areNamesShared, names, sockets, clients, inFlight } = settings;
+  const { areNamesShared, names, sockets, clients, inFlight, setupRate } = settings;
   return Array.from({ length: processes }, (_, process) => ({
     ...settings,
     process,
     processes,
     stretches: scaled(settings.stretches, 1 / processes),
     inFlight: inFlight && Math.ceil(inFlight / processes),
+    setupRate: setupRate && setupRate / processes,
     sockets: socketsFor(settings, Math.max(1, Math.round(sockets / processes))),
     clients: Math.max(1, Math.ceil(clients / processes)),
     names: areNamesShared ? names : Math.ceil(names / processes),
@@ -88,13 +95,15 @@ export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol
       ? step.ms[0] === step.ms[1]
       : ['acquire', 'renew', 'release', 'get', 'cached'].includes(step.call) &&
         step.times === 1 &&
-        (isUncontended(workload) || (step.mode === 'exclusive' && step.waitMs === 0));
+        (endsFree(workload) || (step.mode === 'exclusive' && step.waitMs === 0));
   const areAlternating = (steps: readonly Step[]): boolean =>
     steps.every((step, i) => step.call !== 'hold' || (i > 0 && steps[i - 1].call !== 'hold'));
   return (
     protocol === 'binary' &&
     workload.popularity === 'own' &&
     workload.expect.length === 0 &&
+    // All its acquires are the same frames, on the same names.
+    stepsOf(workload).filter(({ call }) => call === 'acquire').length <= 1 &&
     workload.parts.every(
       ({ before, cycle, after }) => [...before, ...cycle, ...after].every(isPlain) && areAlternating(cycle),
     )
@@ -102,13 +111,17 @@ export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol
 }
 
 /** Whether every acquire finds its lock free. The fast engine does not measure queues or count holders. */
-function isUncontended({ parts }: Workload): boolean {
-  const steps = parts.flatMap(({ before, cycle, after }) => [...before, ...cycle, ...after]);
-  const endsFree = (cycle: readonly Step[]): boolean =>
-    cycle.findLast(({ call }) => call === 'acquire' || call === 'release')?.call !== 'acquire';
-  return (
-    steps.filter(({ call }) => call === 'acquire').length <= 1 && parts.every(({ cycle }) => endsFree(cycle))
+function endsFree({ parts }: Workload): boolean {
+  return parts.every(
+    ({ cycle }) => cycle.findLast(({ call }) => call === 'acquire' || call === 'release')?.call !== 'acquire',
   );
+}
+
+/** How long the workload's setup takes at its rate. */
+export function setupSecondsOf(settings: LoadSettings): number {
+  const { workload, names, clients, setupRate = Infinity } = settings;
+  const ops = sum(workload.parts.map(({ before }) => opsOf({ before: [], cycle: before })));
+  return (ops * (isForFrames(settings) ? names : clients / workload.parts.length)) / setupRate;
 }
 
 /** The average number of ops per arrival, over the parts of the mix. */

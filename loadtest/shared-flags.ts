@@ -1,8 +1,10 @@
 /** The flags that `load` and `slo` share. */
+import { isDeepStrictEqual } from 'node:util';
 import { type Command, CommanderError, InvalidArgumentError } from 'commander';
 import { choice, integer } from '../src/cli/flag-values.ts';
 import { parseTime } from '../src/cli/times.ts';
 import { ConfigError } from '../src/platform/config/error.ts';
+import { warn } from './report/terminal.ts';
 
 /** Half of a lock name. */
 const PREFIX_BYTES_MAX = 256;
@@ -46,6 +48,17 @@ export function addSharedFlags(command: Command): Command {
     .allowExcessArguments(false);
 }
 
+/** Like `Number`, but also reads thousands and millions: 23k, 1.5M. */
+export function numberOf(text: string): number {
+  const [, digits, unit] = /^(\d+(?:\.\d+)?)([kmg])$/i.exec(text) ?? [];
+  return Number(unit === undefined ? text : `${digits}e${3 + 3 * 'kmg'.indexOf(unit.toLowerCase())}`);
+}
+
+/** For a rate or a number of things, which may be written as 23k. */
+export function amountFrom(least: number, isWhole = false): (text: string) => number {
+  return (text) => numberFrom(least, isWhole)(Number.isNaN(numberOf(text)) ? text : String(numberOf(text)));
+}
+
 export function numberFrom(least: number, isWhole = false): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -69,6 +82,18 @@ function startTime(text: string): number {
   throw new InvalidArgumentError(
     'allowed: a time within a day, as 2027-01-31T12:00:00Z or in seconds since 1970',
   );
+}
+
+export function flagOf(option: string): string {
+  return `--${option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}
+
+/** Warns of each flag that differs from its default, except those that are `used`. */
+export function warnOfUnused(flags: object, defaults: object, used: readonly string[]): void {
+  for (const [option, value] of Object.entries(flags)) {
+    if (used.includes(option) || isDeepStrictEqual(value, Reflect.get(defaults, option))) continue;
+    warn(`${flagOf(value === false ? `no-${option}` : option)} has no effect with ${flagOf(used[0])}`);
+  }
 }
 
 /** Parses the command line of an npm script. It exits after `--help`. @throws ConfigError */

@@ -1,7 +1,7 @@
 # Holdfast's service levels and stretch goals. `holdfast slo` checks them on a running cluster, and `npm run slo` on
 # servers that it starts beside the load. `--stretch` checks the goals. docs/reference/load.md explains this file.
 
-# A profile's figures are the medians of `runs` runs. These settings keep the service levels within ten minutes.
+# A profile's figures count all ops of `runs` runs. These settings keep the service levels within ten minutes.
 # Profiles with a low rate have a longer warm-up, because V8 compiles only code that has run often enough.
 seconds: 10
 warmupSeconds: 3
@@ -18,15 +18,6 @@ stretch:
   runs: 5
   targets:
     errorRate: 0
-
-# Overrides for `--quick`, a smoke test that judges no target.
-quick:
-  rate: 4000
-  seconds: 1
-  warmupSeconds: 0.5
-  sockets: 8
-  names: 4096
-  clients: 256
 
 # On two cores Holdfast starts one worker by default. Some profiles with high rates ask for two, which
 # trades latency at low rates for throughput.

@@ -8,54 +8,37 @@
  *
  * Arrivals follow the clock and never wait for responses.
  */
-import { readdirSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { existsSync, readdirSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
 import { z } from 'zod';
-import { ConfigError } from '../src/platform/config/error.ts';
+import { CODES } from '../src/platform/errors.ts';
+import { ConfigError, shown } from '../src/platform/config/error.ts';
 import { findWord } from '../src/platform/config/fixed-words.ts';
 import { oneOf, strict } from '../src/platform/config/schema.ts';
 import { configErrorOf, readYaml } from '../src/platform/config/yaml.ts';
 import { LIMITS } from '../src/platform/limits.ts';
 import { PROFILES } from './schedule/profile.ts';
+import { numberOf } from './shared-flags.ts';
 import { dataFile } from './data-files.ts';
+import {
+  type Call,
+  type CallStep,
+  isCall,
+  isIdleHold,
+  type Lock,
+  opsByStep,
+  opsOf,
+  type Part,
+  type Step,
+  stepsOf,
+} from './steps.ts';
+
+export { type Call, type CallStep, type Lock, opsOf, type Part, type Step } from './steps.ts';
 
 const CALLS = [
   ...['acquire', 'renew', 'release', 'get', 'cached'],
   ...['session.open', 'session.keepalive', 'session.end'],
 ] as readonly Call[];
-export type Call =
-  'acquire' | 'renew' | 'release' | 'get' | 'cached' | 'session.open' | 'session.keepalive' | 'session.end';
-
-export interface Lock {
-  readonly mode: 'exclusive' | 'shared' | 'semaphore';
-  /** The number of permits of a semaphore; otherwise 0. */
-  readonly limit: number;
-  /** 0 fails at once if the lock is held. */
-  readonly waitMs: number;
-  readonly ttlMs: number;
-}
-
-export interface CallStep extends Lock {
-  readonly call: Call;
-  /** The number of names on which the call is made at once. */
-  readonly times: number;
-}
-
-/** A pause whose length in ms is uniformly distributed between the two values. */
-export interface HoldStep {
-  readonly call: 'hold';
-  readonly ms: readonly [number, number];
-}
-
-export type Step = CallStep | HoldStep;
-
-export interface Part {
-  readonly weight: number;
-  /** The setup, which runs once for every name before the load starts. */
-  readonly before: readonly CallStep[];
-  readonly cycle: readonly Step[];
-  readonly after: readonly CallStep[];
-}
 
 /** With `own`, each client has private names. */
 export type Popularity = 'own' | 'uniform' | { readonly zipf: number };
@@ -75,6 +58,8 @@ export interface Workload {
   readonly expect: readonly string[];
   /** Settings that flags can override. */
   readonly defaults: Defaults;
+  /** The settings of the file that have no effect, as sentences. */
+  readonly warnings: readonly string[];
 }
 
 const STEP = `one of ${CALLS.join(', ')}, or hold: ms`;
@@ -83,6 +68,11 @@ const TTL = `whole milliseconds, ${LIMITS.ttlMsMin}–${LIMITS.ttlMsMax}`;
 const COUNT = 'a whole number above 0';
 const count = z.int(COUNT).min(1, COUNT);
 const positive = z.number('a number above 0').positive('a number above 0');
+/** Accepts `23k`, like the flags. */
+export const rateSchema = z.preprocess(
+  (value) => (typeof value === 'string' && numberOf(value)) || value,
+  positive,
+);
 const ms = z.int(MS).min(0, MS);
 const ttl = z.int(TTL).min(LIMITS.ttlMsMin, TTL).max(LIMITS.ttlMsMax, TTL);
 const list = 'a list of steps';
@@ -113,18 +103,18 @@ const stepSchema = z.preprocess(
 );
 const steps = z.array(stepSchema, list);
 const partShape = {
-  before: steps.default([]),
+  before: steps.optional(),
   cycle: steps.min(1, 'at least one step'),
-  after: steps.default([]),
+  after: steps.optional(),
 };
 
 /** The size of the run. Flags override these settings. */
 const defaultsShape = {
   protocol: oneOf(['binary', 'json', 'http'], 'binary, json or http').optional(),
   profile: oneOf(PROFILES, PROFILES.join(', ')).optional(),
-  rate: positive.optional(),
-  from: positive.optional(),
-  to: positive.optional(),
+  rate: rateSchema.optional(),
+  from: rateSchema.optional(),
+  to: rateSchema.optional(),
   steps: count.optional(),
   seconds: positive.optional(),
   names: count.optional(),
@@ -166,13 +156,27 @@ export function workloadNames(): string[] {
     .sort();
 }
 
+export function isWorkloadFile(nameOrFile: string): boolean {
+  return /[/\\.]/.test(nameOrFile);
+}
+
+/** A relative path starts at `folder`. If there is no such file, it starts at the working directory, as in 0.9.0. */
+export function workloadIn(folder: string, nameOrFile: string): string {
+  const path = resolve(folder, nameOrFile);
+  return isWorkloadFile(nameOrFile) && (existsSync(path) || !existsSync(nameOrFile)) ? path : nameOrFile;
+}
+
 /**
  * @param nameOrFile the name of a built-in workload, or the path of a file
  * @throws ConfigError that names the file and the invalid setting
  */
 export function readWorkload(nameOrFile: string): Workload {
-  const isFile = /[/\\.]/.test(nameOrFile);
-  const path = isFile ? nameOrFile : join(dataFile('workloads'), `${nameOrFile.toLowerCase()}.yaml`);
+  const isBuiltIn = !isWorkloadFile(nameOrFile);
+  if (isBuiltIn && !workloadNames().includes(nameOrFile.toLowerCase()))
+    throw new ConfigError(
+      `there is no workload ${shown(nameOrFile)}; allowed: the path of a YAML file, or ${workloadNames().join(', ')}`,
+    );
+  const path = isBuiltIn ? join(dataFile('workloads'), `${nameOrFile.toLowerCase()}.yaml`) : nameOrFile;
   return parseWorkload(readYaml(path, 'the workload file'), basename(path, '.yaml'), path);
 }
 
@@ -180,18 +184,17 @@ export function parseWorkload(content: unknown, name: string, where = name): Wor
   const parsed = fileSchema.safeParse(content);
   if (!parsed.success) throw configErrorOf(parsed.error, where, content);
   const file = parsed.data;
-  const parts = file.mix ?? [
-    { weight: 1, before: file.before ?? [], cycle: file.cycle!, after: file.after ?? [] },
-  ];
   const toStep = (step: ParsedStep): Step => stepOf(step, file);
-  const toCalls = (all: readonly ParsedStep[]): CallStep[] =>
-    all.map(toStep).filter((step): step is CallStep => step.call !== 'hold');
-  const all = parts.map((part) => ({
+  const given = (file.mix ?? [{ weight: 1, cycle: file.cycle! }]).map((part) => ({
     weight: part.weight,
-    before: toCalls(part.before),
+    before: (part.before ?? file.before ?? []).map(toStep),
     cycle: part.cycle.map(toStep),
-    after: toCalls(part.after),
+    after: (part.after ?? file.after ?? []).map(toStep),
   }));
+  const all = given.map(({ weight, before, cycle, after }) => {
+    const part = { weight, before: before.filter(isCall), cycle, after: after.filter(isCall) };
+    return { ...part, cycle: cycle.filter((_, i) => !isIdleHold(part, i)) };
+  });
   if (all.some((part) => opsOf(part) === 0)) {
     throw new ConfigError(
       `${where}: a cycle that does nothing: it renews or releases without holding a lock`,
@@ -206,7 +209,66 @@ export function parseWorkload(content: unknown, name: string, where = name): Wor
     tokens: file.tokens,
     expect: file.expect,
     defaults: defaultsSchema.parse(file),
+    warnings: warningsOf(file, all, sizeOf(given) > sizeOf(all)).map((text) => `${where}: ${text}`),
   };
+}
+
+function sizeOf(parts: readonly Record<'before' | 'cycle' | 'after', readonly Step[]>[]): number {
+  return parts.flatMap(({ before, cycle, after }) => [...before, ...cycle, ...after]).length;
+}
+
+function warningsOf(file: ParsedFile, parts: readonly Part[], hasIdleHolds: boolean): string[] {
+  const calls = stepsOf({ parts }).filter(isCall);
+  const acquires = calls.filter(({ call }) => call === 'acquire');
+  const written = [file, ...(file.mix ?? [])]
+    .flatMap(({ before = [], cycle = [], after = [] }) => [...before, ...cycle, ...after])
+    .flatMap((step) => Object.entries(step) as [string, Partial<CallStep>][]);
+  const ofAcquires = written.flatMap(([call, own]) => (call === 'acquire' ? [own] : []));
+  const hasSession = calls.some(({ call }) => call === 'session.open');
+  const isInherited = (setting: keyof Lock): boolean =>
+    ofAcquires.some((own) => own[setting] === undefined) || (setting === 'ttlMs' && hasSession);
+  const hasIdleLimit =
+    ofAcquires.some(({ limit, mode = file.mode }) => limit !== undefined && mode !== 'semaphore') ||
+    (file.limit !== undefined && !acquires.some(({ mode }) => mode === 'semaphore'));
+  return [
+    hasIdleHolds && '"hold" has no effect in "before" and "after", or while no lock is held',
+    hasIdleLimit && '"limit" has no effect without "mode: semaphore"',
+    ...(['ttlMs', 'waitMs', 'mode', 'limit'] as const).map(
+      (setting) =>
+        file[setting] !== undefined &&
+        !isInherited(setting) &&
+        `"${setting}" has no effect, because no acquire uses it`,
+    ),
+    ...(['before', 'after'] as const).map(
+      (phase) =>
+        file[phase] &&
+        file.mix?.every((part) => part[phase]) &&
+        `"${phase}" has no effect, because every part has its own`,
+    ),
+    ...written.map(
+      ([call, own]) => own.times !== undefined && !hasTimes(call) && `"times" has no effect on ${call}`,
+    ),
+    hasSession &&
+      ofAcquires.some(({ ttlMs }) => ttlMs) &&
+      `an acquire's "ttlMs" has no effect within a session`,
+    file.events && acquires.length === 0 && '"events" has no effect without an acquire',
+    file.tokens === 'text' && acquires.length === 0 && '"tokens" has no effect without an acquire',
+    ...parts.flatMap((part) =>
+      opsByStep(part).map(
+        (ops, i) =>
+          ops === 0 &&
+          part.cycle[i].call !== 'hold' &&
+          `"${part.cycle[i].call}" has no effect, because there is no such lock or session`,
+      ),
+    ),
+    ...file.expect.map(
+      (code) => !Object.hasOwn(CODES, code) && `"expect" has ${shown(code)}, which is no error code`,
+    ),
+  ].filter((warning) => typeof warning === 'string');
+}
+
+function hasTimes(call: string): boolean {
+  return call === 'acquire' || call === 'get' || call === 'cached';
 }
 
 function stepOf(step: ParsedStep, file: ParsedFile): Step {
@@ -219,34 +281,10 @@ function stepOf(step: ParsedStep, file: ParsedFile): Step {
   const mode = own.mode ?? file.mode ?? 'exclusive';
   return {
     call,
-    times: own.times ?? 1,
+    times: hasTimes(call) ? (own.times ?? 1) : 1,
     mode,
     limit: mode === 'semaphore' ? (own.limit ?? file.limit ?? 1) : 0,
     waitMs: own.waitMs ?? file.waitMs ?? 0,
     ttlMs: own.ttlMs ?? file.ttlMs ?? LIMITS.ttlMsDefault,
   };
-}
-
-/**
- * The number of ops per arrival of the part. A renewal or release counts once for each lock that the client
- * holds at that point. Ending a session releases all its locks with one op.
- */
-export function opsOf({ before, cycle }: Pick<Part, 'before' | 'cycle'>): number {
-  let held = before.reduce((sum, step) => sum + (step.call === 'acquire' ? step.times : 0), 0);
-  let ops = 0;
-  for (const step of cycle) {
-    if (step.call === 'hold') continue;
-    ops += step.call === 'renew' || step.call === 'release' ? held : step.times;
-    if (step.call === 'acquire') held += step.times;
-    if (step.call === 'release' || step.call === 'session.end') held = 0;
-  }
-  return ops;
-}
-
-/** Whether the steps end while locks are held. */
-export function leavesLocks({ parts }: Workload): boolean {
-  const changesClaims = ({ call }: Step): boolean => ['acquire', 'release', 'session.end'].includes(call);
-  return parts.some(
-    ({ before, cycle, after }) => [...before, ...cycle, ...after].findLast(changesClaims)?.call === 'acquire',
-  );
 }

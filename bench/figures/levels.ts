@@ -6,12 +6,13 @@ import { machineText, source, table, times } from './text.ts';
 
 type Row = Result<'gate'>['rows'][number];
 
-export function isMet({ died, checks }: Pick<Row, 'died' | 'checks'>): boolean {
-  return died === 0 && checks.every(({ met }) => met);
+export function isMet({ died, checks, inconclusive }: Row): boolean {
+  return !inconclusive && died === 0 && checks.every(({ met }) => met);
 }
 
 /** The objective and the verdict. A missed target has its value, which the table may not show. */
-export function judged({ rate, checks, died }: Row): string[] {
+export function judged(row: Row): string[] {
+  const { rate, checks, died, inconclusive } = row;
   const bounds = checks.filter(({ target }) => target.endsWith('Ms')).map(targetText);
   const missed = checks
     .filter(({ met, measured }) => !met && measured !== undefined)
@@ -22,7 +23,7 @@ export function judged({ rate, checks, died }: Row): string[] {
   const causes = [...(died > 0 ? ['a run failed'] : []), ...missed].join(', ');
   return [
     [`${whole(rate)}/s`, ...bounds].join(', ').replaceAll(' ms,', ','),
-    (isMet({ died, checks }) ? 'met' : '**missed**') + (causes && `: ${causes}`),
+    inconclusive ? '**inconclusive**' : (isMet(row) ? 'met' : '**missed**') + (causes && `: ${causes}`),
   ];
 }
 

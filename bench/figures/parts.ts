@@ -80,6 +80,8 @@ export type Context = {
   version: string;
   steal?: number;
   runs: number;
+  /** Its figures count all ops of all runs, instead of being medians. */
+  isPooled?: boolean;
 };
 export type Result<N extends PartName> = Context & ReturnType<(typeof PARTS)[N]['keep']>;
 
@@ -110,14 +112,25 @@ function profiles(outcome: Outcome, members = 1) {
     throw new Error(`these are not the results of a complete run with --members ${members}`);
   if (outcome.verdicts.every(({ figures }) => figures === undefined))
     throw new Error(`every run died: ${outcome.verdicts.flatMap(({ died }) => died).join('; ')}`);
-  const rows = outcome.verdicts.map(({ profile: name, figures, ceiling, checks, died, unsafe }, i) => {
+  const rows = outcome.verdicts.map((verdict, i) => {
+    const { profile: name, figures, ceiling, checks, died, unsafe, inconclusive } = verdict;
     if (unsafe > 0) throw new Error(`${name} was unsafe`);
     const { profile, runs } = outcome.profiles[i];
     const used = runs.filter(isMeasured).map(coresOf);
     const cores = median(used.map(({ main, worker, otherThreads }) => main + worker + otherThreads));
-    return { name, members, rate: profile.rate, figures, ceiling, cores, checks, died: died.length };
+    return {
+      name,
+      members,
+      rate: profile.rate,
+      figures,
+      ceiling,
+      cores,
+      checks,
+      died: died.length,
+      ...(inconclusive && { inconclusive }),
+    };
   });
-  return { runs: outcome.runs, versions: outcome.versions, rows };
+  return { runs: outcome.runs, isPooled: true, versions: outcome.versions, rows };
 }
 
 function handOffs({

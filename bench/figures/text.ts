@@ -21,8 +21,8 @@ function versionText({ version, host }: Context): string {
 
 /** The number of runs and the command of each result. */
 export function source(...results: Context[]): string {
-  const commands = results.map(({ runs, command }, i) => {
-    const count = runs === 1 ? 'One run: ' : `Median of ${runs}: `;
+  const commands = results.map(({ runs, command, isPooled }, i) => {
+    const count = runs === 1 ? 'One run: ' : isPooled ? `All ops of ${runs} runs: ` : `Median of ${runs}: `;
     const shown = i === 0 ? command : command.replace('npm run bench -- ', '');
     const version = results[i].version === results[i + 1]?.version ? '' : versionText(results[i]);
     return `${runs === results[i - 1]?.runs ? '' : count}\`${shown}\`${version}${runs === results[i + 1]?.runs ? ',' : '.'}`;

@@ -16,8 +16,11 @@ import type { CeilingSettings } from './ceiling/main.ts';
 import { CpuSampler, type ProcessCpu } from '../../loadtest/cpu.ts';
 import { stealFromNow } from '../../loadtest/report/steal.ts';
 import type { CeilingResult } from '../../loadtest/slo/records.ts';
+import { readWorkload } from '../../loadtest/workload.ts';
 
 const LOAD_DRIVER = new URL('../../loadtest/main.js', import.meta.url);
+/** The servers are the benchmark's own, so a setup may go as fast as they do. */
+const SETUP_RATE = 1e9;
 const CEILING = new URL('./ceiling/main.js', import.meta.url);
 
 export interface Measured<T> {
@@ -74,7 +77,11 @@ export async function runLoadDriver(
   const flags: Readonly<Record<string, string | number | undefined>> = {
     url: run.url,
     workload: run.workload,
-    rate: run.rate,
+    profile: 'steady',
+    rate: run.inFlight === undefined ? run.rate : undefined,
+    'setup-rate': readWorkload(run.workload).parts.some(({ before }) => before.length > 0)
+      ? SETUP_RATE
+      : undefined,
     seconds: run.seconds,
     warmup: run.warmupSeconds,
     protocol: run.protocol,

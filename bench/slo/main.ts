@@ -14,6 +14,7 @@ import { Cluster } from '../../harness/servers/cluster.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { machine } from '../../loadtest/report/machine.ts';
+import { warn } from '../../loadtest/report/terminal.ts';
 import { versionsOf } from './facts.ts';
 import { planOf, type Plan } from '../../loadtest/slo/plan.ts';
 import { outcomeOf, type Outcome } from '../../loadtest/slo/outcome.ts';
@@ -34,13 +35,14 @@ async function main(args: readonly string[]): Promise<number> {
   if ((flags.url ?? flags.merge ?? flags.redraw) !== undefined) return runSlo(flags);
   if ((flags.prefix ?? flags.startAt ?? flags.drivers ?? flags.apiKey ?? flags.clusterId) !== undefined)
     throw new ConfigError('--prefix, --start-at, --drivers, --api-key and --cluster-id need --url');
+  if (!flags.metrics) warn('--no-metrics has no effect without --url');
   const plan = planOf(flags);
   await mkdir(plan.out, { recursive: true });
   const stopped = interruption();
   const outcome = await measure(plan, stopped);
-  const path = writeSloReport(outcome, plan.out);
   writeResults(flags.json ?? 'reports/bench/slo.json', 'slo', outcome);
-  process.stdout.write(`\n${summaryOf(outcome)}\nreport: ${path}\n`);
+  process.stdout.write(`\n${summaryOf(outcome)}\n`);
+  process.stdout.write(`report: ${writeSloReport(outcome, plan.out)}\n`);
   if (stopped.aborted) return exitCodeOf(stopped);
   return outcome.passed ? 0 : EXIT_FAILED;
 }

@@ -12,7 +12,8 @@ import type { Profile } from '../../loadtest/slo/config.ts';
 import { DRAIN_SECONDS, measureCeiling, measureProfile } from './measure.ts';
 import type { Plan } from '../../loadtest/slo/plan.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from '../../loadtest/slo/records.ts';
-import { percent } from '../../loadtest/slo/words.ts';
+import { percent } from '../../loadtest/report/text.ts';
+import { workloadIn } from '../../loadtest/workload.ts';
 
 /** Extra time per run for the driver's setup and teardown. */
 const SLACK_SECONDS = 60;
@@ -69,7 +70,14 @@ export async function runProfiles(plan: Plan, parent: Cluster, stopped: AbortSig
     const hasCeiling = profile.ceiling && (run === 0 || profile.targets.overCeilingP50Ms !== undefined);
     return {
       ceilings: hasCeiling ? await attempt(profile, run + 1, 'the ceiling', measureCeiling) : [],
-      runs: await attempt(profile, run + 1, 'Holdfast', (...args) => measureProfile(...args, plan.isQuick)),
+      runs: await attempt(profile, run + 1, 'Holdfast', (system, _, signal) =>
+        measureProfile(
+          system,
+          { ...profile, workload: workloadIn(plan.folder, profile.workload) },
+          signal,
+          plan.isQuick,
+        ),
+      ),
     };
   });
   return plan.profiles.map((profile, i) => ({

@@ -4,6 +4,8 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: holdfast-slo
+  # The service's namespace, from which HOLDFAST_URL reaches it and its network policy admits the pods.
+  namespace: holdfast
 spec:
   # Keep these two and --drivers equal.
   completions: 3

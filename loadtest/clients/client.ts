@@ -26,6 +26,8 @@ export class Client {
   /** Calls without a response yet. */
   pending = 0;
   readonly held = new Map<number, Held>();
+  /** The locks that it would also hold, had the server not rejected them as the workload expects. */
+  rejectedLocks = 0;
   session: Buffer | undefined;
   /** A session call failed, so the rest of the cycle is skipped. */
   hasFailed = false;

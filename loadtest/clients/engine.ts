@@ -13,18 +13,20 @@
  */
 import { MODE_NAMES } from '../../src/platform/op.ts';
 import { Clock, type EngineHooks } from '../schedule/clock.ts';
-import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS, setupError } from '../schedule/drain.ts';
+import { drain, RETRY_MS } from '../schedule/drain.ts';
+import { Setup } from '../schedule/setup.ts';
 import { namesOf, ownersOf, type Names } from '../names.ts';
 import { Recorder } from '../results/recorder.ts';
 import type { LoadResult, Safety } from '../results/result.ts';
 import { SafetyChecker, type ClaimObserver } from '../safety/checker.ts';
 import { Mix, type LoadSettings } from '../settings.ts';
 import type { Second } from '../results/timeline.ts';
-import type { CallStep, Part } from '../workload.ts';
+import { type CallStep, hasSetup, keepAliveOf, opsByStep, opsOf, type Part } from '../steps.ts';
 import { BinaryCodec } from './binary.ts';
 import { newToken, type Call, type Transport } from './call.ts';
 import { Client, type Held } from './client.ts';
 import { Due } from './due.ts';
+import { FreeClients } from './free.ts';
 import { HandOffs } from './hand-offs.ts';
 import { HttpTransport } from './http.ts';
 import { JsonCodec } from './json.ts';
@@ -62,7 +64,9 @@ export class ClientsEngine {
   private readonly recorder: Recorder;
   private readonly labels: Labels;
   private readonly clock: Clock;
+  private readonly setup: Setup;
   private readonly mix: Mix;
+  private nextPart: number;
   private readonly names: Names;
   /** For each name, the index of the server that owns it; undefined if the owners are unknown. */
   private readonly owners: number[] | undefined;
@@ -73,9 +77,7 @@ export class ClientsEngine {
   private readonly observer: ClaimObserver;
   private readonly handOffs: HandOffs;
   private readonly clients: Client[];
-  /** A FIFO queue whose head is at `firstFree`. */
-  private free: Client[] = [];
-  private firstFree = 0;
+  private readonly free: FreeClients;
   private readonly holding = new Due<Client>();
   /** The cleanup releases that wait for a retry, and the number of all that are unfinished. */
   private readonly retries = new Due<OpenCall>();
@@ -83,8 +85,6 @@ export class ClientsEngine {
   private claims = 0;
   private open = 0;
   private isSettingUp = true;
-  /** The error code of a call that failed during the setup. */
-  private failedBefore = '';
   private onFree: (client: Client) => void = (client) => this.free.push(client);
 
   /**
@@ -104,7 +104,9 @@ export class ClientsEngine {
     const recorded = { ...settings, ...this.labels, workload: workload.name };
     this.recorder = new Recorder(recorded, (second) => onSecond(second, this.open, this.recorder.failures));
     this.clock = new Clock(settings, this.recorder, 1);
+    this.setup = new Setup(settings);
     this.mix = new Mix(workload);
+    this.nextPart = this.mix.next();
     this.names = namesOf(settings, names);
     this.checker = observer === undefined ? new SafetyChecker((i) => this.names.nameOf(i)) : undefined;
     this.observer = observer ?? this.checker!;
@@ -112,38 +114,43 @@ export class ClientsEngine {
     this.picker = new Picker(workload.popularity, names, clients);
     this.claims = process * CLAIMS_OF_A_PROCESS;
     this.transport = this.newTransport();
-    const [part] = workload.parts;
+    const { parts } = workload;
+    this.free = new FreeClients(parts, hasSetup(workload));
     this.clients = Array.from(
       { length: clients },
-      (_, i) => new Client(i, i % settings.sockets, this.picker.firstNameOf(i), part),
+      (_, i) => new Client(i, i % settings.sockets, this.picker.firstNameOf(i), parts[i % parts.length]),
     );
   }
 
   /** Connects, runs the setup, generates the load, and runs the teardown. */
   async run(hooks: EngineHooks): Promise<LoadResult> {
     await this.transport.open();
-    await this.everyClient((part) => part.before, SETUP_PATIENCE_SECONDS);
+    const startAt = await this.setup.run(
+      hooks,
+      () => this.everyClient(({ part }) => part.before),
+      () => this.everyClient(({ part }) => keepAliveOf(part)),
+    );
     this.isSettingUp = false;
-    if (this.failedBefore !== '') {
-      await this.tearDown();
-      throw setupError(this.failedBefore);
-    }
-    const startAt = await hooks.ready();
-    this.free = [...this.clients];
-    this.firstFree = 0;
-    await this.clock.run(startAt, {
-      hasFree: () => this.firstFree < this.free.length,
-      busy: () => this.clients.length - (this.free.length - this.firstFree),
-      arrive: (dueAt) => this.arrive(dueAt),
-      turn: (now) => this.turn(now),
-    });
+    if (startAt !== undefined) await this.measure(startAt);
     await this.tearDown();
+    this.setup.throwIfFailed();
     return this.recorder.result(this.open, this.safety());
   }
 
   /** Ends the measured time now. */
   stop(): void {
+    this.setup.stop();
     this.clock.stop();
+  }
+
+  private measure(startAt: number): Promise<void> {
+    for (const client of this.clients) if (client.pending === 0) this.free.push(client);
+    return this.clock.run(startAt, {
+      hasFree: () => this.free.has(this.nextPart),
+      busy: () => this.clients.length - this.free.size,
+      arrive: (dueAt) => this.arrive(dueAt),
+      turn: (now) => this.turn(now),
+    });
   }
 
   private newTransport(): Transport {
@@ -159,12 +166,9 @@ export class ClientsEngine {
   }
 
   private arrive(dueAt: number): void {
-    const client = this.free[this.firstFree++];
-    if (this.firstFree > 1024 && this.firstFree * 2 > this.free.length) {
-      this.free = this.free.slice(this.firstFree);
-      this.firstFree = 0;
-    }
-    client.part = this.settings.workload.parts[this.mix.next()];
+    const client = this.free.shift(this.nextPart);
+    client.part = this.settings.workload.parts[this.nextPart];
+    this.nextPart = this.mix.next();
     this.start(client, client.part.cycle, dueAt);
   }
 
@@ -182,32 +186,43 @@ export class ClientsEngine {
 
   /** Cuts the hold times short, so that no lock outlives the run. */
   private async tearDown(): Promise<void> {
-    const { drainSeconds } = this.settings;
-    await drain(drainSeconds, (now) => {
-      this.turn(now, Infinity);
-      return this.open + this.cleanups;
-    });
-    await this.everyClient((part) => part.after, drainSeconds);
+    await drain(
+      () => this.settings.drainSeconds,
+      (now) => {
+        this.turn(now, Infinity);
+        return this.open + this.cleanups;
+      },
+    );
+    await this.everyClient(({ part }) => part.after);
     this.transport.end();
   }
 
   /** Runs the setup or teardown of all clients with limited concurrency. It is not measured. */
-  private async everyClient(stepsOf: (part: Part) => Part['cycle'], patienceSeconds: number): Promise<void> {
-    const [part] = this.settings.workload.parts;
-    const steps = stepsOf(part);
-    if (steps.length === 0) return;
-    const idle = this.clients.filter(({ pending }) => pending === 0);
+  private async everyClient(stepsOf: (client: Client) => readonly CallStep[]): Promise<void> {
+    const { setup, isSettingUp } = this;
+    const idle = this.clients.filter((client) => client.pending === 0 && stepsOf(client).length > 0);
+    if (idle.length === 0) return;
     let next = 0;
     let busy = 0;
     this.onFree = () => void busy--;
-    await drain(patienceSeconds, (now) => {
-      while (busy < QUIET_CLIENTS && next < idle.length) {
+    const turn = (now: number): number => {
+      if (isSettingUp && setup.isOver) next = idle.length;
+      for (; busy < QUIET_CLIENTS && next < idle.length; next++) {
+        const client = idle[next];
+        const cycle = stepsOf(client);
+        const before = cycle === client.part.before ? [] : client.part.before;
+        if (isSettingUp && !setup.take(opsOf({ before, cycle }), now)) break;
         busy++;
-        this.start(idle[next++], steps, now);
+        this.start(client, cycle, now);
       }
       this.turn(now);
       return idle.length - next + busy + this.cleanups;
-    });
+    };
+    const isDone = await drain(
+      () => (isSettingUp ? setup.patienceSeconds : this.settings.drainSeconds),
+      turn,
+    );
+    if (isSettingUp && !isDone) setup.fail('no response');
     this.onFree = (client) => this.free.push(client);
   }
 
@@ -227,13 +242,15 @@ export class ClientsEngine {
       if (step.call !== 'hold') {
         this.call(client, step);
         if (client.pending > 0) return;
-      } else if (client.held.size > 0 || client.session !== undefined) {
-        const [least, most] = step.ms;
-        const holdMs = least + Math.random() * (most - least);
-        client.dueAt += holdMs;
-        client.scheduledAt += holdMs;
-        return this.holding.add(client.dueAt, client);
+        continue;
       }
+      const [least, most] = step.ms;
+      const holdMs = least + Math.random() * (most - least);
+      const isHolding = client.held.size > 0 || client.session !== undefined;
+      if (isHolding || client.rejectedLocks > 0) client.scheduledAt += holdMs;
+      if (!isHolding) continue;
+      client.dueAt += holdMs;
+      return this.holding.add(client.dueAt, client);
     }
     if (client.hasFailed) this.abandon(client);
     this.onFree(client);
@@ -250,6 +267,8 @@ export class ClientsEngine {
       }
       case 'renew':
       case 'release': {
+        this.recorder.skipped(client.scheduledAt, client.rejectedLocks, step.call);
+        if (step.call === 'release') client.rejectedLocks = 0;
         const held = [...client.held.values()];
         client.pending += held.length;
         for (const one of held) this.send(client, step, one.name, one);
@@ -257,13 +276,17 @@ export class ClientsEngine {
       }
       case 'get':
       case 'cached': {
-        const [mine] = client.held.values();
-        const names = mine === undefined ? this.picker.pick(client, step.times) : [mine.name];
+        const mine = [...client.held.values()];
+        const names =
+          mine.length === 0
+            ? this.picker.pick(client, step.times)
+            : Array.from({ length: step.times }, (_, i) => mine[i % mine.length].name);
         client.pending += names.length;
         for (const name of names) this.send(client, step, name, undefined);
         return;
       }
       default:
+        if (step.call === 'session.end') client.rejectedLocks = 0;
         if (step.call === 'session.open') client.session = newToken();
         else if (client.session === undefined) return;
         client.pending++;
@@ -285,7 +308,7 @@ export class ClientsEngine {
     if (step.call === 'session.end') {
       for (const one of [...client.held.values()]) this.letGo(client, one, sentAt);
     }
-    this.recorder.offered(client.scheduledAt, 1);
+    this.recorder.offered(client.scheduledAt, 1, step.call);
     this.open++;
     this.transport.send(call);
   }
@@ -353,12 +376,24 @@ export class ClientsEngine {
     const isGood = call.status === EXPECTED[call.kind];
     const wasPassedOn = this.recordClaim(client, call, isGood, now);
     this.record(call, isGood, wasPassedOn, now);
-    if (this.isSettingUp && !isGood) this.failedBefore = call.code;
-    if (!isGood && call.kind.startsWith('session.')) client.hasFailed = true;
+    if (!isGood) this.unsuccessful(client, call);
     if (--client.pending > 0) return;
     client.dueAt = now;
     client.position++;
     this.go(client);
+  }
+
+  private unsuccessful(client: Client, { kind, code }: OpenCall): void {
+    const isOfSession = kind.startsWith('session.');
+    if (isOfSession) client.hasFailed = true;
+    if (!this.settings.workload.expect.includes(code)) {
+      if (this.isSettingUp) this.setup.fail(code);
+    } else if (kind === 'acquire' || kind === 'renew') {
+      client.rejectedLocks++;
+    } else if (isOfSession && client.steps === client.part.cycle) {
+      for (const [i, ops] of opsByStep(client.part).entries())
+        if (i > client.position) this.recorder.skipped(client.scheduledAt, ops, client.steps[i].call);
+    }
   }
 
   private record(call: OpenCall, isGood: boolean, wasPassedOn: boolean, now: number): void {
@@ -411,5 +446,6 @@ export class ClientsEngine {
     const now = performance.now();
     for (const held of [...client.held.values()]) this.letGo(client, held, now);
     client.session = undefined;
+    client.rejectedLocks = 0;
   }
 }

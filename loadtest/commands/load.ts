@@ -1,73 +1,73 @@
 /** Runs one load, or merges the results of several drivers, and prints the report. */
-import { diagnose, type Diagnosis, diagnosisText } from '../diagnosis/limit.ts';
+import { diagnosisText } from '../diagnosis/limit.ts';
 import { drive } from '../drive.ts';
 import type { LoadFlags } from '../flags.ts';
 import { interruption } from '../interruption.ts';
 import { type DriverResult, mergeLoads } from '../merge/loads.ts';
-import { optionsOf } from '../options.ts';
-import { say } from '../report/terminal.ts';
+import { readNames } from '../names.ts';
+import { optionsOf, readFlags } from '../options.ts';
+import { say, warn } from '../report/terminal.ts';
 import { whole } from '../report/text.ts';
-import { achievableOf, measuredErrorsOf } from '../results/result.ts';
 import { failureOf, kneeOf, reportOf } from '../results/summary.ts';
 import { opsUntil, secondsOf } from '../schedule/rate.ts';
+import { warnOfUnused } from '../shared-flags.ts';
+import type { Decision } from '../verdict/decide.ts';
+import { judgeLoad } from '../verdict/load.ts';
 import { prepareOutput, printResult } from './ending.ts';
 import { announcement, checkAccess } from './precautions.ts';
 
 /** Returns the exit code. */
 export async function runLoad(flags: LoadFlags, checksAccess = false): Promise<number> {
   prepareOutput(flags.json);
-  const result = flags.merge ? mergeLoads(flags.merge) : await measure(flags, checksAccess);
-  const diagnosis = diagnosisOf(result);
+  if (flags.merge) warnOfUnused(flags, readFlags([]), ['merge', 'json']);
+  const { result, isInterrupted } = flags.merge
+    ? { result: mergeLoads(flags.merge), isInterrupted: false }
+    : await measure(flags, checksAccess);
+  const decision = judgeLoad(result);
+  const { status, reasons, checks, diagnosis } = decision;
   const lines = [
     reportOf(result),
-    ...(result.steps ? [kneeOf(result)] : []),
-    ...(diagnosis ? [`missed the objective: ${objectiveText(result)}`, diagnosisText(diagnosis)] : []),
+    ...(result.steps ? [kneeOf(result, status === 'inconclusive')] : []),
+    ...verdictLines(result, decision),
   ];
-  const failure = failureOf(result);
-  printResult(lines.join('\n'), { ...result, diagnosis }, flags.json);
+  const isEmpty = result.answered === 0 && !isInterrupted;
+  const failure = failureOf(result) ?? (isEmpty ? 'no op was measured' : undefined);
+  printResult(lines.join('\n'), { ...result, diagnosis, verdict: { status, reasons, checks } }, flags.json);
   if (failure !== undefined) say(`load: ${failure}`);
   return failure === undefined ? 0 : 1;
 }
 
-async function measure(flags: LoadFlags, checksAccess: boolean): Promise<DriverResult> {
+async function measure(
+  flags: LoadFlags,
+  checksAccess: boolean,
+): Promise<{ result: DriverResult; isInterrupted: boolean }> {
   let options = optionsOf(flags);
   if (checksAccess) {
-    const prefix = await checkAccess(options.settings.servers, flags.prefix);
-    // The names of a file already have the key's prefix.
-    if (flags.namesFile === undefined) options = optionsOf({ ...flags, prefix });
+    const names = flags.namesFile === undefined ? undefined : readNames(flags.namesFile);
+    options = optionsOf({
+      ...flags,
+      prefix: await checkAccess(options.settings.servers, flags.prefix, names),
+    });
   }
+  for (const warning of options.warnings) warn(warning);
   say(announcement(options));
-  const { run, stretches, inFlight } = options.settings;
-  const plan = { stretches: inFlight === undefined ? stretches : [], limits: options.limits };
-  return { ...(await drive(options, interruption())), plan, driver: { id: run, of: flags.drivers ?? 1 } };
+  const { run, stretches, inFlight, seconds } = options.settings;
+  const plan = { stretches: inFlight === undefined ? stretches : [], seconds, limits: options.limits };
+  const stopped = interruption();
+  const result = { ...(await drive(options, stopped)), plan, driver: { id: run, of: flags.drivers ?? 1 } };
+  return { result, isInterrupted: stopped.aborted };
 }
 
-/** The mean rate that was asked for; 0 for a closed loop. */
-function requestedOf({ plan, seconds }: DriverResult): number {
-  return opsUntil(plan.stretches, seconds) / seconds;
+function verdictLines(result: DriverResult, { status, reasons, diagnosis }: Decision): string[] {
+  const causes = diagnosis ? [diagnosisText(diagnosis)] : [];
+  if (reasons.length > 0) return [...reasons.map((reason) => `inconclusive: ${reason}`), ...causes];
+  return [`${status === 'met' ? 'met' : 'missed'} the objective: ${objectiveText(result)}`, ...causes];
 }
 
-function objectiveText(result: DriverResult): string {
-  const { p95Ms, achieved } = result.plan.limits;
-  const rate = result.steps?.at(-1)?.rate ?? achievableOf(result, requestedOf(result));
-  return `${Number((100 * achieved).toFixed(4))} % of ${whole(rate)} ops/s, with P95 ≤ ${p95Ms} ms and no errors`;
-}
-
-/** Returns undefined if the run met its objective. */
-function diagnosisOf(result: DriverResult): Diagnosis | undefined {
-  const { steps, plan, timeline, latency } = result;
-  if (steps === undefined) {
-    const isComplete = result.achieved >= plan.limits.achieved * achievableOf(result, requestedOf(result));
-    const isMet = isComplete && latency.p95Ms <= plan.limits.p95Ms && measuredErrorsOf(result) === 0;
-    return isMet ? undefined : diagnose(result, plan.limits.p95Ms);
-  }
-  if (steps.every(({ held }) => held)) return undefined;
-  const [from, to] = [steps.length - 1, steps.length].map((count) =>
-    secondsOf(plan.stretches.slice(0, count)),
-  );
-  return diagnose(
-    result,
-    plan.limits.p95Ms,
-    timeline.filter(({ atSeconds }) => atSeconds > from + 1 && atSeconds <= to),
-  );
+function objectiveText({ plan: { stretches, limits }, steps }: DriverResult): string {
+  const seconds = secondsOf(stretches);
+  const rate = steps?.at(-1)?.rate ?? opsUntil(stretches, seconds) / seconds;
+  const load = stretches.length === 0 ? 'the ops' : `${whole(rate)} ops/s`;
+  const errors = steps ? '' : ' and no errors';
+  return `${Number((100 * limits.achieved).toFixed(4))} % of ${load}, with P95 ≤ ${limits.p95Ms} ms${errors}`;
 }

@@ -6,7 +6,8 @@ import { say } from '../report/terminal.ts';
 import { whole } from '../report/text.ts';
 import type { SharedFlags } from '../shared-flags.ts';
 import { addressesText, fieldsOf, query, rejectionText, type Server } from '../transport/target.ts';
-import { leavesLocks } from '../workload.ts';
+import { setupSecondsOf } from '../settings.ts';
+import { leavesLocks } from '../steps.ts';
 
 interface Caller {
   readonly prefixes: readonly string[];
@@ -22,15 +23,21 @@ export function withAddress<Flags extends SharedFlags>(flags: Flags): Flags & { 
   );
 }
 
-/** Checks that every address accepts the API key. Returns the prefix, which the key must allow. */
+/**
+ * Checks that every address accepts the API key. Returns the prefix, which the key must allow.
+ *
+ * @param names those of a file, which need no prefix if they already have one of the key's
+ */
 export async function checkAccess(
   servers: readonly Server[],
   prefix: string | undefined,
+  names: readonly string[] = [''],
 ): Promise<string | undefined> {
   const [{ prefixes = [], requestsPerSecond }] = await Promise.all(servers.map(callerAt));
   if (requestsPerSecond) say(`This caller may send each process ${whole(requestsPerSecond)} requests/s.`);
+  const isAllowed = (name: string): boolean => prefixes.some((allowed) => name.startsWith(allowed));
+  if (prefixes.length === 0 || names.every((name) => isAllowed((prefix ?? '') + name))) return prefix;
   if (prefix === undefined) return prefixes[0];
-  if (prefixes.length === 0 || prefixes.some((allowed) => prefix.startsWith(allowed))) return prefix;
   const allowed = prefixes.map((one) => quoted(one)).join(' or ');
   throw new CommandError(
     Exit.forbidden,
@@ -55,11 +62,14 @@ export function announcement({ settings, startAt }: Drive): string {
   const range = [...new Set([Math.min(...rates), Math.max(...rates)])].map(whole).join(' to ');
   const amount = inFlight === undefined ? `${range} ops/s` : `${whole(inFlight)} ops at a time`;
   const names =
-    namesFile === undefined ? `with the prefix ${quoted(`${prefix}${run}-`)}` : `from ${namesFile}`;
+    namesFile === undefined
+      ? `with the prefix ${quoted(`${prefix}${run}-`)}`
+      : `from ${namesFile}${prefix && `, with the prefix ${quoted(prefix)}`}`;
   return [
     `Sending ${amount} of ${workload.name} to ${addressesText(servers)}`,
     `for ${Number(settings.seconds.toFixed(3))} s after a warm-up of ${settings.warmupSeconds} s,`,
     `over ${whole(settings.sockets)} sockets, on up to ${whole(settings.names)} locks ${names}.`,
+    ...(setupSecondsOf(settings) >= 1 ? [`The setup takes ${whole(setupSecondsOf(settings))} s.`] : []),
     ...(leavesLocks(workload) ? ['This workload leaves its locks held until they expire.'] : []),
     ...(startAt === undefined ? [] : [`It starts at ${new Date(startAt).toISOString()}.`]),
   ].join(' ');

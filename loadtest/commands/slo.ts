@@ -1,11 +1,13 @@
 /** Checks the service levels on a running cluster, or reports on saved results. */
 import { join, resolve } from 'node:path';
+import { Command } from 'commander';
 import { ConfigError } from '../../src/platform/config/error.ts';
 import { exitCodeOf, interruption } from '../interruption.ts';
 import { mergeOutcomes } from '../merge/outcomes.ts';
 import { machine } from '../report/machine.ts';
 import { newRunName } from '../settings.ts';
-import type { SloFlags } from '../slo/flags.ts';
+import { parseFlags, warnOfUnused } from '../shared-flags.ts';
+import { addSloFlags, type SloFlags } from '../slo/flags.ts';
 import { type Outcome, outcomeOf, readOutcome, type Versions } from '../slo/outcome.ts';
 import { planOf } from '../slo/plan.ts';
 import { writeSloReport } from '../slo/report.ts';
@@ -18,14 +20,20 @@ import { runProfiles } from './slo-runs.ts';
 /** Returns the exit code. */
 export async function runSlo(flags: SloFlags): Promise<number> {
   const out = resolve(flags.out);
+  const defaults = parseFlags(addSloFlags(new Command()), []);
   if (flags.redraw !== undefined) {
+    warnOfUnused(flags, defaults, ['redraw', 'out']);
     process.stdout.write(`report: ${writeSloReport(await readOutcome(flags.redraw), out)}\n`);
     return 0;
   }
+  if (flags.merge) warnOfUnused(flags, defaults, ['merge', 'out', 'json']);
   prepareOutput(flags.json);
   const stopped = interruption();
   const outcome = flags.merge ? mergeOutcomes(flags.merge) : await measure(withAddress(flags), stopped);
-  printResult(`\n${summaryOf(outcome)}\nreport: ${writeSloReport(outcome, out)}`, outcome, flags.json);
+  // The measurement comes first, so that it is not lost if the report cannot be written.
+  printResult(`\n${summaryOf(outcome)}`, outcome, flags.json);
+  const path = writeSloReport(outcome, out);
+  if (flags.json !== '-') process.stdout.write(`report: ${path}\n`);
   if (stopped.aborted) return exitCodeOf(stopped);
   return outcome.passed ? 0 : 1;
 }

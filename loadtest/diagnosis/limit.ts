@@ -1,4 +1,8 @@
-/** Names the limit of a run that missed its objective. The advice is that of docs/operating/capacity.md. Pure. */
+/**
+ * Says why a run missed its objective. It names a part of the servers only if they were slow or overloaded, with the
+ * advice of docs/operating/capacity.md. Pure.
+ */
+import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { digits, whole } from '../report/text.ts';
 import { CALLER_LIMITS, type LoadResult, type ProcessDelays, type Second } from '../results/result.ts';
 import { sum } from '../results/statistics.ts';
@@ -14,10 +18,35 @@ const EXPLAINS = 4;
 const MAIN_WEIGHT = 2;
 /** For a profile without a target for its P95. */
 const OBJECTIVE_MS = 25;
+/** On slow servers, rarer rejections are a side effect, such as a lock that expired before its release. */
+const REJECTED_SHARE = 0.01;
+
+const REMEDIES: Readonly<Partial<Record<string, string>>> = {
+  forbidden: 'Use an API key with the right "lock" for these names.',
+  unauthenticated: 'Use a valid API key.',
+  lock_held: 'If the clients are meant to contend, add "expect: [lock_held]" to the workload.',
+  wait_timeout: 'If the clients are meant to give up, add "expect: [wait_timeout]" to the workload.',
+  not_held: 'Check that the TTL is longer than the time between two ops on a lock.',
+};
+/** Embedded shards have one process, so there is no owner, gateway or shard to add. */
+const EMBEDDED_ADVICE: Readonly<Partial<Record<Diagnosis['limit'], string>>> = {
+  storage: 'Free some space on the disk of the data folder, or see docs/operating/full.md.',
+  commits: 'Put the data folder on a faster disk.',
+  workers: 'Give the server more cores and --workers.',
+  'main threads': 'Batch the requests, or give the server faster cores.',
+};
 
 export interface Diagnosis {
   readonly limit:
-    'rate limit' | 'quota' | 'driver' | 'main threads' | 'workers' | 'commits' | 'storage' | 'unknown';
+    | 'rate limit'
+    | 'quota'
+    | 'rejections'
+    | 'driver'
+    | 'main threads'
+    | 'workers'
+    | 'commits'
+    | 'storage'
+    | 'unknown';
   readonly evidence: string;
   readonly advice: string;
 }
@@ -25,24 +54,72 @@ export interface Diagnosis {
 /**
  * @param objectiveMs the highest allowed P95
  * @param seconds the part of the timeline that missed the objective
+ * @param p95Ms the P95 of all ops of that part
  */
 export function diagnose(
   result: LoadResult,
   objectiveMs = OBJECTIVE_MS,
   seconds = result.timeline,
+  p95Ms = result.latency.p95Ms,
 ): Diagnosis {
-  return (
-    callerLimit(result) ?? driverLimit(seconds) ?? serverLimit(result, objectiveMs, meanOf(seconds, 'p95Ms'))
-  );
+  const { errors, unsent, withoutResponse, latency, servers } = result;
+  // Ops that are stuck keep the clients busy, so few ops show the delay.
+  const hasBacklog = withoutResponse > 0 || (unsent > 0 && latency.maxMs > objectiveMs);
+  const isSlow = p95Ms > objectiveMs || errors['overloaded'] > 0 || hasBacklog;
+  const found =
+    rejectionsOf(result, isSlow) ??
+    driverLimit(seconds, p95Ms) ??
+    (isSlow ? serverLimit(result, objectiveMs, p95Ms) : withoutLimit(result, p95Ms));
+  const isEmbedded = servers?.processes.some((one) => one.isEmbedded);
+  return { ...found, advice: (isEmbedded && EMBEDDED_ADVICE[found.limit]) || found.advice };
+}
+
+/** Whether the cause is a response of the servers that more machines would not change. */
+export function isRejection({ limit }: Diagnosis): boolean {
+  return limit === 'rate limit' || limit === 'quota' || limit === 'rejections';
 }
 
 export function diagnosisText({ limit, evidence, advice }: Diagnosis): string {
+  if (limit === 'rejections') return `ops were rejected: ${evidence}. ${advice}`;
   const start = limit === 'unknown' ? 'the limit is unknown' : `the limit was the ${limit}`;
   return `${limit === 'driver' ? 'inconclusive, ' : ''}${start}: ${evidence}. ${advice}`;
 }
 
-function meanOf(seconds: readonly Second[], field: 'p95Ms' | 'lagMs' | 'busy'): number {
+function meanOf(seconds: readonly Second[], field: 'lagMs' | 'busy'): number {
   return sum(seconds.map((second) => second[field] ?? 0)) / Math.max(1, seconds.length);
+}
+
+/** @param isSlow leaves the errors that slow servers cause to the diagnosis of the servers */
+function rejectionsOf(result: LoadResult, isSlow: boolean): Diagnosis | undefined {
+  const { errors, offered, seconds } = result;
+  const isOfCaller = (code: string): boolean => (CODES[code as ErrorCode]?.status ?? 500) < 500;
+  const counts = Object.entries(errors)
+    .filter(([code, count]) => !isSlow || (isOfCaller(code) && count >= REJECTED_SHARE * offered * seconds))
+    .sort((a, b) => b[1] - a[1]);
+  if (counts.length === 0 || callerLimit(result)) return callerLimit(result);
+  const [[code]] = counts;
+  return {
+    limit: 'rejections',
+    evidence: counts.map(([one, count]) => `${whole(count)} with ${one}`).join(', '),
+    advice: REMEDIES[code] ?? `See ${code} in docs/reference/api.md, and the servers' logs.`,
+  };
+}
+
+/** The servers were neither slow nor overloaded, and rejected nothing. */
+function withoutLimit({ unsent, cut, latency }: LoadResult, p95Ms: number): Diagnosis {
+  if (cut > 0)
+    return {
+      limit: 'unknown',
+      evidence: `${whole(cut)} ops were lost with their connections`,
+      advice: "Check the network, the balancer and the servers' logs.",
+    };
+  if (unsent > 0) return outsideLimit({ unsent }, p95Ms);
+  return {
+    limit: 'unknown',
+    evidence: `the P95 was only ${digits(p95Ms)} ms, and the slowest op took ${digits(latency.maxMs)} ms`,
+    advice:
+      'Look for a pause in the timeline. Ops that are still in flight at the end count as late, so try a longer run.',
+  };
 }
 
 function callerLimit({ errors }: LoadResult): Diagnosis | undefined {
@@ -57,10 +134,9 @@ function callerLimit({ errors }: LoadResult): Diagnosis | undefined {
   };
 }
 
-function driverLimit(seconds: readonly Second[]): Diagnosis | undefined {
+function driverLimit(seconds: readonly Second[], p95Ms: number): Diagnosis | undefined {
   const [lagMs, busy] = [meanOf(seconds, 'lagMs'), meanOf(seconds, 'busy')];
-  if (busy < DRIVER_BUSY && lagMs < Math.max(LAG_MS_MIN, LAG_SHARE * meanOf(seconds, 'p95Ms')))
-    return undefined;
+  if (busy < DRIVER_BUSY && lagMs < Math.max(LAG_MS_MIN, LAG_SHARE * p95Ms)) return undefined;
   return {
     limit: 'driver',
     evidence:
@@ -128,7 +204,7 @@ function serverLimit(result: LoadResult, objectiveMs: number, latencyMs: number)
 }
 
 /** The ops spent most of their time before they reached a server. */
-function outsideLimit({ unsent }: LoadResult, responseMs: number): Diagnosis {
+function outsideLimit({ unsent }: Pick<LoadResult, 'unsent'>, responseMs: number): Diagnosis {
   const evidence = `the servers responded in about ${digits(responseMs)} ms (P95)`;
   if (unsent === 0)
     return {

@@ -21,6 +21,7 @@ export class MetricsWindow {
   private readonly servers: readonly Server[];
   private before: Promise<Pages> = Promise.resolve(new Map());
   private failure: string | undefined;
+  private readonly embedded = new Set<string>();
 
   constructor(servers: readonly Server[]) {
     this.servers = servers;
@@ -37,7 +38,7 @@ export class MetricsWindow {
     const before = await this.before;
     const after = before.size === 0 ? [] : [...(await this.read())];
     const processes = after.flatMap(([id, page]) =>
-      before.has(id) ? delaysOf(id, before.get(id)!, page) : [],
+      before.has(id) ? { ...delaysOf(id, before.get(id)!, page), isEmbedded: this.embedded.has(id) } : [],
     );
     return { processes, failure: this.failure };
   }
@@ -48,22 +49,28 @@ export class MetricsWindow {
       known = pages.size;
       const servers = this.servers.flatMap((server) => Array<Server>(SCRAPES_PER_ROUND).fill(server));
       for (const scraped of await Promise.allSettled(servers.map(scrape))) {
-        if (scraped.status === 'fulfilled') pages.set(...scraped.value);
-        else this.failure = (scraped.reason as Error).message;
+        if (scraped.status === 'rejected') {
+          this.failure = (scraped.reason as Error).message;
+          continue;
+        }
+        const { id, page, isEmbedded } = scraped.value;
+        pages.set(id, page);
+        if (isEmbedded) this.embedded.add(id);
       }
     }
     return pages;
   }
 }
 
-async function scrape(server: Server): Promise<[id: string, page: string]> {
+async function scrape(server: Server): Promise<{ id: string; page: string; isEmbedded: boolean }> {
   const { status, headers, text } = await query(server, '/metrics');
   if (status === 403) throw new Error('the API key lacks the right "read"');
   if (status !== 200) throw new Error(`/metrics responded with ${rejectionText(status, text)}`);
   // The metrics don't name their process, but its request ids share a prefix, unless a proxy supplies them.
   const prefix = /^([\w-]{8})-\w+$/.exec(headers.get('x-request-id') ?? '')?.[1];
   const traits = ['process_start_time_seconds', 'holdfast_slots_owned'];
-  return [prefix ?? traits.flatMap((name) => [...valuesOf(text, name).values()]).join('-'), text];
+  const id = prefix ?? traits.flatMap((name) => [...valuesOf(text, name).values()]).join('-');
+  return { id, page: text, isEmbedded: headers.get('holdfast-storage') === 'embedded' };
 }
 
 export function delaysOf(id: string, before: string, after: string): ProcessDelays {

@@ -13,7 +13,8 @@
  * detect two clients that both believe they hold a lock.
  */
 import { Clock, type EngineHooks } from '../schedule/clock.ts';
-import { drain, RETRY_MS, SETUP_PATIENCE_SECONDS, setupError } from '../schedule/drain.ts';
+import { drain, RETRY_MS } from '../schedule/drain.ts';
+import { Setup } from '../schedule/setup.ts';
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { Kind, Mode } from '../../src/platform/op.ts';
 import { FINAL_STATUS_MIN, RESPONSE_HEAD_BYTES } from '../../src/protocol/binary/response.ts';
@@ -24,8 +25,8 @@ import type { LoadResult, Safety } from '../results/result.ts';
 import { Mix, type LoadSettings } from '../settings.ts';
 import { Sockets } from '../transport/sockets.ts';
 import type { Second } from '../results/timeline.ts';
-import type { CallStep, Part } from '../workload.ts';
-import { Frames, type FrameKind } from './frames.ts';
+import { type CallStep, heldAfter, type Part } from '../steps.ts';
+import { Frames, type FrameKind, type FrameSettings } from './frames.ts';
 import { Ring } from './ring.ts';
 
 /** Steps in addition to the kinds in op.ts: the release after a lost connection, and a cached read. */
@@ -54,6 +55,10 @@ function kindOf(call: FrameKind): number {
   return call === 'cached' ? CACHED : Kind[call];
 }
 
+function callsOf({ before, cycle, after }: Part): CallStep[] {
+  return [...before, ...cycle, ...after].filter((step) => step.call !== 'hold');
+}
+
 export class FramesEngine {
   private readonly settings: LoadSettings;
   private readonly parts: readonly Part[];
@@ -68,6 +73,7 @@ export class FramesEngine {
   private readonly sockets: Sockets;
   private readonly recorder: Recorder;
   private readonly clock: Clock;
+  private readonly setup: Setup;
 
   // ---- by block
   private readonly step: Uint8Array;
@@ -97,8 +103,7 @@ export class FramesEngine {
   private open = 0;
   /** Setup or teardown is in progress. */
   private quiet = false;
-  /** Why the setup could not acquire all its locks. */
-  private setupFailure: string | undefined;
+  private isSettingUp = true;
   private onDone: (block: number, now: number) => void = () => {};
   /** Overloaded acquires among the consecutive responses of one block. */
   private unrecordedRejections = 0;
@@ -133,6 +138,7 @@ export class FramesEngine {
       onSecond(second, this.open, this.recorder.failures),
     );
     this.clock = new Clock(settings, this.recorder, this.ops);
+    this.setup = new Setup(settings);
     this.sockets = new Sockets(settings, 'holdfast.v1.bin', {
       onResponses: (view, at, end) => this.responses(view, at, end),
       onCut: (socket) => this.cut(socket),
@@ -144,22 +150,26 @@ export class FramesEngine {
   /** Connects, runs the setup, generates the load, and runs the teardown. */
   async run(hooks: EngineHooks): Promise<LoadResult> {
     await this.sockets.open(this.settings.sockets);
-    for (const [i, part] of this.parts.entries()) {
-      for (const step of part.before) await this.everyBlock(i, step, SETUP_PATIENCE_SECONDS);
-    }
-    const { setupFailure } = this;
-    if (setupFailure === undefined) await this.measure(await hooks.ready());
-    await drain(this.settings.drainSeconds, (now) => this.finish(now));
-    for (const [i, part] of this.parts.entries()) {
-      for (const step of part.after) await this.everyBlock(i, step, this.settings.drainSeconds);
-    }
+    const startAt = await this.setup.run(
+      hooks,
+      () => this.runSteps('before'),
+      () => this.renewSetup(),
+    );
+    this.isSettingUp = false;
+    if (startAt !== undefined) await this.measure(startAt);
+    await drain(
+      () => this.settings.drainSeconds,
+      (now) => this.finish(now),
+    );
+    await this.runSteps('after');
     this.sockets.end();
-    if (setupFailure !== undefined) throw setupError(setupFailure);
+    this.setup.throwIfFailed();
     return this.recorder.result(this.open, this.safety());
   }
 
   /** Ends the measured time now. */
   stop(): void {
+    this.setup.stop();
     this.clock.stop();
   }
 
@@ -179,20 +189,9 @@ export class FramesEngine {
 
   /** Prepares all frames of one part, with a random token for each name. */
   private prepare(partNumber: number, part: Part): void {
-    const blocks = this.blocksEach;
-    const steps = [...part.before, ...part.cycle, ...part.after];
-    const calls = steps.filter((step): step is CallStep => step.call !== 'hold');
-    const kinds = new Set(calls.map(({ call }) => call as FrameKind));
+    const kinds = new Set(callsOf(part).map(({ call }) => call as FrameKind));
     if (kinds.has('acquire')) kinds.add('release');
-    const shape = {
-      blocks,
-      opsPerFrame: this.ops,
-      lock: calls.find(({ call }) => call === 'acquire'),
-      events: this.settings.workload.events,
-      tokens: this.settings.workload.tokens,
-      names: namesOf(this.settings, blocks * this.ops),
-      firstId: partNumber * blocks * this.ops,
-    };
+    const shape = this.shapeOf(partNumber);
     const frames: (Frames | undefined)[] = [];
     for (const kind of kinds) frames[kindOf(kind)] = new Frames(kind, shape);
     // After a lost connection the block's locks are released. A workload without acquires sends a read
@@ -200,6 +199,19 @@ export class FramesEngine {
     frames[RECOVER] = frames[Kind.release] ?? frames[Kind.get] ?? frames[CACHED];
     this.frames.push(frames);
     Frames.seedTokens([...kinds].map((kind) => frames[kindOf(kind)]!));
+  }
+
+  private shapeOf(part: number): FrameSettings {
+    const blocks = this.blocksEach;
+    return {
+      blocks,
+      opsPerFrame: this.ops,
+      lock: callsOf(this.parts[part]).find(({ call }) => call === 'acquire'),
+      events: this.settings.workload.events,
+      tokens: this.settings.workload.tokens,
+      names: namesOf(this.settings, blocks * this.ops),
+      firstId: part * blocks * this.ops,
+    };
   }
 
   private send(block: number, step: number, intendedAt: number): void {
@@ -330,8 +342,9 @@ export class FramesEngine {
     if (step === Kind.acquire && isLimited) {
       this.rejected[block]++;
       this.shed[id] = 1;
-      if (this.quiet) this.setupFailure = code;
     }
+    // The run reports a server's errors, but it is pointless if the setup was rejected.
+    if (this.isSettingUp && status < 500) this.setup.fail(code);
     return false;
   }
 
@@ -359,7 +372,7 @@ export class FramesEngine {
     this.position[block] = position;
     this.scheduledAt[block] += holdMs;
     if (holdMs === 0) {
-      this.recorder.offered(this.scheduledAt[block], this.opsOf(block));
+      this.recorder.offered(this.scheduledAt[block], this.opsOf(block), LABELS[kind]);
       this.send(block, kind, now);
     } else {
       this.intendedAt[block] = now + holdMs;
@@ -378,7 +391,7 @@ export class FramesEngine {
           const dueAt = this.intendedAt[block];
           if (dueAt > until) break;
           holding.shift();
-          this.recorder.offered(this.scheduledAt[block], this.opsOf(block));
+          this.recorder.offered(this.scheduledAt[block], this.opsOf(block), LABELS[kind]);
           this.send(block, kind, Math.min(dueAt, now));
         }
       }
@@ -393,10 +406,11 @@ export class FramesEngine {
       hasFree: () => this.idle[this.nextPart].size > 0,
       busy: () => this.idle.reduce((busy, idle) => busy - idle.size, this.blocks),
       arrive: (dueAt) => {
-        this.recorder.offered(dueAt, this.ops);
+        const { kind } = this.cycles[this.nextPart][0];
+        this.recorder.offered(dueAt, this.ops, LABELS[kind]);
         const block = this.idle[this.nextPart].shift();
         this.scheduledAt[block] = dueAt;
-        this.send(block, this.cycles[this.nextPart][0].kind, dueAt);
+        this.send(block, kind, dueAt);
         this.nextPart = this.mix.next();
       },
       turn: (now) => {
@@ -420,25 +434,59 @@ export class FramesEngine {
     return { twoHolders: this.twoHolders, fallingFences: this.fallingFences, examples };
   }
 
+  private async runSteps(phase: 'before' | 'after'): Promise<void> {
+    for (const [i, part] of this.parts.entries()) {
+      for (const { call } of part[phase]) await this.everyBlock(i, kindOf(call as FrameKind));
+    }
+  }
+
+  private async renewSetup(): Promise<void> {
+    for (const [i, { before }] of this.parts.entries()) {
+      if (heldAfter(before) === 0) continue;
+      const frames = this.frames[i];
+      // Few runs wait long enough to need these frames, which take much memory if there are millions of names.
+      if (frames[Kind.renew] === undefined) {
+        frames[Kind.renew] = new Frames('renew', this.shapeOf(i));
+        frames[Kind.renew]!.copyTokens(frames[Kind.acquire]!);
+      }
+      await this.everyBlock(i, Kind.renew);
+    }
+  }
+
   /** Runs one setup or teardown step on every block of a part, a few blocks at a time. It is not measured. */
-  private async everyBlock(part: number, step: CallStep, patienceSeconds: number): Promise<void> {
+  private async everyBlock(part: number, kind: number): Promise<void> {
     this.quiet = true;
-    const first = part * this.blocksEach;
-    const last = first + this.blocksEach;
-    const kind = kindOf(step.call as FrameKind);
-    let next = first;
+    const { setup, isSettingUp, ops } = this;
+    let next = part * this.blocksEach;
+    const last = next + this.blocksEach;
+    // Ops that never got a response must not keep the other blocks from releasing their locks.
+    const stuck = this.open;
     const isSkipped = (block: number): boolean =>
       this.pending[block] + this.unreleased[block] > 0 ||
-      (kind === Kind.release && this.shedIn(block) === this.ops);
-    this.onDone = () => {
-      while (next < last && isSkipped(next)) next++;
-      if (next === last) return;
-      this.scheduledAt[next] = 0;
-      this.send(next++, kind, 0);
+      (kind !== Kind.acquire && this.shedIn(block) === ops);
+    const sendMore = (now: number): void => {
+      if (isSettingUp && setup.isOver) {
+        // The teardown must skip the locks that were never acquired.
+        if (kind === Kind.acquire) this.shed.fill(1, next * ops, last * ops);
+        next = last;
+      }
+      for (; next < last && this.open - stuck < QUIET_BLOCKS * ops; next++) {
+        if (isSkipped(next)) continue;
+        if (isSettingUp && !setup.take(ops, now)) break;
+        this.scheduledAt[next] = 0;
+        this.send(next, kind, 0);
+      }
       this.sockets.flush();
     };
-    for (let i = 0; i < QUIET_BLOCKS; i++) this.onDone(first, 0);
-    await drain(patienceSeconds, (now) => this.finish(now) + (last - next) * this.ops);
+    this.onDone = (_, now) => sendMore(now);
+    const isDone = await drain(
+      () => (isSettingUp ? setup.patienceSeconds : this.settings.drainSeconds),
+      (now) => {
+        sendMore(now);
+        return this.finish(now) + (last - next) * ops;
+      },
+    );
+    if (isSettingUp && !isDone) setup.fail('no response');
     this.quiet = false;
     this.fillIdle();
   }
@@ -451,7 +499,7 @@ export class FramesEngine {
   }
 
   private cut(socket: number): void {
-    if (this.quiet) this.setupFailure = 'a connection was lost';
+    if (this.quiet && this.isSettingUp) this.setup.fail('a connection was lost');
     for (let block = socket; block < this.blocks; block += this.sockets.count) {
       const lost = this.pending[block];
       if (lost === 0) continue;

@@ -102,6 +102,22 @@ export class Frames {
     }
   }
 
+  /** Gives each name the token that it has in `source`. */
+  copyTokens(source: Frames): void {
+    const tokenBytes = this.requestBytes - this.tokenAt;
+    for (let block = 0; block < this.frames.length; block++) {
+      for (let i = 0; i < this.ops; i++) {
+        const from = source.startOf(block) + i * source.requestBytes + source.tokenAt;
+        source.bytes.copy(
+          this.bytes,
+          this.startOf(block) + i * this.requestBytes + this.tokenAt,
+          from,
+          from + tokenBytes,
+        );
+      }
+    }
+  }
+
   /** Updates only the counter in every token of `block`. */
   countTokens(block: number, count: number): void {
     if (this.tokenAt < 0) return;

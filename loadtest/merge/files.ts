@@ -10,14 +10,23 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
 const fields = (names: string, schema: z.ZodType): Record<string, z.ZodType> =>
   Object.fromEntries(names.split(' ').map((name) => [name, schema]));
+const counts = z.record(z.string(), z.number());
 const latency = z.object({ histogram: z.base64().min(1) });
 
 /** What a merge reads of a `LoadResult`. */
 export const resultSchema = z.object({
   ...fields('seconds processes sockets offered achieved answered withoutResponse cut unsent', z.number()),
   ...fields('cpuSeconds fromWallMs toWallMs', z.number()),
-  ...fields('errors refusals', z.record(z.string(), z.number())),
+  ...fields('errors refusals', counts),
   ...fields('latency handOff failures sendLag', latency),
+  ...fields('sentByKind skippedByKind', counts.optional()),
+  demand: z
+    .object({
+      ...fields('shares slack', counts),
+      ...fields('followers cycleSeconds warmupSeconds inFlightMissing', z.number()),
+      rateMax: z.number().optional(),
+    })
+    .optional(),
   byOp: z.record(z.string(), latency),
   safety: z.object({ ...fields('twoHolders fallingFences', z.number()), examples: z.array(z.string()) }),
   timeline: z.array(latency.extend(fields('atSeconds sent answered errors', z.number()))),

@@ -9,7 +9,13 @@ import { checkSame, mergeConcurrent, readResults, resultSchema } from './files.t
 /** The JSON result of `holdfast load`. */
 export interface DriverResult extends LoadResult {
   /** A closed loop has no stretches. */
-  readonly plan: { readonly stretches: readonly Stretch[]; readonly limits: StepLimits };
+  readonly plan: {
+    readonly stretches: readonly Stretch[];
+    readonly seconds?: number;
+    readonly limits: StepLimits;
+  };
+  /** In a merged result, the measured time of the driver that stopped first. */
+  readonly shortestSeconds?: number;
   /** A merged result has none, so that it is not counted again. */
   readonly driver?: Driver;
 }
@@ -35,15 +41,11 @@ export function mergeLoads(paths: readonly string[]): DriverResult {
     from: total(i, 'from'),
     to: total(i, 'to'),
   }));
-  const merged = { ...mergeConcurrent(results), plan: { ...plan, stretches } };
+  const shortestSeconds = Math.min(...results.map(({ seconds }) => seconds));
+  const merged = { ...mergeConcurrent(results), plan: { ...plan, stretches }, shortestSeconds };
   if (steps === undefined) return merged;
   // Each driver stops at the first step that it misses, so later steps lacked its load.
-  const lastSecond = Math.min(...results.map(({ seconds }) => seconds));
-  const knee = new Knee(stretches, plan.limits);
-  for (const second of merged.timeline) if (second.atSeconds <= lastSecond) knee.see(second);
-  const found = knee.found.map((step, i) => ({
-    ...step,
-    held: step.held && results.every((one) => one.steps?.[i]?.held),
-  }));
-  return { ...merged, steps: found, knee: found.findLast(({ held }) => held)?.rate ?? 0 };
+  const knee = new Knee(stretches, plan.limits, merged.demand);
+  for (const second of merged.timeline) if (second.atSeconds <= shortestSeconds) knee.see(second);
+  return { ...merged, steps: knee.found, knee: knee.rate };
 }

@@ -10,6 +10,7 @@ const run = z.union([z.object({ failure: z.string() }), z.object({ result: resul
 const profile = z.object({
   name: z.string().regex(/^[a-z][a-z0-9-]*$/),
   rate: z.number(),
+  seconds: z.number(),
   targets: z.record(z.string(), z.number()),
 });
 const shape = {

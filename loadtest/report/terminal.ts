@@ -22,3 +22,7 @@ export function say(message: string): void {
   clearProgress();
   process.stderr.write(`${printable(message)}\n`);
 }
+
+export function warn(message: string): void {
+  say(`warning: ${message}`);
+}

@@ -21,6 +21,13 @@ export function digits(value: number): string {
   return value < 100 ? value.toFixed(value < 10 ? 2 : 1) : whole(value);
 }
 
+/** Uses enough digits that a small share is not printed as 0. */
+export function percent(part: number): string {
+  const value = part * 100;
+  if (Number.isNaN(value)) return '–';
+  return `${value > 0 && value < 0.01 ? value.toPrecision(1) : Number(value.toFixed(2))} %`;
+}
+
 /** The first row is the header. */
 export function markdownTable([head, ...rows]: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]): string =>

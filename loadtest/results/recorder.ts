@@ -39,6 +39,8 @@ export class Recorder {
   private loopUse = performance.eventLoopUtilization();
   private readonly errors = new Map<string, number>();
   private readonly rejections = new Map<string, number>();
+  private readonly sentByKind = new Map<string, number>();
+  private readonly skippedByKind = new Map<string, number>();
   private readonly second = new RunningSecond();
   private readonly timeline: Second[] = [];
   private together: Second[] = [];
@@ -108,10 +110,19 @@ export class Recorder {
   }
 
   /** Records ops that are being sent. */
-  offered(scheduledAt: number, ops: number): void {
+  offered(scheduledAt: number, ops: number, kind = 'op'): void {
     if (!this.isRunning) return;
     this.second.sent += ops;
-    if (this.isMeasured(scheduledAt)) this.totalOffered += ops;
+    if (!this.isMeasured(scheduledAt)) return;
+    this.totalOffered += ops;
+    this.sentByKind.set(kind, (this.sentByKind.get(kind) ?? 0) + ops);
+  }
+
+  /** Records ops that are not sent, because an earlier op of their cycle got an expected rejection. */
+  skipped(scheduledAt: number, ops: number, kind: string): void {
+    if (!this.isRunning || ops === 0) return;
+    this.second.skipped += ops;
+    if (this.isMeasured(scheduledAt)) this.skippedByKind.set(kind, (this.skippedByKind.get(kind) ?? 0) + ops);
   }
 
   /** Records ops that were due at `scheduledAt` but never sent, because no client became free. */
@@ -186,6 +197,8 @@ export class Recorder {
       errors: Object.fromEntries(this.errors),
       unmeasuredErrors: this.unmeasuredErrors(open),
       refusals: Object.fromEntries(this.rejections),
+      sentByKind: Object.fromEntries(this.sentByKind),
+      skippedByKind: Object.fromEntries(this.skippedByKind),
       safety,
       latency: latencyOf(all),
       byOp,

@@ -1,6 +1,7 @@
 /** The result of a load run, and the merging of results from several processes. */
-import type { StepFound } from '../schedule/knee.ts';
+import { addCounts, type ByKind, type Demand, mergeDemands } from './demand.ts';
 import { mergeLatencies, type Latency } from './latency.ts';
+import type { Tally } from './tally.ts';
 import { mergeTimelines, type Second } from './timeline.ts';
 
 export { latencyOf, mergeLatencies, newHistogram, type Latency } from './latency.ts';
@@ -26,6 +27,8 @@ export interface Safety {
 export interface ProcessDelays {
   readonly id: string;
   readonly isGateway: boolean;
+  /** Whether its shards are embedded. Absent in the results of earlier versions. */
+  readonly isEmbedded?: boolean;
   /** Event loop delays. */
   readonly mainMs: number;
   readonly workerMs: number;
@@ -49,6 +52,18 @@ export const CALLER_LIMITS: ReadonlyMap<string, string> = new Map([
   ['rate_limited', 'the rate limit'],
   ['quota_exceeded', 'a quota'],
 ]);
+
+export interface StepFound {
+  /** The rate that was asked for, in ops/s. */
+  readonly rate: number;
+  readonly achieved: number;
+  readonly p50Ms: number;
+  readonly p95Ms: number;
+  readonly p99Ms: number;
+  readonly errors: number;
+  readonly held: boolean;
+  readonly tally: Tally;
+}
 
 export interface LoadResult {
   readonly workload: string;
@@ -76,6 +91,13 @@ export interface LoadResult {
   readonly unmeasuredErrors?: number;
   /** Expected rejections, such as `lock_held`, by code. They are included in `answered`, but not in `achieved`. */
   readonly refusals: Readonly<Record<string, number>>;
+  /**
+   * What the run should deliver, the ops of the measured time that it sent, and those that it skipped because of an
+   * expected rejection. All three are absent in the results of earlier versions.
+   */
+  readonly demand?: Demand;
+  readonly sentByKind?: ByKind;
+  readonly skippedByKind?: ByKind;
   readonly safety: Safety;
   readonly latency: Latency;
   readonly byOp: Readonly<Record<string, Latency>>;
@@ -125,9 +147,14 @@ export function mergeResults(results: readonly LoadResult[]): LoadResult {
     withoutResponse: sum((r) => r.withoutResponse),
     cut: sum((r) => r.cut),
     unsent: sum((r) => r.unsent),
-    errors: mergeCounts(results.map((r) => r.errors)),
+    errors: addCounts(results.map((r) => r.errors)),
     unmeasuredErrors: sum((r) => r.unmeasuredErrors ?? 0),
-    refusals: mergeCounts(results.map((r) => r.refusals)),
+    refusals: addCounts(results.map((r) => r.refusals)),
+    ...(results.every((r) => r.demand) && { demand: mergeDemands(results.map((r) => r.demand!)) }),
+    ...(results.every((r) => r.sentByKind && r.skippedByKind) && {
+      sentByKind: addCounts(results.map((r) => r.sentByKind!)),
+      skippedByKind: addCounts(results.map((r) => r.skippedByKind!)),
+    }),
     safety: mergeSafety(results.map((r) => r.safety)),
     latency: mergeLatencies(results.map((r) => r.latency)),
     byOp: Object.fromEntries(ops.map((op) => [op, mergeLatencies(results.flatMap((r) => r.byOp[op] ?? []))])),
@@ -156,16 +183,6 @@ export function mergeSafety(parts: readonly Safety[]): Safety {
   };
 }
 
-/**
- * The rate of ops that should have succeeded: those offered, without the expected rejections. An acquire that failed
- * or was never sent has no release, so errors lower the offered rate. The requested `rate` counts then.
- */
-export function achievableOf(result: LoadResult, rate: number): number {
-  const rejected = Object.values(result.refusals).reduce((sum, count) => sum + count, 0);
-  if (rejected > 0) return result.offered - rejected / result.seconds;
-  return measuredErrorsOf(result) > 0 ? Math.max(rate, result.offered) : result.offered;
-}
-
 /** The number of ops that failed, were lost or got no response. */
 export function errorsOf({ errors, withoutResponse, cut, unsent }: LoadResult): number {
   return Object.values(errors).reduce((sum, count) => sum + count, withoutResponse + cut + unsent);
@@ -189,12 +206,4 @@ export function failuresOf(result: LoadResult): number {
 
 export function isSafe({ safety }: Pick<LoadResult, 'safety'>): boolean {
   return safety.twoHolders === 0 && safety.fallingFences === 0;
-}
-
-function mergeCounts(parts: readonly Readonly<Record<string, number>>[]): Record<string, number> {
-  const counts: Record<string, number> = {};
-  for (const part of parts) {
-    for (const [code, count] of Object.entries(part)) counts[code] = (counts[code] ?? 0) + count;
-  }
-  return counts;
 }

@@ -60,10 +60,11 @@ function byOp({ byOp }: LoadResult): string[] {
   );
 }
 
-export function kneeOf({ steps: found = [], knee: rate = 0 }: LoadResult): string {
+/** @param isInconclusive whether the last step says nothing about the servers */
+export function kneeOf({ steps: found = [], knee: rate = 0 }: LoadResult, isInconclusive: boolean): string {
   const rows = found.map((step) =>
     [
-      step.held ? ' ' : 'x',
+      step.held ? ' ' : isInconclusive ? '?' : 'x',
       whole(step.rate).padStart(9),
       whole(step.achieved).padStart(10),
       ...[step.p50Ms, step.p95Ms, step.p99Ms].map((value) => ms(value).padStart(8)),
@@ -71,7 +72,9 @@ export function kneeOf({ steps: found = [], knee: rate = 0 }: LoadResult): strin
     ].join('  '),
   );
   const head = '    offered    achieved       P50       P95       P99   errors';
-  const knee =
-    rate === 0 ? 'the first step was not sustained' : `the knee: ${whole(rate)} ops/s offered were sustained`;
+  const sustained = `${whole(rate)} ops/s offered were sustained`;
+  if (isInconclusive)
+    return [head, ...rows, `no knee was found${rate === 0 ? '' : `; ${sustained}`}`].join('\n');
+  const knee = rate === 0 ? 'the first step was not sustained' : `the knee: ${sustained}`;
   return [head, ...rows, knee].join('\n');
 }

@@ -21,6 +21,8 @@ export interface Second {
   readonly answered: number;
   /** How many of them were rejections. Absent in the results of earlier versions. */
   readonly rejected?: number;
+  /** Ops that were not sent because of such a rejection. Likewise absent. */
+  readonly skipped?: number;
   readonly errors: number;
   /**
    * Latencies of the responses received in this second, from the intended send time; 0 if there were none.
@@ -47,6 +49,7 @@ export class RunningSecond {
   private readonly histogram = newHistogram(DIGITS);
   sent = 0;
   rejected = 0;
+  skipped = 0;
   errors = 0;
   private responses = 0;
 
@@ -62,6 +65,7 @@ export class RunningSecond {
       sent: this.sent,
       answered: this.responses,
       rejected: this.rejected,
+      skipped: this.skipped,
       errors: this.errors,
     };
     const second = secondOf(atSeconds, counts, this.histogram);
@@ -69,6 +73,7 @@ export class RunningSecond {
     this.sent = 0;
     this.responses = 0;
     this.rejected = 0;
+    this.skipped = 0;
     this.errors = 0;
     return second;
   }
@@ -76,7 +81,7 @@ export class RunningSecond {
 
 /** Merges concurrent or consecutive seconds into one entry that ends at `atSeconds`. */
 export function mergeSeconds(parts: readonly Second[], atSeconds: number): Second {
-  const sum = (of: 'sent' | 'answered' | 'rejected' | 'errors'): number =>
+  const sum = (of: 'sent' | 'answered' | 'rejected' | 'skipped' | 'errors'): number =>
     parts.reduce((n, part) => n + (part[of] ?? 0), 0);
   const all = addUp(
     parts.map((part) => part.histogram),
@@ -86,6 +91,7 @@ export function mergeSeconds(parts: readonly Second[], atSeconds: number): Secon
     sent: sum('sent'),
     answered: sum('answered'),
     rejected: sum('rejected'),
+    skipped: sum('skipped'),
     errors: sum('errors'),
   };
   const most = (of: 'lagMs' | 'busy'): number => Math.max(...parts.map((part) => part[of] ?? 0));
@@ -115,7 +121,7 @@ export function mergeSideBySide(parts: readonly Second[]): Second {
 
 function secondOf(
   atSeconds: number,
-  counts: Pick<Second, 'sent' | 'answered' | 'rejected' | 'errors'>,
+  counts: Pick<Second, 'sent' | 'answered' | 'rejected' | 'skipped' | 'errors'>,
   histogram: Histogram,
 ): Second {
   return {

@@ -2,7 +2,8 @@
  * Generates arrivals in an open model: on schedule, regardless of the server's responses. An arrival that
  * finds no free client waits for one, and its latency counts from the time at which it was due.
  *
- * With `inFlight`, it is a closed loop instead: each turn starts as many cycles as have ended.
+ * With `inFlight`, it is a closed loop instead: each turn starts as many cycles as have ended, and at most as many
+ * as the rate allows if `isRateCapped`.
  */
 import type { Recorder } from '../results/recorder.ts';
 import { Arrivals, type Stretch } from './rate.ts';
@@ -61,7 +62,11 @@ export class Clock {
       // An arrival that was due while all clients were busy does not count as driver lag.
       let starvedAt = -Infinity;
       const arriveOnSchedule = (now: number): void => {
-        for (; arrivals.nextAt <= now && handlers.hasFree(); arrivals.shift()) {
+        for (
+          ;
+          arrivals.nextAt <= now && arrivals.nextAt < this.endAt && handlers.hasFree();
+          arrivals.shift()
+        ) {
           const dueAt = arrivals.nextAt;
           if (dueAt > starvedAt) this.recorder.lagged(dueAt, now);
           handlers.arrive(dueAt);
@@ -72,7 +77,7 @@ export class Clock {
         const now = performance.now();
         this.recorder.turn(now);
         if (inFlight === undefined) arriveOnSchedule(now);
-        else if (now >= startAt && now < this.endAt) this.refill(inFlight, now, handlers);
+        else if (now >= startAt && now < this.endAt) this.refill(inFlight, now, arrivals, handlers);
         handlers.turn(now);
         if (now >= this.endAt) resolve(inFlight === undefined ? this.unsent(arrivals) : undefined);
         else if (isSpinning) setImmediate(tick);
@@ -82,9 +87,15 @@ export class Clock {
     });
   }
 
-  private refill(inFlight: number, now: number, handlers: ClockHandlers): void {
+  private refill(inFlight: number, now: number, arrivals: Arrivals, handlers: ClockHandlers): void {
     const room = Math.ceil(inFlight / this.opsAtOnce) - handlers.busy();
-    for (let i = 0; i < room && handlers.hasFree(); i++) handlers.arrive(now);
+    for (let i = 0; i < room && handlers.hasFree(); i++) {
+      if (this.settings.isRateCapped) {
+        if (arrivals.nextAt > now) return;
+        arrivals.shift();
+      }
+      handlers.arrive(now);
+    }
   }
 
   /** Counts the arrivals that never found a free client as unsent. */

@@ -1,29 +1,21 @@
 /** The end of a run, in which the driver waits for responses and releases its locks. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { CALLER_LIMITS } from '../results/result.ts';
 
 const TURN_MS = 5;
 /** The pause before a release whose outcome is unknown is sent again. */
 export const RETRY_MS = 100;
-/** Longer than the longest wait for a lock. */
-export const SETUP_PATIENCE_SECONDS = 320;
 
 /**
  * Calls `turn` until it returns that no work is left, or the work has not shrunk for `patienceSeconds`.
- * A dead server therefore ends the run, and a slow one still gets all releases.
+ * A dead server therefore ends the run, and a slow one still gets all releases. Resolves to whether all was done.
  */
-export async function drain(patienceSeconds: number, turn: (now: number) => number): Promise<void> {
+export async function drain(patienceSeconds: () => number, turn: (now: number) => number): Promise<boolean> {
   let [least, leastAt] = [Infinity, 0];
   for (;;) {
     const now = performance.now();
     const left = turn(now);
     if (left < least) [least, leastAt] = [left, now];
-    if (left === 0 || now - leastAt >= patienceSeconds * 1000) return;
+    if (left === 0 || now - leastAt >= patienceSeconds() * 1000) return left === 0;
     await pause(TURN_MS);
   }
-}
-
-export function setupError(code: string): Error {
-  const cause = CALLER_LIMITS.get(code);
-  return new Error(`the workload's setup failed: ${cause === undefined ? code : `${code} (${cause})`}`);
 }

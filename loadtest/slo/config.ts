@@ -4,6 +4,7 @@ import { ConfigError } from '../../src/platform/config/error.ts';
 import { oneOf, strict } from '../../src/platform/config/schema.ts';
 import { configErrorOf, readYaml } from '../../src/platform/config/yaml.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
+import { rateSchema } from '../workload.ts';
 
 const COUNT = 'a whole number above 0';
 const POSITIVE = 'a number above 0';
@@ -15,7 +16,7 @@ const part = z.number(PART).min(0, PART).max(1, PART);
 const seconds = z.number('0 or more seconds').min(0, '0 or more seconds').max(3_600, 'at most 3600 seconds');
 
 const targetsShape = {
-  /** Minimum share of the offered ops that get the expected response within the measured time. */
+  /** Minimum share of the due ops that get the expected response within the measured time. */
   achieved: part.optional(),
   /** Maximum share of the ops of the measured time that fail, are lost or get no response. */
   errorRate: part.optional(),
@@ -58,7 +59,7 @@ const sizeShape = {
 const profileSchema = strict({
   about: z.string(SENTENCE),
   workload: z.string('the name of a workload, or a YAML file'),
-  rate: positive,
+  rate: rateSchema,
   ...sizeShape,
   seconds: seconds.optional(),
   warmupSeconds: seconds.optional(),
@@ -111,13 +112,13 @@ const fileSchema = strict({
     targets: strict(targetsShape).optional(),
   }).optional(),
   quick: strict({
-    rate: positive,
-    seconds,
-    warmupSeconds: seconds,
-    sockets: count,
-    names: count,
-    clients: count,
-  }),
+    rate: rateSchema.default(4_000),
+    seconds: seconds.default(1),
+    warmupSeconds: seconds.default(0.5),
+    sockets: count.default(8),
+    names: count.default(4_096),
+    clients: count.default(256),
+  }).prefault({}),
   profiles: z
     .record(z.string().regex(/^[a-z][a-z0-9-]{0,30}$/), profileSchema, 'profiles by name')
     .refine((profiles) => Object.keys(profiles).length > 0, 'at least one profile'),

@@ -1,5 +1,6 @@
 /** The CPU usage of the runs, and whether it explains a missed target. */
-import { achievableOf } from '../results/result.ts';
+import { achievedShareOf } from '../verdict/decide.ts';
+import { tallyOf } from '../verdict/tallies.ts';
 import type { CeilingMeasurement, Measurement } from './records.ts';
 import { median, sum } from '../results/statistics.ts';
 import { coresByPart } from '../cpu.ts';
@@ -38,8 +39,9 @@ export function saturationOf(
     sum(Object.values(coresOf(run))) + (run.cpu['kafka']?.total ?? 0);
   const used = median(runs.map(usedBy));
   if (!(used > SATURATED * available)) return undefined;
-  const atFullRate = runs.map(
-    (run) => usedBy(run) * Math.max(1, achievableOf(run.result, rate) / Math.max(1, run.result.achieved)),
-  );
+  const atFullRate = runs.map((run) => {
+    const share = achievedShareOf([tallyOf(run.result, rate * run.result.seconds)]);
+    return usedBy(run) / Math.min(1, share || 1 / rate);
+  });
   return { available, used, needed: Math.ceil(median(atFullRate) / SATURATED) };
 }

@@ -10,9 +10,8 @@ import {
   type Series,
 } from '../report/charts.ts';
 import { JsHistogram } from 'hdr-histogram-js';
-import { addUp, type Latency } from '../results/latency.ts';
+import { addUp, type Latency, mergeLatencies } from '../results/latency.ts';
 import type { LoadResult } from '../results/result.ts';
-import { middleRun } from './judge.ts';
 import {
   isMeasured,
   type CeilingMeasurement,
@@ -27,7 +26,7 @@ import { whole } from '../report/text.ts';
 
 /** Points of a percentile plot per nine (90 %, 99 %, 99.9 %, ...). */
 const POINTS_A_NINE = 12;
-/** A percentile is plotted only if at least this many ops of a run lie beyond it. */
+/** A percentile is plotted only if at least this many ops lie beyond it. */
 const OPS_BEYOND_MIN = 10;
 /** Histogram columns per factor of ten in latency. */
 const COLUMNS_A_DECADE = 25;
@@ -43,29 +42,30 @@ const PARTS = [
 /** @param cores the machine's number of cores */
 export function profileFigures(found: ProfileRuns, cores: number): Chart[] {
   const runs = found.runs.filter(isMeasured);
-  const middle = middleRun(runs);
-  if (middle === undefined) return [];
+  // Plots over time show one run, and a pause is what their reader looks for.
+  const worst = worstOf(runs);
+  if (worst === undefined) return [];
   const { name } = found.profile;
   const of = runs.length === 1 ? '' : ` of ${runs.length} runs`;
-  const shown = runs.length === 1 ? '' : ` of run ${middle.run}, which has the median P95`;
+  const shown = runs.length === 1 ? '' : ` of run ${worst.run}, which has the highest P95`;
   return [
     {
       name: `figures/${name}-percentiles`,
       svg: percentiles(found, runs),
-      caption: `From the intended send time${of === '' ? '' : `; each point is the median${of}`}.`,
+      caption: `All ops${of}, from the intended send time.`,
     },
     {
       name: `figures/${name}-histogram`,
       svg: histogram(found, runs),
       caption: `All ops${of}, on a logarithmic scale.`,
     },
-    { name: `figures/${name}-throughput`, svg: throughput(found, middle), caption: `Each second${shown}.` },
+    { name: `figures/${name}-throughput`, svg: throughput(found, worst), caption: `Each second${shown}.` },
     {
       name: `figures/${name}-latency`,
-      svg: latency(found, middle),
+      svg: latency(found, worst),
       caption: `Responses received in each second${shown}.`,
     },
-    ...(middle.footprint === undefined
+    ...(worst.footprint === undefined
       ? []
       : [
           {
@@ -83,14 +83,14 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
   if (measured.length === 0) return [];
   const series = measured.map(({ profile, runs }) => ({
     name: `${profile.name}, ${whole(profile.rate)}/s`,
-    points: medianPercentiles(runs.filter(isMeasured).map(({ result }) => result.latency)),
+    points: pooledPercentiles(runs.filter(isMeasured).map(({ result }) => result.latency)),
   }));
   const rows = measured.map((found) => ({ ...rowsOfCpu(found)[0], name: found.profile.name }));
   const latencies = [
     {
       name: 'figures/percentiles',
       svg: percentileChart({ title: 'Latency by percentile', y: { label: 'latency, ms' }, series }),
-      caption: 'From the intended send time; each point is the median of the runs.',
+      caption: 'All ops of all runs, from the intended send time.',
     },
     {
       name: 'figures/p95',
@@ -99,7 +99,7 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
         x: { label: 'latency, ms' },
         bars: measured.map(p95Bar),
       }),
-      caption: 'Medians of the runs, from the intended send time.',
+      caption: 'All ops of all runs, from the intended send time.',
     },
   ];
   if (!measured.some(({ runs }) => runs.find(isMeasured)?.footprint)) return latencies;
@@ -118,8 +118,12 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
   ];
 }
 
+function worstOf(runs: readonly Measurement[]): Measurement | undefined {
+  return runs.toSorted((a, b) => b.result.latency.p95Ms - a.result.latency.p95Ms)[0];
+}
+
 function p95Bar({ profile, runs }: ProfileRuns): Bar {
-  const value = median(runs.filter(isMeasured).map(({ result }) => result.latency.p95Ms));
+  const value = mergeLatencies(runs.filter(isMeasured).map(({ result }) => result.latency)).p95Ms;
   const bound = profile.targets.p95Ms;
   return {
     name: `${profile.name}, ${whole(profile.rate)} ops/s`,
@@ -130,16 +134,15 @@ function p95Bar({ profile, runs }: ProfileRuns): Bar {
 
 function percentiles(found: ProfileRuns, runs: readonly Measurement[]): string {
   const ceilings = found.ceilings.filter(isMeasured);
-  const worst = runs.toSorted((a, b) => b.result.latency.p95Ms - a.result.latency.p95Ms)[0];
   const series: Series[] = [
-    { name: 'Holdfast', points: medianPercentiles(runs.map(({ result }) => result.latency)) },
+    { name: 'Holdfast', points: pooledPercentiles(runs.map(({ result }) => result.latency)) },
   ];
   if (ceilings.length > 0) {
-    const points = medianPercentiles(ceilings.map(({ result }) => result.latency));
+    const points = pooledPercentiles(ceilings.map(({ result }) => result.latency));
     series.push({ name: 'the bare ceiling at the same rate', points });
   }
   if (runs.length > 1) {
-    const points = medianPercentiles([worst.result.latency]);
+    const points = pooledPercentiles([worstOf(runs)!.result.latency]);
     series.push({ name: `Holdfast, the run with the highest P95`, points, dashed: true });
   }
   return percentileChart({
@@ -150,20 +153,15 @@ function percentiles(found: ProfileRuns, runs: readonly Measurement[]): string {
   });
 }
 
-/**
- * Takes the median over the runs at each percentile, so that the curve passes through the judged P50, P95 and
- * P99.
- */
-export function medianPercentiles(latencies: readonly Latency[]): [number, number][] {
-  const histograms = latencies.filter(({ count }) => count > 0).map(({ histogram }) => addUp([histogram]));
-  const least = Math.min(...histograms.map(({ totalCount }) => totalCount));
+/** The curve of all these ops together, which passes through the judged P50, P95 and P99. */
+export function pooledPercentiles(latencies: readonly Latency[]): [number, number][] {
+  const all = addUp(latencies.map(({ histogram }) => histogram));
   const points: [number, number][] = [];
   for (let i = 0; ; i++) {
     const beyond = 10 ** (-i / POINTS_A_NINE);
-    if (!Number.isFinite(least) || (i > 0 && beyond * least < OPS_BEYOND_MIN)) return points;
+    if (all.totalCount === 0 || (i > 0 && beyond * all.totalCount < OPS_BEYOND_MIN)) return points;
     const percentile = 100 * (1 - beyond);
-    const values = histograms.map((histogram) => histogram.getValueAtPercentile(percentile) / 1000);
-    points.push([percentile, median(values)]);
+    points.push([percentile, all.getValueAtPercentile(percentile) / 1000]);
   }
 }
 

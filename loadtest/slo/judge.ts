@@ -1,43 +1,36 @@
-/**
- * Decides whether a profile met its targets. Latencies and the achieved rate are judged by their medians over
- * the runs, errors over all runs together, and the audit trail by its worst run. A run that died or violated lock safety always fails the
- * profile.
- */
-import {
-  achievableOf,
-  errorsOf,
-  measuredErrorsOf,
-  mergeLatencies,
-  type LoadResult,
-} from '../results/result.ts';
-import type { TargetName, Targets } from './config.ts';
-import { saturationOf, type Saturation } from './cores.ts';
-import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
+/** Collects the evidence of a profile's runs, and has verdict/decide.ts judge it. Pure. */
+import { diagnose, type Diagnosis, isRejection } from '../diagnosis/limit.ts';
+import { digits, percent } from '../report/text.ts';
+import { errorsOf, type Latency, mergeLatencies } from '../results/result.ts';
 import { median, sum } from '../results/statistics.ts';
-import { diagnose, type Diagnosis } from '../diagnosis/limit.ts';
+import type { Tally } from '../results/tally.ts';
+import {
+  achievedShareOf,
+  type Check,
+  decide,
+  type Figures,
+  type Measured,
+  percentilesOf,
+} from '../verdict/decide.ts';
+import { TOLERANCE } from '../verdict/delivery.ts';
+import { tallyOf } from '../verdict/tallies.ts';
+import type { Profile } from './config.ts';
+import { saturationOf, type Saturation } from './cores.ts';
+import { type CeilingMeasurement, isMeasured, type Measurement, type ProfileRuns } from './records.ts';
 
-/** Medians over the runs of a profile or of its ceiling. */
-export interface Figures {
-  readonly runs: number;
-  readonly offered: number;
-  readonly achieved: number;
-  readonly p50Ms: number;
-  readonly p95Ms: number;
-  readonly p99Ms: number;
-}
-
-export interface Check {
-  readonly target: TargetName;
-  /** `measured` is undefined if there was nothing to measure. */
-  readonly bound: number;
-  readonly measured: number | undefined;
-  readonly met: boolean;
+export interface RunFigures extends Figures {
+  readonly run: number;
+  /** The share of its due ops that succeeded in time. */
+  readonly share: number;
 }
 
 export interface Verdict {
   readonly profile: string;
   readonly figures: Figures | undefined;
   readonly ceiling: Figures | undefined;
+  /** Each measured run alone, and descriptions of those that differ much from the others. */
+  readonly byRun: readonly RunFigures[];
+  readonly outliers: readonly string[];
   readonly checks: readonly Check[];
   /** Descriptions of the runs that died, including ceiling runs. */
   readonly died: readonly string[];
@@ -46,7 +39,7 @@ export interface Verdict {
   readonly errorRate: number;
   /** Safety violations in all runs: two holders of a lock, or a fencing token that did not rise. */
   readonly unsafe: number;
-  /** Every target was met, no run died, and there was no safety violation. */
+  /** The whole load was delivered, every target was met, and there was no safety violation. */
   readonly met: boolean;
   /** Ignores the targets: no run died or was unsafe, and every op that was sent got the expected response. */
   readonly worked: boolean;
@@ -54,151 +47,169 @@ export interface Verdict {
   readonly saturation?: Saturation;
   /** The median share of steal time. Set if a target was missed while it was notable. */
   readonly steal?: number;
-  /** Set if a running cluster missed a target. */
+  /** Set if a running cluster missed a target, or if rejections were the cause. */
   readonly diagnosis?: Diagnosis;
-  /** The driver was the limit, so the miss says nothing about the servers. */
+  /** The runs say nothing about the objective: `reasons` has the cause, or else the driver was the limit. */
   readonly inconclusive?: true;
+  readonly reasons: readonly string[];
   /** Why the profile did not run. It is not met. */
   readonly skipped?: string;
 }
 
 const NOTABLE_STEAL = 0.03;
+/** A run differs much if its P95 is this many times that of the other runs, and this much higher. */
+const OUTLIER_FACTOR = 2;
+const OUTLIER_MS = 5;
+
+export interface Setting {
+  /** There, a run dies because it could not send its load. Otherwise a server that the gate started has failed. */
+  readonly isRunningCluster?: boolean;
+  /** The number of runs that were planned, if a signal ended them. */
+  readonly interruptedOf?: number;
+}
 
 /** @param cores the cores that were available to the servers and the load */
-export function judge({ profile, runs, ceilings, skipped }: ProfileRuns, cores = Infinity): Verdict {
+export function judge(found: ProfileRuns, cores = Infinity, setting: Setting = {}): Verdict {
+  const { profile, runs, ceilings, skipped } = found;
+  const { isRunningCluster = false, interruptedOf: planned = 1 } = setting;
   const measured = runs.filter(isMeasured);
-  const figures = figuresOf(
-    measured.map(({ result }) => ({ ...result, offered: dueOf(result, profile.rate) })),
-  );
-  const ceiling = figuresOf(ceilings.filter(isMeasured).map(({ result }) => result));
+  const tallies = measured.map((run) => tallyOfRun(run, profile));
+  const ceiling = ceilingOf(ceilings.filter(isMeasured));
   const died = [
     ...runs.flatMap((run) => (isMeasured(run) ? [] : [`run ${run.run}: ${run.failure}`])),
     ...ceilings.flatMap((run) => (isMeasured(run) ? [] : [`ceiling of run ${run.run}: ${run.failure}`])),
   ];
-  const errors = sum(measured.map(({ result }) => measuredErrorsOf(result)));
-  const all = sum(measured.map(({ result }) => result.offered * result.seconds));
-  const errorRate = errors / Math.max(1, all);
   const unsafe = sum(measured.map(({ result }) => result.safety.twoHolders + result.safety.fallingFences));
-  const checks = skipped
-    ? []
-    : checksOf(profile.targets, measuredBy(measured, profile.rate, figures, ceiling, errorRate));
-  const areAllMet = checks.every((check) => check.met);
-  const saturation = areAllMet ? undefined : saturationOf(measured, profile.rate, cores);
+  const isIncomplete = !skipped && measured.length < Math.max(planned, runs.length);
+  const { status, reasons, figures, checks, errors, errorRate, diagnosis } = decide({
+    tallies,
+    targets: skipped ? {} : profile.targets,
+    others: othersOf(measured, ceiling),
+    isBroken: unsafe > 0 || (died.length > 0 && !isRunningCluster),
+    gaps:
+      isIncomplete && (isRunningCluster || died.length === 0)
+        ? [`only ${measured.length} of ${Math.max(planned, runs.length)} runs were completed`]
+        : [],
+    diagnose: (missed) => diagnosisOf(measured, tallies, missed, profile),
+  });
+  const isSlow =
+    reasons.length === 0 && checks.some(({ met }) => !met) && !(diagnosis && isRejection(diagnosis));
+  const saturation = isSlow ? saturationOf(measured, profile.rate, cores) : undefined;
   const steal = median(measured.map((run) => run.steal ?? 0));
-  const isSound = runs.length > 0 && died.length === 0 && unsafe === 0;
-  const diagnosis = diagnosisOf(measured, checks);
+  const byRun = tallies.map((tally) => ({
+    ...decide({ tallies: [tally], targets: {} }).figures!,
+    run: tally.run,
+    share: achievedShareOf([tally]),
+  }));
   return {
-    profile: profile.name,
-    figures,
-    ceiling,
-    checks,
-    died,
-    errors,
-    errorRate,
-    unsafe,
-    met: isSound && areAllMet,
+    ...{ profile: profile.name, figures, ceiling, byRun, outliers: outliersOf(byRun), checks, died },
+    ...{ errors, errorRate, unsafe },
+    reasons: skipped ? [] : reasons,
+    met: status === 'met',
     // Ops that found no free client in time only show that the machine is slow.
-    worked: isSound && measured.every(({ result }) => errorsOf(result) === result.unsent),
+    worked:
+      runs.length > 0 &&
+      died.length + unsafe === 0 &&
+      measured.every(({ result }) => errorsOf(result) === result.unsent),
     ...(saturation && { saturation }),
-    ...(!areAllMet && steal >= NOTABLE_STEAL && { steal }),
+    ...(isSlow && steal >= NOTABLE_STEAL && { steal }),
     ...(diagnosis && { diagnosis }),
-    ...(isSound && diagnosis?.limit === 'driver' && { inconclusive: true }),
+    ...(status === 'inconclusive' && !skipped && { inconclusive: true }),
     ...(skipped && { skipped }),
   };
 }
 
-/** The offered rate, with the ops that did not follow because an earlier one failed. */
-export function dueOf(result: LoadResult, rate: number): number {
-  return Math.max(result.offered, achievableOf(result, rate));
+function tallyOfRun({ run, result }: Measurement, { rate, seconds }: Profile): Tally & { run: number } {
+  return { ...tallyOf(result, rate * seconds), run };
 }
 
-/** Servers that share their machine with the load get no diagnosis, because `saturationOf` sees all its cores. */
-function diagnosisOf(runs: readonly Measurement[], checks: readonly Check[]): Diagnosis | undefined {
-  const missed = checks.filter(({ met }) => !met);
-  if (missed.length === 0) return undefined;
-  const run = missed.some(({ target }) => target === 'errorRate')
-    ? runs.toSorted((a, b) => measuredErrorsOf(a.result) - measuredErrorsOf(b.result)).at(-1)
-    : middleRun(runs);
-  const objectiveMs = checks.find(({ target }) => target === 'p95Ms')?.bound;
-  return run === undefined || run.footprint !== undefined ? undefined : diagnose(run.result, objectiveMs);
-}
-
-/** The run with the median P95, which represents the profile in plots over time. */
-export function middleRun(runs: readonly Measurement[]): Measurement | undefined {
-  return runs.toSorted((a, b) => a.result.latency.p95Ms - b.result.latency.p95Ms)[(runs.length - 1) >> 1];
-}
-
-/** Whether the target is a lower bound. */
-export function isLeast(target: TargetName): boolean {
-  return target === 'achieved' || target === 'strongOverCached' || target === 'cacheHits';
-}
-
-type Measured = Readonly<Record<TargetName, number | undefined>>;
-
-function measuredBy(
+/** Diagnoses the run that did worst. */
+function diagnosisOf(
   runs: readonly Measurement[],
-  rate: number,
-  figures: Figures | undefined,
-  ceiling: Figures | undefined,
-  errorRate: number,
-): Measured {
-  const handOffs = runs.map(({ result }) => result.handOff).filter(({ count }) => count > 0);
+  tallies: readonly Tally[],
+  missed: readonly Check[],
+  { targets }: Profile,
+): Diagnosis | undefined {
+  const has = (name: string): boolean => missed.some(({ target }) => target === name);
+  const badness = tallies.map((tally) =>
+    has('errorRate') ? tally.errors : has('achieved') ? -achievedShareOf([tally]) || 0 : tally.latency.p95Ms,
+  );
+  const run = runs[badness.indexOf(Math.max(...badness))];
+  if (run === undefined) return undefined;
+  const bounds = missed.flatMap(({ target, bound }) =>
+    target.endsWith('Ms') && target !== 'auditLagMs' ? bound : [],
+  );
+  const diagnosis = diagnose(
+    run.result,
+    bounds.length > 0 ? Math.min(...bounds) : (targets.p95Ms ?? targets.p99Ms),
+  );
+  // For servers that share their machine with the load, `saturationOf` sees all the cores.
+  return run.footprint === undefined || isRejection(diagnosis) ? diagnosis : undefined;
+}
+
+function outliersOf(runs: readonly RunFigures[]): string[] {
+  return runs.flatMap(({ run, share, p95Ms }) => {
+    const others = runs.filter((other) => other.run !== run);
+    const [usualShare, usualMs] = [
+      median(others.map((one) => one.share)),
+      median(others.map((one) => one.p95Ms)),
+    ];
+    const differences = [
+      share < usualShare - 2 * TOLERANCE && `it achieved ${percent(share)} instead of ${percent(usualShare)}`,
+      p95Ms > Math.max(OUTLIER_FACTOR * usualMs, usualMs + OUTLIER_MS) &&
+        `its P95 was ${digits(p95Ms)} ms instead of ${digits(usualMs)} ms`,
+    ].filter((text) => text !== false);
+    return differences.length === 0
+      ? []
+      : `run ${run} differs much from the others: ${differences.join(', and ')}`;
+  });
+}
+
+function othersOf(runs: readonly Measurement[], ceiling: Figures | undefined): Measured {
+  const ofOps = (...labels: string[]): Latency | undefined =>
+    pooled(runs.flatMap(({ result }) => labels.flatMap((label) => result.byOp[label] ?? [])));
+  const all = pooled(runs.map(({ result }) => result.latency));
+  const handOff = pooled(runs.map(({ result }) => result.handOff));
+  const cached = ofOps('cached', 'cached, other owner');
+  // If the driver did not know the owners, it could not separate forwarded reads, so use all strong reads.
+  const strong = ofOps('get, other owner') ?? ofOps('get');
   const lags = runs.flatMap(({ auditLagMs }) => auditLagMs ?? []);
   return {
-    achieved: median(runs.map(({ result }) => result.achieved / achievableOf(result, rate))),
-    errorRate: runs.length === 0 ? undefined : errorRate,
-    p50Ms: figures?.p50Ms,
-    p95Ms: figures?.p95Ms,
-    p99Ms: figures?.p99Ms,
-    handOffP50Ms: median(handOffs.map(({ p50Ms }) => p50Ms)),
-    handOffP95Ms: median(handOffs.map(({ p95Ms }) => p95Ms)),
-    overCeilingP50Ms:
-      figures === undefined || ceiling === undefined ? undefined : figures.p50Ms - ceiling.p50Ms,
-    ...cachedReadsOf(runs),
+    handOffP50Ms: handOff?.p50Ms,
+    handOffP95Ms: handOff?.p95Ms,
+    overCeilingP50Ms: all && ceiling && all.p50Ms - ceiling.p50Ms,
+    cachedP50Ms: cached?.p50Ms,
+    strongOverCached: strong && cached && strong.p50Ms / cached.p50Ms,
+    cacheHits: cacheHitsOf(runs),
     auditLagMs: lags.length === 0 ? undefined : Math.max(...lags),
   };
 }
 
-function cachedReadsOf(
-  runs: readonly Measurement[],
-): Pick<Measured, 'cachedP50Ms' | 'strongOverCached' | 'cacheHits'> {
-  const reads = runs.flatMap(({ result }) => {
-    const { byOp } = result;
-    const cached = [byOp['cached'], byOp['cached, other owner']].filter((latency) => latency !== undefined);
-    // If the driver did not know the owners, it could not separate forwarded reads, so use all strong reads.
-    const strong = byOp['get, other owner'] ?? byOp['get'];
-    return cached.length === 0 ? [] : [{ cached: mergeLatencies(cached).p50Ms, strong: strong?.p50Ms }];
-  });
-  const both = reads.flatMap(({ cached, strong }) => (strong === undefined ? [] : [strong / cached]));
-  const hits = runs.flatMap(({ counters }) => counters?.cacheHits ?? []);
-  return {
-    cachedP50Ms: median(reads.map(({ cached }) => cached)),
-    strongOverCached: median(both),
-    cacheHits: median(hits),
-  };
+/** Undefined if no op has a latency. */
+function pooled(latencies: readonly Latency[]): Latency | undefined {
+  const all = mergeLatencies(latencies);
+  return all.count === 0 ? undefined : all;
 }
 
-function checksOf(targets: Targets, measured: Measured): Check[] {
-  return (Object.keys(measured) as TargetName[]).flatMap((target) => {
-    const bound = targets[target];
-    if (bound === undefined) return [];
-    const value = Number.isNaN(measured[target]) ? undefined : measured[target];
-    const met = value !== undefined && (isLeast(target) ? value >= bound : value <= bound);
-    return [{ target, bound, measured: value, met }];
+/** Each run counts by its number of cached reads. */
+function cacheHitsOf(runs: readonly Measurement[]): number {
+  const counted = runs.flatMap(({ counters, result: { byOp } }) => {
+    const reads = (byOp['cached']?.count ?? 0) + (byOp['cached, other owner']?.count ?? 0);
+    return counters?.cacheHits === undefined ? [] : { reads, hits: reads * counters.cacheHits };
   });
+  return sum(counted.map(({ hits }) => hits)) / sum(counted.map(({ reads }) => reads));
 }
 
-type WithLatency = Pick<LoadResult, 'offered' | 'achieved' | 'latency'>;
-
-function figuresOf(results: readonly WithLatency[]): Figures | undefined {
-  if (results.length === 0) return undefined;
-  const of = (value: (result: WithLatency) => number): number => median(results.map(value));
+/** All runs of a ceiling are equally long. */
+function ceilingOf(runs: readonly CeilingMeasurement[]): Figures | undefined {
+  if (runs.length === 0) return undefined;
+  const meanOf = (rate: 'offered' | 'achieved'): number =>
+    sum(runs.map(({ result }) => result[rate])) / runs.length;
+  const latency = mergeLatencies(runs.map(({ result }) => result.latency));
   return {
-    runs: results.length,
-    offered: of((result) => result.offered),
-    achieved: of((result) => result.achieved),
-    p50Ms: of(({ latency }) => latency.p50Ms),
-    p95Ms: of(({ latency }) => latency.p95Ms),
-    p99Ms: of(({ latency }) => latency.p99Ms),
+    runs: runs.length,
+    offered: meanOf('offered'),
+    achieved: meanOf('achieved'),
+    ...percentilesOf(latency),
   };
 }

@@ -48,21 +48,28 @@ export interface Outcome {
 export type Circumstances = Omit<Outcome, 'format' | 'passed' | 'verdicts'>;
 
 export function outcomeOf(circumstances: Circumstances): Outcome {
-  const verdicts = circumstances.profiles.map((found) => judge(found, circumstances.cores));
+  const { profiles, cores, target, runs, isInterrupted } = circumstances;
+  const setting = { isRunningCluster: target !== undefined, ...(isInterrupted && { interruptedOf: runs }) };
+  const verdicts = profiles.map((found) => judge(found, cores, setting));
   const passed =
-    !circumstances.isInterrupted &&
-    verdicts.every((verdict) => (circumstances.isQuick ? verdict.worked : verdict.met));
+    !isInterrupted && verdicts.every((verdict) => (circumstances.isQuick ? verdict.worked : verdict.met));
   return { format: FORMAT, ...circumstances, passed, verdicts };
 }
 
-/** @throws ConfigError if the file is not a slo.json */
+/** The oldest results have `unanswered` instead of `withoutResponse`. */
+function withCurrentFields(key: string, value: unknown): unknown {
+  const isOld = key === 'result' && typeof value === 'object' && value !== null && 'unanswered' in value;
+  return isOld ? { withoutResponse: value.unanswered, ...value } : value;
+}
+
+/** Judges the saved runs again, because earlier versions had another rule. @throws ConfigError if it is no slo.json */
 export async function readOutcome(path: string): Promise<Outcome> {
   let content: unknown;
   try {
-    content = JSON.parse(await readFile(path, 'utf8'));
+    content = JSON.parse(await readFile(path, 'utf8'), withCurrentFields);
   } catch (error) {
     throw new ConfigError(`${path} cannot be read: ${(error as Error).message}`);
   }
-  if ((content as Partial<Outcome> | null)?.format === FORMAT) return content as Outcome;
+  if ((content as Partial<Outcome> | null)?.format === FORMAT) return outcomeOf(content as Outcome);
   throw new ConfigError(`${path} is not a slo.json of this version (${FORMAT})`);
 }

@@ -1,7 +1,8 @@
 /** Turns the command line and slo.yaml into a plan. */
-import { relative, resolve } from 'node:path';
+import { dirname, relative, resolve } from 'node:path';
 import { ConfigError } from '../../src/platform/config/error.ts';
 import { dataFile } from '../data-files.ts';
+import { readWorkload, workloadIn } from '../workload.ts';
 import { readSloConfig, type Profile, type QuickSettings } from './config.ts';
 import type { SloFlags } from './flags.ts';
 import type { Members } from './members.ts';
@@ -13,6 +14,10 @@ const DEFAULT_PROFILE = 'steady';
 export interface Plan {
   /** The path of the configuration file, relative to the working directory. */
   readonly config: string;
+  /** The folder of that file, where the paths of its workloads start. */
+  readonly folder: string;
+  /** Whether it is the user's file instead of the supplied one. */
+  readonly isOwnConfig: boolean;
   readonly runs: number;
   readonly profiles: readonly Profile[];
   /** A smoke test: low rates, a few seconds, and no target is judged. */
@@ -29,7 +34,8 @@ export interface Plan {
 export function planOf(flags: SloFlags): Plan {
   const out = resolve(flags.out);
   const isStretch = flags.stretch === true;
-  const config = readSloConfig(flags.config ?? dataFile('slo.yaml'), isStretch);
+  const path = flags.config ?? dataFile('slo.yaml');
+  const config = readSloConfig(path, isStretch);
   const isQuick = flags.quick === true;
   const { seconds, warmup, members, nodeArgs } = flags;
   const profiles = chosen(config.profiles, flags)
@@ -41,10 +47,24 @@ export function planOf(flags: SloFlags): Plan {
       seconds: seconds ?? profile.seconds,
       warmupSeconds: warmup ?? profile.warmupSeconds,
     }));
+  const folder = dirname(path);
+  // An invalid workload must end the command before any load.
+  for (const { workload } of profiles) readWorkload(workloadIn(folder, workload));
   const runs = flags.runs ?? (isQuick ? 1 : config.runs);
   // Reports are shared, so they must not contain absolute paths.
   const shown = flags.config === undefined ? SUPPLIED : relative('.', flags.config);
-  return { config: shown, runs, profiles, isQuick, isStretch, members, out, nodeArgs };
+  return {
+    config: shown,
+    folder,
+    isOwnConfig: flags.config !== undefined,
+    runs,
+    profiles,
+    isQuick,
+    isStretch,
+    members,
+    out,
+    nodeArgs,
+  };
 }
 
 function chosen(

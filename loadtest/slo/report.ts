@@ -1,20 +1,20 @@
 /** Writes slo.json, slo.html and one SVG file per chart. */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Cell, details, pairs } from '../report/page.ts';
-import type { Latency } from '../results/latency.ts';
-import { mebibytes, whole } from '../report/text.ts';
+import { type Latency, mergeLatencies } from '../results/latency.ts';
+import { mebibytes, percent, whole } from '../report/text.ts';
 import { overviewFigures, profileFigures } from './figures.ts';
 import { membersText } from './members.ts';
-import { dueOf, type Verdict } from './judge.ts';
+import type { Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { type Counters, isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
 import {
   failureText,
   HEAD,
+  missedHeading,
   missedText,
   ms,
-  percent,
   rowsOf,
   setupText,
   targetName,
@@ -32,6 +32,9 @@ const TIMES = { p50Ms: 'P50 ms', p95Ms: 'P95 ms', p99Ms: 'P99 ms', p999Ms: 'P99.
 export function writeSloReport(outcome: Outcome, out: string): string {
   const { profiles, machine, isQuick } = outcome;
   const cores = outcome.cores ?? Number(new Map(machine).get('cores'));
+  // The results must survive a failure to draw them.
+  mkdirSync(out, { recursive: true });
+  writeFileSync(join(out, 'slo.json'), JSON.stringify(outcome));
   removeCharts(join(out, 'figures'));
   const title = isQuick ? 'Holdfast: smoke test of the SLO gate' : 'Holdfast: service levels';
   const sections: Section[] = [
@@ -66,12 +69,14 @@ function introOf(outcome: Outcome): string {
   const quick =
     'This is a smoke test (--quick): rates and durations are far below those of the profiles, so ' +
     `nothing here is a measurement. No target was judged. ${passed ? 'Everything works.' : `${failureText(outcome)}.`}`;
-  const repeated = runs === 1 ? 'Each profile ran once.' : `Figures are medians of ${runs} interleaved runs.`;
+  const counts = verdicts.flatMap(({ skipped, byRun }) => (skipped ? [] : byRun.length));
+  const completed = counts.every((count) => count === runs)
+    ? `${runs} interleaved runs`
+    : `the runs that were completed, of ${runs} planned`;
+  const repeated = runs === 1 ? 'Each profile had one run.' : `Figures count all ops of ${completed}.`;
   return [
     isQuick ? quick : summary,
-    ...(isInterrupted
-      ? ['The gate was interrupted, so some runs are missing and the result counts as failed.']
-      : []),
+    ...(isInterrupted ? ['The gate was interrupted, so some runs are missing and it has not passed.'] : []),
     `${repeated} ${where} ` +
       'Latency counts from the time at which an op was meant to be sent (open model): a stall delays every op ' +
       `that was due during it. Started ${timeText(startedAt)}.`,
@@ -96,8 +101,12 @@ function verdictTables({ profiles, verdicts, isQuick }: Outcome): Table[] {
       { text: what, tone: isQuick ? 'quiet' : 'bad' },
     ]),
   );
-  const heading = isQuick ? 'missed, but not judged' : 'missed';
-  return [[head, ...rows], ...(missed.length === 0 ? [] : [[['profile', heading], ...missed]])];
+  const outliers = verdicts.flatMap(({ profile, outliers }) => outliers.map((text) => [profile, text]));
+  const tables: Table[] = [
+    [['profile', missedHeading(verdicts, isQuick).toLowerCase()], ...missed],
+    [['profile', 'unusual runs'], ...outliers],
+  ];
+  return [[head, ...rows], ...tables.filter(({ length }) => length > 1)];
 }
 
 function verdictCell(verdict: Verdict, isQuick: boolean): Cell {
@@ -112,35 +121,42 @@ function profileSection(found: ProfileRuns, verdict: Verdict, isQuick: boolean, 
     targetName(target),
     valueText(target, measured),
     targetText({ target, bound }),
-    isQuick
+    isQuick || verdict.inconclusive
       ? { text: 'not judged', tone: 'quiet' }
       : { text: met ? 'met' : 'MISSED', tone: met ? 'good' : 'bad' },
   ]);
+  const causes = [...verdict.reasons, ...verdict.died.map((how) => `died: ${how}`)];
+  if (verdict.unsafe > 0) causes.push(`${verdict.unsafe} safety violations`);
   const measured = runs.filter(isMeasured);
+  const about = profile.about.trim() || profile.workload;
   return {
     heading: `${profile.name}: ${verdictText(verdict, isQuick)}`,
-    about: `${profile.about[0].toUpperCase()}${profile.about.slice(1)}: ${whole(profile.rate)} ops/s.`,
-    tables: [[['', 'measured', 'target', ''], ...checks]],
+    about: `${about[0].toUpperCase()}${about.slice(1)}: ${whole(profile.rate)} ops/s.`,
+    tables: [
+      ...(causes.length === 0 ? [] : [[['cause'], ...causes.map((text): Cell[] => [{ text, tone: 'bad' }])]]),
+      [['', 'measured', 'target', ''], ...checks],
+    ],
     charts: profileFigures(found, cores),
     html: [
-      details('Every run', tableHtml(everyRun(found))),
+      details('Every run', tableHtml(everyRun(found, verdict))),
       ...(measured.length === 0 ? [] : [details('By kind of op', byOp(measured))]),
       details('Settings', pairs(settingsOf(found))),
     ],
   };
 }
 
-function everyRun({ profile, runs, ceilings }: ProfileRuns): Table {
+function everyRun({ runs, ceilings }: ProfileRuns, { byRun }: Verdict): Table {
   const row = (name: string, run: ProfileRuns['runs' | 'ceilings'][number]): Cell[] => {
     const start = [`${name}, run ${run.run}`, timeText(run.startedAt)];
     if (!isMeasured(run)) return [...start, { text: `died: ${run.failure}`, tone: 'bad' }];
     const { result } = run;
     const { achieved, latency } = result;
-    const [offered, commits = NaN] =
+    const judged = byRun.find((one) => one.run === run.run)!;
+    const [offered, share, commits = NaN] =
       'commitsPerSecond' in result
-        ? [result.offered, result.commitsPerSecond]
-        : [dueOf(result, profile.rate), (run as Measurement).counters?.commitsPerSecond];
-    return [...start, whole(offered), percent(achieved / offered), ...timesOf([latency]), whole(commits)];
+        ? [result.offered, achieved / result.offered, result.commitsPerSecond]
+        : [judged.offered, judged.share, (run as Measurement).counters?.commitsPerSecond];
+    return [...start, whole(offered), percent(share), ...timesOf([latency]), whole(commits)];
   };
   return [
     ['', 'started', 'offered/s', 'achieved', ...Object.values(TIMES), 'commits/s'],
@@ -149,10 +165,11 @@ function everyRun({ profile, runs, ceilings }: ProfileRuns): Table {
   ];
 }
 
-/** The median of each percentile. */
+/** The percentiles of all these ops together. */
 function timesOf(latencies: readonly Latency[]): string[] {
   const fields = Object.keys(TIMES) as (keyof typeof TIMES)[];
-  return fields.map((field) => ms(median(latencies.map((latency) => latency[field]))));
+  const all = latencies.length === 1 ? latencies[0] : mergeLatencies(latencies);
+  return fields.map((field) => ms(all[field]));
 }
 
 function byOp(runs: readonly Measurement[]): string {

@@ -3,8 +3,9 @@ import { membersText } from './members.ts';
 import type { Saturation } from './cores.ts';
 import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';
-import { isLeast, type Check, type Figures, type Verdict } from './judge.ts';
-import { aligned, whole } from '../report/text.ts';
+import type { Verdict } from './judge.ts';
+import { type Check, type Figures, isLeast } from '../verdict/decide.ts';
+import { aligned, percent, whole } from '../report/text.ts';
 import { diagnosisText } from '../diagnosis/limit.ts';
 
 const NAMES: Readonly<Record<TargetName, string>> = {
@@ -44,15 +45,24 @@ export function targetText({ target, bound }: Pick<Check, 'target' | 'bound'>): 
   return `${NAMES[target]} ${sign} ${value}`;
 }
 
-/** Describes each missed target with its measured value. */
-export function missedText({ checks, died, unsafe, saturation, steal, diagnosis }: Verdict): string[] {
+/** Says why a profile was not met: each missed target with its measured value, or why none can be judged. */
+export function missedText({
+  checks,
+  died,
+  unsafe,
+  reasons,
+  saturation,
+  steal,
+  diagnosis,
+}: Verdict): string[] {
   return [
     ...(unsafe > 0
       ? [`NOT SAFE: ${unsafe} violations (two holders, or a fencing token that did not rise)`]
       : []),
+    ...reasons.map((reason) => `inconclusive, because ${reason}`),
     ...died.map((how) => `died: ${how}`),
     ...checks
-      .filter((check) => !check.met)
+      .filter((check) => !check.met && reasons.length === 0)
       .map((check) => `${targetText(check)} (${valueText(check.target, check.measured)})`),
     ...(diagnosis === undefined ? [] : [diagnosisText(diagnosis)]),
     ...(saturation === undefined ? [] : [saturationText(saturation)]),
@@ -74,7 +84,9 @@ export function setupText({ isStretch, members = 1, target, driver, drivers }: O
 /** "met", "MISSED", "inconclusive" or "skipped"; for a quick run, "works" or "BROKEN". */
 export function verdictText(verdict: Verdict, isQuick: boolean): string {
   if (verdict.skipped) return 'skipped';
-  if (isQuick) return verdict.worked ? 'works' : 'BROKEN';
+  // A smoke test that was interrupted before its run has found nothing broken.
+  const hasRun = verdict.byRun.length + verdict.died.length > 0;
+  if (isQuick && hasRun) return verdict.worked ? 'works' : 'BROKEN';
   if (verdict.inconclusive) return 'inconclusive';
   return verdict.met ? 'met' : 'MISSED';
 }
@@ -87,7 +99,7 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
     const [judged, ...others] = rowsOf(verdict);
     return [
       [...judged, verdictText(verdict, isQuick)],
-      ...others.map(([label, ...cells]) => [`  ${label}`, ...cells, '']),
+      ...[...others, ...runRowsOf(verdict)].map(([label, ...cells]) => [`  ${label}`, ...cells, '']),
     ];
   });
   const missed = verdicts.flatMap((verdict) =>
@@ -98,10 +110,20 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
     ...verdicts.flatMap(({ profile, skipped }) =>
       skipped ? `\n${profile} was skipped, because ${skipped}.` : [],
     ),
+    ...verdicts.flatMap(({ profile, outliers }) => outliers.map((text) => `\n${profile}: ${text}.`)),
     ...(missed.length === 0
       ? []
-      : ['', isQuick ? 'Missed, but not judged in a quick run:' : 'Missed:', ...missed.map((m) => `  ${m}`)]),
+      : ['', `${missedHeading(verdicts, isQuick)}:`, ...missed.map((m) => `  ${m}`)]),
   ].join('\n');
+}
+
+export function missedHeading(verdicts: readonly Verdict[], isQuick: boolean): string {
+  if (isQuick) return 'Missed, but not judged in a quick run';
+  return verdicts.some(({ inconclusive }) => inconclusive) ? 'Not met' : 'Missed';
+}
+
+function runRowsOf({ byRun }: Verdict): string[][] {
+  return byRun.length < 2 ? [] : byRun.map((one) => [`run ${one.run}`, ...figuresText(one, one.share)]);
 }
 
 /**
@@ -135,10 +157,10 @@ export function rowsOf({ profile, figures, ceiling, checks, errors }: Verdict): 
 }
 
 /** Offered, achieved, P50, P95, P99. */
-function figuresText(figures: Figures | undefined): string[] {
+function figuresText(figures: Figures | undefined, share?: number): string[] {
   if (figures === undefined) return ['–', '–', '–', '–', '–'];
   const { offered, achieved, p50Ms, p95Ms, p99Ms } = figures;
-  return [whole(offered), percent(achieved / offered), ms(p50Ms), ms(p95Ms), ms(p99Ms)];
+  return [whole(offered), percent(share ?? achieved / offered), ms(p50Ms), ms(p95Ms), ms(p99Ms)];
 }
 
 export function ms(value: number): string {
@@ -148,12 +170,6 @@ export function ms(value: number): string {
 /** "2026-01-31 12:00:00 UTC". */
 export function timeText(iso: string): string {
   return iso.replace('T', ' ').replace(/(\.\d+)?Z$/, ' UTC');
-}
-
-/** Uses enough digits that a small share is not printed as 0. */
-export function percent(part: number): string {
-  const value = part * 100;
-  return `${value > 0 && value < 0.01 ? value.toPrecision(1) : Number(value.toFixed(2))} %`;
 }
 
 export function summaryOf(outcome: Outcome): string {
@@ -176,7 +192,7 @@ export function summaryOf(outcome: Outcome): string {
 /** Why the outcome has not passed. */
 export function failureText({ verdicts, isQuick, isInterrupted }: Outcome): string {
   const words = verdicts.map((verdict) => verdictText(verdict, isQuick));
-  if (isInterrupted || words.includes('MISSED') || words.includes('BROKEN'))
-    return isQuick ? 'SOMETHING IS BROKEN' : 'FAILED';
+  if (words.includes('MISSED') || words.includes('BROKEN')) return isQuick ? 'SOMETHING IS BROKEN' : 'FAILED';
+  if (isInterrupted) return 'INTERRUPTED';
   return words.includes('inconclusive') ? 'INCONCLUSIVE' : 'INCOMPLETE';
 }

@@ -77,6 +77,7 @@ test('a missed objective and a run that died are stored, and shown as missed', (
     newRun(),
     newRun({ latency: latencies(2, 7, 15), achieved: 400 }),
     { run: 1, startedAt: '', failure: 'p1 evicted a process' },
+    newRun({ offered: 250, achieved: 250 }),
   ].map((run) => newFound({ runs: [run] }));
   const { rows } = PARTS.stretch.keep(outcomeOf({ members: 1, profiles } as unknown as Circumstances));
   const objective = '500/s, P50 ≤ 2.5, P95 ≤ 6, P99 ≤ 20 ms';
@@ -84,5 +85,6 @@ test('a missed objective and a run that died are stored, and shown as missed', (
     [objective, 'met'],
     [objective, '**missed**: achieved 80 %, P95'],
     [objective, '**missed**: a run failed'],
+    [objective, '**inconclusive**'],
   ]);
 });

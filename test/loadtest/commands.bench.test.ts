@@ -69,6 +69,22 @@ describe.skipIf(nginxMissing)('behind nginx', () => {
     );
   });
 
+  test.each(['', 'zoë/'])("a file's names that begin with %j get the key's prefix once", async (prefix) => {
+    writeFileSync(join(folder, 'names.txt'), ['a', 'b', 'c'].map((name) => `${prefix}${name}\n`).join(''));
+    const flags = '--names-file names.txt --workload get --rate 10 --seconds 1 --warmup 0';
+    expect(await start(`load ${flags}`)).toEqual(
+      ended(
+        0,
+        prefix === '' ? /on up to 3 locks from names.txt, with the prefix "zoë\/"/ : /from names.txt\./,
+      ),
+    );
+  });
+
+  test('the diagnosis knows that a server has embedded shards', async () => {
+    expect(await start(`load ${SHORT} --p95 0 --json embedded.json`, 'admin')).toMatchObject({ code: 0 });
+    expect(JSON.parse(read('embedded.json')).servers.processes).toMatchObject([{ isEmbedded: true }]);
+  });
+
   test('nothing is sent without an address, or with a wrong key, prefix or cluster', async () => {
     expect(await start('slo', 'team', '')).toEqual(ended(64, /--url/));
     expect(await start('load --api-key wrong')).toEqual(ended(77, /^holdfast: .*unauthenticated/));

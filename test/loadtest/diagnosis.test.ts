@@ -32,6 +32,16 @@ test.each([
   ['a distant driver', 'unknown', resultOf(80, [1, 2, 6, 10])],
   ['idle gateways', 'unknown', resultOf(80, [1, 0, 0, 75])],
   ['a quota', 'quota', resultOf(5, [1, 3, 20, 37], { errors: { quota_exceeded: 9, rate_limited: 1 } })],
+  ['a missing right', 'rejections', resultOf(0, [1, 3, 20, 37], { errors: { forbidden: 1_000 } })],
+  ['conflicts on slow servers', 'rejections', resultOf(45, [1, 3, 20, 37], { errors: { lock_held: 300 } })],
+  [
+    'a lock that expired on slow servers',
+    'commits',
+    resultOf(45, [1, 3, 20, 37], { errors: { not_held: 1 } }),
+  ],
+  ['errors of fast servers', 'rejections', resultOf(5, [1, 3, 4, 5], { errors: { draining: 9 } })],
+  ['servers that were not slow', 'unknown', resultOf(5, [1, 1, 4, 5], { achieved: 400 })],
+  ['a lost connection', 'unknown', resultOf(5, [1, 1, 4, 5], { cut: 9 })],
   ['no metrics', 'unknown', newResult()],
 ])('%s: %s', (_, limit, result) => expect(diagnose(result).limit).toBe(limit));
 
@@ -49,6 +59,17 @@ test.each([
     ).limit,
   ).toBe(limit);
 });
+
+test.each([[[1, 3, 20, 37]], [[4, 16, 9, 75]], [[9, 3, 9, 75]]])(
+  'embedded shards with the delays %j get no advice that needs etcd',
+  (delays) => {
+    const { servers, ...result } = resultOf(80, delays);
+    const processes = servers!.processes.map((one) => ({ ...one, isEmbedded: true }));
+    expect(diagnose({ ...result, servers: { processes } }).advice).not.toMatch(
+      /etcd|shard|owner|gateway|network/,
+    );
+  },
+);
 
 test('only the commits of the run count, each by its duration', () => {
   const page = (fast: number, slow: number): string =>

@@ -76,7 +76,8 @@ describe('the grammar', () => {
     expect(release.call).toBe('release');
     expect(last).toMatchObject({ mode: 'exclusive', limit: 0, times: 1 });
     expect(popularity).toEqual({ zipf: 1.2 });
-    expect(opsOf(parts[0])).toBe(5);
+    // The release also frees the lock that the previous cycle acquired last.
+    expect(opsOf(parts[0])).toBe(6);
   });
 
   test.each([
@@ -116,7 +117,7 @@ describe('the grammar', () => {
   });
 
   test.each([
-    [['--workload', 'no-such'], /no-such\.yaml: the workload file cannot be read/],
+    [['--workload', 'no-such'], /no workload "no-such"; allowed: .*acquire-release, busy-semaphore/],
     [['--drivers', '2'], /needs --start-at/],
     [['--start-at', '2020-01-01T00:00:00Z'], /has passed/],
     [['--start-at', '2999-01-01T00:00:00'], /allowed: a time/],

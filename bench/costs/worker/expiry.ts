@@ -70,7 +70,8 @@ async function run(options: Options, cluster: Cluster): Promise<object> {
     // Later parts get a shorter TTL, so that all parts expire at the same time.
     const ttlMs = ttl * 1_000 - Math.round(performance.now() - startedAt);
     const names = Math.ceil(claims / PARTS);
-    await applyLoad(system, { workload: 'hold', rate: 64, seconds: 1, warmupSeconds: 0, names, ttlMs });
+    const load = { workload: 'hold', rate: 64, seconds: 1, warmupSeconds: 0, opsPerFrame: 64 };
+    await applyLoad(system, { ...load, names, ttlMs });
   }
   const held = await scrapeSum(server.url, 'holdfast_held');
   const bytes = (residentBytes(server.pid) - empty) / held;

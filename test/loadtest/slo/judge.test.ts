@@ -1,16 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { judge, middleRun } from '../../../loadtest/slo/judge.ts';
+import { judge } from '../../../loadtest/slo/judge.ts';
 import { missedText, tableText, verdictText } from '../../../loadtest/slo/words.ts';
+import { mergeLatencies } from '../../../loadtest/results/latency.ts';
 import type { Failure } from '../../../loadtest/slo/records.ts';
 import { latencies, newCeiling, newFound, newProfile, newRun } from './found.ts';
 
 const DIED: Failure = { run: 2, startedAt: '2026-01-31T12:00:00.000Z', failure: 'Holdfast ended' };
-
-test('the middle run is the one with the median P95, in any order', () => {
-  const runs = [7, 3, 99, 5, 1].map((p95, i) => newRun({ latency: latencies(1, p95, 100) }, i + 1));
-  expect(middleRun(runs)!.run).toBe(4);
-  expect(middleRun([])).toBeUndefined();
-});
 
 describe('a profile', () => {
   test('passes if it meets every target', () => {
@@ -102,12 +97,27 @@ describe('a profile', () => {
     expect(measured['strongOverCached']).toBeCloseTo(4, 1);
   });
 
-  test('is judged by the medians of its runs', () => {
-    const runs = [2, 900, 2.4].map((p50, i) => newRun({ latency: latencies(p50, 1_000, 1_000) }, i + 1));
-    const { figures, checks } = judge(newFound({ runs }));
-    expect(figures).toMatchObject({ runs: 3, p50Ms: expect.closeTo(2.4, 2) });
-    expect(checks.find(({ target }) => target === 'p50Ms')).toMatchObject({ met: true });
-    expect(checks.find(({ target }) => target === 'p95Ms')).toMatchObject({ met: false });
+  test('is judged by all ops of its runs, and points out the run that differs', () => {
+    const runs = [5, 900, 5].map((p95, i) => newRun({ latency: latencies(2, p95, p95) }, i + 1));
+    const verdict = judge(newFound({ runs }));
+    expect(verdict).toMatchObject({ met: false, figures: { runs: 3, p95Ms: expect.closeTo(900, -1) } });
+    expect(tableText([verdict], false)).toMatch(
+      /\n {2}run 3 +500 +100 % .*run 2 differs much.*P95 was 900 ms/s,
+    );
+  });
+
+  test('is inconclusive if 0.9.0 sent half of its rate', () => {
+    const verdict = judge(newFound({ runs: [newRun({ offered: 250, achieved: 250 })] }));
+    expect(missedText(verdict)).toEqual([expect.stringContaining('sent 250 of the 500 ops/s')]);
+    expect(verdictText(verdict, false)).toBe('inconclusive');
+  });
+
+  test.each([
+    ['every op failed', { achieved: 0, errors: { forbidden: 1_000 }, latency: mergeLatencies([]) }],
+    ['half of the ops were lost', { achieved: 250, cut: 500 }],
+  ])('with only a latency target is not met if %s', (_, result) => {
+    const profile = newProfile({ targets: { p95Ms: 25 } });
+    expect(judge(newFound({ profile, runs: [newRun(result)] })).met).toBe(false);
   });
 
   test('counts the errors of all runs together', () => {
@@ -125,7 +135,7 @@ describe('a profile', () => {
     const ceilings = [
       newCeiling(latencies(1.2, 3, 9)),
       newCeiling(latencies(0.8, 3, 9), 2),
-      newCeiling(latencies(50, 99, 99), 3),
+      newCeiling(latencies(1.2, 3, 9), 3),
     ];
     const runs = [1, 2, 3].map((run) => newRun({ latency: latencies(2, 5, 15) }, run));
     expect(judge({ profile, runs, ceilings })).toMatchObject({

@@ -1,11 +1,12 @@
 import { DOMParser } from '@xmldom/xmldom';
-import { readFile, readdir } from 'node:fs/promises';
+import { readFile, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { medianPercentiles } from '../../../loadtest/slo/figures.ts';
-import { outcomeOf, type Outcome } from '../../../loadtest/slo/outcome.ts';
+import { pooledPercentiles } from '../../../loadtest/slo/figures.ts';
+import { outcomeOf, type Outcome, readOutcome } from '../../../loadtest/slo/outcome.ts';
 import type { ProfileRuns } from '../../../loadtest/slo/records.ts';
 import { writeSloReport } from '../../../loadtest/slo/report.ts';
+import { summaryOf } from '../../../loadtest/slo/words.ts';
 import { latencies, newCeiling, newFound, newProfile, newRun } from './found.ts';
 import { useFolder } from '../../folder.ts';
 
@@ -59,11 +60,11 @@ test('the report contains all results, escaped', async () => {
       'overloaded 3',
     ],
     ...[
-      'P95 ≤ 6 ms (7.00 ms)',
+      'P95 ≤ 6 ms (9.01 ms)',
       'the bare ceiling at the same rate',
       'Holdfast, the run with the highest P95',
     ],
-    ...['run 1, which has the median P95', '763 MiB', '2026-01-31 12:00:00 UTC'],
+    ...['run 3, which has the highest P95', '763 MiB', '2026-01-31 12:00:00 UTC'],
   ]) {
     expect(text).toContain(part);
   }
@@ -95,16 +96,39 @@ test('a quick run says that nothing was judged, and whether it works', async () 
 test('an interrupted run fails, whatever it measured', () => {
   const { verdicts: _, passed, ...rest } = newOutcome([newFound()]);
   expect(passed).toBe(true);
-  expect(outcomeOf({ ...rest, isInterrupted: true }).passed).toBe(false);
+  const outcome = outcomeOf({ ...rest, isInterrupted: true });
+  expect(outcome.passed).toBe(false);
+  expect(summaryOf(outcome)).toMatch(/only 1 of 3 runs.*0 of 1 profiles met their targets: INTERRUPTED/s);
 });
 
-test('the percentile curve passes through the judged medians and ends where too few ops remain', () => {
-  const curve = medianPercentiles([2, 30, 4].map((p50) => latencies(p50, 50, 90)));
+test('a late driver makes a profile inconclusive, and no check is shown as met', async () => {
+  const late = { ...DIED, failure: 'the driver was ready 3.0 s after its start time, and sent no load' };
+  const found = newFound({ runs: [newRun(), late, newRun({}, 3)] });
+  const html = await reportOf(outcomeOf({ ...newOutcome([found]), target: 'http://a' }));
+  expect(html).toMatch(/runs that were completed, of 3.*steady: inconclusive.*only 2 of 3 runs.*not judged/s);
+  expect(html).not.toMatch(/MISSED|class="good"/);
+});
+
+test('a profile without a description gets its report', async () => {
+  expect(await reportOf(newOutcome([newFound({ profile: newProfile({ about: '' }) })]))).toContain(
+    'steady: met',
+  );
+});
+
+test('saved results are judged again', async () => {
+  const runs = [newRun(), newRun({ achieved: 60 }, 2), newRun({}, 3)];
+  const path = join(folder, 'old.json');
+  await writeFile(path, JSON.stringify({ ...newOutcome([newFound()]), profiles: [newFound({ runs })] }));
+  expect(await readOutcome(path)).toMatchObject({ passed: false, verdicts: [{ met: false }] });
+});
+
+test('the percentile curve passes through the judged percentiles and ends where too few ops remain', () => {
+  const curve = pooledPercentiles([2, 30, 4].map((p50) => latencies(p50, 50, 90)));
   const at = (percentile: number): number => curve.findLast(([from]) => from <= percentile)![1];
-  expect(at(50)).toBeCloseTo(4, 1);
+  expect(at(50)).toBeCloseTo(30, 1);
   expect(at(95)).toBeCloseTo(50, 1);
   expect(at(98)).toBeCloseTo(90, 0);
-  // Ten of the 1,000 ops lie beyond P99.
-  expect(curve.at(-1)![0]).toBeCloseTo(99, 0);
-  expect(medianPercentiles([])).toEqual([]);
+  // Ten of the 3,000 ops lie beyond P99.67.
+  expect(curve.at(-1)![0]).toBeCloseTo(99.6, 1);
+  expect(pooledPercentiles([])).toEqual([]);
 });

@@ -134,6 +134,15 @@ describe('a file', () => {
     expect(() => parseSloConfig(changed(change), 'f')).toThrow(message);
   });
 
+  test('needs no quick section', () => {
+    expect(
+      parseSloConfig(
+        changed((c) => delete c.quick),
+        'f',
+      ).quick,
+    ).toMatchObject({ rate: 4_000, seconds: 1 });
+  });
+
   test('supplies defaults for its profiles', () => {
     const [one, two] = parseSloConfig(parse(SMALL), 'f').profiles;
     expect(one).toMatchObject({
