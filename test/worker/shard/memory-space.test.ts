@@ -6,27 +6,35 @@ import { MemorySpace } from '../../../src/worker/shard/memory-space.ts';
 import { acquire, type RigWorker, type SlotOp, WorkerRig } from '../rig.ts';
 
 const MIB = 2 ** 20;
+const HOUR_MS = 3_600_000;
 const SETTLE_MS = 15_000;
 
-/** One owner with the chart's defaults, in a cluster of six slots. */
+/** A worker of an owner with the chart's defaults, in a cluster of six slots. */
 class Owner {
   residentMib = 0;
   now = 0;
+  readonly warnings: string[] = [];
+  readonly memory = { limitBytes: 2_048 * MIB, residentBytes: () => this.residentMib * MIB };
   private readonly shard = { slotRecords: { size: 6 }, regions: [] };
-  private readonly space = new MemorySpace({
-    memory: { limitBytes: 2_048 * MIB, residentBytes: () => this.residentMib * MIB },
-    worker: 0,
-    workers: 1,
-    process: { id: 'a', address: 'a:1', version: 'test' },
-    counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(0)), []),
-    emit() {},
-  });
+  private readonly space: MemorySpace;
 
+  constructor(workers = 1) {
+    this.space = new MemorySpace({
+      memory: this.memory,
+      worker: 0,
+      workers,
+      process: { id: 'a', address: 'a:1', version: 'test' },
+      counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(0)), []),
+      emit: (line) => void (line.kind === 'log' && line.level === 'warn' && this.warnings.push(line.message)),
+    });
+  }
+
+  /** @param owners the process of each worker */
   isFull(clusterMib: number, owners = 'a', slots = 6 / owners.length): boolean {
     const slot = { memoryBytes: (clusterMib * MIB) / 6 };
     const ownedSlots = new Map(Array.from({ length: slots }, (_, i) => [i, { slot }]));
     const living = new Map(
-      owners.split('').map((process) => [process, { process, state: 'serving' } as TermRecord]),
+      owners.split('').map((process, i) => [`${i}`, { process, state: 'serving' } as TermRecord]),
     );
     this.space.check([Object.assign(this.shard, { ownedSlots, living })], (this.now += 1_000));
     return this.space.watermark.isFull;
@@ -48,13 +56,30 @@ it.each([
   ]);
 });
 
-it('what fits three owners still fits while one is replaced', () => {
+it('what fitted before an owner stopped fits until it is replaced, with a warning', () => {
   const owner = new Owner();
-  expect([owner.isFull(2_000, 'abc'), owner.isFull(2_000, 'ab', 4), owner.isFull(2_000, 'ab')]).not.toContain(
-    true,
-  );
-  owner.now += 15 * 60_000;
-  expect(owner.isFull(2_000, 'ab')).toBe(true);
+  expect([owner.isFull(2_000, 'abc'), owner.isFull(2_000, 'ab', 4)]).toEqual([false, false]);
+  expect(owner.warnings).toEqual([]);
+  owner.now += HOUR_MS;
+  expect([2_000, 2_000, 2_100].map((mib) => owner.isFull(mib, 'ab'))).toEqual([false, false, true]);
+  expect(owner.warnings[0]).toContain('no room for a further takeover');
+});
+
+it('keeps room for a takeover again once the locks have long fitted without the stopped owners', () => {
+  const owner = new Owner();
+  expect([owner.isFull(1_000, 'abc'), owner.isFull(1_000, 'ab')]).toEqual([false, false]);
+  owner.now += HOUR_MS;
+  expect([1_000, 1_400].map((mib) => owner.isFull(mib, 'ab'))).toEqual([false, true]);
+});
+
+it('rejects locks that no longer fit even without room for a takeover', () => {
+  const owner = new Owner();
+  expect([owner.isFull(2_000, 'abc'), owner.isFull(2_000, 'a')]).toEqual([false, true]);
+});
+
+it('a smaller second owner, or one whose workers are still starting, takes no capacity away', () => {
+  const owner = new Owner(2);
+  expect([owner.isFull(1_300, 'aa'), owner.isFull(1_300, 'aab', 3)]).toEqual([false, false]);
 });
 
 it('an owner that stops does not reopen while it hands its slots over', () => {
@@ -70,6 +95,17 @@ it('a resident size that grows with the locks closes the service, but one that o
   expect([owner.isFull(mib / 2), owner.isFull(0.9 * mib)]).toEqual([false, false]);
   owner.residentMib = 3_000;
   expect([owner.isFull(0), owner.isFull(200)]).toEqual([false, false]);
+});
+
+it('reopens when the slots of a takeover go back, or the limit is raised, although the resident size stays', () => {
+  const [returned, raised] = [new Owner(), new Owner()];
+  for (const owner of [returned, raised]) {
+    expect(owner.isFull(1_900, 'abc')).toBe(false);
+    owner.residentMib = 1_960;
+    expect(owner.isFull(1_900, 'ab', 4)).toBe(true);
+  }
+  raised.memory.limitBytes = 2_300 * MIB;
+  expect([returned.isFull(1_900, 'abc'), raised.isFull(1_900, 'ab', 4)]).toEqual([false, false]);
 });
 
 /** Locks may use 100 KB. */
