@@ -42,7 +42,7 @@ import { respondWhileStarting } from './api/transports/http/starting.ts';
 import type { WorkerMessage } from './worker/channel/messages.ts';
 import { failureTimes } from './platform/failure-times.ts';
 import { watchDescriptors } from './platform/resources/descriptors.ts';
-import { systemMemoryBytes } from './platform/resources/process-memory.ts';
+import { MemoryLimitWatcher } from './platform/resources/memory-limit.ts';
 import { stopTimes } from './platform/stop-times.ts';
 import { sizeHeaps } from './platform/v8/heap-sizes.ts';
 import { validateLimits } from './platform/config/limit-relations.ts';
@@ -117,6 +117,7 @@ interface Services extends Context {
   readonly progress: SharedArrayBuffer;
   /** The memory of each worker's counters. A gateway has one set, for the states of its shards. */
   readonly counters: readonly SharedArrayBuffer[];
+  readonly memoryLimit: MemoryLimitWatcher;
   /** Undefined if the audit trail is off. */
   readonly audit: AuditThread | undefined;
   /** Undefined in a gateway. */
@@ -222,11 +223,12 @@ async function startServices(context: Context, failed: (error: Error) => void): 
     settings.traces &&
     new (await import('./platform/traces/traces.ts')).Traces(settings.traces, VERSION, systemClock, log);
   const core = createCore(context);
-  core.coordinators.waits.watches.memoryLimitBytes = memoryLimitOf(context);
+  const memoryLimit = new MemoryLimitWatcher(settings.memoryLimitBytes, systemClock, log);
+  core.coordinators.waits.watches.memoryLimitBytes = memoryLimit.bytes;
   const { routing, connections } = core;
   const cache = openReadCache(settings, { ...cluster, slots: routing.slots }, routing, connections, log);
   const gateways = new GatewayDirectory(list, (shard) => openStore(shard, settings.data), systemClock);
-  return { ...context, progress, counters, audit, keeper, gateways, traces, core, cache };
+  return { ...context, progress, counters, memoryLimit, audit, keeper, gateways, traces, core, cache };
 }
 
 async function startAudit({ settings, list, cluster, log }: Context): Promise<AuditThread | undefined> {
@@ -341,10 +343,6 @@ function createFront(services: Services): Front {
   });
 }
 
-function memoryLimitOf({ settings }: Prepared): number {
-  return settings.memoryLimitBytes ?? systemMemoryBytes();
-}
-
 function slotsOwnedIn(shard: string, [, ...workers]: readonly WorkerCounters[]): number {
   return workers.reduce((sum, worker) => sum + worker.slotsOwned(worker.shardNames.indexOf(shard)), 0);
 }
@@ -355,7 +353,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     writers,
     shardNames: list.names,
     slots: slotsInUse(cluster),
-    memoryLimitBytes: memoryLimitOf(services),
+    memoryLimitBytes: () => services.memoryLimit.bytes,
     regionsOf: (shard) => list.settings.find(({ name }) => name === shard)?.place?.regions ?? [],
     sockets: () => core.socketQuotas.total,
     unownedSlots: () => core.routing.unowned.count,
@@ -379,6 +377,10 @@ async function start(parts: Parts): Promise<void> {
     if (pool instanceof Gateway) startGateway(pool, parts);
     else await startWorkers(pool, parts);
     core.setQuotas(auth.quotas);
+    parts.memoryLimit.start((bytes) => {
+      core.coordinators.waits.watches.memoryLimitBytes = bytes;
+      if (pool instanceof WorkerPool) pool.setMemoryLimit(bytes);
+    });
     list.start(shardListHost(parts));
     await secrets.watch({ front, listener, shards: () => list.current });
     await core.ready();
@@ -404,7 +406,7 @@ async function startWorkers(pool: WorkerPool, parts: Parts): Promise<void> {
     hasTrail: audit !== undefined,
     trailsRenewals: settings.auditRenewals,
     hasStandby: settings.standby === 'on',
-    memoryLimitBytes: memoryLimitOf(parts),
+    memoryLimitBytes: parts.memoryLimit.bytes,
   };
   const onMessage = (worker: number, message: WorkerMessage): void => dispatch(parts, worker, message);
   const starts = counters.map((buffer, worker) => {
@@ -494,6 +496,7 @@ async function stopParts(parts: Parts): Promise<void> {
   const { core, front, listener, keeper, audit, traces } = parts;
   endWarmUp();
   parts.secrets.watcher.stop();
+  parts.memoryLimit.stop();
   await core.stopWorkers();
   listener.rejectConnections();
   await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs)]);

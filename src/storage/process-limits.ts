@@ -5,7 +5,7 @@
 import { statSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import { memoryBytesMax, systemFile, tasksMax } from '../platform/resources/cgroups.ts';
+import { groupMemory, systemFile, tasksMax } from '../platform/resources/cgroups.ts';
 import type { Settings } from '../platform/config/settings.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { UnsupportedSystem } from '../platform/errors.ts';
@@ -97,7 +97,7 @@ function needsOf({ workers, data, audit, kafka }: Settings, shards: readonly Sha
     },
     {
       ...bytes('memory', "MemoryMax in systemd, or the container's memory limit"),
-      limit: Math.min(totalmem(), memoryBytesMax()),
+      limit: Math.min(totalmem(), groupMemory().maxBytes),
       // Swap may make up for it.
       least: 0,
       usual: (1 + workers) * THREAD_MEMORY_BYTES,

@@ -28,6 +28,7 @@ const served: ShardStore[] = [];
 const places = new Map<string, PlaceSettings>();
 let region: string | undefined;
 let dataFolder = '';
+const memory = new SystemMemory(systemClock, Infinity);
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 
@@ -40,7 +41,7 @@ function start(task: WorkerStart): void {
   );
   ({ region } = task.process);
   for (const shard of task.shards) open(shard);
-  const memory = new SystemMemory(systemClock, task.memoryLimitBytes);
+  memory.limitBytes = task.memoryLimitBytes ?? Infinity;
   worker = new WorkerLoop({
     ...task,
     stores: [...stores],
@@ -118,6 +119,8 @@ export default function run(task: WorkerTask): Promise<boolean | void> | void {
       return changeShards(task);
     case 'quotas':
       return worker?.setQuotas(task.quotas);
+    case 'memoryLimit':
+      return void (memory.limitBytes = task.bytes);
     case 'sockets':
       return worker?.setSockets(task);
     case 'recordTtl':

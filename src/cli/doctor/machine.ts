@@ -2,7 +2,7 @@
 import { availableParallelism } from 'node:os';
 import { loadUwsBuild } from '../../api/transports/listeners/load-uws.ts';
 import { cpuQuota } from '../../platform/resources/cgroups.ts';
-import { systemMemoryBytes } from '../../platform/resources/process-memory.ts';
+import { systemMemoryBytes } from '../../platform/resources/memory-limit.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { UnsupportedSystem } from '../../platform/errors.ts';
 import { Check, type Finding } from '../../platform/finding.ts';

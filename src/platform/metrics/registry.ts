@@ -71,7 +71,7 @@ export interface MetricsSources {
   };
   /** A shard's regions, in the order in which workers number them. Empty if there are no places. */
   readonly regionsOf: (shard: string) => readonly string[];
-  readonly memoryLimitBytes?: number;
+  readonly memoryLimitBytes?: () => number;
   /** Open WebSockets. */
   readonly sockets: () => number;
   /** Counts of rejected callers and requests, by cause. */

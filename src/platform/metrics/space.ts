@@ -38,7 +38,7 @@ export function resourceUses(
 export function addSpaceMetrics(
   registry: Registry,
   read: () => ResourceUse[],
-  memoryLimitBytes?: number,
+  memoryLimitBytes?: () => number,
 ): void {
   const add = (name: string, help: string, valueOf: (use: SpaceUse) => number): Gauge =>
     new Gauge({
@@ -59,8 +59,12 @@ export function addSpaceMetrics(
   );
   add('holdfast_space_full', '1 while requests that add state are rejected.', ({ isFull }) => Number(isFull));
   if (memoryLimitBytes === undefined) return;
-  const help = "The memory limit: the container's, the machine's, or --memory-limit.";
-  new Gauge({ name: 'holdfast_memory_limit_bytes', help, registers: [registry] }).set(memoryLimitBytes);
+  const limit = new Gauge({
+    name: 'holdfast_memory_limit_bytes',
+    help: "The memory limit: the container's, the machine's, or --memory-limit.",
+    registers: [registry],
+    collect: (): void => limit.set(memoryLimitBytes()),
+  });
   const used = new Gauge({
     name: 'holdfast_memory_used_bytes',
     help: 'Resident memory without mapped files, which the kernel can reclaim.',

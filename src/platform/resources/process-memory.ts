@@ -1,7 +1,7 @@
 /** How close this process is to running out of memory. Standby copies give way before it does. */
-import { freemem, totalmem } from 'node:os';
+import { freemem } from 'node:os';
 import { MessageChannel } from 'node:worker_threads';
-import { memoryBytesMax, systemFile } from './cgroups.ts';
+import { systemFile } from './cgroups.ts';
 import type { Clock } from '../clock.ts';
 import { LIMITS } from '../limits.ts';
 
@@ -12,11 +12,6 @@ export interface MemoryLimit {
   readonly limitBytes: number;
   /** The memory that the kernel can't reclaim, which excludes mapped files. 0 if it can't be measured now. */
   residentBytes(): number;
-}
-
-/** The container's limit, or else the machine's memory. */
-export function systemMemoryBytes(): number {
-  return Math.min(totalmem(), memoryBytesMax(), process.constrainedMemory() || Infinity);
 }
 
 export function residentBytes(): number {
@@ -38,7 +33,7 @@ export interface ProcessMemory {
 const RESOURCE_LIMITS = { VmSize: 'address space', VmData: 'data size' };
 
 export class SystemMemory implements ProcessMemory, MemoryLimit {
-  readonly limitBytes: number;
+  limitBytes: number;
   readonly residentBytes = residentBytes;
   private readonly clock: Pick<Clock, 'now'>;
   private readonly resourceLimits = Object.entries(RESOURCE_LIMITS)
@@ -48,7 +43,7 @@ export class SystemMemory implements ProcessMemory, MemoryLimit {
   private share = 0;
   private measuredAt = -Infinity;
 
-  constructor(clock: Pick<Clock, 'now'>, limitBytes = systemMemoryBytes()) {
+  constructor(clock: Pick<Clock, 'now'>, limitBytes: number) {
     this.clock = clock;
     this.limitBytes = limitBytes;
   }

@@ -41,7 +41,6 @@ export interface WorkerStart extends WorkerSettings {
   readonly dataFolder: string;
   /** Whether the worker keeps copies of the slots that it would take over. */
   readonly hasStandby?: boolean;
-  /** Default: the container's or the machine's. */
   readonly memoryLimitBytes?: number;
   readonly channel: WorkerChannel;
   readonly keeperPort: MessagePort;
@@ -112,6 +111,7 @@ export type WorkerTask =
   | { readonly kind: 'wanted' | 'renewing'; readonly slots: Uint16Array }
   | { readonly kind: 'reachable'; readonly reachable: boolean; readonly place?: string | undefined }
   | { readonly kind: 'quotas'; readonly quotas: readonly Quota[] }
+  | { readonly kind: 'memoryLimit'; readonly bytes: number }
   | { readonly kind: 'leave'; readonly deadline: number }
   | { readonly kind: 'announceStop' | 'stop' }
   // Only for worker 0:

@@ -156,6 +156,10 @@ export class WorkerPool implements ShardFollower, SlotOwner {
     this.sendToAll({ kind: 'quotas', quotas });
   }
 
+  setMemoryLimit(bytes: number): void {
+    this.sendToAll({ kind: 'memoryLimit', bytes });
+  }
+
   setSockets(sockets: SocketCounts): void {
     if (!this.ending && this.ends.length > 0)
       this.run(0, { kind: 'sockets', ...sockets }, []).catch(this.fail);
