@@ -304,6 +304,7 @@ function createFront(services: Services): Front {
   services.audit?.followSlots((shard) => slotsOwnedIn(shard, writers));
   core.routing.countError = (kind, code) => own.countOp(kind, CODES[code].wire);
   core.cluster.space = () => resourceUses(writers.slice(1), list.names);
+  services.audit?.followSpace(core.cluster.space);
   const sources = metricsSources(services, writers);
   const balancer = new Balancer(core, settings.balanceConnections === 'on');
   const metrics = new Metrics({ ...sources, balancing: balancer.counts });

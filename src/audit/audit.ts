@@ -3,6 +3,8 @@ import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
+import type { ResourceUse } from '../platform/metrics/space.ts';
+import { isSharedShard } from '../storage/engines.ts';
 import type { AuditStage, ShardBacklog } from '../platform/metrics/audit.ts';
 import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { AuditLog } from './log/log.ts';
@@ -15,6 +17,8 @@ import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
 const TRAIL_LAG_WARN_MS = 15_000;
 /** History requests that may wait for the audit thread. */
 const AUDIT_QUERIES_MAX = 1_000;
+/** From this use of their watermark on, embedded shards need the free space that the log would grow into. */
+const SHORT_RATIO = 0.9;
 
 export type AuditLogger = (
   level: 'info' | 'warn' | 'error',
@@ -120,6 +124,14 @@ export class AuditThread implements AuditTrail, AuditQueries {
         owned: new Map(this.data.shards.map(({ name }) => [name, slotsOwned(name)])),
       });
     setInterval(post, LIMITS.trailPollMs).unref();
+  }
+
+  /** Keeps the log informed of whether embedded shards need the rest of their disk. */
+  followSpace(uses: () => readonly ResourceUse[]): void {
+    if (this.data.log === undefined || this.data.shards.every(isSharedShard)) return;
+    const isShort = ({ resource, ratio }: ResourceUse): boolean =>
+      resource === 'disk' && ratio >= SHORT_RATIO;
+    setInterval(() => this.send({ kind: 'disk', isShort: uses().some(isShort) }), LIMITS.trailPollMs).unref();
   }
 
   rejected(code: RejectionCode, rejected: RejectedRequests | undefined): void {

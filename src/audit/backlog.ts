@@ -15,7 +15,7 @@ import { Outbox } from './outbox.ts';
 /** A backlog at its limit is measured in this many parts, and dropped one part at a time. */
 const TRAIL_MARKS_MAX = 1_024;
 
-/** Just below half of the quota, at which a shard starts to reject acquires. */
+/** Just below half of the capacity, at which a shard starts to reject acquires. */
 const TIGHT_SHARE = 0.45;
 
 /** Consecutive entries, up to `revision`. */
@@ -142,12 +142,16 @@ export class Backlog {
     if (isPassed || this.probe.revision === Infinity) this.probe = { revision, at: now };
   }
 
-  /** The limit is a quarter of the shard's quota, and less once it is nearly half full: locks have priority. */
+  /** The limit is a quarter of the shard's capacity, and less once it is nearly half full: locks have priority. */
   private async measure(gone: number): Promise<{ bytes: number; bytesMax: number }> {
     const status = await this.store.status();
     const { quotaBytes, bytesInUse } = status;
-    const isTight = bytesInUse > TIGHT_SHARE * (capacityOf(status) || Infinity);
-    const usualMax = Math.max(LIMITS.trailBytesMin, quotaBytes === 0 ? LIMITS.trailBytesMax : quotaBytes / 4);
+    const capacity = capacityOf(status) || Infinity;
+    const isTight = bytesInUse > TIGHT_SHARE * capacity;
+    const usualMax =
+      quotaBytes === 0
+        ? Math.min(LIMITS.trailBytesMax, capacity / 4)
+        : Math.max(LIMITS.trailBytesMin, capacity / 4);
     const size = (): number => this.parts.reduce((sum, part) => sum + part.bytes, 0);
     this.parts = this.parts.filter((part) => part.revision > gone);
     if (this.isLagging || isTight || size() > usualMax / 2) await this.readSizes(gone, usualMax);

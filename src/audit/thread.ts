@@ -42,6 +42,7 @@ export type AuditTask =
   | { readonly kind: 'shards'; readonly shards: readonly ShardSettings[] }
   | { readonly kind: 'rejected'; readonly code: RejectionCode; readonly rejected: RejectedRequests }
   | { readonly kind: 'slots'; readonly owned: ReadonlyMap<string, number> }
+  | { readonly kind: 'disk'; readonly isShort: boolean }
   | { readonly kind: 'stop' };
 
 /** audit thread → main. */
@@ -106,6 +107,7 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
       publisher?.setStores(shards.stores, shards.lasting);
     } else if (task.kind === 'rejected') rejections?.add(task.code, task.rejected);
     else if (task.kind === 'slots') ({ owned } = task);
+    else if (task.kind === 'disk') history?.log.leaveDiskTo(task.isShort ? data.dataFolder : undefined);
     else void stop();
   });
 

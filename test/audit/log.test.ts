@@ -232,6 +232,29 @@ describe('the audit log', () => {
     }
   });
 
+  it('stops growing on the disk of embedded shards that are short of space, unless it is small', async ({
+    skip,
+  }) => {
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', folder]).status !== 0)
+      skip('this user can make no file system');
+    const record = (): Promise<void> => hold(randomBytes(200).toString('hex'), 'ci');
+    const fill = async (): Promise<void> => {
+      for (let i = 0; i < 1_000; i++) await record();
+    };
+    try {
+      await log.close();
+      open();
+      log.leaveDiskTo(folder);
+      await record();
+      await expect(fill()).rejects.toThrow('No space left on device');
+      expect(statSync(join(folder, 'data.mdb')).size).toBeLessThan(256 * 1024);
+      log.leaveDiskTo(tmpdir());
+      await record();
+    } finally {
+      execFileSync('umount', ['--lazy', folder]);
+    }
+  });
+
   it('applies a lower limit after it has filled its disk', async ({ skip }) => {
     if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=512k', 'tmpfs', folder]).status !== 0)
       skip('this user can make no file system');

@@ -157,3 +157,11 @@ it('shrinks the backlog of a shard that is nearly half full', async () => {
   write(48, ENTRY);
   expect(await pass(0)).toBe(24);
 });
+
+it('keeps the backlog of an embedded shard to a quarter of a small disk', async () => {
+  const status = shard.status.bind(shard);
+  const disk = { capacityBytes: 2 * LIMITS.trailBytesMin, roomBytes: LIMITS.trailBytesMin };
+  shard.status = () => ({ ...status(), quotaBytes: 0, disk });
+  write(40, ENTRY);
+  expect(await startTrimmer()(0)).toBe(16);
+});

@@ -22,7 +22,7 @@ import { inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
 import { checkDataFile } from '../../storage/embedded/data-file.ts';
-import { diskSpaceOf, fileUseOf } from '../../storage/embedded/disk-space.ts';
+import { areOnSameDisk, diskSpaceOf, fileUseOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
 import { type AuditEvent, eventText, hashOfEvent } from '../event.ts';
 import type { CurrentEvent } from '../event-writer.ts';
@@ -36,6 +36,8 @@ import { type Found, matches, type Query } from '../query.ts';
 
 /** The log leaves this much of its disk, or a quarter of a small one, for its deletions and for embedded shards. */
 const RESERVE_BYTES = 64 * 1024 * 1024;
+/** A log below this part of the free space is not why shards lack space, so it need not pause for them. */
+const HARMLESS_SHARE = 1 / 16;
 /** LMDB copies the pages that it changes, so deleting one key can take this much at first. */
 const DELETION_BYTES = 32 * 1024;
 const PAGE_BYTES = 4_096;
@@ -106,6 +108,8 @@ export class AuditLog {
   /** Groups queued for writing. There is more than one only after a failure. */
   private readonly unwritten: SealedGroup[] = [];
   private writing: Promise<void> = Promise.resolve();
+  /** While embedded shards are short of space: their folder, and the size at which the log pauses for them. */
+  private shortage: { readonly folder: string; bytesMax?: number } | undefined;
   private ranMs: number;
   /** When `ranMs` was last advanced, on the monotonic clock. */
   private countedAt = Infinity;
@@ -184,6 +188,11 @@ export class AuditLog {
     for (const { key: at, value } of this.db.getRange({ start: key('h'), end: key('i') }))
       heads.set(at.readUInt16BE(1), decodeHead(value));
     return heads;
+  }
+
+  /** @param folder of embedded shards that are short of space. While they are, the log doesn't grow on their disk */
+  leaveDiskTo(folder: string | undefined): void {
+    if (folder !== this.shortage?.folder) this.shortage = folder === undefined ? undefined : { folder };
   }
 
   /** Buffers an event until `write` makes it durable. */
@@ -332,7 +341,14 @@ export class AuditLog {
   private space(): { room: number; reserve: number; bytesInUse: number } {
     const { free = Infinity, size = Infinity } = diskSpaceOf(this.folder) ?? {};
     const { bytes, bytesInUse } = fileUseOf(this.folder, this.db);
-    return { room: free + bytes - bytesInUse, reserve: Math.min(RESERVE_BYTES, size / 4), bytesInUse };
+    const { shortage } = this;
+    if (shortage !== undefined)
+      shortage.bytesMax ??= areOnSameDisk(shortage.folder, this.folder)
+        ? Math.max(bytes, HARMLESS_SHARE * free)
+        : Infinity;
+    const reserve =
+      bytesInUse < (shortage?.bytesMax ?? Infinity) ? Math.min(RESERVE_BYTES, size / 4) : Infinity;
+    return { room: free + bytes - bytesInUse, reserve, bytesInUse };
   }
 
   /** Runs a query. Returns the newest events first. */

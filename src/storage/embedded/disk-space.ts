@@ -15,6 +15,10 @@ export function diskSpaceOf(folder: string): DiskSpace | undefined {
   return { free: (process.geteuid?.() === 0 ? bfree : bavail) * bsize, size: blocks * bsize };
 }
 
+export function areOnSameDisk(folder: string, other: string): boolean {
+  return statSync(folder).dev === statSync(other).dev;
+}
+
 /** The statistics of lmdb-js, which its type declarations omit. */
 interface TreeStats {
   readonly pageSize: number;

@@ -118,7 +118,7 @@ export class ShardWorker {
 
     this.report = new ShardReport(store.name, index, host.dependencies);
     this.publisher = host.worker === 0 ? new OwnerMapPublisher(store.name, emit) : undefined;
-    this.space = new StorageSpace(store, host.worker === 0 ? this.report : undefined);
+    this.space = new StorageSpace(store, this.report, host.worker === 0);
     this.view = new ShardView(store, host.clock, {
       ownersChanged: (slots) => this.ownersChanged(slots),
       keyWritten: (key, value) => this.keyWritten(key, value),

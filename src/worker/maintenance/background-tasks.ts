@@ -41,14 +41,6 @@ export function scheduleTasks(inputs: TaskInputs): Scheduler {
   return new Scheduler(tasks, inputs.host.clock, inputs.shard.report);
 }
 
-/** Ended tokens don't count, because they are forgotten within seconds. */
-function unsavedBytesOf({ ownedSlots }: Shard): number {
-  let bytes = 0;
-  for (const { slot, checkpointBytes } of ownedSlots.values())
-    bytes += Math.max(0, slot.sizeBytes - slot.endedBytes - checkpointBytes);
-  return bytes;
-}
-
 const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
   ({ shard, host, isOldest }) => {
     const compactor = new Compactor(shard.store, host.clock, (ms) => shard.report.compactionLagSeen(ms));
@@ -78,11 +70,11 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
     effect: 'the size of the store is unknown, so it can fill up without a warning',
     // An owner reads the status itself, which also checks its connection while it is idle.
     isActive: () => !view.isFed || shard.ownedSlots.size > 0,
-    isDue: (sinceMs) => sinceMs > LIMITS.statusEveryMs || space.needsCheck,
+    isDue: (sinceMs) => sinceMs > space.checkEveryMs || space.needsCheck,
     run: async () => {
       space.unmeasuredBytes = 0;
       const status = await shard.store.status();
-      space.update(status, view.slotOwners(), () => unsavedBytesOf(shard));
+      space.update(status, view.slotOwners(), shard.ownedSlots);
       shard.report.sizeSeen(status, space.watermark);
       if (host.worker === 0) host.broadcast?.({ kind: 'status', shard: shard.index, status });
     },

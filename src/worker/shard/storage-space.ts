@@ -2,11 +2,16 @@
  * Measures a shard's store against its watermark, which is half of its capacity. The other half is for the
  * checkpoints that replace the journal, and for releases.
  *
- *   enough   below the watermark
- *   low      above it. The journal is kept as short as possible
- *   tight    above it, on a disk where the checkpoints would not fit. They wait until enough locks have ended
+ * A disk may be so small that the journal and unread audit events alone take half of it. Both can be deleted, so
+ * there only the locks count towards the watermark, as long as everything together stays below DISK_SHARE_MAX.
+ *
+ *   enough   less than half is in use
+ *   low      more is. The journal is kept as short as possible
+ *   tight    more is, on a disk where the checkpoints would not fit. They wait until enough locks have ended
  *   full     the store accepts only deletions: etcd has raised its alarm NOSPACE, or other files fill the disk
  */
+import type { Slot } from '../../lock/slot.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { formatMib } from '../../storage/outage.ts';
 import { capacityOf, type ShardStatus, type ShardStore } from '../../storage/store.ts';
 import type { ShardReport } from './shard-report.ts';
@@ -16,6 +21,14 @@ import { Watermark } from './watermark.ts';
 const UNMEASURED_SHARE = 1 / 16;
 /** A value just over a page takes two. */
 const DISK_OVERHEAD = 2;
+const DISK_SHARE_MAX = 3 / 4;
+/** A store that is short of space is checked more often, so that it reopens soon. */
+const SHORTAGE_CHECK_MS = 1_000;
+
+type StoredSlots = ReadonlyMap<
+  number,
+  { readonly slot: Pick<Slot, 'sizeBytes' | 'endedBytes'>; readonly checkpointBytes: number }
+>;
 
 export class StorageSpace {
   state: 'enough' | 'low' | 'tight' | 'full' = 'enough';
@@ -28,24 +41,30 @@ export class StorageSpace {
   unmeasuredBytes = 0;
   private isOnDisk = false;
   private readonly store: ShardStore;
-  private readonly report: Pick<ShardReport, 'log'> | undefined;
+  private readonly report: Pick<ShardReport, 'log'>;
+  private readonly isFirst: boolean;
   private readonly loggedWarnings = new Set<string>();
 
-  /** @param report undefined if another worker of the process does the logging */
-  constructor(store: ShardStore, report: Pick<ShardReport, 'log'> | undefined) {
+  /** @param isFirst whether this worker logs what all workers of the process see alike */
+  constructor(store: ShardStore, report: Pick<ShardReport, 'log'>, isFirst = true) {
     this.store = store;
     this.report = report;
+    this.isFirst = isFirst;
     this.watermark = new Watermark(
       'store_full',
       `${store.engine.spaceName} of shard ${store.name}`,
       (level, message) => {
-        if (this.state !== 'full') report?.log(level, message);
+        if (this.state !== 'full' && (isFirst || this.isOnDisk)) report.log(level, message);
       },
     );
   }
 
   get needsCheck(): boolean {
-    return this.unmeasuredBytes > UNMEASURED_SHARE * this.shareBytes && this.state === 'enough';
+    return this.unmeasuredBytes > UNMEASURED_SHARE * this.shareBytes && !this.watermark.isFull;
+  }
+
+  get checkEveryMs(): number {
+    return Math.min(LIMITS.statusEveryMs, this.state === 'enough' ? Infinity : SHORTAGE_CHECK_MS);
   }
 
   /** Only the next check shows whether the checkpoints of new slots fit too. */
@@ -55,7 +74,7 @@ export class StorageSpace {
 
   /** Called when the store has rejected a write because it is full. */
   writeRejected(): void {
-    if (this.state !== 'full') this.report?.log('warn', this.store.engine.fullWarning);
+    if (this.state !== 'full' && this.isFirst) this.report.log('warn', this.store.engine.fullWarning);
     this.state = 'full';
     this.watermark.update(Math.max(1, this.watermark.ratio), '');
   }
@@ -63,9 +82,8 @@ export class StorageSpace {
   /**
    * Applies a status of the store.
    * @param owners the owner of each slot in the shard. Only they share its space, because other terms write nothing
-   * @param unsavedBytes by how much new checkpoints of this worker's slots would exceed the old ones
    */
-  update(status: ShardStatus, owners: readonly (string | null)[], unsavedBytes = (): number => 0): void {
+  update(status: ShardStatus, owners: readonly (string | null)[], ownedSlots: StoredSlots = new Map()): void {
     const workers = Math.max(1, new Set(owners.filter((owner) => owner !== null)).size);
     const { bytesInUse, noSpace, disk } = status;
     const capacity = capacityOf(status) || Infinity;
@@ -75,17 +93,40 @@ export class StorageSpace {
     this.warnOnce(this.store.engine.quotaWarning?.(status, workers));
     if (noSpace) return this.writeRejected();
     this.state = 'enough';
-    const rule =
-      capacity < Infinity ? ` of ${formatMib(capacity)}, and it is open while less than half is in use` : '';
-    this.watermark.update(bytesInUse / (capacity / 2), `the store holds ${formatMib(bytesInUse)}${rule}`);
-    if (!this.watermark.isFull) return;
-    const isTight = disk !== undefined && DISK_OVERHEAD * workers * unsavedBytes() > disk.roomBytes;
-    this.state = isTight ? 'tight' : 'low';
+    const isLow = this.watermark.isFull || bytesInUse >= capacity / 2;
+    const isTight =
+      isLow && disk !== undefined && DISK_OVERHEAD * workers * unsavedBytes(ownedSlots) > disk.roomBytes;
+    // While checkpoints wait, the journal can't be deleted either.
+    const counted = disk === undefined || isTight ? bytesInUse : this.countedBytes(bytesInUse, ownedSlots);
+    const rule = capacity < Infinity ? ` of ${formatMib(capacity)}, and locks may use half of that` : '';
+    this.watermark.update(counted / (capacity / 2), `the store holds ${formatMib(bytesInUse)}${rule}`);
+    if (this.watermark.isFull || bytesInUse >= capacity / 2) this.state = isTight ? 'tight' : 'low';
+  }
+
+  /** The bytes on a disk that count towards its watermark. This worker takes its slots for typical. */
+  private countedBytes(bytesInUse: number, ownedSlots: StoredSlots): number {
+    let own = 0;
+    for (const { slot } of ownedSlots.values()) own += lockBytes(slot);
+    const locks = Math.min(bytesInUse, (own * this.slots) / Math.max(1, ownedSlots.size));
+    return Math.max(locks, bytesInUse / DISK_SHARE_MAX / 2);
   }
 
   private warnOnce(warning: string | undefined): void {
-    if (warning === undefined || this.loggedWarnings.has(warning)) return;
+    if (warning === undefined || !this.isFirst || this.loggedWarnings.has(warning)) return;
     this.loggedWarnings.add(warning);
-    this.report?.log('warn', warning);
+    this.report.log('warn', warning);
   }
+}
+
+/** Ended tokens don't count, because they are forgotten within seconds. */
+function lockBytes({ sizeBytes, endedBytes }: Pick<Slot, 'sizeBytes' | 'endedBytes'>): number {
+  return sizeBytes - endedBytes;
+}
+
+/** By how much new checkpoints of the slots would exceed the old ones. */
+function unsavedBytes(ownedSlots: StoredSlots): number {
+  let bytes = 0;
+  for (const { slot, checkpointBytes } of ownedSlots.values())
+    bytes += Math.max(0, lockBytes(slot) - checkpointBytes);
+  return bytes;
 }

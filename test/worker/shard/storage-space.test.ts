@@ -97,6 +97,32 @@ it('a disk is measured as it fills, and keeps its last space for ending locks', 
   rig.check();
 });
 
+it('a disk stays open while what could be deleted takes over half of it, up to three quarters', async () => {
+  const { rig, a } = await alone();
+  const capacityBytes = 100_000_000;
+  const statusAt = async (share: number, ms: number): Promise<unknown> => {
+    report(a, { bytesInUse: share * capacityBytes, disk: { capacityBytes, roomBytes: capacityBytes / 4 } });
+    await rig.run(ms + SOON_MS);
+    return (await a.ask(acquire(1, 'token', { name: `at ${share}` }))).status;
+  };
+  expect([await statusAt(0.7, CUT_MS), await statusAt(0.8, CUT_MS), await statusAt(0.6, 2_000)]).toEqual([
+    201, 503, 201,
+  ]);
+  rig.check();
+});
+
+it('locks may use half of a disk', async () => {
+  const { rig, a } = await alone();
+  report(a, { bytesInUse: 110_000, disk: { capacityBytes: 200_000, roomBytes: 1e9 } });
+  const leak = (i: number) => acquire(i % 8, 'token', { name: `leak ${i}`, metadata: 'x'.repeat(1_000) });
+  await rig.run(LIMITS.statusEveryMs + SOON_MS);
+  let leaked = 0;
+  while (leaked < 200 && (await a.ask(leak(leaked))).status === 201) leaked++;
+  expect(leaked).toBeGreaterThan(85);
+  expect(leaked).toBeLessThan(110);
+  rig.check();
+});
+
 it('warns once about a quota that is unknown or too small', async () => {
   for (const [quotaBytes, words] of [
     [0, /quotaBytes/],
