@@ -9,8 +9,9 @@ import { TRAIL_PREFIX } from '../storage/slots/records.ts';
 import { type FoundTerms, TermFinder } from '../storage/term-finder.ts';
 import { passEntries } from '../storage/trail/entries.ts';
 import { hasPublishers } from '../storage/trail/publishers.ts';
-import { deleteReader, KAFKA_READER, passedIn, readHistory, readReaders } from '../storage/trail/readers.ts';
+import { KAFKA_READER, passedIn, readHistory, readReaders, replaceReader } from '../storage/trail/readers.ts';
 import { Outbox } from './outbox.ts';
+import { ReaderSilence } from './reader-silence.ts';
 
 /** A backlog at its limit is measured in this many parts, and dropped one part at a time. */
 const TRAIL_MARKS_MAX = 1_024;
@@ -36,6 +37,7 @@ export class Backlog {
   readonly store: ShardStore;
   private readonly clock: Clock;
   private readonly finder: TermFinder;
+  private readonly silence: ReaderSilence;
   private history: string | undefined;
   private revision = 0;
   /** A revision of the shard and when it was seen, to time how long the readers take to pass it. */
@@ -47,9 +49,11 @@ export class Backlog {
   /** Revision of the last entry that was deleted although a reader needed it. */
   private droppedTo = 0;
 
-  constructor(store: ShardStore, clock: Clock) {
+  /** @param onGone called when entries are no longer kept for a silent reader */
+  constructor(store: ShardStore, clock: Clock, onGone: (reader: string) => void = () => {}) {
     this.store = store;
     this.clock = clock;
+    this.silence = new ReaderSilence(store, clock, onGone);
     this.finder = new TermFinder(store, TRAIL_PREFIX);
   }
 
@@ -103,14 +107,15 @@ export class Backlog {
     this.history = history;
     this.revision = revision;
     const readers = new Map(expected.map((id) => [id, passedIn(history, records.get(id))]));
-    for (const [id, record] of records) {
+    const others = [...records].filter(([id]) => !readers.has(id));
+    const gone = await this.silence.findGone(others);
+    for (const [id, record] of others) {
       const passed = passedIn(history, record);
-      const isAlive = this.clock.wallMs() - record.at < LIMITS.trailReaderMs;
       // A retired reader that has let the backlog overflow would keep it at its limit.
-      if (isAlive && !readers.has(id) && (passed >= this.droppedTo || (await this.isPublishing(id))))
+      if (!gone.has(id) && (passed >= this.droppedTo || (await this.isPublishing(id))))
         readers.set(id, passed);
       // Each new audit folder has a new id, so their records would pile up.
-      if (!isAlive && !readers.has(id) && id !== KAFKA_READER) await deleteReader(this.store, id, record.at);
+      if (gone.has(id) && id !== KAFKA_READER) await replaceReader(this.store, id, record);
     }
     return readers;
   }

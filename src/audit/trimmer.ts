@@ -11,7 +11,6 @@ import {
   KAFKA_READER,
   type Position,
   positionIn,
-  type ReaderRecord,
   writeReader,
 } from '../storage/trail/readers.ts';
 import { Backlog, type Trimmed } from './backlog.ts';
@@ -21,8 +20,8 @@ const WARNING_RATIO = 0.5;
 
 interface Shard {
   readonly backlog: Backlog;
-  /** By reader: what this process has written last. */
-  readonly recorded: Map<string, ReaderRecord>;
+  /** By reader: what this process has written last, and when by the monotonic clock. */
+  readonly recorded: Map<string, Position & { readonly writtenAt: number }>;
   /** The position of Kafka, while this process speaks for the shard's publishers. */
   published: Position | undefined;
   /** Another process is known to trim the shard. */
@@ -90,7 +89,13 @@ export class Trimmer {
 
   private async run(store: ShardStore): Promise<void> {
     const shard: Shard = {
-      backlog: new Backlog(store, this.clock),
+      backlog: new Backlog(store, this.clock, (reader) =>
+        this.stage.report(
+          'info',
+          'the audit trail is no longer kept for a reader that has been gone for a day',
+          { shard: store.name, reader },
+        ),
+      ),
       recorded: new Map(),
       published: undefined,
       isDelegated: false,
@@ -125,12 +130,12 @@ export class Trimmer {
     );
     if (shard.published !== undefined) positions.set(KAFKA_READER, shard.published);
     for (const [reader, position] of positions) {
-      const record = { ...position, at: this.clock.wallMs() };
+      const now = this.clock.now();
       const last = shard.recorded.get(reader);
-      const isSame = last?.revision === record.revision && last.history === record.history;
-      if (isSame && record.at - last.at < LIMITS.trailReaderMs / 24) continue;
-      await writeReader(store, reader, record);
-      shard.recorded.set(reader, record);
+      const isSame = last?.revision === position.revision && last.history === position.history;
+      if (isSame && now - last.writtenAt < LIMITS.trailReaderMs / 24) continue;
+      await writeReader(store, reader, { ...position, at: this.clock.wallMs() });
+      shard.recorded.set(reader, { ...position, writtenAt: now });
       shard.trimmedAt = -Infinity;
     }
   }

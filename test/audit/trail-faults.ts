@@ -64,6 +64,9 @@ export async function runWithFaults(seed: number, older?: OlderVersion): Promise
     place,
     () => hasMoves && cluster.setShards(shards, [random.pick(shards).name]),
   ];
+  // An older version would give up the readers that seem to have been gone for a day.
+  if (older === undefined)
+    faults.push(() => cluster.clock.jumpWall(random.pick([-40, -0.01, 0.01, 40]) * 86_400_000));
   cluster.setFaults(FAULTS);
   for (let i = 0; i < 3; i++) start();
   for (let step = 0; step < STEPS; step++) {

@@ -62,10 +62,24 @@ it('deletes what all readers have passed, although this process never read it', 
   expect(await startTrimmer()(second)).toBe(LIMITS.trailPageKeys + 3);
   setReader('other', { revision: first });
   expect(await countAfter(5_000)).toBe(2);
-  setReader('other', { revision: first, at: cluster.clock.wallMs() - LIMITS.trailReaderMs });
-  expect(await countAfter(5_000)).toBe(0);
-  expect(cluster.logged).toEqual([]);
+  setReader('other', { revision: first, silentMs: LIMITS.trailReaderMs - 10_000 });
+  expect(await countAfter(5_000)).toBe(2);
+  expect(await countAfter(10_000)).toBe(0);
+  expect(cluster.logged).toEqual([expect.stringContaining('no longer kept for a reader')]);
 });
+
+it.each([40, -40])(
+  'keeps entries for another reader when the wall clock steps by %i days and back',
+  async (days) => {
+    setReader('other', {});
+    const pass = startTrimmer();
+    for (const step of [days, -days]) {
+      cluster.clock.jumpWall(step * 86_400_000);
+      expect(await pass(write(1))).toBe(step === days ? 1 : 2);
+      setReader('other', {});
+    }
+  },
+);
 
 it('deletes the entries of more terms than one transaction holds', async () => {
   const revision = write(2 * LIMITS.txnOpsMax, undefined, (i) => `term${i}`);

@@ -4,6 +4,7 @@ import { prefixEnd, type ShardStore } from '../../storage/store.ts';
 import { TRAIL_PREFIX } from '../../storage/slots/records.ts';
 import { TermFinder } from '../../storage/term-finder.ts';
 import { passEntries } from '../../storage/trail/entries.ts';
+import { hasPublishers } from '../../storage/trail/publishers.ts';
 import { KAFKA_READER, passedIn, readHistory, readReaders } from '../../storage/trail/readers.ts';
 import { isHeldByOlder, readSummary } from '../../storage/trail/summary.ts';
 
@@ -22,9 +23,10 @@ export async function whyPublishersNeed(
     stores.map(async (store) => (await readReaders(store)).get(KAFKA_READER)),
   );
   const times = records.flatMap((record) => record?.at ?? []);
-  const isPublishing =
+  const isRecent =
     times.length > 0 ? wallMs - Math.max(...times) < LIMITS.trailReaderMs : await hasSummary(stores);
-  if (!isPublishing) return undefined;
+  // The times may only seem old, after a step of a wall clock. Publishers that stop remove their reports.
+  if (!isRecent && !(await Promise.all(stores.map(hasPublishers))).includes(true)) return undefined;
   if (await hasEntriesAfter(removed, passedIn(await readHistory(removed), records[0])))
     return `shard ${removed.name} has audit events that are not in Kafka yet: try again when they are published`;
   const record = (await readSummary(removed)).record?.value;

@@ -2,6 +2,7 @@
  * How far the readers of the audit trail have come. A position is a revision of a shard, and means something only
  * within one history of that shard: a restore uses revisions again, and so does a new shard with an old name.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { SHARD_ID_KEY } from '../slots/positions.ts';
 import { RESTORES_KEY, TRAIL_READER_PREFIX, trailReaderKey } from '../slots/records.ts';
 import { eachEntry, type ShardStore } from '../store.ts';
@@ -24,6 +25,8 @@ export interface Bookmark {
 export interface ReaderRecord extends Position {
   /** When the record was written, in ms since the epoch. */
   readonly at: number;
+  /** For how long other processes have seen no write of the reader (audit/reader-silence.ts). */
+  readonly silentMs?: number;
 }
 
 export function positionIn({ positions, histories = {} }: Bookmark, shard: string): Position {
@@ -62,12 +65,19 @@ export async function readReaders(store: ShardStore): Promise<Map<string, Reader
   return readers;
 }
 
-/** Deletes a reader's record if it is still the one that was written at `at`. @throws ShardError */
-export async function deleteReader(store: ShardStore, id: string, at: number): Promise<void> {
+/** Replaces a reader's record if it is still `before`. Without `after`, it deletes the record. @throws ShardError */
+export async function replaceReader(
+  store: ShardStore,
+  id: string,
+  before: ReaderRecord,
+  after?: ReaderRecord,
+): Promise<void> {
   const found = await store.get(trailReaderKey(id));
-  if (found === undefined || decodeReader(found.value).at !== at) return;
+  if (found === undefined || !isDeepStrictEqual(decodeReader(found.value), before)) return;
   const { key, modRevision } = found;
-  await store.txn({ compares: [{ key, modRevision }], changes: [{ delete: key, unwatched: true }] });
+  const change =
+    after === undefined ? { delete: key } : { put: key, value: Buffer.from(JSON.stringify(after)) };
+  await store.txn({ compares: [{ key, modRevision }], changes: [{ ...change, unwatched: true }] });
 }
 
 function decodeReader(value: Uint8Array): ReaderRecord {

@@ -24,11 +24,17 @@ it('needs no shard if nobody publishes', async () => {
 
 it('needs a shard until Kafka has its events, or the publishers have been gone for a day', async () => {
   cluster.isKafkaDown = true;
-  cluster.start();
+  const publisher = cluster.start();
   cluster.commit(cluster.shards[1], [0]);
   await cluster.pass(5_000);
   expect(await whyNeeded('s1')).toContain('shard s1 has audit events that are not in Kafka yet');
+  // Only the operator's clock has advanced.
+  expect(await whyNeeded('s1', LIMITS.trailReaderMs)).toContain('not in Kafka yet');
+  cluster.stop(publisher);
+  await cluster.pass(10_000);
+  expect(await whyNeeded('s1')).toContain('not in Kafka yet');
   expect(await whyNeeded('s1', LIMITS.trailReaderMs)).toBeUndefined();
+  cluster.start();
   // A log that lags keeps the entries in the shard.
   cluster.put(
     cluster.shards[1],
