@@ -33,7 +33,7 @@ export function acquire(decision: Decision, found: number, op: Op, out: Outcome)
   acquireNew(decision, row, op, out);
 }
 
-/** Decides an acquire whose token has ended. See polling/polled-tokens.ts. */
+/** Decides an acquire whose token has ended. See table/polled-tokens.ts. */
 function acquireEnded(decision: Decision, row: number, op: Op, out: Outcome): void {
   const { slot, now } = decision;
   const polled = slot.arena.polled!.find(slot, op, now);

@@ -38,14 +38,15 @@ stdout.write(`${JSON.stringify({ seeds, failures })}\n`);
 async function failureOf(
   seed: number,
   name?: ProfileName,
-): Promise<{ rules: string[]; text: string } | undefined> {
+): Promise<{ rules: string[]; text: string; contract?: string | undefined } | undefined> {
   unhandled.length = 0;
   try {
     const { violations } = await run(seed, name, parseFeatures(features));
     if (unhandled.length > 0) throw unhandled[0];
     if (violations.length === 0) return undefined;
     const rules = [...new Set(violations.map(({ rule }) => rule))];
-    return { rules, text: violations[0].text };
+    const contract = violations.find(({ text }) => text.includes('contract was violated'))?.text;
+    return { rules, text: violations[0].text, contract };
   } catch (error) {
     return {
       rules: ['defect'],

@@ -15,7 +15,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
 import { Listeners } from './listeners.ts';
-import { PolledTokens } from '../polling/polled-tokens.ts';
+import { PolledTokens } from './polled-tokens.ts';
 import { RowBits, RowField, RowHeads } from './row-layout.ts';
 
 const { TIMER, LENGTHS, CLASS, HEAD_BYTES } = RowField;

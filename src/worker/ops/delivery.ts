@@ -28,6 +28,7 @@ import {
 } from '../../protocol/binary/response.ts';
 import { ResponseRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
 import { GROUP_HEAD_BYTES } from '../channel/messages.ts';
+import { ContractViolation } from '../shard/contract.ts';
 import { prefetchTickets } from './fast-path/prefetch.ts';
 import type { ResponseMessages } from './responses/response-messages.ts';
 import { ResponseFlag, type Round, TicketField } from './responses/round.ts';
@@ -72,6 +73,12 @@ export class Delivery {
 
   /** Sends all responses of the round as decided. */
   succeed(round: Round, times: RoundTimes): void {
+    if (round.isConfirmed) this.deliver(round, times);
+    else
+      this.slots.loseTerm(times.shard, new ContractViolation('responses leave before their round has ended'));
+  }
+
+  private deliver(round: Round, times: RoundTimes): void {
     for (const { slot, row, fencingToken, ttlMs } of round.ttlStarts) {
       const claims = this.slots.slotOf(slot, times.shard);
       this.counters.sawTtl(ttlMs);
@@ -94,7 +101,7 @@ export class Delivery {
 
   /** Sends rejections that need no round trip, and empties the round. */
   reject(rejections: Round, now: number): void {
-    this.succeed(rejections, { shard: NO_SHARD, sentAt: now, returnedAt: now });
+    this.deliver(rejections, { shard: NO_SHARD, sentAt: now, returnedAt: now });
     rejections.reset();
   }
 

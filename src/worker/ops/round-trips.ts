@@ -253,7 +253,9 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   sendIfDue(): void {
     const { term, pipeline } = this;
     if (term === undefined || pipeline === undefined) return;
-    if (pipeline.oldest === undefined) {
+    const { violation } = this.checkpoints!.contract;
+    if (violation !== undefined) this.shard.loseTerm(violation);
+    else if (pipeline.oldest === undefined) {
       if (this.isDue()) this.send(term, pipeline);
     } else if (!this.isInDoubt) {
       pipeline.resendStale();
@@ -302,9 +304,12 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     const changing: Changing = { left, arrived: [] };
     const isRead = round.effects.count === 0 && !hasChanges && !this.checkpoints!.isUrgent(sentAt);
     const entry = isRead ? undefined : this.planCommit(term, round, sentAt, changing, allowsFollowers);
+    const sent = { term, round, number, left, entry, seq: this.sentSeq, sentAt, allowsFollowers };
+    const { violation } = this.checkpoints!.contract;
     this.running++;
     this.unconfirmed.push(round);
-    pipeline.send({ term, round, number, left, entry, seq: this.sentSeq, sentAt, allowsFollowers });
+    if (violation !== undefined) return this.ended(sent, 'lost', violation);
+    pipeline.send(sent);
     // Any further effect on these slots goes into a later commit, which can succeed only if this one did.
     if (changing.arrived.length > 0) this.shard.serve(changing.arrived);
   }
@@ -340,7 +345,8 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   }
 
   ended(sent: SentRound, end: CommitEnd | undefined, error?: unknown): void {
-    if (error instanceof ContractViolation && this.term === sent.term) this.shard.loseTerm(error);
+    const violation = end === 'committed' && this.term === sent.term ? this.checkOrder(sent) : error;
+    if (violation instanceof ContractViolation && this.term === sent.term) this.shard.loseTerm(violation);
     else if (end === undefined && !(error instanceof TermAbandoned))
       this.shard.report.log('error', 'unexpected error during a commit', error);
     this.running--;
@@ -354,11 +360,22 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.spare.push(sent.round);
   }
 
+  /** A round ends after its predecessor, and its entry is the next in the journal. */
+  private checkOrder({ term, round, entry, seq }: SentRound): ContractViolation | undefined {
+    const isNext = round === this.unconfirmed[0] && seq === this.confirmedSeq + (entry === undefined ? 0 : 1);
+    if (isNext && seq === term.seq) return undefined;
+    return new ContractViolation(
+      `a round does not follow its predecessor: it ends with entry ${seq} after entry ${this.confirmedSeq}, ` +
+        `and the journal of term ${term.id} ends with entry ${term.seq}`,
+    );
+  }
+
   private succeed(sent: SentRound): void {
     const { term, round, left } = sent;
     const returnedAt = this.host.clock.now();
     const { sentAt } = term;
     this.succeededRounds = sent.number;
+    round.isConfirmed = true;
     this.unconfirmed.shift();
     this.confirmedSeq = sent.seq;
     this.host.counters.recordCommit(this.shard.index, returnedAt - sent.sentAt, round.count);

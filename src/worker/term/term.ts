@@ -63,6 +63,14 @@ export interface EarlyReply {
   readonly fault?: ShardError;
 }
 
+/**
+ * What the attempts so far may have done with an entry:
+ *   none        nothing: each was rejected, or can no longer succeed
+ *   unanswered  one got no reply. Rewriting the term key reveals it or stops it
+ *   early       one was sent early. Nothing stops it, so this state is final
+ */
+type OpenAttempt = 'none' | 'unanswered' | 'early';
+
 type Resolution = 'committed' | 'gone' | 'resend' | 'unknown';
 
 /** The journal entry of a commit: `buffer[at, end)`, with COMMIT_HEADROOM bytes free before `at`. */
@@ -262,15 +270,15 @@ export class Term {
 
   private async writeEntry(entry: EntryBytes, early?: EarlyReply): Promise<CommitEnd> {
     if (early !== undefined && this.acceptEarly(early)) return 'committed';
-    let mayHaveArrived = early !== undefined;
+    let open: OpenAttempt = early === undefined ? 'none' : 'early';
     /** When the first attempt that may have arrived was sent. Times reported to clients count from then. */
     let firstSentAt = early?.sentAt ?? 0;
     for (let attempt = this.countFault(early); ; attempt++) {
       this.throwIfAbandoned();
-      if (this.over) return early === undefined ? 'lost' : 'lostUnknown';
+      if (this.over) return open === 'early' ? 'lostUnknown' : 'lost';
       if (this.failures.permanent !== undefined) {
         await this.resign(this.failures.permanent);
-        return mayHaveArrived ? 'lostUnknown' : 'lost';
+        return open === 'none' ? 'lost' : 'lostUnknown';
       }
       patchTermSeq(this.value, this.seq + 1);
       const sentAt = this.clock.now();
@@ -287,17 +295,16 @@ export class Term {
           await this.pause(attempt);
           // After several rejections, rewriting the term key shows whether the store rejects only this commit.
           if (attempt < LIMITS.commitFailuresMin || fault.noSpace || this.failures.permanent) continue;
-        } else if (!mayHaveArrived) {
-          mayHaveArrived = true;
+        } else if (open === 'none') {
+          open = 'unanswered';
           firstSentAt = sentAt;
           continue;
         } else if (attempt >= LIMITS.commitFailuresMin) await this.pause(attempt);
       }
-      const end = await this.resolveOutcome(mayHaveArrived ? firstSentAt : sentAt);
-      if (end === 'gone') return mayHaveArrived ? 'lostUnknown' : 'lost';
+      const end = await this.resolveOutcome(open === 'none' ? sentAt : firstSentAt);
+      if (end === 'gone') return open === 'none' ? 'lost' : 'lostUnknown';
       if (end === 'committed') return end;
-      if (end === 'unknown') mayHaveArrived = true;
-      else mayHaveArrived = early !== undefined;
+      if (open !== 'early') open = end === 'unknown' ? 'unanswered' : 'none';
     }
   }
 

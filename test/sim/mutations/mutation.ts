@@ -17,6 +17,8 @@ interface BySeeds {
   readonly seeds: number;
   /** None if not set. */
   readonly features?: Features;
+  /** The worker's own checks (worker/shard/contract.ts) must find it too, with a message that has this text. */
+  readonly violates?: string;
 }
 
 /** Detected by the tests in this file. */

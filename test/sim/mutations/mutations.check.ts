@@ -29,9 +29,10 @@ for (const mutation of MUTATIONS) {
   test(
     mutation.name,
     async () => {
-      const { rules, after } = await workshop.try(mutation);
+      const { rules, after, contract } = await workshop.try(mutation);
       process.stdout.write(`  ${mutation.name}: ${rules.join(', ')} after ${after}\n`);
       expect(rules).not.toEqual([]);
+      if ('violates' in mutation) expect(contract ?? 'no violated contract').toContain(mutation.violates);
     },
     BUILD_MS + ('tests' in mutation ? TESTS_MS : mutation.seeds * SEED_MS),
   );

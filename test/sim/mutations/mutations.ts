@@ -16,7 +16,7 @@ import { PIPELINE_MUTATIONS } from './pipeline.ts';
 import { REPORT_MUTATIONS } from './reports.ts';
 import { RESTORE_MUTATIONS } from './restores.ts';
 import { SENT_ONCE_MUTATIONS } from './sent-once.ts';
-import { SESSION_MUTATIONS } from './sessions/wide.ts';
+import { SESSION_MUTATIONS } from './wide-sessions.ts';
 import { STANDBY_MUTATIONS } from './standby.ts';
 import { VIEW_MUTATIONS } from './view.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
@@ -31,6 +31,7 @@ export const MUTATIONS: readonly Mutation[] = [
     replace:
       '    this.running++;\n' +
       '    this.host.delivery.succeed(round, { shard: this.shard.index, sentAt, returnedAt: sentAt });\n',
+    violates: 'responses leave before their round has ended',
     profile: 'everything',
     seeds: 20,
   },
@@ -70,15 +71,15 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a commit that timed out is assumed to have failed',
     file: 'src/worker/term/term.ts',
-    find: '        } else if (!mayHaveArrived) {\n',
-    replace: "        } else if (!mayHaveArrived) {\n          return 'lost';\n",
+    find: "        } else if (open === 'none') {\n",
+    replace: "        } else if (open === 'none') {\n          return 'lost';\n",
     profile: 'store',
     seeds: 20,
   },
   {
     name: 'a commit without a reply is assumed to have failed',
     file: 'src/worker/term/term.ts',
-    find: "if (end === 'gone') return mayHaveArrived ? 'lostUnknown' : 'lost';",
+    find: "if (end === 'gone') return open === 'none' ? 'lost' : 'lostUnknown';",
     replace: "if (end === 'gone') return 'lost';",
     profile: 'leases',
     seeds: 40,
@@ -86,7 +87,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'TTLs count from the second attempt of a commit that was sent twice',
     file: 'src/worker/term/term.ts',
-    find: 'this.resolveOutcome(mayHaveArrived ? firstSentAt : sentAt)',
+    find: "this.resolveOutcome(open === 'none' ? sentAt : firstSentAt)",
     replace: 'this.resolveOutcome(sentAt)',
     tests: 'test/worker/term/term.test.ts',
   },
@@ -193,6 +194,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ops/slots/slot-registry.ts',
     find: 'this.restarts.add(',
     replace: 'slot.counter = slot.claims.count; this.restarts.add(',
+    violates: 'has its counter fall',
     profile: 'kills',
     seeds: 10,
   },
@@ -272,6 +274,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ops/slots/slot-registry.ts',
     find: '    this.announceLoss(shard, shard.currentTerm!.id, ownedSlots);\n',
     replace: '    void ownedSlots;\n',
+    violates: 'is decided, but not owned',
     profile: 'moves',
     seeds: 10,
   },

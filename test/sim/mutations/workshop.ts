@@ -20,6 +20,8 @@ export interface Finding {
   readonly rules: readonly string[];
   /** What had run by then. */
   readonly after: string;
+  /** What a worker logged about a violated contract. */
+  readonly contract?: string | undefined;
 }
 
 /** The parts of vitest's JSON report that are used here. */
@@ -88,9 +90,9 @@ export class Workshop {
       options,
     );
     const lines = stdout.trim().split('\n');
-    const failure = JSON.parse(lines[0]) as { rules?: string[] };
+    const failure = JSON.parse(lines[0]) as { rules?: string[]; contract?: string };
     const total = JSON.parse(lines[lines.length - 1]) as { seeds: number };
-    return { rules: failure.rules ?? [], after: `${total.seeds} seeds` };
+    return { rules: failure.rules ?? [], after: `${total.seeds} seeds`, contract: failure.contract };
   }
 
   /** Uses the titles of failed tests as the names of the rules. */

@@ -104,6 +104,8 @@ export class Round {
   count = 0;
   /** Number of responses that have not been sent. */
   waiting = 0;
+  /** Its round trip has succeeded, so its responses may be sent as decided. */
+  isConfirmed = false;
 
   /** Two views of the tickets. */
   words = new Int32Array(TICKET_WORDS * FIRST_CAPACITY);
@@ -211,6 +213,7 @@ export class Round {
     this.responses.reset();
     this.count = 0;
     this.waiting = 0;
+    this.isConfirmed = false;
   }
 
   private grow(): void {

@@ -5,6 +5,7 @@
  *                       └───────────────────┴────dropTerm──► absent
  */
 import type { Slot } from '../../../lock/slot.ts';
+import type { ContractViolation } from '../../shard/contract.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { OwnedSlot } from '../../term/owned-slot.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
@@ -124,6 +125,10 @@ export class SlotRegistry {
   forget(owned: OwnedSlot): void {
     if (this.frozen.get(owned.slot.number)?.owned === owned) this.frozen.delete(owned.slot.number);
     owned.slot.claims.dispose();
+  }
+
+  loseTerm(shard: number, violation: ContractViolation): void {
+    this.shards[shard].loseTerm(violation);
   }
 
   dropTerm(shard: RegisteredShard, term: string): void {

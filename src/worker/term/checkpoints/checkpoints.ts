@@ -41,6 +41,7 @@ import type { OwnedSlot } from '../owned-slot.ts';
 import { ChunkBuffers } from './chunk-buffers.ts';
 import { GroupCheckpoints } from './group-checkpoints.ts';
 import { JournalBudget, type Space } from './journal-budget.ts';
+import { SlotContract } from './slot-contract.ts';
 
 /**
  * A slot needs up to four changes (chunk, record, its deletion, deletion of old chunks); a commit
@@ -94,6 +95,7 @@ interface Arriving {
 }
 
 export class Checkpoints {
+  readonly contract: SlotContract;
   private readonly term: string;
   private readonly space: Space;
   private readonly budget: JournalBudget;
@@ -134,6 +136,7 @@ export class Checkpoints {
     readsGroups = (): boolean => false,
   ) {
     this.term = term;
+    this.contract = new SlotContract(term);
     this.space = space;
     this.budget = new JournalBudget(space);
     this.groups = new GroupCheckpoints(term, space, this.buffers, readsGroups);
@@ -142,6 +145,7 @@ export class Checkpoints {
 
   /** The worker serves this slot from now on. */
   add(owned: OwnedSlot, now: number): void {
+    this.contract.served(owned);
     this.budget.setSize(owned.slot.number, owned.checkpointBytes, 0);
     if (owned.record.segments.every((segment) => segment.term === this.term)) return;
     owned.inherited = true;
@@ -172,6 +176,7 @@ export class Checkpoints {
   /** An effect of the slot was added to the journal entry `seq`. */
   markDirty(owned: OwnedSlot, seq: number): void {
     if (owned.dirtySince !== 0) return;
+    this.contract.check(owned, 'decided');
     owned.dirtySince = seq;
     owned.slot.setClean(false);
     owned.dirtyAtBytes = this.written;
@@ -277,6 +282,8 @@ export class Checkpoints {
     if (leaving === undefined && this.space.state === 'tight') return undefined;
     const owned = leaving?.owned ?? this.nextInherited(now) ?? this.nextDirty(seq, now);
     if (owned === undefined) return undefined;
+    this.contract.check(owned, 'checkpointed');
+    if (leaving !== undefined) this.contract.left(owned);
     const { counter, claims } = owned.slot;
     const neededFrom = owned.dirtySince || seq;
     owned.dirtySince = 0;

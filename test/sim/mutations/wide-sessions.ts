@@ -1,5 +1,5 @@
 /** Mistakes with wide sessions. */
-import type { Mutation } from '../mutation.ts';
+import type { Mutation } from './mutation.ts';
 
 const WORKER = 'src/worker/ops/slots/wide-sessions.ts';
 const COVER = 'src/api/multi-step/sessions/cover.ts';
