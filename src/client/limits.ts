@@ -153,7 +153,7 @@ export const PING_EVERY_CALLS = 1_024;
 export const OVERLAP_MS = 2_000;
 /** When a long wait is resent, well before the service would end it. */
 export const CONTINUE_AFTER_MS = 240_000;
-/** How long a closing client tries to send its last releases. */
+/** How long a closing client, or a group that has failed, waits for its last releases. */
 export const FINISH_MS = 500;
 /** How long background releases keep the process alive: at first, and again after each rest. */
 export const LINGER_MS = 1_000;

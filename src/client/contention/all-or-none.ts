@@ -12,6 +12,7 @@ import {
   CONFLICT_PAUSE_MS,
   CONFLICT_PAUSE_MS_MAX,
   CONFLICTS_MAX,
+  FINISH_MS,
   GROUP_BATCH_LOCKS,
   GROUP_BATCH_LOCKS_MAX,
 } from '../limits.ts';
@@ -54,14 +55,14 @@ export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRe
         const batch = sorted.slice(held.size, held.size + width);
         const conflict = await tryAll(request, batch, held);
         if (!conflict) continue;
-        if (codeOf(conflict.error) === 'unavailable' && host.now() >= waitUntil) throw conflict.error;
+        if (!isConflict(conflict.error) && host.now() >= waitUntil) throw conflict.error;
         await release(batch.slice(batch.findIndex((name) => !held.has(name))), held);
         break;
       }
     }
     return resultOf(request, held);
   } catch (error) {
-    await release(sorted, held);
+    await releaseAfter(error, request, held);
     throw error;
   }
 }
@@ -82,12 +83,11 @@ export async function acquireEmptyHanded<L extends AsyncDisposable>(request: Gro
       lead = conflict.name;
       throw conflict.error;
     } catch (error) {
-      await release(sorted, held);
+      await releaseAfter(error, request, held);
       if (!(error instanceof HoldfastError)) throw error;
       const isWaiting = error.retryable && waitLeftMs() > 0;
-      const isConflict = error.code === 'lock_held' || error.code === 'mode_conflict';
       const hasTime = waitMs > 0 ? waitLeftMs() > 0 : host.now() - startedAt < timeoutMs;
-      if (!isWaiting && !(isConflict && conflicts < CONFLICTS_MAX && hasTime)) throw error;
+      if (!isWaiting && !(isConflict(error) && conflicts < CONFLICTS_MAX && hasTime)) throw error;
     }
     // No pause after the first conflict, so a lock that is simply held fails promptly.
     const belowMs = Math.min(CONFLICT_PAUSE_MS * 2 ** (conflicts - 2), waitMs > 0 ? waitLeftMs() : Infinity);
@@ -132,14 +132,31 @@ function resultOf<L extends AsyncDisposable>({ names, check }: GroupRequest<L>, 
 }
 
 async function release(names: readonly string[], held: Map<string, AsyncDisposable>): Promise<void> {
-  await Promise.all(names.flatMap((name) => held.get(name)?.[Symbol.asyncDispose]() ?? []));
+  const releases = names.flatMap((name) => held.get(name)?.[Symbol.asyncDispose]() ?? []);
   for (const name of names) held.delete(name);
+  await Promise.all(releases);
 }
 
-/** A call that the rate limit held up until its timeout is `unavailable`, with that cause. */
+/** Releases all locks. If the service may be gone, the caller doesn't wait another timeout for that. */
+async function releaseAfter(
+  error: unknown,
+  { host }: GroupRequest<AsyncDisposable>,
+  held: Map<string, AsyncDisposable>,
+): Promise<void> {
+  const released = release([...held.keys()], held);
+  if (isConflict(error)) return released;
+  await new Promise<void>((resolve) => {
+    const timer = host.after(FINISH_MS, resolve);
+    void released.then(resolve).then(() => timer.cancel());
+  });
+}
+
+function isConflict(error: unknown): boolean {
+  return ['lock_held', 'wait_timeout', 'mode_conflict'].includes(codeOf(error));
+}
+
 function codeOf(error: unknown): string {
-  if (!(error instanceof HoldfastError)) return '';
-  return codeOf(error.cause) === 'rate_limited' ? 'rate_limited' : error.code;
+  return error instanceof HoldfastError ? error.code : '';
 }
 
 /** The time is random, so that two callers don't collide again. */

@@ -6,7 +6,7 @@ import { groupOf, type LockGroup } from './group.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
-import type { AcquireOptions } from '../acquire-options.ts';
+import { type AcquireOptions, OPTION_NAMES } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
 import { alsoIterable } from '../pages.ts';
 import { type Tracer, traced, tracerOf } from '../tracing.ts';
@@ -107,7 +107,8 @@ export class Locks {
       timeoutMs: this.#keeper.timeoutMs,
       names,
       waitMs,
-      options,
+      // The group copies its options, which would drop inherited ones.
+      options: Object.fromEntries(OPTION_NAMES.map((name) => [name, options[name]])),
       acquire: (name, given) => this.acquire(name, given),
       check: (lock) => (lock as HeldLock).hold.throwIfOver(),
     });

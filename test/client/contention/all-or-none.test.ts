@@ -164,6 +164,12 @@ test('a group whose locks are all busy makes a bounded number of requests per lo
   expect(requests).toBeLessThan(18 * names.length);
 });
 
+test('all locks of a group get inherited options', async () => {
+  const client = service.client();
+  await client.acquireAll([...'abc'], Object.create({ owner: 'job' }));
+  expect((await client.list({ owner: 'job' })).locks).toHaveLength(3);
+});
+
 test('a group outlasts a rate limit as long as it makes progress', async () => {
   const limited = new HoldfastError('rate_limited', '', { retryable: true });
   const tried = new Set<string>(['a', 'b']);

@@ -49,3 +49,25 @@ test('a waiting group keeps no lock that sorts after one that it still misses', 
   void busy.release();
   expect((await settled(world, group)).map(({ name }) => name)).toEqual([...'abcde']);
 });
+
+test.each(['overloaded', 'shard_unavailable'] as const)(
+  'a group whose last locks keep getting %s ends after its wait and one timeout',
+  async (code) => {
+    const stage = new Stage({});
+    const { service } = stage;
+    service.onRequest = ({ name }) => (service.rejection = name === 'a' ? undefined : code);
+    const error = await stage.errorOf(stage.holdfast.acquireAll([...'abc'], { waitMs: 2_000 }));
+    expect([error.retryable, service.holderOf('a')]).toEqual([true, undefined]);
+    expect(stage.world.now).toBeLessThan(12_500);
+  },
+);
+
+test('a waiting group does not wait for its releases when the service is gone', async () => {
+  const stage = new Stage({});
+  await stage.acquire(60_000, 'b');
+  const group = stage.holdfast.acquireAll([...'abc'], { waitMs: 2_000 });
+  await stage.pass(1_000);
+  stage.server.kill();
+  expect(await stage.errorOf(group)).toMatchObject({ code: 'unavailable' });
+  expect(stage.world.now).toBeLessThan(13_500);
+});
