@@ -98,8 +98,9 @@ class Checks {
 }
 
 /** The revision would not do, because it also counts the changes of other locks. */
-function claimsOf({ holders, queueLength }: LockState): string {
-  return [queueLength, ...holders.map(({ fencingToken }) => fencingToken)].join();
+function hasSameClaims(state: LockState, earlier: LockState | undefined): boolean {
+  const tokensOf = ({ holders }: LockState): string => holders.map(({ fencingToken }) => fencingToken).join();
+  return state.queueLength === earlier?.queueLength && tokensOf(state) === tokensOf(earlier);
 }
 
 /**
@@ -137,8 +138,7 @@ export async function* watch(
     checks?.restart();
     wake();
   };
-  const checked = (state: LockState): unknown =>
-    (last && claimsOf(last) === claimsOf(state)) || changed(state);
+  const checked = (state: LockState): unknown => hasSameClaims(state, last) || changed(state);
   const checks = timeoutMs ? new Checks(keeper, name, timeoutMs, { changed: checked, failed }) : undefined;
   const { isLate, leave } = subscribe(keeper, name, { changed, failed });
   // A late watcher begins with a read, because the subscription's last state may be older than its call.

@@ -35,6 +35,11 @@ export interface GroupRequest<L extends AsyncDisposable> {
   check(lock: L): void;
 }
 
+/** What a group needs of a `HeldLock` to limit the time of its release. */
+interface Held extends AsyncDisposable {
+  readonly hold: { release(keepMs: number, timeoutMs: number): Promise<void> };
+}
+
 interface Rejection {
   readonly name: string;
   readonly error: unknown;
@@ -62,7 +67,7 @@ export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRe
     }
     return resultOf(request, held);
   } catch (error) {
-    await releaseAfter(error, request, held);
+    await releaseAfter(error, held);
     throw error;
   }
 }
@@ -83,7 +88,7 @@ export async function acquireEmptyHanded<L extends AsyncDisposable>(request: Gro
       lead = conflict.name;
       throw conflict.error;
     } catch (error) {
-      await releaseAfter(error, request, held);
+      await releaseAfter(error, held);
       if (!(error instanceof HoldfastError)) throw error;
       const isWaiting = error.retryable && waitLeftMs() > 0;
       const hasTime = waitMs > 0 ? waitLeftMs() > 0 : host.now() - startedAt < timeoutMs;
@@ -137,18 +142,15 @@ async function release(names: readonly string[], held: Map<string, AsyncDisposab
   await Promise.all(releases);
 }
 
-/** Releases all locks. If the service may be gone, the caller doesn't wait another timeout for that. */
-async function releaseAfter(
-  error: unknown,
-  { host }: GroupRequest<AsyncDisposable>,
-  held: Map<string, AsyncDisposable>,
-): Promise<void> {
-  const released = release([...held.keys()], held);
-  if (isConflict(error)) return released;
-  await new Promise<void>((resolve) => {
-    const timer = host.after(FINISH_MS, resolve);
-    void released.then(resolve).then(() => timer.cancel());
-  });
+/**
+ * Releases all locks. If the service may be gone, the releases soon go on in the background, so that neither the
+ * caller nor the exit of its process waits for another timeout.
+ */
+async function releaseAfter(error: unknown, held: Map<string, AsyncDisposable>): Promise<void> {
+  if (isConflict(error)) return release([...held.keys()], held);
+  const locks = [...held.values()] as Held[];
+  held.clear();
+  await Promise.allSettled(locks.map(({ hold }) => hold.release(0, FINISH_MS)));
 }
 
 function isConflict(error: unknown): boolean {

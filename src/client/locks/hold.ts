@@ -111,16 +111,15 @@ export abstract class Hold implements Kept {
     this.#end();
   }
 
-  release(keepMs = 0): Promise<void> {
+  release(keepMs = 0, timeoutMs = this.keeper.timeoutMs): Promise<void> {
     if (this.#release) return this.#release;
     const now = this.keeper.host.now();
-    const giveUpAt = now + this.keeper.timeoutMs;
     if (this.leftMs(now) === 0) {
-      this.abandon(giveUpAt);
+      this.abandon(now + this.keeper.timeoutMs);
       // The caller need not await a release, and an unhandled rejection would end the process.
       (this.#release ??= Promise.reject(this.loss)).catch(() => undefined);
     } else {
-      const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, giveUpAt);
+      const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, now + timeoutMs);
       call.ttlMs = keepMs;
       call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
       this.#release = call.result;

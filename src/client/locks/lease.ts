@@ -85,10 +85,10 @@ export class Lease extends Hold {
     super.lose(reason);
   }
 
-  override release(keepMs?: number): Promise<void> {
+  override release(keepMs?: number, timeoutMs?: number): Promise<void> {
     // A renewal that is retried after a keep must not replace its TTL.
     if (this.#ttlChanges && !this.isOver) for (const renewal of this.#ttlChanges) renewal.ttlMs = 0;
-    return super.release(keepMs);
+    return super.release(keepMs, timeoutMs);
   }
 
   protected stop(): void {

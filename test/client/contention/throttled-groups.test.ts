@@ -64,10 +64,12 @@ test.each(['overloaded', 'shard_unavailable'] as const)(
 
 test('a waiting group does not wait for its releases when the service is gone', async () => {
   const stage = new Stage({});
-  await stage.acquire(60_000, 'b');
+  (await stage.acquire(60_000, 'b')).detach();
   const group = stage.holdfast.acquireAll([...'abc'], { waitMs: 2_000 });
   await stage.pass(1_000);
   stage.server.kill();
   expect(await stage.errorOf(group)).toMatchObject({ code: 'unavailable' });
   expect(stage.world.now).toBeLessThan(13_500);
+  await stage.pass(1_500);
+  expect(stage.machine.wouldExit).toBe(true);
 });
