@@ -230,6 +230,22 @@ func TestAThrottledGroupRetriesOneAcquireAtATime(t *testing.T) {
 	}
 }
 
+func TestAGroupGetsNoSecondTimeoutAfterItsWait(t *testing.T) {
+	t.Parallel()
+	for code, manual := range map[string]string{"shard_unavailable": "release", "overloaded": ""} {
+		s := newService(t, "acquire", manual)
+		client := s.client(WithDefaults(Wait(time.Millisecond)), WithTimeout(2*patience))
+		result := acquireAllLater(background, client, "a", "b", "c")
+		s.next("acquire").grant(nil)
+		time.Sleep(2 * time.Millisecond)
+		for range 2 {
+			// The pause is too long for a retry.
+			s.next("acquire").grant(fields{"status": 503, "code": code, "retryAfterMs": 1_000_000})
+		}
+		equal(t, await(t, result).(*Error).Code, code)
+	}
+}
+
 func TestACancelledGroupReleasesItsOpenAcquires(t *testing.T) {
 	t.Parallel()
 	s := newService(t, "acquire")

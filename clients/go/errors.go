@@ -143,6 +143,12 @@ func closedError() *Error {
 	return &Error{Code: "closed", Message: "the client was closed"}
 }
 
+// isOutage reports whether a call has used up its time without reaching its lock.
+func isOutage(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && (errors.Is(err, ErrUnavailable) || isCutOff(e.Code))
+}
+
 // orNil keeps a nil *Error from becoming an error that is not nil.
 func (e *Error) orNil() error {
 	if e == nil {

@@ -25,8 +25,8 @@ func (g *gathering) inOrder(ctx context.Context) error {
 		}
 		// A single missing name is simply the next lead.
 		for next++; next < len(g.names)-1; size *= 2 {
-			end := min(next+size, len(g.names))
-			rejections, err := g.batch(ctx, next, end)
+			first, end := next, min(next+size, len(g.names))
+			rejections, err := g.batch(ctx, first, end)
 			if err != nil {
 				return err
 			}
@@ -35,15 +35,16 @@ func (g *gathering) inOrder(ctx context.Context) error {
 			}
 			// Whether a wait outlasts a rejection is for the lead to find out, but an outage must not
 			// cost one timeout after another.
-			isTooLate := func(err error) bool { return errors.Is(err, ErrUnavailable) && time.Now().After(waitUntil) }
-			if err := rejections[next]; isTooLate(err) {
-				return err
+			rejection := rejections[next]
+			hasTimedOut := isOutage(rejection) || (next == first && isThrottled(rejection.Code))
+			if hasTimedOut && time.Now().After(waitUntil) {
+				return rejection
 			}
-			if err := awaitRelease(ctx, g.release(next, end)...); isTooLate(err) {
+			if err := awaitRelease(ctx, g.release(next, end)...); isOutage(err) && time.Now().After(waitUntil) {
 				return err
 			}
 			// Larger batches would use up the capacity that the program's other calls need.
-			if size = groupBatchMin; isThrottled(rejections[next].Code) {
+			if size = groupBatchMin; isThrottled(rejection.Code) {
 				size = 2
 			}
 			break

@@ -2,7 +2,6 @@ package holdfast
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -53,7 +52,8 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, options ...Acqu
 		byName[sorted[i]], err = g.locks[i], g.locks[i].err()
 	}
 	if err != nil {
-		if results := g.release(0, len(names)); !errors.Is(err, ErrUnavailable) {
+		// During an outage, waiting for the releases would cost a second timeout.
+		if results := g.release(0, len(names)); !isOutage(err) {
 			// The error that matters is that of the acquire.
 			_ = awaitRelease(ctx, results...)
 		}

@@ -54,15 +54,14 @@ func (c *connection) expectedFor(k *call, now time.Time) time.Duration {
 
 // reconsider looks for another server if the error says that this one can't serve.
 func (c *connection) reconsider(k *call, code string) {
-	isCutOff := code == "shard_unavailable" || code == "outcome_unknown" || code == "moving" ||
-		(code == "internal" && k.isRenewal())
+	cannotServe := isCutOff(code) || (code == "internal" && k.isRenewal())
 	if code == "overloaded" {
 		c.overloadedAt = time.Now()
 	} else if code == "draining" {
 		c.endMove()
 		c.search(Forever)
 		c.kept, c.drainingURL = nil, c.link.url
-	} else if isCutOff && len(c.urls) > 1 && c.cancelDial == nil && time.Since(c.rejectedAt[0]) > avoidInterval {
+	} else if cannotServe && len(c.urls) > 1 && c.cancelDial == nil && time.Since(c.rejectedAt[0]) > avoidInterval {
 		c.rejectedAt = [2]time.Time{c.rejectedAt[1], time.Now()}
 		c.leave(k, "it responded with "+code)
 	}

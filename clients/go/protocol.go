@@ -133,6 +133,11 @@ func isThrottled(code string) bool {
 	return code == "rate_limited" || code == "overloaded"
 }
 
+// isCutOff reports whether the server can't reach the lock, which another server might.
+func isCutOff(code string) bool {
+	return code == "shard_unavailable" || code == "outcome_unknown" || code == "moving"
+}
+
 // showsSameAs ignores what differs between two reads of an unchanged lock. Other locks raise the revision too.
 func (m *message) showsSameAs(other *message) bool {
 	isSame := func(a, b holderMessage) bool {

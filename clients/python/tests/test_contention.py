@@ -121,6 +121,31 @@ def test_a_throttled_group_retries_one_acquire_at_a_time(scene: Scene, code: str
     scene.expect("", "release")
 
 
+def test_a_group_does_not_wait_for_its_releases_during_an_outage(scene: Scene) -> None:
+    scene.service.manual.add("release")
+    group = scene.start(scene.client.acquire_all(list("abc")))
+    scene.respond("a")
+    for request in scene.expect("bc"):
+        # The pause is too long for a retry.
+        request.reject(503, "shard_unavailable", retryAfterMs=1_000_000)
+    scene.sync()
+    assert group.done() and code_of(group) == "shard_unavailable"
+    until(lambda: len(scene.service.tokens_of("release")) == 3)
+
+
+def test_a_group_waits_out_an_outage_without_its_later_locks(scene: Scene) -> None:
+    group = scene.start(scene.client.acquire_all(list("abc"), wait=3_600))
+    scene.respond("a")
+    b, c = scene.expect("bc")
+    c.grant()
+    # The pause is too long for a retry within the timeout, but not within the wait.
+    b.reject(503, "shard_unavailable", retryAfterMs=1_000_000)
+    scene.expect("bc", "release")
+    assert "waitMs" in scene.respond("b")[0]
+    scene.respond("c")
+    group.result(PATIENCE).assert_held()
+
+
 def test_a_cancelled_group_releases_every_token(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_limits, "GROUP_OPEN_MAX", 2)
     group = scene.start(scene.client.acquire_all(list("abcde")))

@@ -40,12 +40,9 @@ class Acquires:
         entry: Entry | None,
         is_pipelined: bool = False,
     ) -> Claim:
-        """Whether it fails or is cancelled, it releases whatever its token may hold.
-
-        A pipelined acquire of a group uses its wait only to outlast an outage.
-        """
+        """Whether it fails or is cancelled, it releases whatever its token may hold."""
         connection, order = self.connection, next(self._orders)
-        wait_until = now() + terms.wait if terms.wait > 0 and not is_pipelined else 0.0
+        wait_until = now() + terms.wait if terms.wait > 0 else 0.0
         give_up_at = now() + terms.wait + connection.timeout
         while True:
             request = {"op": "acquire", "name": name, "lockToken": next(self._tokens), **terms.fields}

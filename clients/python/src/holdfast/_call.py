@@ -13,6 +13,8 @@ Outcome = Message | HoldfastError
 
 # The service had no capacity for the request, which had no effect.
 THROTTLED = ("rate_limited", "overloaded")
+# The server can't reach the lock, which another server might.
+CUT_OFF = ("shard_unavailable", "outcome_unknown", "moving", "unavailable")
 
 
 def failure_of(outcome: Outcome) -> HoldfastError | None:

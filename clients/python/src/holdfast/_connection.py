@@ -21,7 +21,7 @@ from functools import partial
 from typing import Protocol
 
 from . import _limits as limits
-from ._call import Call, Outcome
+from ._call import CUT_OFF, Call, Outcome
 from ._dialer import Dialer, Settings, backoff
 from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, subject_of, unavailable_error
 from ._leaving import RENEWALS, Delays
@@ -34,8 +34,6 @@ from ._window import Window
 
 _RELEASES = ("release", "session.end")
 _WHILE_CLOSING = (*_RELEASES, *RENEWALS)
-# Errors that another server might not have.
-_CUT_OFF = ("shard_unavailable", "outcome_unknown", "moving", "unavailable")
 
 
 class Listener(Protocol):
@@ -272,7 +270,7 @@ class Connection:
 
     def reconsider(self, link: Link, code: str, call: Call | None = None) -> None:
         """Looks for another server if the error says that this one can't serve."""
-        is_cut_off = code in _CUT_OFF or (code == "internal" and call is not None and call.op in RENEWALS)
+        is_cut_off = code in CUT_OFF or (code == "internal" and call is not None and call.op in RENEWALS)
         earlier, last = self._left_for_rejection_at
         may_leave = self._dialing is None and now() - earlier > limits.AVOID_INTERVAL
         if code == "overloaded":

@@ -10,7 +10,7 @@ from functools import partial
 from . import _limits as limits
 from ._acquires import Acquires
 from ._blocks import Entry
-from ._call import THROTTLED
+from ._call import CUT_OFF, THROTTLED
 from ._claim import Claim
 from ._errors import HoldfastError, LockHeldError, UnavailableError
 from ._job import Work, run_all
@@ -49,7 +49,8 @@ class GroupAcquire:
                 if error := claim.error():
                     raise error
         except BaseException as failure:
-            if isinstance(failure, HoldfastError) and not isinstance(failure, UnavailableError):
+            # During an outage, waiting for the releases would cost a second timeout.
+            if isinstance(failure, HoldfastError) and failure.code not in CUT_OFF:
                 with suppress(HoldfastError):
                     await self._release(list(self._claims))
             elif isinstance(failure, Exception | asyncio.CancelledError):
@@ -72,13 +73,22 @@ class GroupAcquire:
             elif rejected := await self._request(batch):
                 lead, error = rejected
                 is_throttled = error.code in THROTTLED
-                may_pass = error.retry_after > 0 and now() < self._wait_until
+                may_pass = self._waits_out(error) or (error.retry_after > 0 and now() < self._wait_until)
                 if not (is_throttled or may_pass or isinstance(error, LockHeldError)):
                     raise error
-                await self._release(range(lead, batch.stop))
+                try:
+                    await self._release(range(lead, batch.stop))
+                except HoldfastError as failure:
+                    # The releases go on in the background.
+                    if not self._waits_out(failure):
+                        raise
                 await self._acquire(lead)
                 # Larger batches would use up the capacity that the program's other calls need.
                 width = 2 if is_throttled else limits.GROUP_WIDTH_AFTER_CONFLICT
+
+    def _waits_out(self, error: HoldfastError) -> bool:
+        """Whether the error is an outage that may end during the wait."""
+        return error.code in CUT_OFF and now() < self._wait_until
 
     async def _without_wait(self) -> None:
         """It gives up on a rejection that it gets while it holds nothing, so one of two callers succeeds."""
@@ -130,12 +140,12 @@ class GroupAcquire:
 
         await run_all(requests(), is_cancellable=True)
         for error in errors.values():
-            if isinstance(error, UnavailableError):
+            if isinstance(error, UnavailableError) and not self._waits_out(error):
                 raise error
         return min(errors.items(), default=None)
 
     async def _acquire(self, index: int, is_pipelined: bool = False) -> None:
-        wait = max(0.001, self._wait_until - now()) if self._terms.wait > 0 else 0
+        wait = max(0.001, self._wait_until - now()) if self._terms.wait > 0 and not is_pipelined else 0
         # Only a complete group is kept after its release.
         terms = self._terms._replace(wait=wait, keep_ms=0)
         self._claims[index] = await self._acquires.acquire(

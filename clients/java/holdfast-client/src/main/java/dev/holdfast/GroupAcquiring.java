@@ -129,7 +129,9 @@ final class GroupAcquiring {
 
   /** The lead's own acquire decides which rejections a wait outlasts. */
   private void waitFor(int lead, HoldfastException rejection) {
-    if (rejection.code().equals("closed")) {
+    // An acquire that is throttled here was retried for a whole timeout.
+    if (rejection.code().equals("closed")
+        || (Call.isThrottled(rejection.code()) && now() >= waitUntil)) {
       throw rejection;
     }
     releaseFrom(lead);
@@ -190,7 +192,13 @@ final class GroupAcquiring {
   }
 
   private boolean isOutOfTime(HoldfastException error) {
-    return error instanceof UnavailableException && now() >= waitUntil;
+    return isOutage(error) && now() >= waitUntil;
+  }
+
+  /** After such an error, the next request would cost a second timeout. */
+  private static boolean isOutage(Throwable error) {
+    return error instanceof UnavailableException
+        || (error instanceof HoldfastException e && Leaving.CUT_OFF.contains(e.code()));
   }
 
   private void undo(Throwable error) {
@@ -203,7 +211,7 @@ final class GroupAcquiring {
       }
     }
     List<Outcome<Void>> releases = Held.beginRelease(granted, 0);
-    if (!(error instanceof UnavailableException) && !Thread.currentThread().isInterrupted()) {
+    if (!isOutage(error) && !Thread.currentThread().isInterrupted()) {
       try {
         Held.awaitAll(releases);
       } catch (HoldfastException failure) {

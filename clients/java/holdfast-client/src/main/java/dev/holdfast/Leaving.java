@@ -9,8 +9,8 @@ import java.util.Set;
 
 /** Decides when to look for another server although the link responds. It runs on the loop. */
 final class Leaving {
-  private static final Set<String> CUT_OFF =
-      Set.of("shard_unavailable", "outcome_unknown", "moving");
+  /** The server can't reach the lock, which another server might. */
+  static final Set<String> CUT_OFF = Set.of("shard_unavailable", "outcome_unknown", "moving");
 
   private final Dialer dialer;
   private final boolean hasOthers;

@@ -81,6 +81,35 @@ class GroupsTest extends Scripted {
     caller.result().assertHeld();
   }
 
+  /** Asks for a pause that is too long for a retry. */
+  private static void rejectForGood(Request request, String code) {
+    request.send(request.responseOf(503, ",'code':'" + code + "','retryAfterMs':86400000"));
+  }
+
+  @Test
+  void anOutageAfterTheWaitCostsNoSecondTimeout() throws Exception {
+    client = Holdfast.builder(server.url()).timeout(HOUR).connect();
+    var caller =
+        call(client.lockAll(List.of("a", "b", "c")).waitUpTo(Duration.ofMillis(1))::acquire);
+    var b = grantAllButB();
+    Thread.sleep(2);
+    rejectForGood(b, "shard_unavailable");
+    assertEquals("shard_unavailable", caller.error().code());
+  }
+
+  @Test
+  void aThrottledRetryAfterTheWaitEndsTheGroup() throws Exception {
+    var caller = call(abc.waitUpTo(Duration.ofMillis(1))::acquire);
+    var b = grantAllButB();
+    Thread.sleep(2);
+    b.reject(429, "rate_limited");
+    rejectForGood(next("acquire", "b"), "overloaded");
+    for (String name : List.of("b", "a", "c")) {
+      next("release", name).respond(204);
+    }
+    assertEquals("overloaded", caller.error().code());
+  }
+
   @Test
   void anInterruptAlsoReleasesTheGrantsThatTheCallerHasNotSeen() throws Exception {
     var caller = call(abc::acquire);
