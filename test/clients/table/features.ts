@@ -178,7 +178,22 @@ export const newSession: Feature = {
   holdsLocks: true,
   async prepare(cell) {
     const session = await cell.client.session();
-    return { ...(await singleWaits(cell, session, 3, NEW_SESSION_ACQUIRES + 10)), session };
+    const waits = await singleWaits(cell, session, 3, NEW_SESSION_ACQUIRES + 10);
+    return {
+      ...waits,
+      session,
+      async expectKept() {
+        if (cell.service.isDown) {
+          // The session's id decides whether it is stored in the shard that is down. If so, it can't acquire a lock
+          // in the other shard either, and a change of servers costs its waits their positions.
+          const probe = new Call(session.acquire(cell.name('probe')));
+          await probe.ended;
+          if (probe.outcome !== 'ok') return expect(probe.outcome).toMatch(/^(shard_)?unavailable$/);
+          await (await probe.result).release();
+        }
+        await waits.expectKept!();
+      },
+    };
   },
 };
 
