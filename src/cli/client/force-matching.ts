@@ -67,9 +67,9 @@ export async function forceMatching(flags: ForceFlags): Promise<void> {
   else if (flags.yes) process.stdout.write(`${matches.progress}.\n`);
   else if (matched > 0)
     process.stdout.write('Nothing was released. To release them, add --yes and --reason.\n');
-  // The exit code stays 0: a cleanup script that finds nothing to do has succeeded.
+  // A cleanup script that finds nothing to do has succeeded, so it gets exit code 0 and nothing on standard error.
   if (matched === 0 && !flags.json)
-    say(`nothing matched, so nothing was released: no claim has ${describeFilter(flags)}`);
+    process.stdout.write(`Nothing matched: no claim has ${describeFilter(flags)}.\n`);
 }
 
 function describeFilter({ prefix, owner }: ForceFlags): string {

@@ -3,7 +3,7 @@ import { CommandError, Exit } from '../exit.ts';
 import type { Layout } from './fitting.ts';
 import { type ListedLock, lockPages } from './lock-pages.ts';
 import { isTerminal, type Row, terminalWidth, writeJson, writeTable } from './output.ts';
-import { noticeLine, openClient, type ServiceFlags } from './service.ts';
+import { openClient, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
 export interface ListFlags extends ServiceFlags {
@@ -129,6 +129,5 @@ export async function forceRelease(name: string, flags: ForceFlags): Promise<voi
   if (flags.json) writeJson({ released });
   else if (isTerminal()) {
     process.stdout.write(released === 0 ? `Nobody held ${quoted(name)}.\n` : `${released} released.\n`);
-  } else if (released === 0)
-    process.stderr.write(noticeLine(`nothing was released: nobody held ${quoted(name)}`));
+  }
 }

@@ -208,13 +208,8 @@ describe('inspecting locks', () => {
   it('force-release says when nothing matched, and succeeds', async () => {
     expect(await call(['force-release', '--owner', 'typo', '--yes', '--reason', 'leak'])).toEqual({
       code: 0,
-      stdout: '0 claims match.\n0 of 0 claims released.\n',
-      stderr: 'holdfast: nothing matched, so nothing was released: no claim has the owner "typo"\n',
-    });
-    expect(await call(['force-release', 'typo', '--reason', 'leak'])).toEqual({
-      code: 0,
-      stdout: '',
-      stderr: 'holdfast: nothing was released: nobody held "typo"\n',
+      stdout: '0 claims match.\n0 of 0 claims released.\nNothing matched: no claim has the owner "typo".\n',
+      stderr: '',
     });
   });
 
