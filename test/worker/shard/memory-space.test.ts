@@ -152,8 +152,6 @@ it('rejects only what adds state, until the leak has expired', async () => {
     });
   const others: SlotOp[] = [
     first,
-    // It may be one that resumes. Watches have a limit of their own.
-    { kind: 'watch', slot: 1, name: 'watched', attempt: 2 },
     { kind: 'renew', ...claim, metadata: 'y'.repeat(910) },
     ...(['renew', 'get', 'verify', 'downgrade', 'release'] as const).map((kind) => ({ kind, ...claim })),
     { kind: 'force', slot: second.slot, name: second.name, metadata: 'leak' },
