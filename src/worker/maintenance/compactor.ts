@@ -37,6 +37,8 @@ const FALLING_BEHIND =
   'etcd compacts its history too slowly, so its database grows until every acquire is rejected. ' +
   'Lower its --compaction-sleep-interval (docs/operating/etcd.md, "Compaction")';
 
+class TooSlow extends ErrorWithAdvice {}
+
 type CompactedStore = Pick<ShardStore, 'status' | 'compact' | 'range'>;
 
 export class Compactor {
@@ -72,6 +74,16 @@ export class Compactor {
    * the compactions, each of which reads everything again, and never catch up.
    */
   async compact(): Promise<void | 'skipped'> {
+    try {
+      return await this.compactIfWorthIt();
+    } catch (error) {
+      // The time of an outage says nothing about how fast etcd compacts.
+      if (!(error instanceof TooSlow)) this.forgetLag();
+      throw error;
+    }
+  }
+
+  private async compactIfWorthIt(): Promise<void | 'skipped'> {
     const status = await this.store.status();
     const { revision, bytesInUse } = status;
     this.leastBytes = Math.min(this.leastBytes, bytesInUse);
@@ -100,7 +112,7 @@ export class Compactor {
     } catch (error) {
       // Any other failure takes far less time.
       const isLate = this.clock.now() - startedAt > LIMITS.compactionMsMax / 2;
-      throw isLate ? new ErrorWithAdvice(FALLING_BEHIND, { cause: error }) : error;
+      throw isLate ? new TooSlow(FALLING_BEHIND, { cause: error }) : error;
     } finally {
       if (this.requestedAt !== undefined) this.reportLag(this.clock.now() - this.requestedAt);
     }

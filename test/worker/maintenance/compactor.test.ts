@@ -27,7 +27,7 @@ async function compacted() {
   expect(compact).toHaveBeenCalledExactlyOnceWith(1);
   compact.mockClear();
   lags.length = 0;
-  return { status, compact, look, lags, takes, range: store.range };
+  return { status, compact, look, lags, takes, range: store.range, store };
 }
 
 it('compacts when the store has grown by half, and keeps the history since its last check', async () => {
@@ -87,4 +87,16 @@ it('reports a lag that grows until etcd has caught up, and names the remedy', as
   await look(0);
   await look(0);
   expect(lags).toEqual([2_000, 60_000, 120_000, 125_000, 1_000]);
+});
+
+it.each(['compact', 'status'] as const)('counts no outage as lag, if %s notices it', async (call) => {
+  const { status, look, lags, takes, store } = await compacted();
+  status.noSpace = true;
+  takes(Infinity);
+  await expect(look(0)).rejects.toThrow('--compaction-sleep-interval');
+  vi.spyOn(store, call).mockRejectedValueOnce(new ShardError('unknown', 'no connection'));
+  await expect(look(0)).rejects.toThrow('no connection');
+  takes(1_000);
+  await look(600_000);
+  expect(lags.at(-1)).toBe(1_000);
 });
