@@ -150,8 +150,8 @@ describe('a list over several processes', () => {
 
   test('has every lock once, whichever process is queried', async () => {
     const [front, first, second] = await startThree();
-    expect(first.worker.claims.size).toBeGreaterThan(50);
-    expect(first.worker.claims.size + second.worker.claims.size).toBe(NAMES.length);
+    expect(first.worker.held.size).toBeGreaterThan(50);
+    expect(first.worker.held.size + second.worker.held.size).toBe(NAMES.length);
     for (const rig of [front, first, second]) {
       for (const limit of [1_000, 7]) expect((await listAll(rig, limit)).sort()).toEqual([...NAMES].sort());
     }
@@ -164,7 +164,7 @@ describe('a list over several processes', () => {
     const [front, first, second] = await startThree({ layout });
     second.announce(1, 'owned', Uint16Array.of(moved));
     await call(second, 'POST', '/v1/batch', { ops: NAMES.map((name) => ({ op: 'acquire', name })) });
-    for (const { worker } of [first, second]) expect([...worker.claims.values()]).toContain(moved);
+    for (const { worker } of [first, second]) expect([...worker.held.values()]).toContain(moved);
     expect((await listAll(front, 1_000)).sort()).toEqual([...NAMES].sort());
     first.worker.uncovered.add(moved);
     expect((await listAll(front, 1_000)).sort()).toEqual([...NAMES].sort());

@@ -5,6 +5,7 @@ import { SOCKET_OPS } from '../../src/protocol/json/fields.ts';
 import { TOKEN } from './rig/calls.ts';
 import { type ApiRequest, type Fields, type Protocol, send } from './rig/protocols.ts';
 import { startRig } from './rig/rig.ts';
+import { rejecting } from './rig/fate.ts';
 
 const lockToken = TOKEN;
 const OTHER = 'another-token-of-22-ch';
@@ -101,7 +102,7 @@ async function responsesOver(protocol: Protocol): Promise<unknown[]> {
   let last: Fields = {};
   for (const [status, step, failWith] of STEPS) {
     const request = typeof step === 'function' ? step(last) : step;
-    rig.worker.failWith = failWith;
+    rig.worker.fate = rejecting(failWith);
     // The front retries an open until its request times out, unless the process stops.
     if (failWith === 'outcome_unknown')
       rig.worker.onOp = ({ connection }) => rig.front.connections.get(connection)!.shutDown();

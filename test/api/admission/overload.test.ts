@@ -208,8 +208,8 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     socket.client.ws.terminate();
     await until(() => queued(rig) === 0);
     rig.worker.speak();
-    await until(() => !rig.worker.claims.has('b') && rig.front.connections.open === 0);
-    expect([...rig.worker.claims.keys()]).toEqual(['a']);
+    await until(() => !rig.worker.held.has('b') && rig.front.connections.open === 0);
+    expect([...rig.worker.held.keys()]).toEqual(['a']);
   });
 
   test('waiting requests get a response when the process stops', async () => {

@@ -88,7 +88,7 @@ describe('requests from before the end of a stall', () => {
     json.ws.send(`{"id":2,"op":"release","name":"a","lockToken":"${TOKEN}"}`);
     stall(LONG_MS);
     expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 2, status: 204 });
-    expect(rig.worker.claims.size).toBe(0);
+    expect(rig.worker.held.size).toBe(0);
   });
 
   test('are served if the stall was short', async () => {

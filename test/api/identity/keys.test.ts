@@ -459,6 +459,6 @@ describe('sockets', () => {
     client.ws.send(frameOf({ id: 2, name: 'team/b' }));
     expect((await client.end()).code).toBe(1008);
     rig.worker.speak();
-    expect([...rig.worker.claims.keys()]).toEqual(['team/a']);
+    expect([...rig.worker.held.keys()]).toEqual(['team/a']);
   });
 });

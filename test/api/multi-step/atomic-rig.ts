@@ -1,21 +1,29 @@
 /** A process with atomic batches in front of a worker. `begin` resets everything. */
 import { expect } from 'vitest';
 import { Kind, type Op } from '../../../src/platform/op.ts';
-import { acquireOp, type SentBatch, freshToken, lockKey, CoordinatorProcess } from './coordinator-rig.ts';
-import { type Fate, SlotGate } from './slot-gate.ts';
+import {
+  acquireOp,
+  type SentBatch,
+  freshToken,
+  lockKey,
+  newGate,
+  CoordinatorProcess,
+} from './coordinator-rig.ts';
+import type { Fate } from '../rig/fate.ts';
+import type { GatedWorker } from '../rig/gated-worker.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
 export const TTL_MS = 30_000;
 export const S = 'session-0123456789abcdef';
 
 export let clock: SteppedClock;
-export let gate: SlotGate;
+export let gate: GatedWorker;
 export let a: CoordinatorProcess;
 export let tokens: string[];
 
 export async function begin(): Promise<void> {
   clock = new SteppedClock();
-  gate = new SlotGate(clock);
+  gate = newGate(clock);
   await gate.start();
   a = new CoordinatorProcess(gate);
   tokens = [];

@@ -192,7 +192,7 @@ describe('failures', () => {
     const { fate } = gate;
     let isGone = false;
     gate.fate = (op) => {
-      const its = fate(op);
+      const its = fate(op)!;
       if (its.drop) isGone = true;
       if (its.drop) loseClaims(op);
       return its;

@@ -8,9 +8,12 @@ import { Sessions } from '../../../src/api/multi-step/sessions/sessions.ts';
 import { codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, KindFlag, Op, SESSION_KEY, STUB_KEY } from '../../../src/platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../src/protocol/binary/response.ts';
-import type { SlotGate } from './slot-gate.ts';
+import { SlotSet } from '../../../src/platform/slot-set.ts';
+import { GatedWorker } from '../rig/gated-worker.ts';
+import type { SteppedClock } from '../rig/stepped-clock.ts';
 import type { OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
 
+export const SLOTS = 16;
 const SWEEP_EVERY_MS = 500;
 const WEDGED_MS = 1_000;
 
@@ -102,6 +105,13 @@ export function readTold(source: ResponseBytes, at: number): Result {
   return { status, sections, expiresInMs, waitedMs, fencingToken, ttlMs, code: codeOfWire(response.code) };
 }
 
+/** A worker with one shard, in virtual time. */
+export function newGate(clock: SteppedClock, slots = SLOTS): GatedWorker {
+  const gate = new GatedWorker([Uint16Array.from({ length: slots }, (_, slot) => slot)], clock);
+  gate.requestTimeoutMs = 2_000;
+  return gate;
+}
+
 export class CoordinatorProcess {
   readonly connections: Connections;
   readonly calls: InternalCalls;
@@ -111,11 +121,13 @@ export class CoordinatorProcess {
   isAlive = true;
   /** Coordinates acquires that wait. */
   waits: Coordinator = { submit: () => undefined };
-  private readonly gate: SlotGate;
+  private readonly gate: GatedWorker;
 
-  constructor(gate: SlotGate) {
+  constructor(gate: GatedWorker) {
     this.gate = gate;
     const { clock } = gate;
+    const allSlots = new SlotSet();
+    for (let slot = 0; slot < gate.slots; slot++) allSlots.add(slot);
     const own = {
       now: clock.now,
       wallMs: clock.wallMs,
@@ -132,7 +144,7 @@ export class CoordinatorProcess {
         placeAround: () => ({ first: 0, last: gate.slots - 1 }),
         map: {
           at: (slot) => ({ id: `t${slot % 3}` }),
-          slotsWithOwnerOf: () => gate.allSlots,
+          slotsWithOwnerOf: () => allSlots,
           allKnowWideSessions: () => !gate.hasOlderProcess,
         },
       },
@@ -234,18 +246,18 @@ export function acquireOp(name: string, token: string, session = '', ttlMs = 0):
 }
 
 /** Takes the first steps of another process's acquire in a session: all but the activation of the slot. */
-export function acquirePending(gate: SlotGate, name: string, id: string): void {
+export function acquirePending(gate: GatedWorker, name: string, id: string): void {
   gate.inject(sessionOp(Kind.sessionJoin, id), { joinedSlot: gate.slotOfKey(Buffer.from(lockKey(name))) });
   gate.inject(acquireOp(name, freshToken(), id, 5_000), { flags: KindFlag.newStub.bit });
 }
 
 /** Ends a session in its own slot, and leaves its stubs alone. */
-export function endHome(gate: SlotGate, id: string): void {
+export function endHome(gate: GatedWorker, id: string): void {
   gate.inject(sessionOp(Kind.sessionEnd, id));
 }
 
 /** Ends a stub with its claims, and leaves the session alone. */
-export function endStub(gate: SlotGate, slot: number, id: string): void {
+export function endStub(gate: GatedWorker, slot: number, id: string): void {
   gate.inject(sessionOp(Kind.stubEnd, id), { slot });
 }
 

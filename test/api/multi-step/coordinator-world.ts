@@ -20,8 +20,10 @@ import {
   restartTokens,
   stubKey,
   type Result,
+  newGate,
+  SLOTS,
 } from './coordinator-rig.ts';
-import { type Fate, SlotGate, SLOTS } from './slot-gate.ts';
+import type { Fate } from '../rig/fate.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
 const NAMES = Array.from({ length: 14 }, (_, i) => `lock-${i}`);
@@ -54,7 +56,7 @@ interface BatchAsked {
 
 export class World {
   readonly clock = new SteppedClock();
-  readonly gate = new SlotGate(this.clock);
+  readonly gate = newGate(this.clock);
   readonly random: Random;
   readonly problems: string[] = [];
   /** Requests to processes that did not die. */

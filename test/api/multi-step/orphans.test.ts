@@ -47,7 +47,7 @@ test.each([
   rig.worker.speak();
   await until(() => expect(rig.worker.ops).toBeGreaterThan(before + 1));
   await settled();
-  expect(rig.worker.claims.size).toBe(0);
+  expect(rig.worker.held.size).toBe(0);
 });
 
 test.each([
@@ -60,7 +60,7 @@ test.each([
   socket.destroy();
   await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
   rig.worker.speak();
-  await until(() => expect(rig.worker.claims.size).toBe(1));
+  await until(() => expect(rig.worker.held.size).toBe(1));
   await settled();
   expect((await raw(rig.port, text)).text).toMatch(/HTTP\/1.1 200|"status":200/);
 });
@@ -71,7 +71,7 @@ test('a client that closes its connection while the response is on its way to it
   socket.destroy();
   rig.worker.speak();
   await settled();
-  expect(rig.worker.claims.size).toBe(0);
+  expect(rig.worker.held.size).toBe(0);
 });
 
 test('of a WebSocket that closes with open requests are released, unless the client chose the tokens', async () => {
@@ -83,7 +83,7 @@ test('of a WebSocket that closes with open requests are released, unless the cli
   client.ws.terminate();
   await until(() => expect(rig.front.sockets).toBe(0));
   rig.worker.speak();
-  await until(() => expect([...rig.worker.claims.keys()]).toEqual(['own']));
+  await until(() => expect([...rig.worker.held.keys()]).toEqual(['own']));
   await settled();
 });
 
@@ -98,7 +98,7 @@ test('in a session are released when their WebSocket closes', async () => {
   await until(() => expect(rig.front.sockets).toBe(0));
   rig.worker.speak();
   await settled();
-  expect([...rig.worker.claims.keys()]).toEqual(['{slot}own']);
+  expect([...rig.worker.held.keys()]).toEqual(['{slot}own']);
 });
 
 test('a release that overtakes an acquire while that joins its session leaves no claim', async () => {
@@ -114,7 +114,7 @@ test('a release that overtakes an acquire while that joins its session leaves no
   );
   await until(() => expect(rig.worker.ops).toBeGreaterThan(before + 1));
   await settled();
-  expect(rig.worker.claims.size).toBe(0);
+  expect(rig.worker.held.size).toBe(0);
   client.ws.terminate();
   await until(() => expect(rig.front.sockets).toBe(0));
 });
@@ -122,7 +122,7 @@ test('a release that overtakes an acquire while that joins its session leaves no
 test('a client that stays connected gets its response and keeps its claim', async () => {
   const path = fresh();
   const { status, body } = await call(rig, 'POST', path, {});
-  expect([status, rig.worker.claims.size]).toEqual([201, 1]);
+  expect([status, rig.worker.held.size]).toEqual([201, 1]);
   const headers = { 'holdfast-lock-token': String(body.lockToken) };
   expect((await call(rig, 'DELETE', path, undefined, headers)).status).toBe(204);
 });
@@ -135,7 +135,7 @@ test('a worker that responds long after the timeout', async () => {
   rig.worker.speak();
   await until(() => expect(rig.worker.ops).toBeGreaterThan(1));
   await settled();
-  await until(() => expect(rig.worker.claims.size).toBe(0));
+  await until(() => expect(rig.worker.held.size).toBe(0));
 });
 
 test('an outcome that is unknown after a lost link is reported with the token', async () => {

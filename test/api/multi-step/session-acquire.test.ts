@@ -11,7 +11,7 @@ import {
   homeKey,
   sessionOp,
 } from './coordinator-rig.ts';
-import type { Fate } from './slot-gate.ts';
+import type { Fate } from '../rig/fate.ts';
 import {
   a,
   begin,

@@ -47,7 +47,7 @@ describe.each([0, 60_000])('with waitMs %i', (waitMs) => {
 
   test('is sent again if the slot was moving', async () => {
     let attempts = 0;
-    rig.worker.onOp = () => void (rig.worker.failWith = attempts++ === 0 ? 'moving' : undefined);
+    rig.worker.fate = () => (attempts++ === 0 ? { delayMs: 0, reject: 'moving' } : undefined);
     expect(await acquire(FREE, waitMs)).toMatchObject({ id: 7, status: 201 });
     expect(attempts).toBe(2);
   });

@@ -1,20 +1,21 @@
 /** One session in a process in front of a worker, for tests of sessions. `begin` resets everything. */
 import { expect } from 'vitest';
 import { Kind, type Op } from '../../../src/platform/op.ts';
-import { freshToken, homeKey, lockKey, CoordinatorProcess } from './coordinator-rig.ts';
-import { type Fate, SlotGate } from './slot-gate.ts';
+import { freshToken, homeKey, lockKey, newGate, CoordinatorProcess } from './coordinator-rig.ts';
+import type { Fate } from '../rig/fate.ts';
+import type { GatedWorker } from '../rig/gated-worker.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
 export const TTL_MS = 5_000;
 export const S = 'session-0123456789abcdef';
 
 export let clock: SteppedClock;
-export let gate: SlotGate;
+export let gate: GatedWorker;
 export let a: CoordinatorProcess;
 
 export async function begin(slots?: number): Promise<void> {
   clock = new SteppedClock();
-  gate = new SlotGate(clock, slots);
+  gate = newGate(clock, slots);
   await gate.start();
   a = new CoordinatorProcess(gate);
 }

@@ -4,6 +4,7 @@ import { CODES, type ErrorCode } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { problem } from '../../../src/protocol/openapi/schemas.ts';
 import type { Rig } from './rig.ts';
+import { rejecting } from './fate.ts';
 
 export const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 export const TOKEN_BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
@@ -25,7 +26,7 @@ export const fresh = (): string => `/v1/locks/http-${names++}`;
 
 /** Expects that no error was logged, and that no request or socket is open. */
 export function expectQuiet(rig: Rig): void {
-  rig.worker.failWith = undefined;
+  rig.worker.fate = rejecting();
   rig.worker.silent = false;
   expect(rig.logged).toEqual([]);
   expect(rig.front.connections.open).toBe(0);

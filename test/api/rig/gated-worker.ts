@@ -1,61 +1,111 @@
 /**
- * The production worker behind a gate, which can delay, drop and duplicate a front's ops. The gate passes
- * no announcements on: a test decides what each front believes about the owners of slots (rig.ts).
+ * The production worker behind a gate, at which `fate` can delay, reject, drop or duplicate an op. Ops come in
+ * batches from a front (rig.ts), or one by one from coordinators in virtual time (coordinator-rig.ts). The gate
+ * passes no announcements on: a test decides what each process believes about the owners of slots.
  */
 import { WorkState } from '../../../src/worker/channel/work-state.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { ListPage, readListEntry, readListPage } from '../../../src/protocol/binary/page.ts';
 import { writeRejection } from '../../../src/protocol/binary/rejection.ts';
-import { OpResponse, readResponse, ResponseBytes } from '../../../src/protocol/binary/response.ts';
+import {
+  OpResponse,
+  readResponse,
+  RESPONSE_ID_AT,
+  ResponseBytes,
+} from '../../../src/protocol/binary/response.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import {
   GROUP_HEAD_BYTES,
   type WorkerMessage,
   type WorkerResponses,
 } from '../../../src/worker/channel/messages.ts';
-import { BatchBytes, readRecord } from '../../../src/worker/channel/op-record.ts';
+import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
 import type { WorkerGate } from '../../../src/worker/channel/pool/collector.ts';
 import type { WorkerProgress } from '../../../src/worker/channel/ports.ts';
-import { rowsOf } from '../../lock/slot-state.ts';
+import type { Fate } from './fate.ts';
 import { forEachResponse, LocalWorker } from './local-worker.ts';
 import { createShard } from './memory-store.ts';
 import { SteppedClock } from './stepped-clock.ts';
 import { runningClocks, turnClock } from './turn-clock.ts';
+import { type Row, rowOf, WorkerRows } from './worker-rows.ts';
 
-/** Long, so that the worker still executes an op that the front has given up on. */
-const REQUEST_TIMEOUT_MS = 60_000;
-/** The front drops responses to this connection. */
-const NO_CONNECTION = 0x7fff_ffff;
+/** The gate sets this bit in the connection of an op whose response it handles, so that a front ignores it. */
+const HANDLED = 0x4000_0000;
 
-export class GatedWorker implements WorkerGate {
-  onMessage: (message: WorkerMessage) => void = () => {};
+/** How a process gets the responses to its ops. */
+export interface GateListener {
+  responses(connection: number, source: ResponseBytes, at: number, end: number): void;
+  reject(connection: number, id: number, code: ErrorCode): void;
+}
+
+/** As with forwarded ops, responses are in a Buffer, whose `slice` does not copy, and are soon overwritten. */
+const delivered = new ResponseBytes(new ArrayBuffer(65_536));
+delivered.bytes = Buffer.from(delivered.bytes.buffer);
+
+export class GatedWorker extends WorkerRows implements WorkerGate {
+  onMessage: ((message: WorkerMessage) => void) | undefined;
+  /** Called for every op of a front, before `fate`. It may change the op. */
+  onOp: (op: Op) => void = () => {};
+  /** Without a fate, a front's op passes with its batch, and a single op takes 1 ms. */
+  fate: (op: Op) => Fate | undefined = () => undefined;
+  /** Lets a test look at the slots before and after a single op is decided. */
+  around: (op: Op, decide: () => void) => void = (_, decide) => decide();
+  /** Lets a test change the response to a single op on its way. */
+  rewrite: (kind: number, response: Uint8Array) => void = () => {};
   /** While set, new batches are delayed until `speak`. */
   silent = false;
-  /** While set, every op is dropped, and the front gets this error. */
-  failWith: ErrorCode | undefined;
-  /** While set, every op is executed twice, and the first response is dropped. */
-  duplicates = false;
-  /** Called for every op before it is executed or dropped. It may change the op. */
-  onOp: (op: Op) => void = () => {};
-  /** Slots that are dropped from the cover of pages, as if they had just left the worker. */
-  readonly uncovered = new Set<number>();
+  /** Long, so that the worker still executes an op that a front has given up on. */
+  requestTimeoutMs = 60_000;
+  /** What the coordinators know of the cluster. */
+  hasOlderProcess = false;
   batches = 0;
   ops = 0;
+  underWayMax = 0;
+  readonly clock: SteppedClock;
+  readonly slots: number;
+  /** Slots that are dropped from the cover of pages, as if they had just left the worker. */
+  readonly uncovered = new Set<number>();
+  /** By slot: its single ops wait until this time. */
+  readonly downUntil: Float64Array;
+  /** By kind: the number of single ops that were executed. */
+  readonly done = new Uint32Array(32);
   private readonly layout: readonly Uint16Array[];
-  private readonly clock = new SteppedClock(turnClock.now(), turnClock.wallMs);
+  /** By slot: when its last op arrives. The ops of a slot stay in order. */
+  private readonly turn: Float64Array;
+  /** By the id that the worker sees, because the ids of different processes collide. */
+  private readonly awaited = new Map<number, (response: Uint8Array) => void>();
   private readonly delayed: [worker: number, batch: BatchBytes][] = [];
   private readonly passed: number[] = [];
   private readonly listings = new Set<number>();
   private stores: readonly ShardStore[] = [];
-  private current: LocalWorker | undefined;
   /** Pending while the worker is being replaced. */
   private replacing: Promise<void> | undefined;
+  private underWay = 0;
+  private lastId = 0;
 
-  /** @param layout the slots of each shard */
-  constructor(layout: readonly Uint16Array[]) {
+  private readonly front: GateListener = {
+    reject: (connection, id, code) => this.tellFront(connection, (out) => writeRejection(out, id, code)),
+    responses: (connection, { bytes }, at, end) =>
+      this.tellFront(connection, (out) => {
+        out.ensure(end - at);
+        out.bytes.set(bytes.subarray(at, end), out.length);
+        out.length += end - at;
+      }),
+  };
+
+  /**
+   * @param layout the slots of each shard
+   * @param clock one that the test advances. By default, time passes as for the fronts.
+   */
+  constructor(layout: readonly Uint16Array[], clock?: SteppedClock) {
+    super();
     this.layout = layout;
-    runningClocks.add(this.clock);
+    this.slots = layout.reduce((sum, { length }) => sum + length, 0);
+    this.turn = new Float64Array(this.slots);
+    this.downUntil = new Float64Array(this.slots);
+    this.clock = clock ?? new SteppedClock(turnClock.now(), turnClock.wallMs);
+    if (clock === undefined) runningClocks.add(this.clock);
   }
 
   send(worker: number, buffer: ArrayBuffer, length: number, _seen: number, taken: () => void): void {
@@ -94,7 +144,7 @@ export class GatedWorker implements WorkerGate {
 
   /** Starts a worker on empty shards. */
   reset(): Promise<void> {
-    return this.replace(() => Promise.all(this.layout.map((slots, i) => createShard(`s${i}`, slots))));
+    return this.replace(() => this.emptyShards());
   }
 
   /** Ends the terms, which redirects waiters and watchers, and loads the slots from the journal again. */
@@ -116,66 +166,67 @@ export class GatedWorker implements WorkerGate {
     });
   }
 
-  /** The slot of each held lock, by name. */
-  get claims(): Map<string, number> {
-    return new Map(this.rows('claim'));
+  /** Starts a worker on empty shards in virtual time, in place of any earlier one. */
+  async start(): Promise<void> {
+    this.worker?.loop.kill();
+    this.startWorker(await this.emptyShards());
+    while (!this.worker.isServing) await this.clock.run(1);
   }
 
-  /** The name of the lock of each waiter. */
-  get waiters(): string[] {
-    return this.rows('waiter').map(([name]) => name);
+  /** Marks all rows as inherited from another owner. The worker keeps the rest of its memory. */
+  pretendHandover(): void {
+    for (const slot of this.worker.slots) slot.servedFrom = slot.counter;
   }
 
-  /** The number of waiters that have a client. */
-  get attached(): number {
-    return this.current!.slots.reduce(
-      (sum, slot) => sum + (slot.hasExtras ? slot.extras.attached.size : 0),
-      0,
-    );
+  /** The slot of a single op. */
+  slotOfKey(bytes: Uint8Array, keyAt = 0, keyLength = bytes.length): number {
+    return hashOf(bytes, keyAt, keyLength) % this.slots;
   }
 
-  /** The number of waiters that are passed over. */
-  get passedOver(): number {
-    return this.current!.slots.reduce((sum, slot) => sum + (slot.hasExtras ? slot.extras.silent.size : 0), 0);
+  submit(reused: Op, slot: number, listener: GateListener): void {
+    reused.slot = slot;
+    const op = copyOf(reused);
+    this.admit(op, this.fate(op) ?? { delayMs: 1 }, listener);
   }
 
-  get watchers(): number {
-    const locks = this.current!.slots.flatMap((slot) =>
-      slot.isWatched ? [...slot.extras.watched.values()] : [],
-    );
-    return (locks as { watchers: Map<string, unknown> }[]).reduce((sum, lock) => sum + lock.watchers.size, 0);
+  /** Executes an op of somebody else at once, and ignores the response. */
+  inject(original: Op, changes: Partial<Op> = {}): void {
+    const slot = this.slotOfKey(original.bytes, original.keyAt, original.keyLength);
+    this.worker.submit([
+      Object.assign(copyOf(original), { id: 0, slot, receivedAt: this.clock.now() }, changes),
+    ]);
   }
 
-  private rows(kind: string): [name: string, slot: number][] {
-    return this.current!.slots.flatMap((slot) =>
-      rowsOf(slot)
-        .filter((row) => row.kind === kind)
-        .map(({ name }): [string, number] => [name, slot.number]),
-    );
+  /** The claim or the session that a single op made with this key. */
+  find(key: string): Row | undefined {
+    const bytes = Buffer.from(key);
+    const slot = this.worker.slot(this.slotOfKey(bytes));
+    return rowOf(slot, slot.find(bytes, 0, bytes.length, hashOf(bytes, 0, bytes.length) | 0));
+  }
+
+  private emptyShards(): Promise<ShardStore[]> {
+    return Promise.all(this.layout.map((slots, i) => createShard(`s${i}`, slots)));
+  }
+
+  private startWorker(stores: readonly ShardStore[]): void {
+    const { clock, slots, requestTimeoutMs } = this;
+    const onMessage = (message: WorkerMessage): void => this.receive(message);
+    this.stores = stores;
+    this.worker = new LocalWorker({ stores, slots, clock, requestTimeoutMs, onMessage });
   }
 
   private replace(nextStores: () => Promise<readonly ShardStore[]>): Promise<void> {
     const replacing = Promise.resolve(this.replacing).then(async () => {
-      await this.current?.loop.stop();
-      this.stores = await nextStores();
-      this.current = new LocalWorker({
-        stores: this.stores,
-        slots: this.layout.reduce((sum, { length }) => sum + length, 0),
-        clock: this.clock,
-        requestTimeoutMs: REQUEST_TIMEOUT_MS,
-        onMessage: (message) => {
-          if (message.kind === 'responses') this.uncover(message);
-          if (message.kind === 'responses' || message.kind === 'ttlRecorded') this.onMessage(message);
-        },
-      });
-      await this.current.serving;
+      await this.worker?.loop.stop();
+      this.startWorker(await nextStores());
+      await this.worker.serving;
       if (this.replacing === replacing) this.replacing = undefined;
     });
     return (this.replacing = replacing);
   }
 
   private withWorker(use: (worker: LocalWorker) => void): void {
-    if (this.replacing === undefined) use(this.current!);
+    if (this.replacing === undefined) use(this.worker);
     else void this.replacing.then(() => this.withWorker(use));
   }
 
@@ -189,11 +240,89 @@ export class GatedWorker implements WorkerGate {
       this.passed[index] = (this.passed[index] ?? 0) + 1;
       this.onOp(op);
       if (op.kind === Kind.list) this.listings.add(op.connection);
-      if (this.failWith !== undefined) this.onMessage(rejectionOf(op, this.failWith));
-      else if (this.duplicates) ops.push(Object.assign(new Op(), op, { connection: NO_CONNECTION }), op);
-      else ops.push(op);
+      const fate = this.fate(op);
+      if (fate === undefined) ops.push(op);
+      else this.admit(op, fate, this.front);
     }
     this.withWorker((worker) => worker.submit(ops));
+  }
+
+  private admit(op: Op, fate: Fate, listener: GateListener): void {
+    const { clock } = this;
+    const { connection, id, slot, receivedAt } = op;
+    const reject = (code: ErrorCode): void => listener.reject(connection, id, code);
+    const now = clock.now();
+    const at = Math.max(now + fate.delayMs, this.turn[slot], this.downUntil[slot]);
+    const tooLate = receivedAt + this.requestTimeoutMs;
+    if (fate.reject === 'overloaded') reject('overloaded');
+    else if (fate.reject !== undefined) clock.after(fate.delayMs, () => reject(fate.reject!));
+    else if (at > Math.max(now, tooLate)) clock.after(tooLate - now, () => reject('moving'));
+    else if (fate.drop || fate.lateMs !== undefined) {
+      clock.after(fate.delayMs, () => reject('outcome_unknown'));
+      if (!fate.drop) clock.after(fate.delayMs + fate.lateMs!, () => this.execute(op));
+    } else {
+      this.turn[slot] = at;
+      this.underWayMax = Math.max(this.underWayMax, ++this.underWay);
+      clock.after(at - now, () => this.arrive(op, fate, listener));
+    }
+  }
+
+  private arrive(
+    op: Op,
+    { delayMs, loseResponse, duplicateMs, isResent }: Fate,
+    listener: GateListener,
+  ): void {
+    const { connection, id } = op;
+    this.underWay--;
+    if (duplicateMs !== undefined) this.clock.after(duplicateMs, () => this.execute(op));
+    if (isResent) this.execute(op);
+    this.execute(op, (response) => {
+      if (loseResponse === 'silent') return;
+      this.rewrite(op.kind, response);
+      if (loseResponse === 'unknown')
+        return void this.clock.after(0, () => listener.reject(connection, id, 'outcome_unknown'));
+      this.clock.after(delayMs / 2, () => {
+        delivered.bytes.set(response);
+        delivered.length = response.length;
+        delivered.view.setUint32(RESPONSE_ID_AT, id, true);
+        listener.responses(connection, delivered, 0, response.length);
+        delivered.bytes.fill(0xee, 0, response.length);
+      });
+    });
+  }
+
+  private execute(op: Op, onResponse?: (response: Uint8Array) => void): void {
+    const { connection } = op;
+    op.id = ++this.lastId;
+    if (onResponse !== undefined) this.awaited.set(op.id, onResponse);
+    this.done[op.kind]++;
+    op.connection |= HANDLED;
+    this.around(op, () => this.worker.submit([op]));
+    op.connection = connection;
+  }
+
+  private receive(message: WorkerMessage): void {
+    if (message.kind === 'ttlRecorded') this.onMessage?.(message);
+    if (message.kind !== 'responses') return;
+    this.uncover(message);
+    forEachResponse(message, (connection, { bytes, view }, at, end) => {
+      if ((connection & HANDLED) === 0) return;
+      const id = view.getUint32(at + RESPONSE_ID_AT, true);
+      this.awaited.get(id)?.(bytes.slice(at, end));
+      this.awaited.delete(id);
+    });
+    if (this.onMessage === undefined) this.worker.loop.buffers.give(message.buffer);
+    else this.onMessage(message);
+  }
+
+  private tellFront(connection: number, write: (out: ResponseBytes) => void): void {
+    const out = new ResponseBytes();
+    out.ensure(GROUP_HEAD_BYTES);
+    out.length = GROUP_HEAD_BYTES;
+    write(out);
+    out.view.setUint32(0, connection, true);
+    out.view.setUint32(4, out.length - GROUP_HEAD_BYTES, true);
+    this.onMessage?.({ kind: 'responses', buffer: out.bytes.buffer as ArrayBuffer, length: out.length });
   }
 
   private uncover(message: WorkerResponses): void {
@@ -213,12 +342,20 @@ export class GatedWorker implements WorkerGate {
   }
 }
 
-function rejectionOf({ connection, id }: Op, code: ErrorCode): WorkerResponses {
-  const out = new ResponseBytes();
-  out.ensure(GROUP_HEAD_BYTES);
-  out.length = GROUP_HEAD_BYTES;
-  writeRejection(out, id, code);
-  out.view.setUint32(0, connection, true);
-  out.view.setUint32(4, out.length - GROUP_HEAD_BYTES, true);
-  return { kind: 'responses', buffer: out.bytes.buffer as ArrayBuffer, length: out.length };
+function hashOf(bytes: Uint8Array, at: number, length: number): number {
+  let hash = 7;
+  for (let i = at; i < at + length; i++) hash = (Math.imul(hash, 31) + bytes[i]) >>> 0;
+  return (hash ^ (hash >>> 13)) >>> 0;
+}
+
+/** Copies share a buffer, because allocating one costs more than deciding an op. */
+let copies = new BatchBytes(new ArrayBuffer(0));
+
+function copyOf(op: Op): Op {
+  if (copies.length + recordBytes(op) > copies.bytes.length) copies = new BatchBytes(new ArrayBuffer(65_536));
+  const [copy, at] = [new Op(), copies.length];
+  writeRecord(copies, op);
+  readRecord(copies, at, copy);
+  copy.hash = hashOf(copy.bytes, copy.keyAt, copy.keyLength);
+  return copy;
 }

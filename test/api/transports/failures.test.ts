@@ -8,6 +8,7 @@ import { call } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../../harness/patience.ts';
+import { rejecting } from '../rig/fate.ts';
 
 let rig: Rig;
 
@@ -21,7 +22,7 @@ const TOKEN = 'a-token-of-a-session-1234';
 test('over HTTP, with the id that the client has sent', async () => {
   expect((await call(rig, 'POST', '/v1/locks/a%22%2Fb', {})).status).toBe(201);
   expect((await call(rig, 'POST', '/v1/locks/a%22%2Fb', {})).status).toBe(409);
-  rig.worker.failWith = 'shard_unavailable';
+  rig.worker.fate = rejecting('shard_unavailable');
   const failed = await call(rig, 'POST', '/v1/locks/a%22%2Fb', {}, { 'x-request-id': 'mine-7' });
   expect([failed.status, failed.body.requestId]).toEqual([503, 'mine-7']);
   await call(rig, 'PUT', `/v1/sessions/${TOKEN}`, {}, { 'x-request-id': 'mine-8' });
@@ -51,7 +52,7 @@ test("on a WebSocket, the id combines the handshake's id and the request's id", 
   const json = await open('holdfast.v1.json');
   const binary = await open('holdfast.v1.bin');
   expect(json.id).toMatch(/^[\w-]{5,}$/);
-  rig.worker.failWith = 'outcome_unknown';
+  rig.worker.fate = rejecting('outcome_unknown');
   json.client.ws.send(JSON.stringify({ id: 'x"y', op: 'acquire', name: 'a' }));
   const [response] = await jsonResponses(json.client, 1);
   expect(response).toMatchObject({ id: 'x"y', status: 504, requestId: `${json.id}.x"y` });
@@ -69,12 +70,12 @@ test.each([
 ])("the TypeScript client's error has it over %s", async (_, transport) => {
   const holdfast = new Holdfast({ url: rig.url, timeoutMs: 1_000, transport });
   await holdfast.get('a');
-  rig.worker.failWith = 'shard_unavailable';
+  rig.worker.fate = rejecting('shard_unavailable');
   const error = await holdfast.get('a').catch((reason: unknown) => reason as HoldfastError);
   expect(error).toMatchObject({ code: 'shard_unavailable', requestId: expect.any(String) });
   const { requestId } = error as HoldfastError;
   expect(rig.told.map((line) => line.requestId)).toContain(requestId);
-  rig.worker.failWith = undefined;
+  rig.worker.fate = rejecting();
   const rejected = await holdfast
     .release('a', 'a-token-that-holds-nothing')
     .catch((reason: unknown) => reason);

@@ -9,6 +9,7 @@ import { closeAndExpectQuiet, startSharedRig } from '../rig/shared-rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses, open } from '../rig/sockets.ts';
 import { until } from '../../../harness/patience.ts';
 import { sleep, turnClock } from '../rig/turn-clock.ts';
+import { rejecting } from '../rig/fate.ts';
 
 const OTHER = Buffer.from('ffeeddccbbaa49888877665544332211', 'hex');
 const NO_ID = 0xffff_ffff;
@@ -85,7 +86,7 @@ describe('HTTP', () => {
     await sleep(30);
     rig.worker.speak();
     await released;
-    await until(() => rig.worker.claims.get(name) === undefined);
+    await until(() => rig.worker.held.get(name) === undefined);
   });
 
   test('when a slot moves, the wait resumes its position', async () => {
@@ -199,7 +200,7 @@ describe('holdfast.v1.json', () => {
     expect(waitersOf(name)).toBe(3);
     client.ws.terminate();
     await until(() => waitersOf(name) === 0);
-    expect(rig.worker.claims.has(`${name}-kept`)).toBe(true);
+    expect(rig.worker.held.has(`${name}-kept`)).toBe(true);
   });
 });
 
@@ -295,7 +296,7 @@ describe('holdfast.v1.bin', () => {
   test('when the outcome of a wait is unknown, the generated token is returned', async () => {
     const { name } = await heldLock();
     const client = await open(rig, 'holdfast.v1.bin');
-    rig.worker.failWith = 'outcome_unknown';
+    rig.worker.fate = rejecting('outcome_unknown');
     client.ws.send(frameOf({ id: 7, name, waitMs: 100 }));
     const [response] = await binaryResponses(client, 1);
     expect(response).toMatchObject({ id: 7, code: CODES.outcome_unknown.wire, sections: Section.token });
@@ -382,6 +383,6 @@ describe.each([
     rig.worker.onOp = ({ kind }) => void kinds.push(kind);
     rig.worker.speak();
     await until(() => kinds.includes(Kind.release));
-    expect(rig.worker.claims.has(name)).toBe(false);
+    expect(rig.worker.held.has(name)).toBe(false);
   });
 });

@@ -9,6 +9,7 @@ import { binaryResponses, frameOf, jsonResponses, open, message } from '../rig/s
 import { until } from '../../../harness/patience.ts';
 import { sleep } from '../rig/turn-clock.ts';
 import { setLimits } from '../../worker/rig.ts';
+import { rejecting } from '../rig/fate.ts';
 
 const NO_ID = 0xffff_ffff;
 const rig = await startSharedRig();
@@ -117,10 +118,10 @@ describe('watch over JSON', () => {
 
   test('that cannot be registered is rejected, and leaves nothing behind', async () => {
     const client = await open(rig, 'holdfast.v1.json');
-    rig.worker.failWith = 'overloaded';
+    rig.worker.fate = rejecting('overloaded');
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name: fresh() }));
     expect(await message(client)).toMatchObject({ id: 1, status: 503, code: 'overloaded' });
-    rig.worker.failWith = undefined;
+    rig.worker.fate = rejecting();
     rig.worker.silent = true;
     const name = fresh();
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name }));
@@ -234,7 +235,7 @@ describe('force', () => {
   });
 
   test('is sent only once, because a retry could hit another holder', async () => {
-    rig.worker.failWith = 'outcome_unknown';
+    rig.worker.fate = rejecting('outcome_unknown');
     const before = rig.worker.ops;
     expectProblem(await call(rig, 'DELETE', `${path(fresh())}?force=true&reason=x`), 'outcome_unknown');
     await sleep(60);

@@ -12,6 +12,7 @@ import { type Rig, startRig } from '../../api/rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../../api/rig/sockets.ts';
 import { Collector } from './collector.ts';
 import { until } from '../../../harness/patience.ts';
+import { rejecting } from '../../api/rig/fate.ts';
 
 const SOON = { interval: 10 };
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
@@ -48,7 +49,7 @@ beforeEach(() => start(10_000));
 afterEach(stop);
 
 test("a request joins its client's trace, with the id that its error and the log have", async () => {
-  rig.worker.failWith = 'shard_unavailable';
+  rig.worker.fate = rejecting('shard_unavailable');
   const { status } = await call(rig, 'POST', '/v1/locks/order%2F1', {}, SAMPLED);
   await call(rig, 'GET', '/healthz', undefined, SAMPLED);
   await until(() => expect(collector.spans).toHaveLength(1), SOON);

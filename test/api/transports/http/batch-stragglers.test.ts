@@ -44,7 +44,7 @@ test.concurrent("the client's release does not wait for them", async () => {
   // The release follows the read of its lock, so all three share a batch.
   for (const name of ['silent', 'released']) holdfast.get(name).catch(() => {});
   await lock.release();
-  expect(rig.worker.claims.has('released')).toBe(false);
+  expect(rig.worker.held.has('released')).toBe(false);
 });
 
 test.each([0, 1.5, '1', null, 60_001])('stragglerMs cannot be %j', async (stragglerMs) => {

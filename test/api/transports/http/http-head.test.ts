@@ -3,6 +3,7 @@ import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { call, expectQuiet, TOKEN } from '../../rig/calls.ts';
 import { raw, type Rig, startRig } from '../../rig/rig.ts';
+import { rejecting } from '../../rig/fate.ts';
 
 let rig: Rig;
 /** All requests share a connection, so that a leftover of one response would break the next. */
@@ -74,7 +75,7 @@ test.each([
 
 test('HEAD for a rejected request', async () => {
   expect((await ask('HEAD', '/healthz', { origin: 'https://evil.example' })).status).toBe(403);
-  rig.worker.failWith = 'moving';
+  rig.worker.fate = rejecting('moving');
   const head = await ask('HEAD', '/v1/locks/a');
   expect([head.status, head.headers['retry-after'], head.bytes]).toEqual([503, '1', 0]);
 });

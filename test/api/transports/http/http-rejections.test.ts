@@ -4,6 +4,7 @@ import { batchResults } from '../../../../src/protocol/openapi/schemas.ts';
 import { call as callRig, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../../rig/calls.ts';
 import { raw } from '../../rig/rig.ts';
 import { startSharedRig } from '../../rig/shared-rig.ts';
+import { rejecting } from '../../rig/fate.ts';
 
 const rig = await startSharedRig({ allowOrigins: ['https://app.example'] });
 const call = callRig.bind(undefined, rig);
@@ -97,7 +98,7 @@ test('a body over its limit', async () => {
     `POST /v1/locks/c HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`,
   );
   expect(text).toContain('HTTP/1.1 413');
-  expect(rig.worker.claims.has('c')).toBe(false);
+  expect(rig.worker.held.has('c')).toBe(false);
 });
 
 test('a body in many chunks is reassembled', async () => {
@@ -172,7 +173,7 @@ test.each<ErrorCode>([
   'not_held',
   'internal',
 ])('a worker that responds with %s', async (code) => {
-  rig.worker.failWith = code;
+  rig.worker.fate = rejecting(code);
   const reply = await call('POST', fresh(), { lockToken: TOKEN });
   expectProblem(reply, code);
   const retries = CODES[code].retryable && code !== 'outcome_unknown';

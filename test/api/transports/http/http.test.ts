@@ -60,9 +60,9 @@ describe('one lock', () => {
 
   test('an acquire that reaches the worker twice creates one claim, with the generated token', async () => {
     const path = fresh();
-    rig.worker.duplicates = true;
+    rig.worker.fate = () => ({ delayMs: 0, isResent: true });
     const { status, body } = await call('POST', path, { mode: 'shared' });
-    rig.worker.duplicates = false;
+    rig.worker.fate = () => undefined;
     expect(status).toBe(200);
     expect((await call('GET', path)).body.holders).toMatchObject([{ fencingToken: body.fencingToken }]);
     expect((await call('POST', `${path}/verify`, { lockToken: body.lockToken })).body.current).toBe(true);

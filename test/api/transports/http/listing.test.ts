@@ -3,6 +3,7 @@ import { Kind } from '../../../../src/platform/op.ts';
 import { problem } from '../../../../src/protocol/openapi/schemas.ts';
 import { type Rig, slotsOf, startRig } from '../../rig/rig.ts';
 import { sleep } from '../../rig/turn-clock.ts';
+import { rejecting } from '../../rig/fate.ts';
 
 const JSON_TYPE = { 'content-type': 'application/json' };
 let rig: Rig;
@@ -157,7 +158,7 @@ test('a list with gaps is not returned', async () => {
   rig.announce(0, 'owned', slots);
   rig.worker.uncovered.clear();
   expect((await listAll('')).names.length).toBe(NAMES.length);
-  rig.worker.failWith = 'outcome_unknown';
+  rig.worker.fate = rejecting('outcome_unknown');
   const failed = await fetch(`${rig.url}/v1/locks`);
   expect([failed.status, problem.parse(await failed.json()).code]).toEqual([503, 'shard_unavailable']);
 });

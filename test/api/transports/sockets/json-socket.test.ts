@@ -4,6 +4,7 @@ import { TOKEN } from '../../rig/calls.ts';
 import { closeAndExpectQuiet, startSharedRig } from '../../rig/shared-rig.ts';
 import { type Client, jsonResponses, open } from '../../rig/sockets.ts';
 import { until } from '../../../../harness/patience.ts';
+import { rejecting } from '../../rig/fate.ts';
 
 const rig = await startSharedRig();
 let client: Client;
@@ -172,7 +173,7 @@ test('cancel has no response of its own', async () => {
 });
 
 test("a worker's error is passed on, with the token if the outcome is unknown", async () => {
-  rig.worker.failWith = 'outcome_unknown';
+  rig.worker.fate = rejecting('outcome_unknown');
   send({ id: 1, op: 'acquire', name: 'a', lockToken: TOKEN });
   expect((await jsonResponses(client, 1))[0]).toMatchObject({
     id: 1,
@@ -181,7 +182,7 @@ test("a worker's error is passed on, with the token if the outcome is unknown", 
     retryable: true,
     lockToken: TOKEN,
   });
-  rig.worker.failWith = 'shard_unavailable';
+  rig.worker.fate = rejecting('shard_unavailable');
   send({ id: 1, op: 'acquire', name: 'a' });
   const [response] = await jsonResponses(client, 1);
   expect(response).toMatchObject({ id: 1, status: 503, code: 'shard_unavailable', retryAfterMs: 250 });
