@@ -11,8 +11,8 @@ import { modelPoints } from '../costs/scale/observe.ts';
 import { clients } from './clients.ts';
 import { headline } from './headline.ts';
 import { levels } from './levels.ts';
-import { curve, overload } from './overload.ts';
-import { readAuditResults, readResult, type Result } from './parts.ts';
+import { curve } from './overload.ts';
+import { readAuditResults, readResult } from './parts.ts';
 import { patterns } from './patterns.ts';
 import { availability, failover, regionLoss, rollouts } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
@@ -26,9 +26,8 @@ export const PAGES = [
 ];
 
 function cases(): string[] {
-  const [caller, queue, held] = [readResult('caller'), readResult('waiters'), readResult('held')];
-  const [regions, live] = [readResult('regions'), readResult('sessions')];
-  const semaphore = readResult('semaphore');
+  const [caller, held] = [readResult('caller'), readResult('held')];
+  const [regions, semaphore] = [readResult('regions'), readResult('semaphore')];
   const alone = caller.rows[0].median;
   const latency = ({ p50Ms, p95Ms }: Partial<Record<'p50Ms' | 'p95Ms', number>>): string =>
     `P50 / P95 ${times(p50Ms!, p95Ms!)} ms`;
@@ -36,26 +35,13 @@ function cases(): string[] {
   return [
     [
       `- **One caller**, whose ops each wait for a commit: ${whole(alone['achieved'])} ops/s, ${latency(alone)}. ${source(caller)}`,
-      `- **A contended lock**, which ${whole(queue.clients)} waiters hold for ${queue.hold} ms each: ` +
-        `${whole(queue.handOffsPerSecond)} handoffs/s, ${latency(queue)} from release to grant. ${source(queue)}`,
       `- **A contended semaphore**: ${whole(semaphore.rows[0].perSecond)} grants/s. ${source(semaphore)}`,
       `- **${whole(held.held)} held locks**, which are not being renewed, use ${digits(held.bytes / 1e9)} GB, and ${digits(held.etcdBytes / 1e9)} GB in two etcd shards. ` +
         `Beside them, \`steady\` completes ${whole(held.achieved)} ops/s at ${latency(held)}. ` +
         `Loading all without a standby takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,
-      `- **${whole(live.locks)} locks in ${whole(live.sessions)} sessions** of 30 s, which are kept alive, use ${digits(live.bytes / 1e9)} GB and ${digits(live.cores)} cores. ` +
-        `Keep-alives take ${digits(live.keepAliveP95Ms)} ms at P95, and acquiring the locks took ${whole(live.seconds)} s. ${source(live)}`,
       `- **Three simulated regions**, with round trips of ${roundTrips} ms. ${source(regions)}`,
       ...regions.figures.map(({ what, value }) => `  - ${what}: ${whole(value)} ms`),
     ].join('\n'),
-  ];
-}
-
-/** Only shares, because the limit itself is the first row of the alternatives. */
-function saturation(result = readResult('saturation'), quorum = readResult('quorum-saturation')): string[] {
-  const [plain, secured, replicated] = [...result.rows, ...quorum.rows].map((row) => row.median['completed']);
-  return [
-    `Under a flood, TLS, keys, a rate limit and quotas leave ${percent(secured / plain)} of the throughput. ` +
-      `Three etcd members on the same cores and disk leave ${percent(replicated / plain)}. ${source(result, quorum)}`,
   ];
 }
 
@@ -66,21 +52,6 @@ function http(result = readResult('http')): string[] {
     times(of['p50Ms'], of['p95Ms']),
   ]);
   return [table('front end | ops/s | P50 / P95 ms', rows), source(result)];
-}
-
-function reads(result: Result<'reads'>): string[] {
-  const rows = result.rows.map(({ name, median: of }) => [
-    name + (of['failed'] > 0 ? ` (**${whole(of['failed'])} failed**)` : ''),
-    whole(of['achieved']),
-    times(of['p50Ms'], of['p95Ms']),
-    digits(of['allCores']),
-    percent(of['hits']),
-  ]);
-  return [
-    '### Cached and strong reads',
-    `Three processes get the same rate of each kind of read. The locks are free and don't change, which is the best case for the [cache](../operating/cached-reads.md). ${source(result)}`,
-    table('reads | ops/s | P50 / P95 ms | cores, with etcd and Redis | cache hits', rows),
-  ];
 }
 
 function alternatives(result = readResult('alternatives')): string[] {
@@ -146,15 +117,13 @@ function bill(prices = readPrices(join(ROOT, 'deploy/prices.yaml'))): string[] {
 
 /** Each returns its paragraphs. */
 const BLOCKS: Readonly<Record<string, () => string[]>> = {
-  ...{ cases, saturation, failover, availability, alternatives, audited, costs, bill, headline },
+  ...{ cases, failover, availability, alternatives, audited, costs, bill, headline },
   clients,
   http,
   levels,
   patterns,
   rollouts,
   curve: () => curve(readResult('curve')),
-  overload: () => overload(readResult('overload')),
-  reads: () => reads(readResult('reads')),
   regionLoss: () => regionLoss(readResult('region-loss')),
 };
 

@@ -10,16 +10,14 @@ import type { FloodFigures } from '../costs/overload/flood.ts';
 import type { Report } from '../costs/regions/report.ts';
 import type { ApplicationFigures } from '../load/small-application-main.ts';
 import type { Compared } from '../runner/interleave.ts';
-import { median, mediansOf } from '../../loadtest/results/statistics.ts';
+import { median } from '../../loadtest/results/statistics.ts';
 import { medians } from '../costs/scale/medians.ts';
 import type { Measured } from '../costs/scale/report.ts';
 import { coresOf } from '../../loadtest/slo/cores.ts';
 import { serverNodeVersion } from '../slo/facts.ts';
 import type { Outcome } from '../../loadtest/slo/outcome.ts';
 import { isMeasured } from '../../loadtest/slo/records.ts';
-import type { ServiceResult } from '../alternatives/waiters/turns.ts';
 
-const ROLLOUTS = '--events surge,scale-in,drain';
 const ALTERNATIVES = 'holdfast,holdfast-1,etcd-lock,redis-always,redlock-always,postgres-rows';
 
 /**
@@ -38,22 +36,16 @@ export const PARTS = {
   caller: { args: 'caller --runs 3 --seconds 10', keep: compared },
   http: { args: 'http --runs 3', keep: compared },
   rollouts: { args: 'held --locks 10000000 --events surge', keep: events },
-  'session-rollouts': { args: `held --sessions 1000 --locks 1000000 ${ROLLOUTS}`, keep: events },
-  waiters: { args: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4', keep: handOffs },
   held: { args: 'held --locks 10000000 --load-seconds 10 --no-restart', keep: heldLocks },
-  sessions: { args: 'held --sessions 10000 --locks 10000000 --no-plain --no-expiry', keep: liveLocks },
   regions: { args: 'regions --only latency', keep: distances },
   clients: { args: 'clients --runs 1 --seconds 10', keep: compared },
   'python-caller': { args: 'clients --only Python --callers 1 --seconds 10', keep: compared },
-  saturation: { args: 'settings 1800000 10 3 off,secured --warmup 7', keep: compared },
   model: { args: 'scale --only model --seconds 10 --warmup 1.5', keep: points },
   trail: { args: 'trail 63', keep: compared },
   publishers: { args: 'publishers 66667 10 --runs 1 --warmup 12', keep: compared },
   sink: { args: 'sink 2500000 10', keep: moved },
   failover: { args: 'faults --only kill,freeze --runs 3', keep: pauses },
   loaded: { args: 'faults --only loaded --runs 3', keep: pauses },
-  million: { args: 'standby on --runs 3', keep: survived },
-  'ten-million': { args: 'standby on --held 10000000 --shards 2 --runs 1', keep: survived },
   alternatives: {
     args: `peers --only ${ALTERNATIVES} --runs 3 --sweep-seconds 0.5 --rate-seconds 10 --warmup-seconds 1.5`,
     keep: services,
@@ -64,10 +56,7 @@ export const PARTS = {
     keep: contended,
   },
   curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6 --runs 3', keep: floods },
-  overload: { args: 'overload single,owners,gateways,busy-loop,kill,one-op,http --seconds 12', keep: floods },
-  reads: { args: 'cache reads --names 4096', keep: compared },
   'region-loss': { args: 'regions --only other-lost,home-lost --at-once 1', keep: distances },
-  'quorum-saturation': { args: 'settings 600000 10 1 quorum --warmup 7', keep: compared },
 };
 
 export type PartName = keyof typeof PARTS;
@@ -89,15 +78,11 @@ function compared({ rows }: { rows: Compared[] }) {
   return { runs: rows[0].runs.length, rows };
 }
 
-function floods({ options, rows }: { options: { seconds: number }; rows: Compared<FloodFigures>[] }) {
-  return { runs: rows[0].runs.length, seconds: options.seconds, rows };
+function floods({ rows }: { rows: Compared<FloodFigures>[] }) {
+  return { runs: rows[0].runs.length, rows };
 }
 
-function events({
-  rows,
-}: {
-  rows: (ApplicationFigures & { event: string; stopMs: number; lostSessions?: number })[];
-}) {
+function events({ rows }: { rows: (ApplicationFigures & { event: string; stopMs: number })[] }) {
   return { runs: 1, rows };
 }
 
@@ -133,20 +118,6 @@ function profiles(outcome: Outcome, members = 1) {
   return { runs: outcome.runs, isPooled: true, versions: outcome.versions, rows };
 }
 
-function handOffs({
-  options,
-  results,
-}: {
-  options: Record<'runs' | 'clients' | 'hold', number>;
-  results: ServiceResult[];
-}) {
-  const { runs, clients, hold } = options;
-  if (results.some(({ served, overlaps, inOrder }) => served !== clients || overlaps > 0 || !inOrder))
-    throw new Error('the waiters were not served one by one and in order');
-  const { handOffsPerSecond, p50Ms, p95Ms } = mediansOf(results);
-  return { runs, clients, hold, handOffsPerSecond, p50Ms, p95Ms };
-}
-
 type HeldLocks = Record<'held' | 'bytes' | 'etcdBytes' | 'allMs', number> & {
   load?: Record<'achieved' | 'p50Ms' | 'p95Ms', number>;
 };
@@ -154,18 +125,6 @@ type HeldLocks = Record<'held' | 'bytes' | 'etcdBytes' | 'allMs', number> & {
 function heldLocks({ held, bytes, etcdBytes, allMs, load }: HeldLocks) {
   if (load === undefined) throw new Error('the run had no --load-seconds');
   return { runs: 1, held, bytes, etcdBytes, allMs, ...load };
-}
-
-function liveLocks({
-  options: { locks, sessions },
-  filled: { seconds },
-  steady,
-}: {
-  options: Record<'locks' | 'sessions', number>;
-  filled: { seconds: number };
-  steady: Record<'cores' | 'idleCores' | 'bytes' | 'keepAliveP95Ms' | 'lostSessions', number>;
-}) {
-  return { runs: 1, locks, sessions, seconds, ...steady };
 }
 
 function distances({ runs, roundTrips, figures, failures }: Report) {
@@ -181,11 +140,6 @@ function points({ runs, cores, samples }: Measured) {
 function pauses({ options, figures }: { options: { runs: number }; figures: Figure[] }) {
   const rows = figures.flatMap(({ fault, times }) => (fault && times ? [{ name: fault, times }] : []));
   return { runs: options.runs, rows };
-}
-
-function survived({ rows: [{ runs }] }: { rows: Compared[] }) {
-  if (runs.some(({ lost }) => lost > 0)) throw new Error('a client lost a lock');
-  return { runs: runs.length, times: runs.map(({ pauseMs }) => pauseMs) };
 }
 
 function services({ rows }: { rows: Figures[] }) {

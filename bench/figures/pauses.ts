@@ -10,55 +10,30 @@ export interface Pause {
   readonly times: readonly number[];
 }
 
-const PAUSE_PARTS: readonly PartName[] = ['failover', 'loaded', 'million', 'ten-million'];
+const PAUSE_PARTS: readonly PartName[] = ['failover', 'loaded'];
 /** What 99.99 % leaves of 30 days. */
 const DOWNTIME_MS = 30 * 86_400_000 * 0.0001;
 
-export function readPauses(): Record<'kill' | 'freeze' | 'loaded' | 'million' | 'tenMillion', Pause> {
+export function readPauses(): Record<'kill' | 'freeze' | 'loaded', Pause> {
   const [kill, freeze] = readResult('failover').rows;
-  return {
-    kill,
-    freeze,
-    loaded: readResult('loaded').rows[0],
-    million: { name: 'kill -9 with a million locks', times: readResult('million').times },
-    tenMillion: { name: 'kill -9 with ten million', times: readResult('ten-million').times },
-  };
+  return { kill, freeze, loaded: readResult('loaded').rows[0] };
 }
 
 export function failover(): string[] {
   const parts = PAUSE_PARTS.map(readResult);
-  const { kill, freeze, loaded, million, tenMillion } = readPauses();
-  const rows = (etcd: string, pauses: readonly Pause[]): string[][] =>
-    pauses.map(({ name, times }) => [etcd, name, withRange(median(times), times)]);
-  return [
-    table('etcd | failure | pause in ms', [
-      ...rows('replicated', [kill, freeze, loaded]),
-      ...rows('single members', [million, tenMillion]),
-    ]),
-    `${machineText(parts)} ${source(...parts)}`,
-  ];
+  const rows = Object.values(readPauses()).map(({ name, times }) => [name, withRange(median(times), times)]);
+  return [table('failure | pause in ms', rows), `${machineText(parts)} ${source(...parts)}`];
 }
 
-export function rollouts(): string[] {
-  const results = {
-    'ten million': readResult('rollouts'),
-    'a million, in sessions': readResult('session-rollouts'),
-  };
-  const cells = Object.entries(results).flatMap(([held, { rows }]) =>
-    rows.map(({ event, stopMs, p99Ms, slowestMs, errors, lost, lostSessions = 0 }) => [
-      held,
-      `\`${event}\``,
-      `${whole(stopMs / 1_000)} s`,
-      `${whole(p99Ms)} / ${whole(slowestMs)} ms`,
-      ...[sum(Object.values(errors)), lost + lostSessions].map(whole),
-    ]),
-  );
+export function rollouts(result = readResult('rollouts')): string[] {
+  const rows = result.rows.map(({ stopMs, p99Ms, slowestMs, errors, lost }) => [
+    `${whole(stopMs / 1_000)} s`,
+    `${whole(p99Ms)} / ${whole(slowestMs)} ms`,
+    ...[sum(Object.values(errors)), lost].map(whole),
+  ]);
   return [
-    table(
-      'held locks | event | longest stop | P99 / slowest acquire | failed calls | lost locks and sessions',
-      cells,
-    ),
-    `${machineText(Object.values(results))} ${source(...Object.values(results))}`,
+    table('longest stop | P99 / slowest acquire | failed calls | lost locks', rows),
+    `${machineText([result])} ${source(result)}`,
   ];
 }
 
