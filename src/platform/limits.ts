@@ -482,6 +482,11 @@ export const LIMITS = {
    */
   compactAfterMsMax: 30_000,
   /**
+   * Compact after this many commits even without growth. A compaction's time depends on the number of keys, and what is
+   * written meanwhile raises the size from which growth counts. Each one would otherwise take longer than the last.
+   */
+  compactAfterRevisionsMax: 50_000,
+  /**
    * How long to wait for a compaction to finish. With the recommended sleep, that is enough for about 700,000
    * keys. One that takes longer means that etcd is falling behind the commits.
    */

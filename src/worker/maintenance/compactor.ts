@@ -1,7 +1,7 @@
 /**
  * Compacts the history of a store. Every commit overwrites keys, and etcd keeps
  * the old values until it is compacted. A compaction reads the whole database, however little it
- * deletes, and commits wait meanwhile. So it runs only after the database has grown substantially.
+ * deletes, and commits wait meanwhile. So it runs only once enough history has built up.
  *
  *   compacting ──permission denied──► does anybody else compact? ── yes ──► fine
  *       │                                       └─ no: old revisions stay readable ─┐
@@ -119,11 +119,13 @@ export class Compactor {
     this.requestedAt = undefined;
   }
 
-  private isWorthIt({ bytesInUse, quotaBytes, noSpace }: ShardStatus): boolean {
+  private isWorthIt({ bytesInUse, quotaBytes, noSpace, revision }: ShardStatus): boolean {
     // A quota that is not known is 0, so it counts as tight.
     const isTight = noSpace || bytesInUse >= TIGHT_SHARE * quotaBytes;
     const hasGrown = bytesInUse >= COMPACT_AT_GROWTH * this.leastBytes;
-    return isTight || hasGrown || this.clock.now() - this.compactedAt >= LIMITS.compactAfterMsMax;
+    const hasManyKeys = revision - this.compacted >= LIMITS.compactAfterRevisionsMax;
+    const isOverdue = this.clock.now() - this.compactedAt >= LIMITS.compactAfterMsMax;
+    return isTight || hasGrown || hasManyKeys || isOverdue;
   }
 
   /** The task fails if nobody else compacts the store either. */

@@ -71,10 +71,14 @@ it('publishes the lag of compactions, only in the worker that compacts', async (
   const { rig, a } = await alone();
   const b = rig.start('b');
   for (const { connection } of [a, b])
-    connection.compact = () => Promise.reject(new ShardError('unknown', 'no response'));
-  await rig.run(LIMITS.compactAfterMsMax + 20_000);
+    connection.compact = () =>
+      new Promise((_, reject) => {
+        const timeOut = () => reject(new ShardError('unknown', 'no response'));
+        rig.scheduler.after(LIMITS.compactionMsMax, 'compaction', timeOut);
+      });
+  await rig.run(LIMITS.compactAfterMsMax + 2 * LIMITS.compactionMsMax + 20_000);
   const [idle, compacting] = [a, b].map(({ counters }) => counters.compactionLagMs(0)).sort((x, y) => x - y);
   expect(idle).toBe(0);
-  expect(compacting).toBeGreaterThan(15_000);
+  expect(compacting).toBeGreaterThan(2 * LIMITS.compactionMsMax);
   rig.check();
 });

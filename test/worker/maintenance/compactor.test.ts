@@ -47,6 +47,15 @@ it('compacts a store that does not grow after a while', async () => {
   expect(compact).toHaveBeenCalledOnce();
 });
 
+it('compacts after many commits, even if the store has hardly grown', async () => {
+  const { status, compact, look } = await compacted();
+  status.revision = LIMITS.compactAfterRevisionsMax - 1;
+  expect(await look()).toBe('skipped');
+  await look();
+  expect(compact).toHaveBeenCalledOnce();
+  expect(await look()).toBe('skipped');
+});
+
 it.each([{ quotaBytes: 400 }, { quotaBytes: 0 }, { noSpace: true }])(
   'compacts at each check when space may be short: %o',
   async (tight) => {
