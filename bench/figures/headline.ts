@@ -40,7 +40,7 @@ export function headline(): string[] {
   ];
   const profiles = (['gate', 'cluster', 'others'] as const).flatMap((part) => readResult(part).rows);
   return [
-    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. In a [closed loop](docs/reference/performance.md#saturation), callers send each request as soon as the last one has returned. Figures are of version ${readResult('gate').version} unless marked, and medians of three except for the rollout.`,
+    `The servers, etcd with fsync, and the load all shared ${readResult('gate').host}. An op is an acquire or a release. In a [closed loop](docs/reference/performance.md#saturation), callers send each request as soon as the last one has returned. Figures are of version ${readResult('gate').version}, and come from three runs except for the rollout.`,
     table('question | set-up | measured', rows),
     `This two-core machine met [${profiles.filter(isMet).length} of the ${profiles.length} service levels](docs/reference/performance.md#service-levels). Three processes carry less than one here, because they share the same two cores, and must also forward requests and keep copies of each other's locks.`,
   ];
