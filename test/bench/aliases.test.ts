@@ -1,9 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { ARGS_OF_PART } from '../../bench/figures/parts.ts';
 import { currentCommand } from '../../bench/runner/aliases.ts';
 import { QUESTIONS, SCENARIOS } from '../../bench/runner/scenarios.ts';
 import { LATEST_RELEASE } from '../../harness/servers/release.ts';
-import { RELEASED_FLAGS, RELEASED_SCRIPTS } from './released.ts';
+import { RELEASED_FLAGS, RELEASED_PARTS, RELEASED_SCRIPTS } from './released.ts';
 
 function translate(line: string): string {
   const [name, ...args] = line.split(' ');
@@ -48,6 +49,10 @@ test.each([
 
 test.each(Object.keys(RELEASED_FLAGS))('the released scenario %s exists, or has an alias', (name) => {
   expect(Object.keys(SCENARIOS)).toContain(translate(name).split(' ')[0]);
+});
+
+test.each(RELEASED_PARTS)('the released part %s of figures starts a scenario', (name) => {
+  expect(Object.keys(SCENARIOS)).toContain(ARGS_OF_PART[name]?.split(' ')[0]);
 });
 
 test('each released npm script starts the scenario of its name', () => {

@@ -59,6 +59,13 @@ export const RELEASED_FLAGS: Readonly<Record<string, string>> = {
   panels: '--prometheus=1 --url=1 --minutes=1 --window=1 --out=1',
 };
 
+/** The arguments of `figures`. */
+export const RELEASED_PARTS: readonly string[] = (
+  'gate cluster others quorum stretch caller http rollouts session-rollouts waiters held sessions regions ' +
+  'clients python-caller saturation model trail publishers sink failover loaded million ten-million ' +
+  'alternatives patterns semaphore curve overload reads region-loss quorum-saturation'
+).split(' ');
+
 /** The npm scripts `bench:NAME`. */
 export const RELEASED_SCRIPTS: readonly string[] = (
   '100k audit cache sink client clients console expiry panels peers lane faults held waiters scale ' +
