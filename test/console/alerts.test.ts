@@ -267,6 +267,15 @@ test('a silent process is reported, unless its version cannot respond', () => {
   ]);
 });
 
+test.each(['0.10.0', '0.20.0'])('version %s is not mistaken for one older than 0.3.0', (version) => {
+  const peer = { id: 'p2', address: 'p2:1', version, self: false, link: 'up' };
+  const cluster = { ...CLUSTER, processes: [SELF, peer] };
+  expect(alertsOf(cluster, { processes: [new Process().activity], missing: ['p2'] })).toMatchObject([
+    { alert: 'HoldfastDown' },
+  ]);
+  expect(coverageOf(cluster)).toBe('');
+});
+
 test('slots without an owner name their alert, unless they are just changing owners', () => {
   expect(problemsOf({ ...CLUSTER, slots: 11, unowned: [] }, undefined)).toEqual([
     { isBad: false, text: expect.stringContaining('1 slot') },
