@@ -43,6 +43,9 @@ it('a wait with permits does not time out early when an older process joins', ()
 it('a shard can be added again while its removal is unfinished', () =>
   expectSeedsPass(6, 1, 'shards', NO_FEATURES));
 
+it('slots move to a shard that was removed and added again while a gateway was paused', () =>
+  expectSeedsPass(890349279, 1, 'pauses', ['codecs', 'shardChanges', 'standby', 'gateways', 'aborts']));
+
 it('a paused process gives up its slots of a shard that was removed', () =>
   expectSeedsPass(9, 1, 'shards', NO_FEATURES));
 

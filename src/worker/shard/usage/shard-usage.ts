@@ -9,8 +9,9 @@ import { Buffer } from 'node:buffer';
 import { emptyReport, type UsageReport } from '../../../lock/table/usage.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
+import { OwnKey } from '../../../storage/own-key.ts';
 import { USAGE_PREFIX, USAGE_SUM_KEY, usageKey } from '../../../storage/slots/records.ts';
-import { type Change, eachEntry, type KeyValue, type ShardStore } from '../../../storage/store.ts';
+import { eachEntry, type KeyValue, type ShardStore } from '../../../storage/store.ts';
 import type { ProcessIdentity } from '../../channel/messages.ts';
 import {
   entriesOf,
@@ -35,7 +36,7 @@ export class ShardUsage {
   readonly lease: string;
   private readonly store: ShardStore;
   private readonly clock: Clock;
-  private readonly key: string;
+  private readonly record: OwnKey;
   private readonly region: string;
   /** The usage in the stored record, as JSON. */
   private written = '';
@@ -50,7 +51,7 @@ export class ShardUsage {
     this.lease = lease;
     this.clock = clock;
     // Older versions have a record for each worker, and add them all up.
-    this.key = usageKey(process.id, 0);
+    this.record = new OwnKey(store, usageKey(process.id, 0));
     this.region = process.region ?? '';
   }
 
@@ -60,8 +61,9 @@ export class ShardUsage {
     if (json === this.written) return;
     // A write that fails may still have replaced the record.
     this.written = '';
-    const put = this.put(this.key, { ...usage, at: this.clock.now(), region: this.region });
-    const { revision } = await this.store.txn({ compares: [], changes: [put] });
+    const value = encode({ ...usage, at: this.clock.now(), region: this.region });
+    const revision = await this.record.put(value, this.lease);
+    if (revision === undefined) return;
     this.written = json;
     this.writes = [...this.writes, { revision, usage }].slice(-USAGE_WRITES_KEPT);
   }
@@ -69,7 +71,7 @@ export class ShardUsage {
   /** @throws ShardError */
   async withdraw(): Promise<void> {
     this.written = '';
-    await this.store.txn({ compares: [], changes: [{ delete: this.key }, { delete: USAGE_SUM_KEY }] });
+    await this.store.txn({ compares: [], changes: [{ delete: this.record.key }, { delete: USAGE_SUM_KEY }] });
   }
 
   /** @throws ShardError */
@@ -85,7 +87,7 @@ export class ShardUsage {
     const all = [...records.values()];
     this.usesSum = all.length > LIMITS.usageRecordsMax && all.every(({ region }) => region !== undefined);
     if (this.usesSum) await this.replaceSum(all, revision);
-    records.delete(this.key);
+    records.delete(this.record.key);
     return { records };
   }
 
@@ -107,18 +109,18 @@ export class ShardUsage {
 
   private async replaceSum(records: readonly UsageRecord[], revision: number): Promise<void> {
     const regions = Array.from(sumsByRegion(records), ([name, total]) => [name, entriesOf(total)] as const);
+    const { lease } = this;
     const result = await this.store.txn({
       compares: [{ key: USAGE_SUM_KEY, modRevision: this.sum.modRevision }],
-      changes: [this.put(USAGE_SUM_KEY, { revision, regions })],
+      changes: [{ put: USAGE_SUM_KEY, value: encode({ revision, regions }), ...(lease !== '' && { lease }) }],
     });
     // The writer never takes its own sum for current, so it replaces it at each read.
     if (result.succeeded) this.sum = { modRevision: result.revision, currentUntil: -Infinity };
   }
+}
 
-  private put(key: string, record: UsageRecord | UsageSum): Change {
-    const { lease } = this;
-    return { put: key, value: Buffer.from(JSON.stringify(record)), ...(lease !== '' && { lease }) };
-  }
+function encode(record: UsageRecord | UsageSum): Uint8Array {
+  return Buffer.from(JSON.stringify(record));
 }
 
 function parse({ value }: KeyValue): unknown {
