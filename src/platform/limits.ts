@@ -153,7 +153,7 @@ export const LIMITS = {
   renewalWaitMs: 250,
   /** After this many 410s in a row, a connection's releases or renewals count as new work. */
   missesMax: 64,
-  /** Ops of light callers that are admitted without room, between two sweeps. */
+  /** Ops of light callers that are admitted without room, between two sweeps. Twice as many at their usual rate. */
   lightOpsMax: 512,
   /** Callers with fewer requests per second are light. As much of any caller's usual rate is never held against it. */
   lightCallerRate: 256,

@@ -58,6 +58,9 @@ class Rate {
   readonly recent = new Demand(1_000);
   /** The requests in 3 s of the time in which nobody waited. Half of that is the usual rate with a margin. */
   private readonly usual = new Demand(3_000);
+  /** The clock of `usual`. It stands still while others wait, so that a long flood doesn't erase the usual rate. */
+  private calmMs = 0;
+  private addedAt = 0;
 
   /** Rises by one whenever the unusual demand doubles. */
   get level(): number {
@@ -67,7 +70,8 @@ class Rate {
 
   add(requests: number, now: number, isCalm: boolean): void {
     this.recent.add(requests, now);
-    if (isCalm) this.usual.add(requests, now);
+    if (isCalm) this.usual.add(requests, (this.calmMs += now - this.addedAt));
+    this.addedAt = now;
   }
 }
 

@@ -42,7 +42,7 @@ export class WaitingFlows {
   }
 
   get isCalm(): boolean {
-    return this.heaviest + this.heaviestBefore === 0;
+    return this.ops + this.heaviest + this.heaviestBefore === 0;
   }
 
   /** The flow to serve next. */
@@ -72,7 +72,9 @@ export class WaitingFlows {
 
   /** Spends the allowance of light callers, or owed ops, on requests without room. False if neither covers them. */
   takeAllowance(flow: Flow, count: number): boolean {
-    if (flow.isLight && this.lightOps + count <= LIMITS.lightOpsMax) this.lightOps += count;
+    // Each connection of a flood may be light. Those can't use up the share of callers that ask no more than usual.
+    const opsMax = flow.rank === 0 ? 2 * LIMITS.lightOpsMax : LIMITS.lightOpsMax;
+    if (flow.isLight && this.lightOps + count <= opsMax) this.lightOps += count;
     else if (this.owedOps > 0) this.owedOps -= count;
     else return false;
     return true;

@@ -4,6 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { TEST_SEED } from '../../../../harness/seed.ts';
+import { LIMITS } from '../../../../src/platform/limits.ts';
 import { drawScenario, runScenario, type Scenario } from './scenario.ts';
 
 const length = Number(process.env['HOLDFAST_OVERLOAD_SEEDS'] ?? 24);
@@ -32,7 +33,8 @@ test.each(['acquire, finally release', 'mostly unknown release', 'mostly unknown
         { transport: 'binary', holds: 'locks', locks: 200, ttlMs: 10_000, waiters: 0, jobRate: 10 },
       ],
       flood: { transport: 'binary', op, connections: 24, frameOps: 64, isOpenLoop: true, backsOff: false },
-      floodAtMs: 2_000,
+      // Until the first rebalance, one owner may have all slots. kept.test.ts has a flood during it.
+      floodAtMs: LIMITS.rebalanceDelayMs + 1_000,
       leak: undefined,
     };
     expect(await runScenario(scenario, REQUEST_MS_MAX)).toEqual({});

@@ -66,6 +66,14 @@ test.each<[string, Partial<Scenario>]>([
     'each of many connections begins with releases of unknown locks',
     { flood: { ...FLOOD, op: 'unknown release', connections: 2_000, frameOps: 256 } },
   ],
+  [
+    'a flood of light connections goes through gateways, while its slots are handed over',
+    {
+      ...{ seed: 29873036, owners: 2, hasGateways: true, othersSpeedup: 5 },
+      applications: [{ ...HOLDER, locks: 200, jobRate: 10 }],
+      flood: { ...FLOOD, op: 'mostly unknown renew', connections: 24, isOpenLoop: true },
+    },
+  ],
 ])('%s', async (_, scenario) => {
   expect(await runScenario({ ...USUAL, ...scenario })).toEqual({});
 });
