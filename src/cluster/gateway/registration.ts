@@ -6,7 +6,7 @@
  *        └───────── the lease has ended ──────────┘
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { OwnKey } from '../../storage/own-key.ts';
+import { OwnKey } from '../../storage/slots/processes/own-key.ts';
 import { encodeGateway, GATEWAY_PREFIX, type ProcessName } from '../../storage/slots/processes/running.ts';
 import { CLUSTER_KEY, HALTED_KEY } from '../../storage/slots/records.ts';
 import { getMany, type LeaseRenewer, type ShardStore } from '../../storage/store.ts';

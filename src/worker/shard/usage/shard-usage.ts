@@ -9,7 +9,7 @@ import { Buffer } from 'node:buffer';
 import { emptyReport, type UsageReport } from '../../../lock/table/usage.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { OwnKey } from '../../../storage/own-key.ts';
+import { OwnKey } from '../../../storage/slots/processes/own-key.ts';
 import { USAGE_PREFIX, USAGE_SUM_KEY, usageKey } from '../../../storage/slots/records.ts';
 import { eachEntry, type KeyValue, type ShardStore } from '../../../storage/store.ts';
 import type { ProcessIdentity } from '../../channel/messages.ts';

@@ -2,7 +2,7 @@
  * A key that only one process writes. A write that has timed out may still arrive, even after later ones. So each
  * write requires the revision that the previous one has seen, and a late one has no effect.
  */
-import type { ShardStore } from './store.ts';
+import type { ShardStore } from '../../store.ts';
 
 export class OwnKey {
   readonly key: string;

@@ -1,14 +1,14 @@
 /** A write that arrives after a later one of the same process must not leave an outdated record behind. */
 import { expect, test } from 'vitest';
-import { Random } from '../../harness/random.ts';
-import { Registration } from '../../src/cluster/gateway/registration.ts';
-import { systemClock } from '../../src/platform/clock.ts';
-import { readGateways } from '../../src/storage/slots/processes/running.ts';
-import { CLUSTER_KEY, usageKey } from '../../src/storage/slots/records.ts';
-import { ShardError, type ShardStore, type Txn } from '../../src/storage/store.ts';
-import { ShardUsage } from '../../src/worker/shard/usage/shard-usage.ts';
-import { ModelStore } from '../sim/world/model-store.ts';
-import { Scheduler } from '../sim/world/scheduler.ts';
+import { Random } from '../../../harness/random.ts';
+import { Registration } from '../../../src/cluster/gateway/registration.ts';
+import { systemClock } from '../../../src/platform/clock.ts';
+import { readGateways } from '../../../src/storage/slots/processes/running.ts';
+import { CLUSTER_KEY, usageKey } from '../../../src/storage/slots/records.ts';
+import { ShardError, type ShardStore, type Txn } from '../../../src/storage/store.ts';
+import { ShardUsage } from '../../../src/worker/shard/usage/shard-usage.ts';
+import { ModelStore } from '../../sim/world/model-store.ts';
+import { Scheduler } from '../../sim/world/scheduler.ts';
 
 const GATEWAY = { id: 'g', address: 'host:1', version: '1' };
 const RENEWER = { renew: async () => 1_000, close() {} };
