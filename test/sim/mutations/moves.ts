@@ -11,6 +11,15 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
+    name: 'a checkpoint resets the epoch of a slot that has moved',
+    file: 'src/worker/term/checkpoints/checkpoints.ts',
+    find: 'return { ...owned.record, checkpoint, segments: [{',
+    replace: 'return { ...owned.record, epoch: 1, checkpoint, segments: [{',
+    violates: 'has its epoch fall',
+    profile: 'homes',
+    seeds: 10,
+  },
+  {
     name: 'a slot arrives in its new shard without its state',
     file: 'src/worker/ownership/handover/arrived-slot.ts',
     find: 'if (chunks.length > 0) loadCheckpoint',
