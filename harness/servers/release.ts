@@ -28,6 +28,7 @@ export const RELEASES = [
   '80fe6630',
   '4ec4a3ea',
   '0484ae68',
+  'd107e604',
 ];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
 export const RELEASES_TO_RUN = selectedReleases();

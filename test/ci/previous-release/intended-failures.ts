@@ -12,5 +12,5 @@ export interface IntendedFailure {
 }
 
 export const INTENDED_FAILURES: Readonly<Record<string, readonly IntendedFailure[]>> = {
-  '0484ae68': [],
+  d107e604: [],
 };

@@ -68,10 +68,10 @@ export const PUBLIC_TESTS: readonly { readonly workers: number; readonly paths: 
 
 /** Those files also run pytest, go test and JUnit. These of their files test private classes and functions. */
 export const PRIVATE_TESTS = [
-  /^clients\/python\/tests\/test_(choice|contention|failures|idle|layout|load|upkeep|wraparound)\.py$/,
-  /^clients\/go\/(choice|contention|flow|outbox|schedule|wraparound)_test\.go$/,
+  /^clients\/python\/tests\/test_(choice|contention|failures|idle|layout|leaving|load|upkeep|watch|wraparound)\.py$/,
+  /^clients\/go\/(choice|contention|flow|leaving|outbox|schedule|watch|wraparound)_test\.go$/,
   /^clients\/java\/.*\/(internal\/\w+|spring\/LockKeys)Test\.java$/,
-  /^clients\/java\/.*\/(Choice|FlowControl|Outbox|Schedule|Timetable|Wraparound)Test\.java$/,
+  /^clients\/java\/.*\/(Choice|FlowControl|Leaving|Outbox|Schedule|Timetable|Watch|Wraparound)Test\.java$/,
 ];
 
 /** A size budget belongs to one version. No program relies on it. */
