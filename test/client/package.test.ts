@@ -9,6 +9,7 @@ import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { recipeSources } from '../cli/client/recipe-sources.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
+import { installClient, packClient } from './packed/project.ts';
 
 const run = promisify(execFile);
 const MINIFIED_BYTES_MAX = 73_500;
@@ -22,7 +23,8 @@ beforeAll(async () => {
   await mkdir(installed, { recursive: true });
   await symlink(join(ROOT, 'package.json'), join(installed, 'package.json'));
   await cp(join(ROOT, 'dist'), join(installed, 'dist'), { recursive: true });
-  await symlink(join(ROOT, 'node_modules/ws'), join(folder, 'node_modules/ws'));
+  // The recipes import holdfast-client. This also installs ws, which both packages need.
+  await installClient(await packClient(folder), folder);
 });
 afterAll(() => rm(folder, { recursive: true, force: true }));
 

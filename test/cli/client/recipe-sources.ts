@@ -42,7 +42,7 @@ export async function post(mail: string, signal: AbortSignal): Promise<void> {
   await pause(100);
   log('end');
 }`,
-  'deploy.ts': `import { Holdfast } from 'holdfast/client';
+  'deploy.ts': `import { Holdfast } from 'holdfast-client';
 import { enter } from './enter.js';
 const witness = new Holdfast({ url: 'http://127.0.0.1:7420' });
 let earlier: Promise<{ release(): Promise<void> }>[] = [];

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { transform } from 'esbuild';
 import { beforeAll, expect, it } from 'vitest';
 import { LiveServer, useServer } from '../../client/live/server.ts';
+import { installClient, packClient } from '../../client/packed/project.ts';
 import { useFolder } from '../../folder.ts';
-import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { recipe, recipeSources } from './recipe-sources.ts';
 import { MAIN, Started } from './started.ts';
 import { until } from '../../../harness/patience.ts';
@@ -28,8 +28,7 @@ const OTHER_WORK = `holdfast.using('other', { ttlMs: 600_000 }, async (lock) => 
 
 beforeAll(async () => {
   mkdirSync(file('jobs'));
-  mkdirSync(file('node_modules'));
-  symlinkSync(ROOT, file('node_modules/holdfast'));
+  await installClient(await packClient(folder), folder);
   symlinkSync(MAIN, file('holdfast'));
   for (const [name, text] of Object.entries(recipeSources())) {
     const { code } = await transform(local(text), { loader: 'ts', target: 'es2022' });
