@@ -14,11 +14,11 @@ import (
 //
 // ctx limits the call, not the lock: the lock is held until it is released or lost.
 func (c *Client) Acquire(ctx context.Context, name string, options ...AcquireOption) (*Lock, error) {
-	t, err := c.conn.defaults.resolve(options)
+	p, err := c.conn.defaults.resolve(options)
 	if err != nil {
 		return nil, err
 	}
-	return c.claim(ctx, c.newAcquire(name, t))
+	return c.claim(ctx, c.newAcquire(name, p))
 }
 
 // TryAcquire is like [Client.Acquire], but returns false instead of [ErrLockHeld].
@@ -35,14 +35,14 @@ func (c *Client) Elect(ctx context.Context, name string, options ...AcquireOptio
 	return c.Acquire(ctx, name, append([]AcquireOption{Wait(Forever)}, options...)...)
 }
 
-func (c *Client) newAcquire(name string, t terms) *acquiring {
+func (c *Client) newAcquire(name string, p params) *acquiring {
 	now := time.Now()
-	k := call{request: t.request, giveUpAt: now.Add(t.wait + c.conn.timeout)}
+	k := call{request: p.request, giveUpAt: now.Add(p.wait + c.conn.timeout)}
 	k.Op, k.Name = "acquire", name
-	if t.wait > 0 {
-		k.waitUntil = now.Add(t.wait)
+	if p.wait > 0 {
+		k.waitUntil = now.Add(p.wait)
 	}
-	return &acquiring{call: k, session: t.session, maxHold: t.maxHold}
+	return &acquiring{call: k, session: p.session, maxHold: p.maxHold}
 }
 
 func (c *Client) claim(ctx context.Context, a *acquiring) (*Lock, error) {
@@ -62,8 +62,8 @@ func (c *Client) claim(ctx context.Context, a *acquiring) (*Lock, error) {
 //	  └─┴─ rejected, and time is left to wait
 //	       rejected, cancelled, no response ─► an error, and whatever may be held is released
 //
-// Before it is sent, it may be parked: for a pause, then in its lock's [localQueue], and then in its
-// session's [warmup].
+// Before it is sent, it may be parked: for a pause, then in its lock's [longQueue], and then in its
+// session while that is a [newSession].
 type acquiring struct {
 	call
 	client  *Client
@@ -74,16 +74,16 @@ type acquiring struct {
 	maxHold *time.Duration // nil: no limit
 	handle  adoption
 
-	ranked               // in the queue or the warmup
+	ranked               // in the long queue or the new session
 	order  time.Duration // its rank there, which rises with each call
 	// These are set until the first response of an attempt.
-	queue     *localQueue
-	isInRound bool
-	warmup    *warmup
-	counted   *time.Timer // set while it counts against the warmup's bounds
+	queue      *longQueue
+	isInRound  bool
+	newSession *newSession
+	counted    *time.Timer // set while it counts against the bounds of new sessions
 }
 
-// firstResponse says how an attempt has left its queue and its warmup.
+// firstResponse says how an attempt has left its long queue and its new session.
 type firstResponse int
 
 const (
@@ -126,8 +126,8 @@ func (a *acquiring) start(pause time.Duration) {
 }
 
 func (a *acquiring) pace() {
-	if a.session != nil && !a.session.members.warmup.isOver() {
-		a.session.members.warmup.add(a)
+	if a.session != nil && !a.session.members.newSession.isOver() {
+		a.session.members.newSession.add(a)
 	} else {
 		a.send()
 	}
@@ -164,8 +164,8 @@ func (a *acquiring) makeRoom(how firstResponse, next func()) {
 		queue.remove(a, how)
 		defer queue.advance()
 	}
-	if a.warmup != nil {
-		a.warmup.remove(a, how)
+	if a.newSession != nil {
+		a.newSession.remove(a, how)
 	}
 	next()
 }

@@ -21,18 +21,18 @@ type change struct {
 // The call fails with the code "ttl_pending" if a late copy of an earlier Renew could shorten the TTL,
 // and MaxHold ends too soon to make up for that.
 func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
-	t, err := terms{}.with(options)
+	p, err := params{}.with(options)
 	if err != nil {
 		return err
 	}
-	if !reflect.DeepEqual(t, terms{request: request{TTLMs: t.TTLMs, Metadata: t.Metadata}}) {
+	if !reflect.DeepEqual(p, params{request: request{TTLMs: p.TTLMs, Metadata: p.Metadata}}) {
 		return badRequest("Renew takes only the options TTL and Metadata")
 	}
 	if l.session != nil {
 		return sessionBound("renewed alone")
 	}
 	c := &change{call: call{request: l.renewRequest(), giveUpAt: time.Now().Add(l.client.conn.timeout)}}
-	c.TTLMs, c.Metadata = t.TTLMs, t.Metadata
+	c.TTLMs, c.Metadata = p.TTLMs, p.Metadata
 	return l.client.await(ctx, func(finish func(*Error)) {
 		c.finish = finish
 		if l.check(time.Now()) == 0 {

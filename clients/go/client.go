@@ -40,8 +40,8 @@ type Client struct {
 	expiries      schedule
 	renewals      schedule
 	subscriptions map[string]*subscription // by name
-	queues        map[string]*localQueue   // by name
-	warmups       warmups
+	queues        map[string]*longQueue    // by name
+	newSessions   newSessions
 	lastOrder     time.Duration // of an acquire
 }
 
@@ -58,7 +58,7 @@ func New(url string, options ...Option) (*Client, error) {
 		}
 	}
 	c := &Client{held: map[string]*Lock{}, bound: map[string]*Lock{}}
-	c.subscriptions, c.queues = map[string]*subscription{}, map[string]*localQueue{}
+	c.subscriptions, c.queues = map[string]*subscription{}, map[string]*longQueue{}
 	c.pending.byToken = map[string]time.Duration{}
 	c.expiries.readAt, c.renewals.readAt = time.Now(), time.Now()
 	c.closing, c.beginClosing = context.WithCancel(context.Background())

@@ -7,9 +7,9 @@ import (
 )
 
 // A CloseOption changes how [Client.Shutdown] ends held locks.
-type CloseOption func(*closeTerms)
+type CloseOption func(*closeParams)
 
-type closeTerms struct {
+type closeParams struct {
 	grace       time.Duration
 	hasGrace    bool
 	leavesLocks bool
@@ -18,12 +18,12 @@ type closeTerms struct {
 // Grace sets how long the holders of all locks and sessions have to stop their work and release: at
 // most 24 h.
 func Grace(grace time.Duration) CloseOption {
-	return func(t *closeTerms) { t.grace, t.hasGrace = grace, true }
+	return func(p *closeParams) { p.grace, p.hasGrace = grace, true }
 }
 
 // LeaveLocks lets locks and sessions expire instead of releasing them. It makes the default [Grace] 0.
 func LeaveLocks() CloseOption {
-	return func(t *closeTerms) { t.leavesLocks = true }
+	return func(p *closeParams) { p.leavesLocks = true }
 }
 
 // Close fails open calls with [ErrClosed], and cancels the contexts of all locks and sessions. Holders
@@ -38,21 +38,21 @@ func (c *Client) Close() error {
 // Shutdown is [Client.Close] with options. It fails only if an option is invalid. Later calls wait for
 // the first one.
 func (c *Client) Shutdown(options ...CloseOption) error {
-	var t closeTerms
+	var p closeParams
 	for _, option := range options {
-		option(&t)
+		option(&p)
 	}
-	if !t.hasGrace && !t.leavesLocks {
-		t.grace = defaultGrace
+	if !p.hasGrace && !p.leavesLocks {
+		p.grace = defaultGrace
 	}
-	if err := checkRange("Grace", t.grace, 0, graceMax); err != nil {
+	if err := checkRange("Grace", p.grace, 0, graceMax); err != nil {
 		return err
 	}
-	c.closeOnce.Do(func() { c.shutDown(t) })
+	c.closeOnce.Do(func() { c.shutDown(p) })
 	return nil
 }
 
-func (c *Client) shutDown(t closeTerms) {
+func (c *Client) shutDown(p closeParams) {
 	c.beginClosing()
 	c.conn.mu.Lock()
 	c.conn.beginClosing()
@@ -60,11 +60,11 @@ func (c *Client) shutDown(t closeTerms) {
 	for _, lock := range held {
 		lock.end("closed")
 	}
-	isUnused := func(l *Lock) bool { return !t.hasGrace && !l.isInUse.Load() }
-	c.awaitHolders(slices.DeleteFunc(slices.Clone(held), isUnused), time.Now().Add(t.grace))
+	isUnused := func(l *Lock) bool { return !p.hasGrace && !l.isInUse.Load() }
+	c.awaitHolders(slices.DeleteFunc(slices.Clone(held), isUnused), time.Now().Add(p.grace))
 	for _, lock := range held {
 		// The end of a session releases all its locks with one request, but starts their lock delays.
-		if !t.leavesLocks && (lock.session == nil || lock.hasLockDelay) {
+		if !p.leavesLocks && (lock.session == nil || lock.hasLockDelay) {
 			lock.discard()
 		}
 	}

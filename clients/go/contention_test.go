@@ -16,13 +16,13 @@ type rig struct {
 	results map[*acquiring]*Error
 }
 
-func newRig(t *testing.T, sessions int) (*rig, []terms) {
+func newRig(t *testing.T, sessions int) (*rig, []params) {
 	client := newService(t).client(WithDefaults(TTL(time.Hour), Wait(time.Hour)))
-	all := []terms{client.conn.defaults}
+	all := []params{client.conn.defaults}
 	for range sessions {
 		session, err := client.Session(background)
 		is(t, err, nil)
-		all = append(all, session.terms)
+		all = append(all, session.params)
 	}
 	client.conn.mu.Lock()
 	t.Cleanup(client.conn.mu.Unlock)
@@ -30,7 +30,7 @@ func newRig(t *testing.T, sessions int) (*rig, []terms) {
 	return &rig{client, map[*acquiring]*Error{}}, all
 }
 
-func (r *rig) begin(name string, t terms) *acquiring {
+func (r *rig) begin(name string, t params) *acquiring {
 	a := r.newAcquire(name, t)
 	a.begin(r.Client, background, func(err *Error) {
 		if _, hasEnded := r.results[a]; hasEnded {
@@ -74,14 +74,14 @@ var (
 	fullResponse  = message{Status: 429, Code: "queue_full", RetryAfterMs: 250}
 )
 
-func TestALocalQueueIsSentInRoundsThatDouble(t *testing.T) {
+func TestALongQueueIsSentInRoundsThatDouble(t *testing.T) {
 	t.Parallel()
-	r, terms := newRig(t, 1)
-	waits := []*acquiring{r.begin("a", terms[0]), r.begin("a", terms[0])}
+	r, params := newRig(t, 1)
+	waits := []*acquiring{r.begin("a", params[0]), r.begin("a", params[0])}
 	r.respond(waits[1], fullResponse)
 	r.respond(waits[0], fullResponse)
 	for range 6 {
-		waits = append(waits, r.begin("a", terms[0]))
+		waits = append(waits, r.begin("a", params[0]))
 	}
 	round := func(want string, response message) {
 		t.Helper()
@@ -112,15 +112,15 @@ func TestALocalQueueIsSentInRoundsThatDouble(t *testing.T) {
 
 func TestASessionIsPacedOnlyWhileItIsNew(t *testing.T) {
 	t.Parallel()
-	r, terms := newRig(t, 1)
+	r, params := newRig(t, 1)
 	var acquires []*acquiring
 	for i := range 1_000 {
-		acquires = append(acquires, r.begin(fmt.Sprint(i), terms[1]))
+		acquires = append(acquires, r.begin(fmt.Sprint(i), params[1]))
 	}
-	for i := range warmupAcquires {
+	for i := range newSessionAcquires {
 		sent := r.inFlight(acquires)
-		equal(t, len(sent), warmupAcquires)
-		equal(t, sent[warmupAcquires-1], i+warmupAcquires-1)
+		equal(t, len(sent), newSessionAcquires)
+		equal(t, sent[newSessionAcquires-1], i+newSessionAcquires-1)
 		r.respond(acquires[i], []message{grantResponse, queuedEvent}[i%2])
 	}
 	equal(t, len(r.inFlight(acquires)), 900)
@@ -131,8 +131,8 @@ func TestEveryParkedAcquireEndsOnceAndLeavesNothingBehind(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			r, terms := newRig(t, 6)
-			acquires := r.actAtRandom(t, terms, rand.New(rand.NewPCG(seed, 0)))
+			r, params := newRig(t, 6)
+			acquires := r.actAtRandom(t, params, rand.New(rand.NewPCG(seed, 0)))
 			if seed%3 == 0 {
 				r.conn.beginClosing()
 			}
@@ -146,19 +146,19 @@ func TestEveryParkedAcquireEndsOnceAndLeavesNothingBehind(t *testing.T) {
 				}
 			}
 			equal(t, len(r.results), len(acquires))
-			equal(t, [4]int{len(r.queues), r.warmups.open, len(r.warmups.ready), r.conn.agenda.waits}, [4]int{})
+			equal(t, [4]int{len(r.queues), r.newSessions.open, len(r.newSessions.ready), r.conn.agenda.waits}, [4]int{})
 			equal(t, len(r.conn.agenda.timers), len(r.conn.open))
-			for _, one := range terms[1:] {
+			for _, one := range params[1:] {
 				equal(t, len(one.session.members.parked), 0)
 			}
 		})
 	}
 }
 
-func (r *rig) actAtRandom(t *testing.T, terms []terms, random *rand.Rand) (acquires []*acquiring) {
+func (r *rig) actAtRandom(t *testing.T, params []params, random *rand.Rand) (acquires []*acquiring) {
 	names := 1 + random.IntN(100)
 	for range 1_500 {
-		acquires = append(acquires, r.begin(fmt.Sprint(random.IntN(names)), terms[random.IntN(len(terms))]))
+		acquires = append(acquires, r.begin(fmt.Sprint(random.IntN(names)), params[random.IntN(len(params))]))
 		switch a, action := acquires[random.IntN(len(acquires))], random.IntN(500); {
 		case !r.isOpen(a):
 		case action == 0 && a.session != nil:
@@ -171,7 +171,7 @@ func (r *rig) actAtRandom(t *testing.T, terms []terms, random *rand.Rand) (acqui
 		case !a.isParked:
 			r.respond(a, []message{grantResponse, queuedEvent, fullResponse}[action%3])
 		}
-		equal(t, r.warmups.open <= warmupsOpenMax, true)
+		equal(t, r.newSessions.open <= newSessionsOpenMax, true)
 	}
 	return acquires
 }

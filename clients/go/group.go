@@ -32,7 +32,7 @@ type groupMember struct {
 // AcquireAll acquires all locks or none, without deadlocks. Free locks take two round trips, and of callers
 // whose groups overlap, one succeeds. [Wait] is the total time.
 func (c *Client) AcquireAll(ctx context.Context, names []string, options ...AcquireOption) (*Group, error) {
-	t, err := c.conn.defaults.resolve(options)
+	p, err := c.conn.defaults.resolve(options)
 	if err != nil {
 		return nil, err
 	}
@@ -40,8 +40,8 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, options ...Acqu
 	if err != nil {
 		return nil, err
 	}
-	g := &gathering{client: c, terms: t, names: sorted, locks: make([]*Lock, len(names))}
-	if t.wait > 0 {
+	g := &groupAcquiring{client: c, params: p, names: sorted, locks: make([]*Lock, len(names))}
+	if p.wait > 0 {
 		err = g.inOrder(ctx)
 	} else {
 		err = g.atOnce(ctx)

@@ -16,12 +16,12 @@ type members struct {
 	// without that lock. So the locks of earlier sockets are verified in turn. Each lock is in one list.
 	withEvents, toVerify list.List
 
-	warmup warmup
-	parked map[*acquiring]bool // the acquires that the service can't tell of the session's end
+	newSession newSession
+	parked     map[*acquiring]bool // the acquires that the service can't tell of the session's end
 }
 
 func newMembers(c *Client) *members {
-	return &members{recent: map[*Lock]bool{}, warmup: warmup{client: c}, parked: map[*acquiring]bool{}}
+	return &members{recent: map[*Lock]bool{}, newSession: newSession{client: c}, parked: map[*acquiring]bool{}}
 }
 
 func (m *members) add(l *Lock) {

@@ -19,10 +19,10 @@ import (
 const Forever = 100 * 365 * 24 * time.Hour
 
 // An AcquireOption sets a parameter of a lock.
-type AcquireOption func(*terms) error
+type AcquireOption func(*params) error
 
-// terms are the options of an acquire.
-type terms struct {
+// params are the options of an acquire.
+type params struct {
 	request
 	wait    time.Duration
 	maxHold *time.Duration // nil: no limit
@@ -31,26 +31,26 @@ type terms struct {
 
 // TTL sets how long the service keeps the lock after the last renewal: 1 s to 24 h. The default is 30 s.
 func TTL(ttl time.Duration) AcquireOption {
-	return func(t *terms) error {
-		t.TTLMs = ttl.Milliseconds()
+	return func(p *params) error {
+		p.TTLMs = ttl.Milliseconds()
 		return checkRange("TTL", ttl, ttlMin, ttlMax)
 	}
 }
 
 // Wait sets how long to wait for a lock that is held. The default is 0.
 func Wait(wait time.Duration) AcquireOption {
-	return func(t *terms) error {
-		t.wait = min(wait, Forever)
-		return checkRange("Wait", t.wait, 0, Forever)
+	return func(p *params) error {
+		p.wait = min(wait, Forever)
+		return checkRange("Wait", p.wait, 0, Forever)
 	}
 }
 
 // MaxHold sets for how long after its grant the lock renews itself. It is lost at most one TTL later, so
 // work that hangs can't keep it. With 0 it lasts for one TTL. The default is [Forever].
 func MaxHold(hold time.Duration) AcquireOption {
-	return func(t *terms) error {
-		if t.maxHold = nil; hold < Forever {
-			t.maxHold = &hold
+	return func(p *params) error {
+		if p.maxHold = nil; hold < Forever {
+			p.maxHold = &hold
 		}
 		return checkRange("MaxHold", min(hold, Forever), 0, Forever)
 	}
@@ -58,32 +58,32 @@ func MaxHold(hold time.Duration) AcquireOption {
 
 // Shared holds the lock together with other shared holders.
 func Shared() AcquireOption {
-	return func(t *terms) error {
-		t.Mode = "shared"
+	return func(p *params) error {
+		p.Mode = "shared"
 		return nil
 	}
 }
 
 // Semaphore makes the lock a semaphore with 1 to 10,000 permits. All clients must use the same limit.
 func Semaphore(limit int) AcquireOption {
-	return func(t *terms) error {
-		t.Limit = limit
+	return func(p *params) error {
+		p.Limit = limit
 		return checkRange("the limit of Semaphore", limit, 1, semaphoreLimitMax)
 	}
 }
 
 // Permits sets how many permits of a [Semaphore] to acquire. The default is 1.
 func Permits(permits int) AcquireOption {
-	return func(t *terms) error {
-		t.Permits = permits
+	return func(p *params) error {
+		p.Permits = permits
 		return checkRange("Permits", permits, 1, semaphoreLimitMax)
 	}
 }
 
 // Owner sets a label for people who look at the lock, of at most 256 bytes.
 func Owner(owner string) AcquireOption {
-	return func(t *terms) error {
-		t.Owner = owner
+	return func(p *params) error {
+		p.Owner = owner
 		return checkString("Owner", owner, ownerBytesMax)
 	}
 }
@@ -95,57 +95,57 @@ func Metadata(value any) AcquireOption {
 	encoder.SetEscapeHTML(false)
 	err := encoder.Encode(value)
 	encoded := strings.TrimSpace(text.String())
-	return func(t *terms) error {
+	return func(p *params) error {
 		if err != nil {
 			return badRequest("Metadata can't be written as JSON: %v", err)
 		}
-		t.Metadata = json.RawMessage(encoded)
+		p.Metadata = json.RawMessage(encoded)
 		return checkString("Metadata as JSON", encoded, metadataBytesMax)
 	}
 }
 
 // LockDelay sets how long nobody gets the lock after it was lost: at most 5 minutes.
 func LockDelay(delay time.Duration) AcquireOption {
-	return func(t *terms) error {
-		t.LockDelayMs = delay.Milliseconds()
+	return func(p *params) error {
+		p.LockDelayMs = delay.Milliseconds()
 		return checkRange("LockDelay", delay, 0, lockDelayMax)
 	}
 }
 
-func (t terms) with(options []AcquireOption) (terms, error) {
+func (p params) with(options []AcquireOption) (params, error) {
 	for _, option := range options {
-		if err := option(&t); err != nil {
-			return t, err
+		if err := option(&p); err != nil {
+			return p, err
 		}
 	}
-	return t, nil
+	return p, nil
 }
 
 // resolve applies the options of one call, and checks how they combine.
-func (t terms) resolve(options []AcquireOption) (terms, error) {
-	t, err := t.with(options)
+func (p params) resolve(options []AcquireOption) (params, error) {
+	p, err := p.with(options)
 	switch {
 	case err != nil:
-		return t, err
-	case t.session != nil && t.TTLMs > 0:
-		return t, badRequest("a lock in a session has the session's TTL")
-	case t.session != nil && t.maxHold != nil:
-		return t, badRequest("a lock in a session can't have a MaxHold")
-	case t.Limit == 0 && t.Permits > 0:
-		return t, badRequest("Permits needs Semaphore")
-	case t.Limit == 0:
-		return t, nil
-	case t.Mode == "shared":
-		return t, badRequest("a lock is either Shared or a Semaphore")
-	case t.Permits > t.Limit:
-		return t, badRequest("Permits must be at most the limit %d, not %d", t.Limit, t.Permits)
+		return p, err
+	case p.session != nil && p.TTLMs > 0:
+		return p, badRequest("a lock in a session has the session's TTL")
+	case p.session != nil && p.maxHold != nil:
+		return p, badRequest("a lock in a session can't have a MaxHold")
+	case p.Limit == 0 && p.Permits > 0:
+		return p, badRequest("Permits needs Semaphore")
+	case p.Limit == 0:
+		return p, nil
+	case p.Mode == "shared":
+		return p, badRequest("a lock is either Shared or a Semaphore")
+	case p.Permits > p.Limit:
+		return p, badRequest("Permits must be at most the limit %d, not %d", p.Limit, p.Permits)
 	}
-	t.Mode = "semaphore"
-	if t.Permits == 1 {
+	p.Mode = "semaphore"
+	if p.Permits == 1 {
 		// Servers before 0.3.0 reject the field.
-		t.Permits = 0
+		p.Permits = 0
 	}
-	return t, nil
+	return p, nil
 }
 
 // An Option configures a [Client].
@@ -159,7 +159,7 @@ type settings struct {
 	tls           *tls.Config
 	timeout       time.Duration
 	log           logQueue
-	defaults      terms
+	defaults      params
 	continueAfter time.Duration
 	lookUp        func(context.Context, string) ([]net.IPAddr, error)
 

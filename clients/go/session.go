@@ -11,8 +11,8 @@ import (
 // concurrent use.
 type Session struct {
 	// claim has no name, and the session's id as its token.
-	claim *Lock
-	terms terms
+	claim  *Lock
+	params params
 }
 
 // Session opens a session. [TTL] applies to it and all its locks. The other options are the defaults of
@@ -20,20 +20,20 @@ type Session struct {
 func (c *Client) Session(ctx context.Context, options ...AcquireOption) (*Session, error) {
 	defaults := c.conn.defaults
 	defaults.maxHold = nil
-	t, err := defaults.with(options)
+	p, err := defaults.with(options)
 	if err != nil {
 		return nil, err
 	}
-	if t.maxHold != nil {
+	if p.maxHold != nil {
 		return nil, badRequest("a session can't have a MaxHold")
 	}
-	r := request{Op: "session.open", TTLMs: t.TTLMs, Owner: t.Owner}
+	r := request{Op: "session.open", TTLMs: p.TTLMs, Owner: p.Owner}
 	claim, err := c.claim(ctx, &acquiring{call: call{request: r, giveUpAt: time.Now().Add(c.conn.timeout)}})
 	if err != nil {
 		return nil, err
 	}
-	t.TTLMs, t.SessionID, t.session = 0, claim.token, claim
-	return &Session{claim, t}, nil
+	p.TTLMs, p.SessionID, p.session = 0, claim.token, claim
+	return &Session{claim, p}, nil
 }
 
 // Acquire is [Client.Acquire] in the session, without the options [TTL] and [MaxHold].
@@ -76,12 +76,12 @@ func (s *Session) End(ctx context.Context) error { return s.claim.Release(ctx) }
 
 // Format keeps the session's id out of logs, whatever the verb.
 func (s *Session) Format(f fmt.State, _ rune) {
-	fmt.Fprintf(f, "session of %q", s.terms.Owner)
+	fmt.Fprintf(f, "session of %q", s.params.Owner)
 }
 
 func (s *Session) bind(options []AcquireOption) []AcquireOption {
-	return append([]AcquireOption{func(t *terms) error {
-		*t = s.terms
+	return append([]AcquireOption{func(p *params) error {
+		*p = s.params
 		return nil
 	}}, options...)
 }

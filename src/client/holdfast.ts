@@ -3,12 +3,12 @@ import type { AcquireOptions } from './acquire-options.ts';
 import type { LockState, Verdict } from './protocol/response.ts';
 import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
 import { callOnce } from './locks/single-call.ts';
-import { PLAIN_TERMS } from './transport/call.ts';
+import { PLAIN_PARAMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { badRequest, quote } from './errors.ts';
 import { adopt, renewByToken } from './locks/by-token.ts';
 import type { CloseOptions } from './locks/closing.ts';
-import { SessionLease } from './locks/session-lease.ts';
+import { SessionClaim } from './locks/session-claim.ts';
 import { systemHost } from './host.ts';
 import type { Host } from './transport/host.ts';
 import type { HttpServer } from './transport/http.ts';
@@ -158,7 +158,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
     const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
     const defaults: LockDefaults = {
-      terms: owner === '' ? PLAIN_TERMS : { ...PLAIN_TERMS, owner },
+      params: owner === '' ? PLAIN_PARAMS : { ...PLAIN_PARAMS, owner },
       ttlMs: ttlOf(options.ttlMs) ?? TTL_MS,
       session: undefined,
       tracer: options.tracer,
@@ -172,8 +172,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
   /** Opens a session. Locks that are acquired through it live and end together. */
   async session(options: SessionOptions = {}): Promise<Session> {
     checkOptions('session', options, ['ttlMs', 'owner']);
-    const { ttlMs, terms } = this.#defaults;
-    const owner = ownerOf(options.owner ?? terms.owner);
+    const { ttlMs, params } = this.#defaults;
+    const owner = ownerOf(options.owner ?? params.owner);
     const query = {
       op: Op.sessionOpen,
       name: '',
@@ -181,12 +181,12 @@ export class Holdfast extends Locks implements AsyncDisposable {
       ttlMs: ttlOf(options.ttlMs) ?? ttlMs,
       owner,
     };
-    const lease = await callOnce(
+    const session = await callOnce(
       this.#keeper,
       query,
-      (response, call) => new SessionLease(this.#keeper, call, response),
+      (response, call) => new SessionClaim(this.#keeper, call, response),
     );
-    return new Session(lease, { ...this.#defaults, terms: { ...terms, owner } });
+    return new Session(session, { ...this.#defaults, params: { ...params, owner } });
   }
 
   /**

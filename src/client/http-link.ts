@@ -436,35 +436,35 @@ function itemOf(call: Call): object {
 }
 
 /** The fields of a call for JSON, which omits undefined values. */
-function fieldsOf({ op, name, token, ttlMs, waitMs, terms }: Call): Record<string, unknown> {
+function fieldsOf({ op, name, token, ttlMs, waitMs, params }: Call): Record<string, unknown> {
   const fields: Record<string, unknown> = {
     name: wellFormed(name),
     lockToken: token || undefined,
     ttlMs: ttlMs || undefined,
     waitMs: waitMs || undefined,
-    fencingToken: terms.fencingToken || undefined,
-    metadata: terms.metadata ? JSON.parse(terms.metadata) : undefined,
-    owner: (op === Op.acquire && terms.owner) || undefined,
-    mode: terms.mode ? MODES[terms.mode] : undefined,
-    sessionId: terms.sessionId || undefined,
+    fencingToken: params.fencingToken || undefined,
+    metadata: params.metadata ? JSON.parse(params.metadata) : undefined,
+    owner: (op === Op.acquire && params.owner) || undefined,
+    mode: params.mode ? MODES[params.mode] : undefined,
+    sessionId: params.sessionId || undefined,
   };
-  for (const option of INTEGER_OPTIONS) fields[option] = terms[option] || undefined;
+  for (const option of INTEGER_OPTIONS) fields[option] = params[option] || undefined;
   return fields;
 }
 
-function sessionFieldsOf({ op, token, ttlMs, terms }: Call): Record<string, unknown> {
+function sessionFieldsOf({ op, token, ttlMs, params }: Call): Record<string, unknown> {
   if (op !== Op.sessionOpen) return { sessionId: token };
-  return { sessionId: token, ttlMs: ttlMs || undefined, owner: terms.owner || undefined };
+  return { sessionId: token, ttlMs: ttlMs || undefined, owner: params.owner || undefined };
 }
 
 /** Builds the request for a call that has its own path. */
 function requestOf(call: Call): HttpRequest {
-  const { op, token, terms } = call;
+  const { op, token, params } = call;
   const lock = lockPath(call.name);
   const session = `/v1/sessions/${encodeURIComponent(token)}`;
   switch (op) {
     case Op.force: {
-      const { reason, fencingToken } = terms;
+      const { reason, fencingToken } = params;
       const query = new URLSearchParams({ force: 'true', reason });
       if (fencingToken > 0) query.set('fencingToken', String(fencingToken));
       return { method: 'DELETE', path: `${lock}?${query}`, field: 'released' };

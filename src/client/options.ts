@@ -5,7 +5,7 @@
  */
 import { type AcquireOptions, INTEGER_OPTIONS, INTEGER_RANGES, OPTION_NAMES } from './acquire-options.ts';
 import { MODES } from './protocol/response.ts';
-import { PLAIN_TERMS, type Terms } from './transport/call.ts';
+import { PLAIN_PARAMS, type Params } from './transport/call.ts';
 import { badRequest, type HoldfastError, quote } from './errors.ts';
 import {
   METADATA_CHARACTERS_MAX,
@@ -127,8 +127,8 @@ export function metadataJson(metadata: Readonly<Record<string, unknown>> | undef
   return textOf('metadata as JSON', json ?? '', METADATA_CHARACTERS_MAX);
 }
 
-/** Validates the options and converts them to terms, which cover everything except the TTL and the wait. */
-export function termsOf(options: AcquireOptions, defaults: Terms): Terms {
+/** Validates the options and converts them to `Params`, which cover everything except the TTL and the wait. */
+export function paramsOf(options: AcquireOptions, defaults: Params): Params {
   const { mode, limit, owner, metadata } = options;
   let given: unknown = mode ?? owner ?? metadata;
   for (const name of INTEGER_OPTIONS) given ??= options[name];
@@ -138,8 +138,8 @@ export function termsOf(options: AcquireOptions, defaults: Terms): Terms {
   if ((mode === 'semaphore') !== (limit !== undefined)) {
     throw wrong('limit', 'given for a semaphore and omitted otherwise', limit);
   }
-  const terms = {
-    ...PLAIN_TERMS,
+  const params = {
+    ...PLAIN_PARAMS,
     mode: number,
     owner: ownerOf(owner ?? defaults.owner),
     metadata: metadataJson(metadata),
@@ -147,16 +147,16 @@ export function termsOf(options: AcquireOptions, defaults: Terms): Terms {
   };
   for (const name of INTEGER_OPTIONS) {
     const [min, max] = INTEGER_RANGES[name];
-    terms[name] = integerOf(name, options[name], min, max) ?? 0;
+    params[name] = integerOf(name, options[name], min, max) ?? 0;
   }
-  if (terms.permits > terms.limit) {
+  if (params.permits > params.limit) {
     throw wrong(
       'permits',
       limit ? `at most the limit of ${limit}` : 'given only for a semaphore',
-      terms.permits,
+      params.permits,
     );
   }
   // The default is not sent, because older services don't know the option.
-  if (terms.permits === 1) terms.permits = 0;
-  return terms;
+  if (params.permits === 1) params.permits = 0;
+  return params;
 }

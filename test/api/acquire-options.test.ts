@@ -6,8 +6,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { INTEGER_RANGES } from '../../src/client/acquire-options.ts';
 import { http } from '../../src/client/http-link.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
-import { termsOf } from '../../src/client/options.ts';
-import { PLAIN_TERMS } from '../../src/client/transport/call.ts';
+import { paramsOf } from '../../src/client/options.ts';
+import { PLAIN_PARAMS } from '../../src/client/transport/call.ts';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from '../../src/lock/journal/checkpoint.ts';
 import { describeCheckpoint, describeEntry } from '../../src/lock/journal/dump.ts';
 import { apply, Outcome } from '../../src/lock/machine.ts';
@@ -176,7 +176,7 @@ test('the client declares the same ranges as the service, in the same order', ()
 });
 
 test.each(['mode', 'limit', 'owner', 'metadata'])('the client ignores %s: null on its own', (name) => {
-  expect(termsOf({ [name]: null }, PLAIN_TERMS)).toBe(PLAIN_TERMS);
+  expect(paramsOf({ [name]: null }, PLAIN_PARAMS)).toBe(PLAIN_PARAMS);
 });
 
 test.each([

@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { Writer } from '../../src/client/protocol/bytes.ts';
 import { writeCall } from '../../src/client/transport/codec.ts';
-import { Call, PLAIN_TERMS } from '../../src/client/transport/call.ts';
+import { Call, PLAIN_PARAMS } from '../../src/client/transport/call.ts';
 import { readForward, writeForward } from '../../src/cluster/peers/forward.ts';
 import { Kind, Op as ReleasedOp } from '../../src/platform/op.ts';
 import { readOptions, writeOptions } from '../../src/protocol/binary/options.ts';
@@ -62,8 +62,8 @@ test.each([
 
 test.each([0, 1, 0xffff_ffff])('the value %i survives a request, a forward and an op record', (extra) => {
   const request = new Writer();
-  const terms = { ...PLAIN_TERMS, mode: 1, sessionId: SESSION, extra };
-  writeCall(request, Object.assign(new Call(Kind.acquire, 'name', 't'.repeat(22), 0), { terms }));
+  const params = { ...PLAIN_PARAMS, mode: 1, sessionId: SESSION, extra };
+  writeCall(request, Object.assign(new Call(Kind.acquire, 'name', 't'.repeat(22), 0), { params }));
   const [parsed, forwarded, recorded] = [0, 1, 2].map(() => Object.assign(new Op(), { extra: 99 }));
   expect(parseRequest(request.bytes, request.view, 0, parsed, ANONYMOUS)).toBe('');
   const forward = new GrowingBytes();

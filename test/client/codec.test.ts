@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpResponse } from '../../src/client/protocol/response.ts';
 import { Writer } from '../../src/client/protocol/bytes.ts';
-import { Call, PLAIN_TERMS } from '../../src/client/transport/call.ts';
+import { Call, PLAIN_PARAMS } from '../../src/client/transport/call.ts';
 import { readResponses, writeCall } from '../../src/client/transport/codec.ts';
 import { codeOf, isRetryable } from '../../src/client/errors.ts';
 import {
@@ -42,7 +42,7 @@ const call = fc
     id: fc.integer({ min: 0, max: 2 ** 32 - 2 }),
     waitMs: fc.constantFrom(0, 1, 300_000),
     isPlain: fc.boolean(),
-    terms: fc.record({
+    params: fc.record({
       mode: fc.constantFrom(0, 1),
       limit: fc.constant(0),
       permits: fc.constant(0),
@@ -54,9 +54,9 @@ const call = fc
       reason: fc.constantFrom('maintenance', 'größe'),
     }),
   })
-  .map(({ op, name, token, isPlain, terms, ...rest }) =>
+  .map(({ op, name, token, isPlain, params, ...rest }) =>
     Object.assign(new Call(op, name, token, 0), rest, {
-      terms: isPlain && op !== Op.force ? PLAIN_TERMS : terms,
+      params: isPlain && op !== Op.force ? PLAIN_PARAMS : params,
     }),
   );
 
@@ -76,15 +76,15 @@ function expectUnderstood(op: ServerOp, call: Call): void {
   }
   if (call.op === Op.acquire || call.op === Op.renew) {
     expect(op.flags & OpFlag.events).toBe(OpFlag.events);
-    expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.terms.metadata);
+    expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.params.metadata);
   }
   if (call.op === Op.acquire) {
-    const { mode, lockDelayMs } = call.terms;
+    const { mode, lockDelayMs } = call.params;
     expect([op.mode, op.waitMs, op.lockDelayMs]).toEqual([mode, call.waitMs, lockDelayMs]);
-    expect(textOf(op, op.ownerAt, op.ownerLength)).toBe(call.terms.owner);
+    expect(textOf(op, op.ownerAt, op.ownerLength)).toBe(call.params.owner);
   }
-  if (call.op === Op.force) expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.terms.reason);
-  if (call.op === Op.force) expect(op.argument).toBe(call.terms.fencingToken);
+  if (call.op === Op.force) expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.params.reason);
+  if (call.op === Op.force) expect(op.argument).toBe(call.params.fencingToken);
 }
 
 test('the server decodes every request that the client encodes', () => {
@@ -93,7 +93,7 @@ test('the server decodes every request that the client encodes', () => {
       const out = new Writer();
       for (const one of calls) {
         // The service accepts only one token.
-        if (one.op === Op.verify) one.terms = PLAIN_TERMS;
+        if (one.op === Op.verify) one.params = PLAIN_PARAMS;
         writeCall(out, one);
       }
       expect(countRequests(out.view, out.length)).toBe(calls.length);
@@ -115,8 +115,8 @@ test('the longest request fits into what is left of the buffer when a frame is f
   const text = (characters: number) => '鎖'.repeat(characters);
   for (const op of [Op.acquire, Op.force]) {
     const longest = new Call(op, text(NAME_CHARACTERS_MAX), text(TOKEN_CHARACTERS_MAX), 0);
-    longest.terms = {
-      ...PLAIN_TERMS,
+    longest.params = {
+      ...PLAIN_PARAMS,
       owner: text(OWNER_CHARACTERS_MAX),
       metadata: text(METADATA_CHARACTERS_MAX),
       sessionId: text(TOKEN_CHARACTERS_MAX),

@@ -23,7 +23,7 @@ test('neither the timer nor a keep-alive visits a lock, and its loss is still si
   const visit = vi.fn<() => number>(() => Infinity);
   let isLost = false;
   lock.signal.addEventListener('abort', () => (isLost = true));
-  Object.defineProperty((lock as HeldLock).hold, 'deadline', { get: visit, set: visit });
+  Object.defineProperty((lock as HeldLock).claim, 'deadline', { get: visit, set: visit });
   await stage.pass(3 * TTL_MS);
   expect([visit.mock.calls.length, isLost]).toEqual([0, false]);
   stage.server.kill();

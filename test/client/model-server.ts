@@ -4,7 +4,7 @@
  */
 import type { ClusterReport, HttpResponse } from '../../src/client/transport/web-socket.ts';
 import type { MemoryRequest, MemoryResponse, Respond } from '../../src/client/testing/messages.ts';
-import { PLAIN_TERMS } from '../../src/client/transport/call.ts';
+import { PLAIN_PARAMS } from '../../src/client/transport/call.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind, Op, PING } from '../../src/platform/op.ts';
@@ -190,13 +190,13 @@ function requestOf(op: Op): MemoryRequest {
   const name = text(op.keyAt, op.keyLength);
   // The key of a session is one byte and its id.
   const token = kind >= Kind.sessionOpen ? name.slice(1) : text(op.tokenAt, op.tokenLength);
-  const terms = { ...PLAIN_TERMS, sessionId: text(op.sessionAt, op.sessionLength) };
-  return { op: kind, name, token, ttlMs, waitMs, terms };
+  const params = { ...PLAIN_PARAMS, sessionId: text(op.sessionAt, op.sessionLength) };
+  return { op: kind, name, token, ttlMs, waitMs, params };
 }
 
 function requestOfJson(op: number, fields: JsonFields): MemoryRequest {
   const { name = '', lockToken = '', ttlMs = 0, waitMs = 0, sessionId = '' } = fields;
-  return { op, name, token: lockToken, ttlMs, waitMs, terms: { ...PLAIN_TERMS, sessionId } };
+  return { op, name, token: lockToken, ttlMs, waitMs, params: { ...PLAIN_PARAMS, sessionId } };
 }
 
 function retryAfterMsOf(code: ErrorCode): number {

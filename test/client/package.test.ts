@@ -12,7 +12,7 @@ import { ROOT } from '../../harness/servers/holdfast.ts';
 import { installClient, packClient } from './packed/project.ts';
 
 const run = promisify(execFile);
-const MINIFIED_BYTES_MAX = 73_500;
+const MINIFIED_BYTES_MAX = 73_600;
 const GZIPPED_BYTES_MAX = 27_300;
 let folder: string;
 

@@ -37,7 +37,7 @@ export interface GroupRequest<L extends AsyncDisposable> {
 
 /** What a group needs of a `HeldLock` to limit the time of its release. */
 interface Held extends AsyncDisposable {
-  readonly hold: { release(keepMs: number, timeoutMs: number): Promise<void> };
+  readonly claim: { release(keepMs: number, timeoutMs: number): Promise<void> };
 }
 
 interface Rejection {
@@ -150,7 +150,7 @@ async function releaseAfter(error: unknown, held: Map<string, AsyncDisposable>):
   if (isConflict(error)) return release([...held.keys()], held);
   const locks = [...held.values()] as Held[];
   held.clear();
-  await Promise.allSettled(locks.map(({ hold }) => hold.release(0, FINISH_MS)));
+  await Promise.allSettled(locks.map(({ claim }) => claim.release(0, FINISH_MS)));
 }
 
 function isConflict(error: unknown): boolean {

@@ -9,7 +9,7 @@
  */
 import { offAbort, onAbort } from '../aborts.ts';
 import type { OpResponse } from '../protocol/response.ts';
-import { Call, type Terms } from '../transport/call.ts';
+import { Call, type Params } from '../transport/call.ts';
 import * as Op from '../protocol/ops.ts';
 import { deadlineOf } from './deadline.ts';
 import {
@@ -23,24 +23,24 @@ import {
 } from '../errors.ts';
 import { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
-import { Lease } from './lease.ts';
-import { Member, type SessionLease } from './session-lease.ts';
+import { RenewingClaim } from './renewing-claim.ts';
+import { BoundClaim, type SessionClaim } from './session-claim.ts';
 import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
 import { type AcquireOptions, PACED } from '../acquire-options.ts';
-import { checkAcquireOptions, durationOf, termsOf, ttlOf, warnOnce } from '../options.ts';
+import { checkAcquireOptions, durationOf, paramsOf, ttlOf, warnOnce } from '../options.ts';
 import { makeToken } from './tokens.ts';
 
 /** The parameters for acquires that don't set their own. */
 export interface AcquireDefaults {
-  readonly terms: Terms;
+  readonly params: Params;
   /** 0 in a session, whose TTL applies instead. */
   readonly ttlMs: number;
-  readonly session: SessionLease | undefined;
+  readonly session: SessionClaim | undefined;
 }
 
 export class Acquiring extends Call {
   readonly maxHoldMs: number;
-  declare session: SessionLease | undefined;
+  declare session: SessionClaim | undefined;
   readonly #keeper: Keeper;
   readonly #options: AcquireOptions;
   #resolve!: (lock: HeldLock | Promise<never>) => void;
@@ -50,12 +50,12 @@ export class Acquiring extends Call {
     const now = keeper.host.now();
     const waitMs = durationOf('waitMs', options.waitMs, 0);
     super(Op.acquire, keeper.nameOf(name), '', now + waitMs + keeper.timeoutMs);
-    const { terms, ttlMs, session } = defaults;
+    const { params, ttlMs, session } = defaults;
     if (session && options.ttlMs !== undefined) {
       throw badRequest("a lock in a session has the session's ttlMs");
     }
     this.ttlMs = ttlOf(options.ttlMs) ?? ttlMs;
-    this.terms = termsOf(options, terms);
+    this.params = paramsOf(options, params);
     if (waitMs > 0) this.waitUntil = now + waitMs;
     this.maxHoldMs = durationOf('maxHoldMs', options.maxHoldMs, Infinity);
     if (session && this.maxHoldMs < Infinity) warnOnce('maxHoldMs has no effect in a session.');
@@ -116,10 +116,10 @@ export class Acquiring extends Call {
     const hasSessionEnded = this.session?.leftMs() === 0;
     if (!hasSessionEnded && receivedAt < deadlineOf(this.sentAt, waitedMs, expiresInMs)) {
       this.#end();
-      const hold = this.session
-        ? new Member(this.session, this, response)
-        : new Lease(this.#keeper, this, response, this.maxHoldMs);
-      return this.#resolve(new HeldLock(hold, response.fencingToken));
+      const claim = this.session
+        ? new BoundClaim(this.session, this, response)
+        : new RenewingClaim(this.#keeper, this, response, this.maxHoldMs);
+      return this.#resolve(new HeldLock(claim, response.fencingToken));
     }
     this.#releaseInBackground();
     if (hasSessionEnded) return this.#fail(sessionEnded());

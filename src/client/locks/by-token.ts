@@ -8,7 +8,7 @@ import type { Call } from '../transport/call.ts';
 import { callOnce, type Query } from './single-call.ts';
 import { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
-import { Lease } from './lease.ts';
+import { RenewingClaim } from './renewing-claim.ts';
 import type { LockHandle } from './lock.ts';
 
 /** `query.name` is the full name. */
@@ -20,7 +20,7 @@ export function renewByToken<T>(
   const { name, token, ttlMs } = query;
   if (ttlMs) {
     keeper.pendingTtls.add(token, ttlMs);
-    for (const hold of keeper.byToken.get(token)) if (hold instanceof Lease) hold.expectTtl(ttlMs);
+    for (const claim of keeper.byToken.get(token)) if (claim instanceof RenewingClaim) claim.expectTtl(ttlMs);
   }
   const ended = (call: Call, status?: number): void => keeper.pendingTtls.settle(call, status);
   return callOnce(keeper, { ...query, op: Op.renew, ended }, read, name);
@@ -35,17 +35,17 @@ export async function adopt(keeper: Keeper, handle: LockHandle, maxHoldMs: numbe
   const pendingMs = integerOf('pendingTtlMs', handle.pendingTtlMs ?? undefined, TTL_MS_MIN, TTL_MS_MAX);
   if (pendingMs) keeper.pendingTtls.add(token, pendingMs);
   const query = { name, token, maxHoldMs, giveUpAt: keeper.host.now() + keeper.timeoutMs };
-  const hold = (response: OpResponse, call: Call): HeldLock =>
-    new HeldLock(new Lease(keeper, call, response, maxHoldMs), response.fencingToken);
+  const claim = (response: OpResponse, call: Call): HeldLock =>
+    new HeldLock(new RenewingClaim(keeper, call, response, maxHoldMs), response.fencingToken);
   // The TTL is sent only if it differs: should this call fail, the next adopter can't know of its copies.
   const lock = await renewByToken(keeper, query, (response, call) =>
     !ttlMs || ttlMs === response.ttlMs
-      ? hold(response, call)
-      : renewByToken(keeper, { ...query, ttlMs }, hold),
+      ? claim(response, call)
+      : renewByToken(keeper, { ...query, ttlMs }, claim),
   ).catch((error: HoldfastError) => {
     throw error.code === 'not_held' ? new LockLostError(name, error.code) : error;
   });
   // This process may have been paused for longer than the TTL.
-  lock.hold.throwIfOver();
+  lock.claim.throwIfOver();
   return lock;
 }

@@ -21,12 +21,12 @@ export interface CloseOptions {
   readonly graceMs?: number | undefined;
 }
 
-/** What a closing client needs of a `Hold`. */
+/** What a closing client needs of a `Claim`. */
 export interface Closable {
   readonly name: string;
   readonly token: string;
   /** What keeps it alive: its session, or itself. `trustedTtlMs` is limited by the TTLs of late renewals. */
-  readonly lease: Closable & Readonly<{ renewOp: number; renewsItself: boolean; trustedTtlMs: number }>;
+  readonly renewer: Closable & Readonly<{ renewOp: number; renewsItself: boolean; trustedTtlMs: number }>;
   /** Whether work runs under the lock in `using`, or its holder has ever checked for a loss. */
   readonly isInUse: boolean;
   readonly isReleased: boolean;
@@ -41,8 +41,8 @@ export class Closing {
   readonly done: Promise<void>;
   readonly #host: Host;
   readonly #connection: Connections;
-  /** The locks whose holders have yet to release them, by their leases. */
-  readonly #awaited = new Multimap<Closable['lease'], Closable>();
+  /** The locks whose holders have yet to release them, by the claims that renew them. */
+  readonly #awaited = new Multimap<Closable['renewer'], Closable>();
   #endGrace: (() => void) | undefined;
   #stopRenewing: (() => void) | undefined;
 
@@ -54,14 +54,14 @@ export class Closing {
   }
 
   released(lock: Closable): void {
-    this.#awaited.delete(lock.lease, lock);
+    this.#awaited.delete(lock.renewer, lock);
     if (this.#awaited.size === 0) this.#endGrace?.();
   }
 
   async #run(held: readonly Closable[], { release, graceMs }: CloseOptions): Promise<void> {
     const waitMs = graceMs ?? (release === false ? 0 : GRACE_MS);
     for (const lock of held)
-      if (!lock.isReleased && (graceMs || lock.isInUse)) this.#awaited.add(lock.lease, lock);
+      if (!lock.isReleased && (graceMs || lock.isInUse)) this.#awaited.add(lock.renewer, lock);
     if (waitMs > 0 && this.#awaited.size > 0) {
       const timer = (this.#host.afterGrace ?? this.#host.after)(waitMs, () => this.#endGrace?.());
       this.#renew();
@@ -76,8 +76,8 @@ export class Closing {
   /** A TTL may be shorter than the grace. Responses are ignored, because the locks are lost already. */
   #renew(): void {
     this.#stopRenewing?.();
-    const renewed = this.#awaited.keys().filter((lease) => lease.renewsItself);
-    const ttlMs = renewed.reduce((least, lease) => Math.min(least, lease.trustedTtlMs), TTL_MS);
+    const renewed = this.#awaited.keys().filter((renewer) => renewer.renewsItself);
+    const ttlMs = renewed.reduce((least, renewer) => Math.min(least, renewer.trustedTtlMs), TTL_MS);
     const giveUpAt = this.#host.now() + ttlMs;
     const calls = renewed.map(({ renewOp, name, token }) => new FinalCall(renewOp, name, token, giveUpAt));
     for (const call of calls) this.#connection.submit(call);

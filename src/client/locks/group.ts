@@ -1,7 +1,7 @@
 /** Several locks that are held together. */
 import { Queue } from '../collections/heap.ts';
 import type { HeldLock } from './held-lock.ts';
-import type { Hold } from './hold.ts';
+import type { Claim } from './claim.ts';
 import type { Lock, ReleaseOptions } from './lock.ts';
 import { lossSignal, refresh } from './loss-signal.ts';
 
@@ -34,24 +34,24 @@ export function groupOf(locks: readonly Lock[]): LockGroup {
 
 interface Checks {
   /** Returns the lock that has ended first, or will. */
-  weakest(): Hold | undefined;
+  weakest(): Claim | undefined;
   signal(): AbortSignal;
 }
 
 /** Keeps the locks sorted by deadline, so that a check needs to look at only one. */
 function checksOf(locks: readonly HeldLock[]): Checks {
-  const held = new Queue<Hold>();
-  let ended: Hold | undefined;
-  let lost: Hold | undefined;
+  const held = new Queue<Claim>();
+  let ended: Claim | undefined;
+  let lost: Claim | undefined;
   let signal: AbortSignal | undefined;
   const notify = (): unknown => lost && signal && refresh(signal);
-  const changed = (hold: Hold): void => {
-    if (!hold.isOver) return void held.set(hold, hold.deadline);
-    held.delete(hold);
-    ended ??= hold;
-    if (!lost && hold.loss) (lost = hold).keeper.notifySoon({ notify });
+  const changed = (claim: Claim): void => {
+    if (!claim.isOver) return void held.set(claim, claim.deadline);
+    held.delete(claim);
+    ended ??= claim;
+    if (!lost && claim.loss) (lost = claim).keeper.notifySoon({ notify });
   };
-  for (const { hold } of locks) changed(Object.assign(hold, { isInUse: true, changed }));
+  for (const { claim } of locks) changed(Object.assign(claim, { isInUse: true, changed }));
   const findLoss = (): unknown => {
     if (!lost) held.first?.leftMs();
     return lost?.loss;

@@ -1,76 +1,76 @@
-/** The lock that a caller gets. It checks the arguments, and leaves the rest to its hold. */
+/** The lock that a caller gets. It checks the arguments, and leaves the rest to its claim. */
 import { HoldfastError, quote, sessionBound } from '../errors.ts';
 import { checkOptions, keepMsOf, metadataJson, ttlOf, warnOnce } from '../options.ts';
 import * as Op from '../protocol/ops.ts';
-import type { Hold } from './hold.ts';
+import type { Claim } from './claim.ts';
 import type { Lock, LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './lock.ts';
-import { Member } from './session-lease.ts';
+import { BoundClaim } from './session-claim.ts';
 
 export class HeldLock implements Lock {
   readonly name: string;
   readonly fencingToken: number;
-  readonly #hold: Hold;
+  readonly #claim: Claim;
 
-  constructor(hold: Hold, fencingToken: number) {
-    this.name = hold.name;
+  constructor(claim: Claim, fencingToken: number) {
+    this.name = claim.name;
     this.fencingToken = fencingToken;
-    this.#hold = hold;
+    this.#claim = claim;
   }
 
   /** Like `lockToken` a getter, so that logging or serializing the lock does not show the secret. */
-  get hold(): Hold {
-    return this.#hold;
+  get claim(): Claim {
+    return this.#claim;
   }
 
   get lockToken(): string {
-    return this.#hold.token;
+    return this.#claim.token;
   }
 
   get signal(): AbortSignal {
-    return this.#hold.signal;
+    return this.#claim.signal;
   }
 
   remainingMs(): number {
-    this.#hold.isInUse = true;
-    return this.#hold.leftMs();
+    this.#claim.isInUse = true;
+    return this.#claim.leftMs();
   }
 
   assertHeld(): void {
-    this.#hold.isInUse = true;
-    this.#hold.throwIfOver();
+    this.#claim.isInUse = true;
+    this.#claim.throwIfOver();
   }
 
   async renew(options: RenewOptions = {}): Promise<void> {
     this.assertHeld();
     checkOptions('renew', options, ['ttlMs', 'metadata']);
-    await this.#hold.renew(ttlOf(options.ttlMs) ?? 0, metadataJson(options.metadata));
+    await this.#claim.renew(ttlOf(options.ttlMs) ?? 0, metadataJson(options.metadata));
   }
 
   async downgrade(): Promise<void> {
     this.#assertSoleUser();
-    this.#hold.mayBeDowngraded = true;
-    await this.#hold.request(Op.downgrade);
+    this.#claim.mayBeDowngraded = true;
+    await this.#claim.request(Op.downgrade);
   }
 
   release(options?: ReleaseOptions): Promise<void> {
     // When `release` is used as a listener, its argument is a signal name or an event.
     if (options?.constructor === Object) checkOptions('release', options, ['keepMs']);
     try {
-      if (keepMsOf(options?.keepMs) > 0 && this.#hold instanceof Member) throw sessionBound();
+      if (keepMsOf(options?.keepMs) > 0 && this.#claim instanceof BoundClaim) throw sessionBound();
     } catch (error) {
       return Promise.reject(error);
     }
-    return this.#hold.release(options?.keepMs);
+    return this.#claim.release(options?.keepMs);
   }
 
   detach(): LockHandle {
     this.#assertSoleUser();
-    const { name, lockToken, fencingToken, hold } = this;
-    if (hold instanceof Member) throw sessionBound();
-    hold.detach();
-    const pendingTtlMs = hold.keeper.pendingTtls.shortestMs(lockToken);
+    const { name, lockToken, fencingToken, claim } = this;
+    if (claim instanceof BoundClaim) throw sessionBound();
+    claim.detach();
+    const pendingTtlMs = claim.keeper.pendingTtls.shortestMs(lockToken);
     // Clients up to 0.3.0 ignore `pendingTtlMs`, so `ttlMs` is limited too.
-    const ttlMs = hold.lease.trustedTtlMs;
+    const ttlMs = claim.renewer.trustedTtlMs;
     return { name, lockToken, fencingToken, ttlMs, ...(pendingTtlMs < Infinity && { pendingTtlMs }) };
   }
 
@@ -92,20 +92,20 @@ export class HeldLock implements Lock {
     if (event !== 'danger' && event !== 'contended') {
       warnOnce(`A lock has no event ${quote(event)}, only danger and contended. Its signal reports a loss.`);
     }
-    const hold = this.#hold;
-    hold.isInUse = true;
-    (hold.events ??= new EventTarget()).addEventListener(event, listener);
-    if (event === 'contended' && !hold.isOver) hold.keeper.contended.listeners.add(this.name, hold);
+    const claim = this.#claim;
+    claim.isInUse = true;
+    (claim.events ??= new EventTarget()).addEventListener(event, listener);
+    if (event === 'contended' && !claim.isOver) claim.keeper.contended.listeners.add(this.name, claim);
   }
 
   removeEventListener(event: LockEvent, listener: () => void): void {
-    this.#hold.events?.removeEventListener(event, listener);
+    this.#claim.events?.removeEventListener(event, listener);
   }
 
   /** Throws unless the lock is held, and no other re-entrant call relies on it. */
   #assertSoleUser(): void {
     this.assertHeld();
-    if (this.#hold.users > 1)
+    if (this.#claim.users > 1)
       throw new HoldfastError('mode_conflict', 'Another re-entrant call is using this lock');
   }
 }

@@ -29,10 +29,10 @@ interface Notifier {
   notify(): void;
 }
 
-/** What the keeper needs of a `Hold`. */
+/** What the keeper needs of a `Claim`. */
 export interface Kept extends Closable, ContendedHolder {
   readonly due: Entry<Kept>;
-  /** Called at the scheduled time. It must schedule a later one, or end the hold. */
+  /** Called at the scheduled time. It must schedule a later one, or end the claim. */
   act(now: number): void;
   linked(): void;
 }
@@ -74,10 +74,10 @@ export class Keeper implements ConnectionEvents {
     return this.byToken.size > 0;
   }
 
-  /** Returns the hold's serial number. */
-  add(hold: Kept): number {
-    this.connection.count?.(hold.name, 1);
-    return this.byToken.add(hold);
+  /** Returns the claim's serial number. */
+  add(claim: Kept): number {
+    this.connection.count?.(claim.name, 1);
+    return this.byToken.add(claim);
   }
 
   schedule({ due }: Kept, at: number): void {
@@ -85,11 +85,11 @@ export class Keeper implements ConnectionEvents {
     if (at < this.#timerAt) this.#arm();
   }
 
-  drop(hold: Kept): void {
-    this.#schedule.delete(hold.due);
-    this.byToken.delete(hold);
-    this.connection.count?.(hold.name, -1);
-    if (hold.events) this.contended.listeners.delete(hold.name, hold);
+  drop(claim: Kept): void {
+    this.#schedule.delete(claim.due);
+    this.byToken.delete(claim);
+    this.connection.count?.(claim.name, -1);
+    if (claim.events) this.contended.listeners.delete(claim.name, claim);
   }
 
   /** Listeners may block, so they run only when all losses of a timer or frame have been recorded. */
@@ -114,12 +114,12 @@ export class Keeper implements ConnectionEvents {
 
   linked(link: Link, carries?: (name: string) => boolean): void {
     this.hasEvents = !link.lacksEvents;
-    for (const hold of this.byToken.all()) if (carries?.(hold.name) ?? true) hold.linked();
+    for (const claim of this.byToken.all()) if (carries?.(claim.name) ?? true) claim.linked();
   }
 
   startedOver(): void {
     // Sessions come last, so that their locks have the same reason.
-    for (const hold of this.byToken.all().reverse()) hold.lose('not_held');
+    for (const claim of this.byToken.all().reverse()) claim.lose('not_held');
   }
 
   /** An event that the service sent without a request. */
@@ -131,7 +131,7 @@ export class Keeper implements ConnectionEvents {
     const reason = LOSSES[status - EXPIRED];
     if (!reason) return;
     // Only a forced release ends a lock without its session.
-    for (const hold of this.byToken.get(token)) (reason === 'forced' ? hold : hold.lease).lose(reason);
+    for (const claim of this.byToken.get(token)) (reason === 'forced' ? claim : claim.renewer).lose(reason);
   }
 
   /** Ends all locks, and then the connection. */
@@ -142,7 +142,7 @@ export class Keeper implements ConnectionEvents {
     // Set before any listener runs, because it may call the client again.
     this.closing = new Closing(this.host, this.connection, held, options);
     this.connection.beginClosing();
-    for (const hold of held) hold.lose('closed');
+    for (const claim of held) claim.lose('closed');
     this.#arm();
     this.notify();
     return this.closing.done;

@@ -110,7 +110,7 @@ export class Locks {
       // The group copies its options, which would drop inherited ones.
       options: Object.fromEntries(OPTION_NAMES.map((name) => [name, options[name]])),
       acquire: (name, given) => this.acquire(name, given),
-      check: (lock) => (lock as HeldLock).hold.throwIfOver(),
+      check: (lock) => (lock as HeldLock).claim.throwIfOver(),
     });
     return groupOf(locks);
   }

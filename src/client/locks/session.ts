@@ -1,6 +1,6 @@
 /** A session: any number of locks that live and end together. One keep-alive renews all of them. */
 import { type LockDefaults, Locks } from './locks.ts';
-import type { SessionLease } from './session-lease.ts';
+import type { SessionClaim } from './session-claim.ts';
 
 export interface SessionOptions {
   /**
@@ -17,28 +17,28 @@ export interface SessionOptions {
  * `await using session = …` ends it at the end of the block.
  */
 export class Session extends Locks implements AsyncDisposable {
-  readonly #lease: SessionLease;
+  readonly #claim: SessionClaim;
 
-  constructor(lease: SessionLease, defaults: LockDefaults) {
-    const terms = { ...defaults.terms, sessionId: lease.token };
-    super(lease.keeper, { ...defaults, terms, ttlMs: 0, session: lease });
-    this.#lease = lease;
+  constructor(claim: SessionClaim, defaults: LockDefaults) {
+    const params = { ...defaults.params, sessionId: claim.token };
+    super(claim.keeper, { ...defaults, params, ttlMs: 0, session: claim });
+    this.#claim = claim;
   }
 
   /** The secret that renews and ends the session. Don't log it. */
   get sessionId(): string {
-    return this.#lease.token;
+    return this.#claim.token;
   }
 
   /** Aborts when the session and all its locks can't be trusted any more. */
   get signal(): AbortSignal {
-    return this.#lease.signal;
+    return this.#claim.signal;
   }
 
   /** Milliseconds for which the session can be trusted if no renewal succeeds. */
   remainingMs(): number {
-    this.#lease.isInUse = true;
-    return this.#lease.leftMs();
+    this.#claim.isInUse = true;
+    return this.#claim.leftMs();
   }
 
   /**
@@ -46,7 +46,7 @@ export class Session extends Locks implements AsyncDisposable {
    * session was lost before.
    */
   end(): Promise<void> {
-    return this.#lease.release();
+    return this.#claim.release();
   }
 
   /** Like `end`, but never rejects. */

@@ -1,10 +1,10 @@
 /** Calls that need one request and one response. */
 import type { OpResponse } from '../protocol/response.ts';
-import { Call, PLAIN_TERMS, type Terms } from '../transport/call.ts';
+import { Call, PLAIN_PARAMS, type Params } from '../transport/call.ts';
 import { errorOf, located } from '../errors.ts';
 import type { Keeper } from './keeper.ts';
 
-export interface Query extends Partial<Terms> {
+export interface Query extends Partial<Params> {
   readonly op: number;
   /** The name of the lock, as the caller gave it; empty for sessions. */
   readonly name: string;
@@ -25,7 +25,7 @@ export interface Query extends Partial<Terms> {
  */
 export function callOnce<T>(
   keeper: Keeper,
-  { op, name, token = '', ttlMs = 0, maxHoldMs, giveUpAt, ended, ...terms }: Query,
+  { op, name, token = '', ttlMs = 0, maxHoldMs, giveUpAt, ended, ...params }: Query,
   read: (response: OpResponse, call: Call) => T,
   fullName = keeper.nameOf(name),
 ): Promise<T> {
@@ -34,7 +34,7 @@ export function callOnce<T>(
     const call: Call = Object.assign(new Call(op, fullName, token, giveUpAt ?? host.now() + timeoutMs), {
       ttlMs,
       maxHoldMs,
-      terms: { ...PLAIN_TERMS, ...terms },
+      params: { ...PLAIN_PARAMS, ...params },
       responded(response: OpResponse) {
         ended?.(call, response.status);
         resolve(response.code === '' ? read(response, call) : located(errorOf(response, call.name)));

@@ -4,13 +4,13 @@
  */
 import type { AcquireOptions } from '../acquire-options.ts';
 import { badRequest, HoldfastError, LockLostError, quote, sessionBound } from '../errors.ts';
-import { checkAcquireOptions, keepMsOf, termsOf, wrong } from '../options.ts';
+import { checkAcquireOptions, keepMsOf, paramsOf, wrong } from '../options.ts';
 import { isNode } from '../runtime.ts';
-import { PLAIN_TERMS } from '../transport/call.ts';
+import { PLAIN_PARAMS } from '../transport/call.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
-import { Member } from './session-lease.ts';
+import { BoundClaim } from './session-claim.ts';
 
 export interface UsingOptions extends AcquireOptions {
   /**
@@ -62,9 +62,9 @@ export async function using<T>(
   const options = (given?.keepMs ?? given?.reentrant) === undefined ? given : acquireOptionsOf(given);
   const inherited = (reentrant && contextOf().getStore()) || [];
   // A task can outlive the call that started it, and still has that call's context.
-  const around = inherited.filter(({ lock }) => lock.hold.users > 0);
-  let use = around.find(({ lock }) => lock.hold.keeper === keeper && lock.name === keeper.nameOf(name));
-  if (keepMs > 0 && (use ? use.lock.hold instanceof Member : isSession)) throw sessionBound();
+  const around = inherited.filter(({ lock }) => lock.claim.users > 0);
+  let use = around.find(({ lock }) => lock.claim.keeper === keeper && lock.name === keeper.nameOf(name));
+  if (keepMs > 0 && (use ? use.lock.claim instanceof BoundClaim : isSession)) throw sessionBound();
   if (use) checkNested(use, options);
   else {
     use = { lock: (await acquire(options)) as HeldLock, options, keepMs: 0 };
@@ -94,10 +94,10 @@ function contextOf(): Context {
 /** Throws unless the outer lock is still held, and excludes everyone whom the nested call would exclude. */
 function checkNested({ lock, options: outer }: Use, options: AcquireOptions): void {
   checkAcquireOptions(options);
-  termsOf(options, PLAIN_TERMS);
+  paramsOf(options, PLAIN_PARAMS);
   options.signal?.throwIfAborted();
   lock.assertHeld();
-  const isShared = outer.mode === 'shared' || (lock.hold.mayBeDowngraded && outer.mode !== 'semaphore');
+  const isShared = outer.mode === 'shared' || (lock.claim.mayBeDowngraded && outer.mode !== 'semaphore');
   if (options.limit !== outer.limit || (isShared && options.mode !== 'shared')) {
     throw new HoldfastError('mode_conflict', `The outer call holds ${quote(lock.name)} in another mode`);
   }
@@ -109,21 +109,21 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
 async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   const { lock } = use;
   let hasSucceeded = false;
-  lock.hold.isInUse = true;
-  lock.hold.users++;
+  lock.claim.isInUse = true;
+  lock.claim.users++;
   try {
     const result = await work(lock);
-    if (!lock.hold.isDetached) lock.assertHeld();
+    if (!lock.claim.isDetached) lock.assertHeld();
     use.keepMs = Math.max(use.keepMs, keepMs);
     hasSucceeded = true;
     return result;
   } catch (error) {
     // If `work` failed because the lock was lost, report the loss.
-    const loss = lock.remainingMs() === 0 && lock.hold.loss;
+    const loss = lock.remainingMs() === 0 && lock.claim.loss;
     if (!loss || error instanceof LockLostError) throw error;
     throw new LockLostError(lock.name, loss.reason, { cause: error });
   } finally {
-    if (--lock.hold.users === 0) await end(use, hasSucceeded);
+    if (--lock.claim.users === 0) await end(use, hasSucceeded);
   }
 }
 

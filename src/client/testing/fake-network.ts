@@ -155,8 +155,8 @@ class FakeLink implements Link {
   #serve(id: number, call: Call & { readonly maxHoldMs?: number }): void {
     const { op, token, ttlMs, waitMs, maxHoldMs = Infinity } = call;
     const name = asReceived(call.name);
-    const terms = { ...call.terms, owner: asReceived(call.terms.owner) };
-    const request = { op, name, token, ttlMs, waitMs, terms, listener: this.#listener };
+    const params = { ...call.params, owner: asReceived(call.params.owner) };
+    const request = { op, name, token, ttlMs, waitMs, params, listener: this.#listener };
     const respond: Respond = (response) => {
       if (response.status >= 200) this.#withdrawals.delete(id);
       this.#post(() => this.#network.deliver(id, response, this.#events));

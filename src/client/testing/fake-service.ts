@@ -92,9 +92,9 @@ export class FakeService implements AsyncDisposable {
     for (const claim of claims) {
       if (!lock.claimOf(claim.token)) continue;
       // A real holder notices an expiry on its own clock, so an outage must not hide this one.
-      const event = { status: claim.terms.sessionId ? SESSION_ENDED : EXPIRED, token: claim.token };
+      const event = { status: claim.params.sessionId ? SESSION_ENDED : EXPIRED, token: claim.token };
       for (const network of this.#networks.values()) network.deliver(NO_REQUEST, event);
-      claim.lease.expire();
+      claim.expiry.expire();
     }
     await this.#settle();
     return claims.length;

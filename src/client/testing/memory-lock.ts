@@ -4,11 +4,11 @@ import { FEW_HOLDERS, RETRY_AFTER_MS } from '../limits.ts';
 import { type Holder, type LockState, MODES } from '../protocol/response.ts';
 import { CONTENDED } from '../protocol/wire.ts';
 import type { Timer } from '../timers.ts';
-import type { Terms } from '../transport/call.ts';
+import type { Params } from '../transport/call.ts';
 import { type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
 
 /** The lifetime of a claim, or of a session and all its claims. */
-export interface Lease {
+export interface Expiry {
   ttlMs: number;
   endsAt: number;
   timer?: Timer;
@@ -18,9 +18,9 @@ export interface Lease {
 export interface Claim {
   readonly lock: MemoryLock;
   readonly token: string;
-  terms: Terms;
+  params: Params;
   readonly fencingToken: number;
-  readonly lease: Lease;
+  readonly expiry: Expiry;
   metadata: string;
   listener: Respond | undefined;
 }
@@ -72,7 +72,7 @@ export class MemoryLock {
     this.#byFencingToken.set(claim.fencingToken, claim);
     this.#byAge.set(claim);
     this.#untold.add(claim);
-    this.#permits += permitsOf(claim.terms);
+    this.#permits += permitsOf(claim.params);
   }
 
   remove(claim: Claim): void {
@@ -80,7 +80,7 @@ export class MemoryLock {
     this.#byFencingToken.delete(claim.fencingToken);
     this.#byAge.delete(claim);
     this.#untold.delete(claim);
-    this.#permits -= permitsOf(claim.terms);
+    this.#permits -= permitsOf(claim.params);
   }
 
   subscribe(claim: Claim, listener: Respond | undefined): void {
@@ -97,21 +97,21 @@ export class MemoryLock {
   }
 
   /** Describes the conflict, if any. Exclusive and shared claims can mix; a semaphore needs the same limit. */
-  conflictWith({ limit }: Terms): string | undefined {
-    const inForce = this.#byAge.first?.terms ?? this.queue[0]?.request.terms;
+  conflictWith({ limit }: Params): string | undefined {
+    const inForce = this.#byAge.first?.params ?? this.queue[0]?.request.params;
     if (inForce === undefined || inForce.limit === limit) return undefined;
     if (!inForce.limit) return 'The lock is in use as an exclusive or shared lock.';
     const asked = limit ? `, but this request has limit ${limit}` : '';
     return `The lock is in use as a semaphore with limit ${inForce.limit}${asked}.`;
   }
 
-  /** Whether a claim with these terms can join the holders now. Ignores the queue. */
-  admits(terms: Terms): boolean {
-    const { mode, limit } = terms;
+  /** Whether a claim with these params can join the holders now. Ignores the queue. */
+  admits(params: Params): boolean {
+    const { mode, limit } = params;
     const oldest = this.#byAge.first;
     if (this.#delayMs() > 0) return false;
-    if (MODES[mode] === 'semaphore') return this.#permits + permitsOf(terms) <= limit;
-    return !oldest || (MODES[mode] === 'shared' && oldest.terms.mode === mode);
+    if (MODES[mode] === 'semaphore') return this.#permits + permitsOf(params) <= limit;
+    return !oldest || (MODES[mode] === 'shared' && oldest.params.mode === mode);
   }
 
   /** Call this after each change that readers can see. */
@@ -126,13 +126,13 @@ export class MemoryLock {
       ...this.#holderOf(claim),
       ...(claim.metadata && { metadata: JSON.parse(claim.metadata) as Record<string, unknown> }),
     }));
-    const terms = this.#byAge.first?.terms;
+    const params = this.#byAge.first?.params;
     const delayEndsInMs = this.#delayMs();
     return {
       name,
       held: holders.length > 0,
-      ...(terms && { mode: MODES[terms.mode] }),
-      ...(terms?.limit && { limit: terms.limit }),
+      ...(params && { mode: MODES[params.mode] }),
+      ...(params?.limit && { limit: params.limit }),
       holders,
       queueLength: queue.length,
       ...(delayEndsInMs && { delayEndsInMs }),
@@ -152,13 +152,13 @@ export class MemoryLock {
     });
   }
 
-  #holderOf({ terms, fencingToken, lease }: Claim): Holder {
-    const expiresInMs = leftMsOf(lease, this.#now());
+  #holderOf({ params, fencingToken, expiry }: Claim): Holder {
+    const expiresInMs = leftMsOf(expiry, this.#now());
     return {
-      owner: terms.owner,
+      owner: params.owner,
       fencingToken,
-      mode: MODES[terms.mode],
-      ...(terms.permits && { permits: terms.permits }),
+      mode: MODES[params.mode],
+      ...(params.permits && { permits: params.permits }),
       expiresInMs,
     };
   }
@@ -168,10 +168,10 @@ export class MemoryLock {
   }
 }
 
-function permitsOf({ permits }: Terms): number {
+function permitsOf({ permits }: Params): number {
   return permits || 1;
 }
 
-export function leftMsOf({ endsAt }: Lease, now: number): number {
+export function leftMsOf({ endsAt }: Expiry, now: number): number {
   return Math.max(0, Math.floor(endsAt - now));
 }

@@ -10,7 +10,8 @@ import { TTL_MS, WAITERS_MAX } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import { MODES } from '../protocol/response.ts';
 import { EXPIRED, FORCED, SESSION_ENDED } from '../protocol/wire.ts';
-import { type Claim, type Lease, leftMsOf, MemoryLock, type Waiter } from './memory-lock.ts';
+import type { Params } from '../transport/call.ts';
+import { type Claim, type Expiry, leftMsOf, MemoryLock, type Waiter } from './memory-lock.ts';
 import { isOnSession, type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
 
 export type ServiceClock = Pick<Host, 'now' | 'after'>;
@@ -23,7 +24,7 @@ export class MemoryService {
   onFreed: (token: string) => void = () => {};
   readonly #clock: ServiceClock;
   readonly #locks = new Map<string, MemoryLock>();
-  readonly #sessions = new Map<string, Lease>();
+  readonly #sessions = new Map<string, Expiry>();
   /** The claims and waits of each session, by its id. */
   readonly #claims = new Multimap<string, Claim>();
   readonly #waiters = new Multimap<string, Waiter>();
@@ -59,13 +60,15 @@ export class MemoryService {
     while (found.length < count && low < this.#sorted.length) {
       const lock = this.#sorted[low++];
       if (!lock.name.startsWith(prefix)) break;
-      if (lock.holders.some(({ terms }) => !owner || terms.owner === owner)) found.push(lock);
+      if (lock.holders.some(({ params }) => !owner || params.owner === owner)) found.push(lock);
     }
     return found;
   }
 
   /** Returns a function that withdraws the request, if it is a wait or a watch. */
   handle(request: MemoryRequest, respond: Respond): (() => void) | void {
+    // The tests of 0.10.0 run against this version (test/ci/previous-release), and use the former name.
+    if ('terms' in request) request = { ...request, params: request.terms as Params };
     if (isOnSession(request.op)) return respond(this.#handleSession(request));
     const lock = this.lock(request.name);
     switch (request.op) {
@@ -94,7 +97,7 @@ export class MemoryService {
 
   #acquire(lock: MemoryLock, waiter: Waiter): (() => void) | void {
     const { request, respond } = waiter;
-    const { token, terms, waitMs } = request;
+    const { token, params, waitMs } = request;
     const { queue } = lock;
     const claim = lock.claimOf(token);
     if (claim) {
@@ -102,10 +105,10 @@ export class MemoryService {
       return respond(this.#grantOf(200, claim));
     }
     if (this.#ended.has(token)) return respond(rejection('not_held'));
-    if (terms.sessionId && !this.#sessions.has(terms.sessionId)) return respond(rejection('session_ended'));
-    const conflict = lock.conflictWith(terms);
+    if (params.sessionId && !this.#sessions.has(params.sessionId)) return respond(rejection('session_ended'));
+    const conflict = lock.conflictWith(params);
     if (conflict) return respond(rejection('mode_conflict', { detail: conflict }));
-    if (queue.length === 0 && lock.admits(terms)) {
+    if (queue.length === 0 && lock.admits(params)) {
       this.#grant(lock, waiter);
       return lock.changed();
     }
@@ -122,33 +125,33 @@ export class MemoryService {
       lock.contended();
       lock.changed();
     }
-    this.#waiters.add(terms.sessionId, waiter);
+    this.#waiters.add(params.sessionId, waiter);
     waiter.timer = this.#clock.after(waitMs, () => this.#withdraw(lock, waiter, 'wait_timeout'));
     return () => this.#withdraw(lock, waiter, 'cancelled');
   }
 
   #grant(lock: MemoryLock, waiter: Waiter): void {
     const { request, respond, receivedAt } = waiter;
-    const { token, ttlMs, terms, listener } = request;
+    const { token, ttlMs, params, listener } = request;
     this.#dequeue(lock, waiter);
-    const lease =
-      this.#sessions.get(terms.sessionId) ?? this.#lease(ttlMs, () => this.#end(lock, [claim], EXPIRED));
+    const expiry =
+      this.#sessions.get(params.sessionId) ?? this.#expiry(ttlMs, () => this.#end(lock, [claim], EXPIRED));
     const fencingToken = ++this.#fencingToken;
-    const claim: Claim = { lock, token, terms, fencingToken, lease, metadata: terms.metadata, listener };
+    const claim: Claim = { lock, token, params, fencingToken, expiry, metadata: params.metadata, listener };
     lock.add(claim);
-    this.#claims.add(terms.sessionId, claim);
+    this.#claims.add(params.sessionId, claim);
     respond({ ...this.#grantOf(201, claim), waitedMs: Math.floor(this.#clock.now() - receivedAt) });
   }
 
-  #renew(lock: MemoryLock, { token, ttlMs, terms, listener }: MemoryRequest): MemoryResponse {
+  #renew(lock: MemoryLock, { token, ttlMs, params, listener }: MemoryRequest): MemoryResponse {
     const claim = lock.claimOf(token);
     if (!claim) return rejection('not_held');
-    if (claim.terms.sessionId) return rejection('session_bound');
+    if (claim.params.sessionId) return rejection('session_bound');
     lock.subscribe(claim, listener);
-    claim.lease.ttlMs = ttlMs || claim.lease.ttlMs;
-    this.#restart(claim.lease);
-    if (terms.metadata) {
-      claim.metadata = terms.metadata;
+    claim.expiry.ttlMs = ttlMs || claim.expiry.ttlMs;
+    this.#restart(claim.expiry);
+    if (params.metadata) {
+      claim.metadata = params.metadata;
       lock.changed();
     }
     return this.#grantOf(200, claim);
@@ -157,9 +160,9 @@ export class MemoryService {
   #downgrade(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
     const claim = lock.claimOf(token);
     if (!claim) return rejection('not_held');
-    if (MODES[claim.terms.mode] === 'semaphore') return rejection('mode_conflict');
-    if (MODES[claim.terms.mode] === 'exclusive') {
-      claim.terms = { ...claim.terms, mode: MODES.indexOf('shared') };
+    if (MODES[claim.params.mode] === 'semaphore') return rejection('mode_conflict');
+    if (MODES[claim.params.mode] === 'exclusive') {
+      claim.params = { ...claim.params, mode: MODES.indexOf('shared') };
       this.#serveQueue(lock);
     }
     return this.#grantOf(200, claim);
@@ -174,12 +177,12 @@ export class MemoryService {
     return claim || waiter ? { status: 204 } : rejection('not_held');
   }
 
-  #verify(lock: MemoryLock, { token, terms }: MemoryRequest): MemoryResponse {
-    const claim = lock.claimOf(token, terms.fencingToken);
+  #verify(lock: MemoryLock, { token, params }: MemoryRequest): MemoryResponse {
+    const claim = lock.claimOf(token, params.fencingToken);
     return claim ? { ...this.#grantOf(200, claim), current: true } : { status: 200, current: false };
   }
 
-  #force(lock: MemoryLock, { terms: { fencingToken } }: MemoryRequest): MemoryResponse {
+  #force(lock: MemoryLock, { params: { fencingToken } }: MemoryRequest): MemoryResponse {
     const claims = lock.claimsWith(fencingToken);
     if (claims.length === 0 && fencingToken > 0) return rejection('not_held');
     if (claims.length > 0) this.#end(lock, claims, FORCED);
@@ -189,17 +192,17 @@ export class MemoryService {
   /** Ends the claims, then serves the queue. `status` is that of the `lost` event, or RELEASED. */
   #end(lock: MemoryLock, claims: readonly Claim[], status: number): void {
     for (const claim of claims) {
-      const { token, terms } = claim;
+      const { token, params } = claim;
       this.onFreed(token);
       this.#ended.add(token);
       lock.remove(claim);
-      this.#claims.delete(terms.sessionId, claim);
-      if (!terms.sessionId) claim.lease.timer?.cancel();
+      this.#claims.delete(params.sessionId, claim);
+      if (!params.sessionId) claim.expiry.timer?.cancel();
       if (status === RELEASED) continue;
       claim.listener?.({ status, token, detail: lock.name });
-      if (terms.lockDelayMs === 0) continue;
-      lock.delayedUntil = Math.max(lock.delayedUntil, this.#clock.now() + terms.lockDelayMs);
-      this.#clock.after(terms.lockDelayMs, () => this.#serveQueue(lock));
+      if (params.lockDelayMs === 0) continue;
+      lock.delayedUntil = Math.max(lock.delayedUntil, this.#clock.now() + params.lockDelayMs);
+      this.#clock.after(params.lockDelayMs, () => this.#serveQueue(lock));
     }
     this.#serveQueue(lock);
   }
@@ -217,33 +220,33 @@ export class MemoryService {
     const position = queue.indexOf(waiter);
     if (position >= 0) queue.splice(position, 1);
     waiter.timer?.cancel();
-    this.#waiters.delete(waiter.request.terms.sessionId, waiter);
+    this.#waiters.delete(waiter.request.params.sessionId, waiter);
     return position >= 0;
   }
 
   #serveQueue(lock: MemoryLock): void {
     const { queue } = lock;
-    while (queue.length > 0 && lock.admits(queue[0].request.terms)) this.#grant(lock, queue[0]);
+    while (queue.length > 0 && lock.admits(queue[0].request.params)) this.#grant(lock, queue[0]);
     lock.changed();
   }
 
-  // ---- sessions and leases
+  // ---- sessions and expiries
 
   #handleSession({ op, token, ttlMs }: MemoryRequest): MemoryResponse {
     const isNew = op === Op.sessionOpen && !this.#sessions.has(token) && !this.#ended.has(token);
     if (isNew)
       this.#sessions.set(
         token,
-        this.#lease(ttlMs, () => this.#endSession(token)),
+        this.#expiry(ttlMs, () => this.#endSession(token)),
       );
-    const lease = this.#sessions.get(token);
-    if (!lease) return rejection('session_ended');
+    const expiry = this.#sessions.get(token);
+    if (!expiry) return rejection('session_ended');
     if (op === Op.sessionEnd) {
       this.#endSession(token);
       return { status: 204 };
     }
-    if (op === Op.sessionKeepAlive) this.#restart(lease);
-    return this.#grantOf(isNew ? 201 : 200, { fencingToken: 0, lease });
+    if (op === Op.sessionKeepAlive) this.#restart(expiry);
+    return this.#grantOf(isNew ? 201 : 200, { fencingToken: 0, expiry });
   }
 
   #endSession(id: string): void {
@@ -263,20 +266,20 @@ export class MemoryService {
     for (const lock of locks) this.#end(lock, claims.get(lock), SESSION_ENDED);
   }
 
-  #lease(ttlMs: number, expire: () => void): Lease {
-    const lease = { ttlMs: ttlMs || TTL_MS, endsAt: 0, expire };
-    this.#restart(lease);
-    return lease;
+  #expiry(ttlMs: number, expire: () => void): Expiry {
+    const expiry = { ttlMs: ttlMs || TTL_MS, endsAt: 0, expire };
+    this.#restart(expiry);
+    return expiry;
   }
 
-  #restart(lease: Lease): void {
-    lease.timer?.cancel();
-    lease.endsAt = this.#clock.now() + lease.ttlMs;
-    lease.timer = this.#clock.after(lease.ttlMs, lease.expire);
+  #restart(expiry: Expiry): void {
+    expiry.timer?.cancel();
+    expiry.endsAt = this.#clock.now() + expiry.ttlMs;
+    expiry.timer = this.#clock.after(expiry.ttlMs, expiry.expire);
   }
 
-  #grantOf(status: number, { fencingToken, lease }: Pick<Claim, 'fencingToken' | 'lease'>): MemoryResponse {
-    const expiresInMs = leftMsOf(lease, this.#clock.now());
-    return { status, fencingToken, ttlMs: lease.ttlMs, waitedMs: 0, expiresInMs };
+  #grantOf(status: number, { fencingToken, expiry }: Pick<Claim, 'fencingToken' | 'expiry'>): MemoryResponse {
+    const expiresInMs = leftMsOf(expiry, this.#clock.now());
+    return { status, fencingToken, ttlMs: expiry.ttlMs, waitedMs: 0, expiresInMs };
   }
 }

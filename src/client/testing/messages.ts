@@ -1,6 +1,6 @@
 /** The requests and responses of the in-memory service. */
 import * as Op from '../protocol/ops.ts';
-import type { Terms } from '../transport/call.ts';
+import type { Params } from '../transport/call.ts';
 import type { JsonResponse } from '../transport/http.ts';
 
 export interface MemoryRequest {
@@ -11,7 +11,7 @@ export interface MemoryRequest {
   readonly token: string;
   readonly ttlMs: number;
   readonly waitMs: number;
-  readonly terms: Terms;
+  readonly params: Params;
   /** Receives the events of the claim that this request acquires or renews. */
   readonly listener?: Respond;
 }

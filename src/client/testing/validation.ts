@@ -16,8 +16,8 @@ const UUID_BYTES = 16;
 const CONTROL = /\p{Cc}/u;
 
 /** Returns what is wrong with the request, or undefined if it is valid. */
-export function problemOf({ op, name, token, terms }: MemoryRequest): string | undefined {
-  const { owner, metadata, reason, fencingToken } = terms;
+export function problemOf({ op, name, token, params }: MemoryRequest): string | undefined {
+  const { owner, metadata, reason, fencingToken } = params;
   if (!isOnSession(op) && (!isLine(name, NAME_CHARACTERS_MAX) || name === '.' || name === '..')) {
     return `A name has 1 to ${NAME_CHARACTERS_MAX} bytes without control characters, and is not "." or "..".`;
   }

@@ -7,7 +7,7 @@ import type { HoldfastError } from '../errors.ts';
  * The parameters of a request besides name, token, TTL and wait. Calls with the same
  * parameters share one object. An integer option that was not given is 0.
  */
-export interface Terms extends Readonly<Record<IntegerOption, number>> {
+export interface Params extends Readonly<Record<IntegerOption, number>> {
   /** 0 exclusive, 1 shared, 2 semaphore. */
   readonly mode: number;
   readonly owner: string;
@@ -21,7 +21,7 @@ export interface Terms extends Readonly<Record<IntegerOption, number>> {
   readonly reason: string;
 }
 
-export const PLAIN_TERMS: Terms = {
+export const PLAIN_PARAMS: Params = {
   ...(Object.fromEntries(INTEGER_OPTIONS.map((name) => [name, 0])) as Record<IntegerOption, number>),
   mode: 0,
   owner: '',
@@ -30,6 +30,9 @@ export const PLAIN_TERMS: Terms = {
   fencingToken: 0,
   reason: '',
 };
+
+/** @deprecated Only for the tests of 0.10.0, which run against this version (test/ci/previous-release). */
+export const PLAIN_TERMS = PLAIN_PARAMS;
 
 let calls = 0;
 
@@ -44,7 +47,7 @@ export class Call {
   token: string;
   /** When the call times out, on the client's clock. */
   readonly giveUpAt: number;
-  terms: Terms = PLAIN_TERMS;
+  params: Params = PLAIN_PARAMS;
   /** 0 selects the service's default, or the current TTL of the claim. */
   ttlMs = 0;
   /** When an acquire stops waiting, on the client's clock; 0 if it does not wait. */

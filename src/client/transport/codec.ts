@@ -8,7 +8,7 @@
 import { INTEGER_OPTIONS } from '../acquire-options.ts';
 import { type OpResponse, type Holder, MODES } from '../protocol/response.ts';
 import { Reader, TOO_SHORT, type Writer } from '../protocol/bytes.ts';
-import { PLAIN_TERMS, type Call } from './call.ts';
+import { PLAIN_PARAMS, type Call } from './call.ts';
 import * as Op from '../protocol/ops.ts';
 import { codeOf } from '../errors.ts';
 import * as Wire from '../protocol/wire.ts';
@@ -39,11 +39,11 @@ function has(fields: number, field: number): boolean {
 
 /** Appends the request for this call. `knowsSentOnce`: the server has selected v1.1 or later. */
 export function writeCall(out: Writer, call: Call, knowsSentOnce = false): void {
-  const { terms, op } = call;
+  const { params, op } = call;
   const start = out.length;
   let fields = BODIES[op];
   let flags = op === Op.acquire || op === Op.renew ? Wire.WANTS_EVENTS : 0;
-  if (op === Op.acquire && (terms !== PLAIN_TERMS || call.waitMs > 0)) {
+  if (op === Op.acquire && (params !== PLAIN_PARAMS || call.waitMs > 0)) {
     fields += Wire.OPTIONAL;
     flags |= Wire.HAS_OPTIONAL;
   }
@@ -56,34 +56,34 @@ export function writeCall(out: Writer, call: Call, knowsSentOnce = false): void 
   view.setUint32(start + 4, call.id, true);
 }
 
-function writeBody(out: Writer, { name, token, ttlMs, waitMs, terms }: Call, fields: number): void {
+function writeBody(out: Writer, { name, token, ttlMs, waitMs, params }: Call, fields: number): void {
   const { view } = out;
   let at = out.length + Wire.HEAD_BYTES;
   let extended = has(fields, Wire.OPTIONAL) ? EXTENDED.length : 0;
-  while (extended > 0 && terms[EXTENDED[extended - 1]] === 0) extended--;
+  while (extended > 0 && params[EXTENDED[extended - 1]] === 0) extended--;
   out.length = at + (fields >> 8) + (extended && 1 + 4 * extended);
   if (has(fields, Wire.TTL)) {
     view.setUint32(at, ttlMs, true);
     at += 4;
   }
   if (has(fields, Wire.FENCING_TOKEN)) {
-    view.setBigUint64(at, BigInt(terms.fencingToken), true);
+    view.setBigUint64(at, BigInt(params.fencingToken), true);
     at += 8;
   }
   if (has(fields, Wire.NAME)) at = out.sizedString(at, name);
   if (has(fields, Wire.TOKEN)) view.setUint8(at++, out.text(token));
-  if (has(fields, Wire.OWNER)) at = out.sizedString(at, terms.owner);
-  if (has(fields, Wire.METADATA)) at = out.sizedString(at, terms.metadata);
-  if (has(fields, Wire.REASON)) at = out.sizedString(at, terms.reason);
+  if (has(fields, Wire.OWNER)) at = out.sizedString(at, params.owner);
+  if (has(fields, Wire.METADATA)) at = out.sizedString(at, params.metadata);
+  if (has(fields, Wire.REASON)) at = out.sizedString(at, params.reason);
   if (has(fields, Wire.OPTIONAL)) {
-    view.setUint8(at, terms.mode | (extended && Wire.HAS_EXTENSION));
-    view.setUint16(at + 1, terms.limit, true);
+    view.setUint8(at, params.mode | (extended && Wire.HAS_EXTENSION));
+    view.setUint16(at + 1, params.limit, true);
     view.setUint32(at + 3, waitMs, true);
-    view.setUint32(at + 7, terms.lockDelayMs, true);
+    view.setUint32(at + 7, params.lockDelayMs, true);
     at += 11;
     if (extended > 0) view.setUint8(at++, extended);
-    for (let i = 0; i < extended; i++, at += 4) view.setUint32(at, terms[EXTENDED[i]], true);
-    view.setUint8(at, out.text(terms.sessionId));
+    for (let i = 0; i < extended; i++, at += 4) view.setUint32(at, params[EXTENDED[i]], true);
+    view.setUint8(at, out.text(params.sessionId));
     view.setUint8(at + 1, 0);
   }
 }

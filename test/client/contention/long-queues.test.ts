@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Holdfast, type HoldfastOptions, type Lock } from '../../../src/client/index.ts';
 import { WAITERS_MAX } from '../../../src/client/limits.ts';
 import * as Op from '../../../src/client/protocol/ops.ts';
-import { PLAIN_TERMS } from '../../../src/client/transport/call.ts';
+import { PLAIN_PARAMS } from '../../../src/client/transport/call.ts';
 import { settled } from '../model-world.ts';
 import { TRANSPORTS } from '../simulation/program.ts';
 import { Stage } from '../stage.ts';
@@ -13,7 +13,7 @@ async function fullQueue(options: Partial<HoldfastOptions>) {
   const stage = new Stage(options);
   const holder = new Holdfast({ url: 'http://a' }, stage.machine.host());
   const lock: Lock = await settled(stage.world, holder.acquire('lock'));
-  const request = { op: Op.acquire, name: 'lock', ttlMs: 0, waitMs: 300_000, terms: PLAIN_TERMS };
+  const request = { op: Op.acquire, name: 'lock', ttlMs: 0, waitMs: 300_000, params: PLAIN_PARAMS };
   const others = Array.from({ length: WAITERS_MAX }, (_, i) =>
     stage.service.handle({ ...request, token: `${i}` }, () => {})!,
   );

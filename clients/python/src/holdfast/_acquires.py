@@ -16,7 +16,7 @@ from ._keeper import Keeper
 from ._long_queue import LongQueue
 from ._loop import now
 from ._new_sessions import NewSessions
-from ._options import Terms
+from ._options import Params
 from ._session import BoundClaim, SessionClaim, session_ended
 from ._values import Message
 from ._waiting import Caller
@@ -35,17 +35,17 @@ class Acquires:
     async def acquire(
         self,
         name: str,
-        terms: Terms,
+        params: Params,
         session: SessionClaim | None,
         entry: Entry | None,
         is_pipelined: bool = False,
     ) -> Claim:
         """Whether it fails or is cancelled, it releases whatever its token may hold."""
         connection, order = self.connection, next(self._orders)
-        wait_until = now() + terms.wait if terms.wait > 0 else 0.0
-        give_up_at = now() + terms.wait + connection.timeout
+        wait_until = now() + params.wait if params.wait > 0 else 0.0
+        give_up_at = now() + params.wait + connection.timeout
         while True:
-            request = {"op": "acquire", "name": name, "lockToken": next(self._tokens), **terms.fields}
+            request = {"op": "acquire", "name": name, "lockToken": next(self._tokens), **params.fields}
             call = Call(request, give_up_at, wait_until)
             call.is_pipelined = is_pipelined
             response = await self._ask_for_grant(call, order, session)
@@ -55,10 +55,10 @@ class Acquires:
                 elif name not in self._long_queues:
                     self._long_queues[name] = LongQueue(response, partial(self._long_queues.pop, name))
                 continue
-            grant = Grant(call, response, max_hold=terms.max_hold)
+            grant = Grant(call, response, max_hold=params.max_hold)
             claim = Claim(self._keeper, grant) if session is None else BoundClaim(session, grant)
             if claim.remaining() >= limits.USABLE_MIN and not connection.is_closing:
-                claim.entry, claim.keep_ms = entry, terms.keep_ms
+                claim.entry, claim.keep_ms = entry, params.keep_ms
                 claim.start()
                 return claim
             # This process or the response was delayed, and another client may hold the lock by now.

@@ -22,8 +22,8 @@ from ._key import Key, KeyFunction
 from ._mailbox import NO_TOPIC, Topic
 from ._options import (
     LockOptions,
+    Params,
     Seconds,
-    Terms,
     adoption_of,
     boolean_of,
     cluster_id_of,
@@ -32,9 +32,9 @@ from ._options import (
     max_hold_of,
     name_of,
     names_of,
+    params_of,
     seconds_of,
     string_of,
-    terms_of,
     urls_of,
 )
 from ._runtime import Runtime
@@ -114,10 +114,10 @@ class Acquirer:
         core = self._core()
         return _holding(core, partial(core.acquire_all, *arguments), wrap, names=arguments[0])
 
-    def _arguments_of(self, options: LockOptions) -> tuple[Terms, SessionClaim | None, Entry | None]:
+    def _arguments_of(self, options: LockOptions) -> tuple[Params, SessionClaim | None, Entry | None]:
         # A block passes its entry as an option, because a subclass may override `acquire`.
         entry = cast(Message, options).pop("_entry", None)
-        return terms_of(self._defaults, options), self._session, entry
+        return params_of(self._defaults, options), self._session, entry
 
 
 def check_not_decorated(name: object) -> None:
@@ -251,7 +251,7 @@ def inherited_watch() -> RuntimeError:
 
 def _defaults_of(inherited: Message, ttl: Seconds | None, owner: str | None) -> Message:
     given = {option: value for option, value in (("ttl", ttl), ("owner", owner)) if value is not None}
-    return terms_of(inherited, cast(LockOptions, given)).fields
+    return params_of(inherited, cast(LockOptions, given)).fields
 
 
 def _living(cores: dict[Runtime, Core]) -> list[Core]:

@@ -24,13 +24,13 @@ from . import _limits as limits
 from ._call import CUT_OFF, Call, Outcome
 from ._dialer import Dialer, Settings, backoff
 from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, subject_of, unavailable_error
+from ._flow_control import FlowControl
 from ._leaving import RENEWALS, Delays
 from ._link import PING, Link
 from ._loop import now, settle
 from ._open_calls import OpenCalls
 from ._runtime import Runtime
 from ._values import Message
-from ._window import Window
 
 _RELEASES = ("release", "session.end")
 _WHILE_CLOSING = (*_RELEASES, *RENEWALS)
@@ -67,7 +67,7 @@ class Connection:
         self._dialing: asyncio.Task[None] | None = None
         self._moving: asyncio.Task[None] | None = None
         self._link: Link | None = None
-        self._window = Window()
+        self._flow_control = FlowControl()
         self._linked_at = 0.0
         self._replaced: set[Link] = set()
         self._calls = OpenCalls()
@@ -137,7 +137,7 @@ class Connection:
 
     def forget(self, call: Call) -> None:
         self._calls.remove(call)
-        self._window.backlog.pop(call.id, None)
+        self._flow_control.backlog.pop(call.id, None)
 
     def resend_after(self, call: Call, pause: float) -> None:
         self._calls.resend_at(call, now() + pause)
@@ -157,7 +157,7 @@ class Connection:
         if self._link is None:
             self._dial()
             return
-        if self._window.holds_back(call):
+        if self._flow_control.holds_back(call):
             return
         # In this order, a pause between the two readings can only shorten a lock.
         wall = time.time()
@@ -176,7 +176,7 @@ class Connection:
         if wait > limits.CONTINUE_AFTER:
             call.resend_at = call.sent_at + limits.CONTINUE_AFTER
         self._link.send(request)
-        if self._window.count(call):
+        if self._flow_control.count(call):
             self._link.send(PING)
 
     def timeout_of(self, call: Call) -> HoldfastError:
@@ -218,7 +218,7 @@ class Connection:
         if number is not None and number in self._open:
             self._responded(link, self._open[number], message)
         elif number == PING["id"]:
-            for call in self._window.acknowledge():
+            for call in self._flow_control.acknowledge():
                 self.send(call)
         elif message.get("event") == "move":
             if self._dialing is None and self._moving is None and not self.is_closing:
@@ -349,7 +349,7 @@ class Connection:
             self._replaced.add(self._link)
             self.runtime.loop.call_later(limits.OVERLAP, self._close_replaced, self._link, link)
         self._link, self._linked_at, self._quiet = link, now(), 0.0
-        self._window = Window()
+        self._flow_control = FlowControl()
         link.start(self._received, self._disconnected)
         for call in list(self._open.values()):
             self.send(call)
@@ -360,7 +360,7 @@ class Connection:
         self._listener.started_over()
 
     def _close_replaced(self, link: Link, successor: Link) -> None:
-        has_waits = self._window.backlog or any(call.is_rejoining() for call in self._calls.waits)
+        has_waits = self._flow_control.backlog or any(call.is_rejoining() for call in self._calls.waits)
         if has_waits and successor is self._link:
             self.runtime.loop.call_later(limits.OVERLAP, self._close_replaced, link, successor)
             return

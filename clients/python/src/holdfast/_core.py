@@ -16,12 +16,12 @@ from ._claim import Claim, Grant
 from ._connection import Connection
 from ._dialer import Settings
 from ._errors import ClosedError, UnavailableError, error_of, lost_error
-from ._group_acquire import GroupAcquire
+from ._group_acquire import GroupAcquiring
 from ._http import HttpCall
 from ._job import in_task
 from ._keeper import Keeper
 from ._loop import now
-from ._options import Adoption, Terms
+from ._options import Adoption, Params
 from ._runtime import Runtime
 from ._session import BoundClaim, SessionClaim
 from ._values import Message
@@ -49,14 +49,14 @@ class Core:
     # ---- acquiring
 
     async def acquire(
-        self, name: str, terms: Terms, session: SessionClaim | None, entry: Entry | None
+        self, name: str, params: Params, session: SessionClaim | None, entry: Entry | None
     ) -> Claim:
-        return await self._acquires.acquire(name, terms, session, entry)
+        return await self._acquires.acquire(name, params, session, entry)
 
     async def acquire_all(
-        self, names: list[str], terms: Terms, session: SessionClaim | None, entry: Entry | None
+        self, names: list[str], params: Params, session: SessionClaim | None, entry: Entry | None
     ) -> list[Claim]:
-        return await GroupAcquire(self._acquires, names, terms, session, entry).run()
+        return await GroupAcquiring(self._acquires, names, params, session, entry).run()
 
     async def open_session(self, fields: Message) -> SessionClaim:
         """A session that the caller never gets has no locks, so it can be left to expire."""

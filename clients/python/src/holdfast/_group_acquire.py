@@ -15,19 +15,19 @@ from ._claim import Claim
 from ._errors import HoldfastError, LockHeldError, UnavailableError
 from ._job import Work, run_all
 from ._loop import now
-from ._options import Terms
+from ._options import Params
 from ._runtime import jitter
 from ._session import SessionClaim
 
 
-class GroupAcquire:
+class GroupAcquiring:
     """Locks are identified by their index among the sorted names."""
 
     def __init__(
         self,
         acquires: Acquires,
         names: list[str],
-        terms: Terms,
+        params: Params,
         session: SessionClaim | None,
         entry: Entry | None,
     ) -> None:
@@ -35,15 +35,15 @@ class GroupAcquire:
         self._given = names
         # All clients use JavaScript's order of strings, so no two callers wait for each other.
         self._names = sorted(names, key=lambda name: name.encode("utf-16-be"))
-        self._terms = terms
+        self._params = params
         self._session = session
         self._entry = entry
-        self._wait_until = now() + terms.wait
+        self._wait_until = now() + params.wait
         self._claims: dict[int, Claim] = {}
 
     async def run(self) -> list[Claim]:
         try:
-            await (self._with_wait() if self._terms.wait > 0 else self._without_wait())
+            await (self._with_wait() if self._params.wait > 0 else self._without_wait())
             # One lock may have been lost during the wait for another.
             for claim in self._claims.values():
                 if error := claim.error():
@@ -59,7 +59,7 @@ class GroupAcquire:
             raise
         by_name = {claim.name: claim for claim in self._claims.values()}
         for claim in by_name.values():
-            claim.keep_ms = self._terms.keep_ms
+            claim.keep_ms = self._params.keep_ms
         return [by_name[name] for name in self._given]
 
     async def _with_wait(self) -> None:
@@ -145,11 +145,11 @@ class GroupAcquire:
         return min(errors.items(), default=None)
 
     async def _acquire(self, index: int, is_pipelined: bool = False) -> None:
-        wait = max(0.001, self._wait_until - now()) if self._terms.wait > 0 and not is_pipelined else 0
+        wait = max(0.001, self._wait_until - now()) if self._params.wait > 0 and not is_pipelined else 0
         # Only a complete group is kept after its release.
-        terms = self._terms._replace(wait=wait, keep_ms=0)
+        params = self._params._replace(wait=wait, keep_ms=0)
         self._claims[index] = await self._acquires.acquire(
-            self._names[index], terms, self._session, self._entry, is_pipelined
+            self._names[index], params, self._session, self._entry, is_pipelined
         )
 
     async def _release(self, indexes: Iterable[int]) -> None:

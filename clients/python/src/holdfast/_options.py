@@ -45,7 +45,7 @@ class LockOptions(TypedDict, total=False):
     """How long the lock stays held after its release, unless its block has raised: 1 to 86,400. Default 0."""
 
 
-class Terms(NamedTuple):
+class Params(NamedTuple):
     """The checked options of an acquire."""
 
     fields: Message
@@ -63,7 +63,7 @@ class Adoption(NamedTuple):
     pending_ttl_ms: float
 
 
-def terms_of(defaults: Message, options: LockOptions) -> Terms:
+def params_of(defaults: Message, options: LockOptions) -> Params:
     fields = dict(defaults)
     if not LockOptions.__optional_keys__.issuperset(options):
         option = min(options.keys() - LockOptions.__optional_keys__)
@@ -87,7 +87,7 @@ def terms_of(defaults: Message, options: LockOptions) -> Terms:
     if max_hold < math.inf and "sessionId" in fields:
         raise BadRequestError("a lock in a session can't have a max_hold, because the session renews it")
     keep_ms = keep_ms_of(options["keep"], "sessionId" in fields) if "keep" in options else 0
-    return Terms(fields, wait, max_hold, keep_ms)
+    return Params(fields, wait, max_hold, keep_ms)
 
 
 def max_hold_of(max_hold: object) -> float:

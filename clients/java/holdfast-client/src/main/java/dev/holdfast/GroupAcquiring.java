@@ -23,7 +23,7 @@ import java.util.concurrent.ThreadLocalRandom;
  */
 final class GroupAcquiring {
   private final Keeper keeper;
-  private final Terms terms;
+  private final Params params;
   private final List<String> names;
   private final List<String> sorted;
   private final boolean isWaiting;
@@ -42,15 +42,15 @@ final class GroupAcquiring {
   private int batchSize = Limits.UNREAD_CALLS_MAX;
   private int conflicts;
 
-  GroupAcquiring(Keeper keeper, List<String> names, Terms terms) {
+  GroupAcquiring(Keeper keeper, List<String> names, Params params) {
     this.keeper = keeper;
-    this.terms = terms;
+    this.params = params;
     this.names = names;
     // All clients sort by UTF-16 code units, so no two callers wait for each other.
     sorted = names.stream().sorted().toList();
     attempts = new Acquiring<?>[names.size()];
-    isWaiting = terms.waitMs() > 0;
-    waitUntil = now() + terms.waitMs();
+    isWaiting = params.waitMs() > 0;
+    waitUntil = now() + params.waitMs();
     giveUpAt = keeper.connection.settings.giveUpAt();
   }
 
@@ -161,7 +161,7 @@ final class GroupAcquiring {
   }
 
   private Acquiring<Claim> attempt(int index, long waitMs) {
-    Acquiring<Claim> attempt = keeper.acquiring(sorted.get(index), terms.withWait(waitMs));
+    Acquiring<Claim> attempt = keeper.acquiring(sorted.get(index), params.withWait(waitMs));
     attempts[index] = attempt;
     return attempt;
   }

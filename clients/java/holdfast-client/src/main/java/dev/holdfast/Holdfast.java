@@ -67,8 +67,8 @@ public final class Holdfast implements AutoCloseable {
 
   /** Opens a session with the client's owner. */
   public Session session(Duration ttl) {
-    var terms = new Terms(settings.fieldsWithTtl(Checks.ttl(ttl)), 0, Limits.FOREVER_MS, null);
-    return keeper.acquire("", terms, claim -> new Session(keeper, claim));
+    var params = new Params(settings.fieldsWithTtl(Checks.ttl(ttl)), 0, Limits.FOREVER_MS, null);
+    return keeper.acquire("", params, claim -> new Session(keeper, claim));
   }
 
   /**

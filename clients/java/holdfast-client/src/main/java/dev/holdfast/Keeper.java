@@ -59,21 +59,21 @@ final class Keeper implements Connection.Listener {
   }
 
   /** Prepares an acquire, on the caller's thread. An empty name opens a session. */
-  Acquiring<Claim> acquiring(String name, Terms terms) {
+  Acquiring<Claim> acquiring(String name, Params params) {
     Thread caller = Thread.currentThread();
     Acquiring.Factory<Claim> keep =
         (grant, sentAt, response) -> {
-          Moment renewUntil = sentAt.plus(response.number("waitedMs") + terms.maxHoldMs());
+          Moment renewUntil = sentAt.plus(response.number("waitedMs") + params.maxHoldMs());
           return new Claim(this, grant, Limits.FOREVER_MS, renewUntil, caller)
               .begin(sentAt, response);
         };
     return new Acquiring<>(
-        this, name, terms.fields(), terms.waitMs(), terms.session(), keep, Claim::discard);
+        this, name, params.fields(), params.waitMs(), params.session(), keep, Claim::discard);
   }
 
   /** Runs on the caller's thread, like {@code wrap}. */
-  <T> T acquire(String name, Terms terms, Function<Claim, T> wrap) {
-    Claim claim = acquiring(name, terms).await();
+  <T> T acquire(String name, Params params, Function<Claim, T> wrap) {
+    Claim claim = acquiring(name, params).await();
     try {
       return wrap.apply(claim);
     } catch (OutOfMemoryError e) {

@@ -22,7 +22,7 @@ public final class LockRequest<T extends Held> {
   private interface Target<T extends Held> {
     Keeper keeper();
 
-    T acquire(Terms terms);
+    T acquire(Params params);
 
     default HoldfastLock asLock(LockRequest<T> request) {
       throw badRequest("asLock needs a single lock, not a group");
@@ -31,8 +31,8 @@ public final class LockRequest<T extends Held> {
 
   private record One(Keeper keeper, String name) implements Target<HeldLock> {
     @Override
-    public HeldLock acquire(Terms terms) {
-      return keeper.acquire(name, terms, HeldLock::new);
+    public HeldLock acquire(Params params) {
+      return keeper.acquire(name, params, HeldLock::new);
     }
 
     @Override
@@ -43,17 +43,17 @@ public final class LockRequest<T extends Held> {
 
   private record All(Keeper keeper, List<String> names) implements Target<LockGroup> {
     @Override
-    public LockGroup acquire(Terms terms) {
-      return new GroupAcquiring(keeper, names, terms).await();
+    public LockGroup acquire(Params params) {
+      return new GroupAcquiring(keeper, names, params).await();
     }
   }
 
   private final Target<T> target;
-  private final Terms terms;
+  private final Params params;
 
-  private LockRequest(Target<T> target, Terms terms) {
+  private LockRequest(Target<T> target, Params params) {
     this.target = target;
-    this.terms = terms;
+    this.params = params;
   }
 
   static LockRequest<HeldLock> ofOne(Keeper keeper, Claim session, String name) {
@@ -72,13 +72,13 @@ public final class LockRequest<T extends Held> {
       Keeper keeper, Claim session, Target<T> target) {
     Settings settings = keeper.connection.settings;
     Map<String, Object> fields = settings.fieldsWithTtl(session == null ? settings.ttlMs() : 0);
-    var request = new LockRequest<>(target, new Terms(fields, UNSET, Limits.FOREVER_MS, session));
+    var request = new LockRequest<>(target, new Params(fields, UNSET, Limits.FOREVER_MS, session));
     return session == null ? request : request.with("sessionId", session.grant.token);
   }
 
   /** Sets how long the service keeps the lock after the last renewal: 1 s to 24 h. */
   public LockRequest<T> ttl(Duration ttl) {
-    if (terms.session() != null) {
+    if (params.session() != null) {
       throw badRequest("A lock in a session has the session's ttl");
     }
     return with("ttlMs", Checks.ttl(ttl));
@@ -87,7 +87,7 @@ public final class LockRequest<T extends Held> {
   /** Sets how long to wait for a lock that is held. For a group, this is the total time. */
   public LockRequest<T> waitUpTo(Duration wait) {
     return new LockRequest<>(
-        target, terms.withWait(Checks.millis("waitUpTo", wait, 0, Limits.FOREVER_MS)));
+        target, params.withWait(Checks.millis("waitUpTo", wait, 0, Limits.FOREVER_MS)));
   }
 
   /**
@@ -95,10 +95,10 @@ public final class LockRequest<T extends Held> {
    * a thread that hangs or ends can't keep it. With zero it lasts for one TTL.
    */
   public LockRequest<T> maxHold(Duration maxHold) {
-    if (terms.session() != null) {
+    if (params.session() != null) {
       throw badRequest("A lock in a session can't have a maxHold");
     }
-    return new LockRequest<>(target, terms.withMaxHold(Checks.maxHold(maxHold)));
+    return new LockRequest<>(target, params.withMaxHold(Checks.maxHold(maxHold)));
   }
 
   /** Holds the lock together with other shared holders. */
@@ -144,7 +144,7 @@ public final class LockRequest<T extends Held> {
    *     stays
    */
   public T acquire() {
-    return target.acquire(terms.waitMs() == UNSET ? terms.withWait(0) : terms);
+    return target.acquire(params.waitMs() == UNSET ? params.withWait(0) : params);
   }
 
   /** Like {@link #acquire}, but returns nothing if the lock is held. */
@@ -158,7 +158,7 @@ public final class LockRequest<T extends Held> {
 
   /** Like {@link #acquire}, but waits without a limit by default. The lock is a term as leader. */
   public T elect() {
-    return target.acquire(terms.waitMs() == UNSET ? terms.withWait(Limits.FOREVER_MS) : terms);
+    return target.acquire(params.waitMs() == UNSET ? params.withWait(Limits.FOREVER_MS) : params);
   }
 
   /**
@@ -184,11 +184,11 @@ public final class LockRequest<T extends Held> {
   }
 
   Message options() {
-    return new Message(terms.fields());
+    return new Message(params.fields());
   }
 
   private LockRequest<T> withMode(String mode) {
-    if (!terms.fields().getOrDefault("mode", mode).equals(mode)) {
+    if (!params.fields().getOrDefault("mode", mode).equals(mode)) {
       throw badRequest("A lock is either shared or a semaphore");
     }
     return with("mode", mode);
@@ -196,8 +196,8 @@ public final class LockRequest<T extends Held> {
 
   /** A null value removes the field. */
   private LockRequest<T> with(String field, Object value) {
-    Map<String, Object> changed = new LinkedHashMap<>(terms.fields());
+    Map<String, Object> changed = new LinkedHashMap<>(params.fields());
     changed.compute(field, (name, old) -> value);
-    return new LockRequest<>(target, terms.withFields(changed));
+    return new LockRequest<>(target, params.withFields(changed));
   }
 }

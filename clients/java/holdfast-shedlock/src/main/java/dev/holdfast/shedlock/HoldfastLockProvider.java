@@ -26,21 +26,22 @@ public class HoldfastLockProvider implements ExtensibleLockProvider {
 
   @Override
   public Optional<SimpleLock> lock(LockConfiguration configuration) {
-    var terms = JobLock.Terms.of(configuration);
+    var params = JobLock.Params.of(configuration);
     try {
       return client
-          .tryLease(terms.name(), terms.atMost())
-          .map(lease -> begin(lease, terms, configuration));
+          .tryLease(params.name(), params.atMost())
+          .map(lease -> begin(lease, params, configuration));
     } catch (HoldfastException e) {
       throw new LockException(
-          JobLock.describe(terms.name(), "was not acquired: " + e.getMessage()), e);
+          JobLock.describe(params.name(), "was not acquired: " + e.getMessage()), e);
     }
   }
 
-  private static JobLock begin(Lease lease, JobLock.Terms terms, LockConfiguration configuration) {
+  private static JobLock begin(
+      Lease lease, JobLock.Params params, LockConfiguration configuration) {
     lease.expectRelease();
-    var lock = new JobLock(lease, terms);
-    if (!configuration.getLockAtLeastFor().isZero() && terms.atLeastLeft().isZero()) {
+    var lock = new JobLock(lease, params);
+    if (!configuration.getLockAtLeastFor().isZero() && params.atLeastLeft().isZero()) {
       lock.warn(
           "was granted after its lockAtLeastFor, so its job may have just run elsewhere", null);
     }

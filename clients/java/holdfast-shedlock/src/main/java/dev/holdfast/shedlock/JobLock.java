@@ -19,12 +19,12 @@ import net.javacrumbs.shedlock.support.LockException;
  */
 final class JobLock implements SimpleLock {
   private final Lease lease;
-  private final Terms terms;
+  private final Params params;
   private volatile boolean isValid = true;
 
   /** A configuration, with the end of lockAtLeastFor on the monotonic clock. */
-  record Terms(String name, Duration atMost, long atLeastUntilNanos) {
-    static Terms of(LockConfiguration configuration) {
+  record Params(String name, Duration atMost, long atLeastUntilNanos) {
+    static Params of(LockConfiguration configuration) {
       Duration atLeast = configuration.getLockAtLeastFor();
       Duration left = Duration.between(ClockProvider.now(), configuration.getLockAtLeastUntil());
       Duration atMost = configuration.getLockAtMostFor();
@@ -37,7 +37,7 @@ final class JobLock implements SimpleLock {
       // The wall clock may have been set back since the attempt.
       long leftNanos =
           left.isNegative() ? 0 : (left.compareTo(atLeast) < 0 ? left : atLeast).toNanos();
-      return new Terms(configuration.getName(), atMost, System.nanoTime() + leftNanos);
+      return new Params(configuration.getName(), atMost, System.nanoTime() + leftNanos);
     }
 
     Duration atLeastLeft() {
@@ -45,9 +45,9 @@ final class JobLock implements SimpleLock {
     }
   }
 
-  JobLock(Lease lease, Terms terms) {
+  JobLock(Lease lease, Params params) {
     this.lease = lease;
-    this.terms = terms;
+    this.params = params;
   }
 
   static String describe(String name, String event) {
@@ -60,7 +60,7 @@ final class JobLock implements SimpleLock {
     checkValid();
     isValid = false;
     try {
-      if (!lease.releaseIn(terms.atLeastLeft())) {
+      if (!lease.releaseIn(params.atLeastLeft())) {
         warn("ended before its job did. Is lockAtMostFor too short?", null);
       }
     } catch (HoldfastException e) {
@@ -75,7 +75,8 @@ final class JobLock implements SimpleLock {
   @Override
   public Optional<SimpleLock> extend(Duration atMost, Duration atLeast) {
     checkValid();
-    Terms next = Terms.of(new LockConfiguration(ClockProvider.now(), terms.name, atMost, atLeast));
+    Params next =
+        Params.of(new LockConfiguration(ClockProvider.now(), params.name, atMost, atLeast));
     for (boolean isFirst = true; ; isFirst = false) {
       try {
         if (!lease.endIn(atMost)) {
@@ -94,7 +95,7 @@ final class JobLock implements SimpleLock {
   }
 
   void warn(String event, Throwable cause) {
-    Loggers.warn("dev.holdfast.shedlock", describe(terms.name, event), cause);
+    Loggers.warn("dev.holdfast.shedlock", describe(params.name, event), cause);
   }
 
   private void pauseAfter(HoldfastException failure) {
@@ -104,13 +105,13 @@ final class JobLock implements SimpleLock {
       String event = "was not extended before an interrupt: " + failure.getMessage();
       warn(event, null);
       Thread.currentThread().interrupt();
-      throw new LockException(describe(terms.name, event), failure);
+      throw new LockException(describe(params.name, event), failure);
     }
   }
 
   private void checkValid() {
     if (!isValid) {
-      throw new IllegalStateException(describe(terms.name, "was already unlocked or extended"));
+      throw new IllegalStateException(describe(params.name, "was already unlocked or extended"));
     }
   }
 }

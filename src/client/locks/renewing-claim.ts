@@ -9,13 +9,13 @@ import { errorOf, HoldfastError, type LossReason, quote } from '../errors.ts';
 import { GRID, JITTER, TICK_MS } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
-import { Call, PLAIN_TERMS } from '../transport/call.ts';
+import { Call, PLAIN_PARAMS } from '../transport/call.ts';
 import { deadlineOf } from './deadline.ts';
-import { Hold, isGone } from './hold.ts';
+import { Claim, isGone } from './claim.ts';
 import type { Keeper } from './keeper.ts';
 
-export class Lease extends Hold {
-  readonly lease: Lease = this;
+export class RenewingClaim extends Claim {
+  readonly renewer: RenewingClaim = this;
   readonly renewOp: number = Op.renew;
   readonly #renewUntil: number;
   #ttlMs = 0;
@@ -23,7 +23,7 @@ export class Lease extends Hold {
   #dangerAt = Infinity;
   /** The most recent renewal, until its response arrives. */
   #latest: Call | undefined;
-  /** The open renewal that the lease sent by itself. */
+  /** The open renewal that the claim sent by itself. */
   #automatic: Call | undefined;
   /** The open renewals that set a TTL. */
   #ttlChanges: Set<Call> | undefined;
@@ -55,7 +55,7 @@ export class Lease extends Hold {
     if (this.loss ?? error) throw this.loss ?? error;
   }
 
-  /** Limits the trust in the lease, because the service may set this TTL from now on. */
+  /** Limits the trust in the claim, because the service may set this TTL from now on. */
   expectTtl(ttlMs: number): void {
     const now = this.keeper.host.now();
     this.deadline = Math.min(this.deadline, deadlineOf(now, 0, ttlMs));
@@ -103,6 +103,17 @@ export class Lease extends Hold {
     this.#prolong(response, call, call === this.#latest ? -Infinity : this.deadline);
   }
 
+  /**
+   * Sets the three times of the diagram above from a grant or a renewal. They count from when the request was sent,
+   * because the service can't have started the TTL earlier.
+   *
+   * An acquire with a TTL of 30 s is sent at 0 s, and is granted after 6 s in the queue. So the TTL ends at 36 s or
+   * later, and the deadline is a safety margin before that. The claim is in danger 10 s before its deadline. It is
+   * renewed between 15 and 16 s, and rounded down to a grid of 300 ms so that renewals share frames.
+   *
+   * Now suppose that an earlier renewal to a TTL of 3 s had no response. It may still arrive, right after this
+   * request, and cut the TTL. So only 3 s from `sentAt` are trusted, and the next renewal is due after about 1 s.
+   */
   #prolong({ waitedMs, expiresInMs, ttlMs }: OpResponse, { sentAt }: Call, atLeastUntil = -Infinity): void {
     const shortestMs = this.keeper.pendingTtls.shortestMs(this.token);
     this.#ttlMs = ttlMs;
@@ -134,7 +145,7 @@ export class Lease extends Hold {
   /** `done` gets the error, if there is one. An automatic renewal has no `done`. */
   #send(ttlMs: number, metadata: string, done?: (error?: HoldfastError) => void): Call {
     const { connection, host, pendingTtls, timeoutMs } = this.keeper;
-    // A renewal on which the lease depends is tried until the deadline.
+    // A renewal on which the claim depends is tried until the deadline.
     const giveUpAt = Math.min(this.deadline, done && this.renewsItself ? host.now() + timeoutMs : Infinity);
     const call = (this.#latest = new Call(this.renewOp, this.name, this.token, giveUpAt));
     const ended = (error: HoldfastError | undefined, response?: OpResponse): void => {
@@ -148,7 +159,7 @@ export class Lease extends Hold {
     };
     call.isAutomatic = !done;
     call.ttlMs = ttlMs;
-    if (metadata) call.terms = { ...PLAIN_TERMS, metadata };
+    if (metadata) call.params = { ...PLAIN_PARAMS, metadata };
     call.responded = (response) => ended(response.code ? errorOf(response, this.name) : undefined, response);
     call.failed = ended;
     if (ttlMs > 0) {
@@ -159,7 +170,7 @@ export class Lease extends Hold {
     return call;
   }
 
-  /** If the claim may still be valid, the lease retries until its deadline. */
+  /** If the claim may still be valid, the renewal is retried until the deadline. */
   #renewalFailed(error: HoldfastError): void {
     if (isGone(error.code)) this.lose(error.code);
     if (this.isOver) return;
@@ -174,7 +185,7 @@ export class Lease extends Hold {
     this.#automatic = undefined;
   }
 
-  /** The lease is trusted only for a pending TTL, which is enough while it renews itself. */
+  /** The claim is trusted only for a pending TTL, which is enough while it renews itself. */
   #assertCanLast(ttlMs: number): void {
     // The TTL of an open renewal is normally pending only until its response.
     if (this.#ttlChanges?.size) return;

@@ -1,5 +1,6 @@
 /**
- * What the client has from the service until a deadline: a `Lease`, which renews itself, or a `Member` of a session.
+ * A held lock or session, which the client trusts until a deadline. A `RenewingClaim` has a TTL of its own, and a
+ * `BoundClaim` lasts as long as its session.
  *
  *   held ─release─► released: the claim ends now, or after `keepMs`
  *     ├─ detach ─► detached: the claim goes on without this client
@@ -17,7 +18,7 @@ import { callOnce } from './single-call.ts';
 /** The result of releasing a detached lock. */
 const DETACHED = Promise.resolve();
 
-export abstract class Hold implements Kept {
+export abstract class Claim implements Kept {
   readonly keeper: Keeper;
   /** Empty for a session. */
   readonly name: string;
@@ -31,7 +32,7 @@ export abstract class Hold implements Kept {
   mayBeDowngraded = false;
   events: EventTarget | undefined;
   /** Tells a group that the deadline or the state has changed. */
-  changed: ((hold: Hold) => void) | undefined;
+  changed: ((claim: Claim) => void) | undefined;
   /** Why the last renewal failed. */
   protected cause: HoldfastError | undefined;
   protected readonly releaseOp: number = Op.release;
@@ -49,11 +50,12 @@ export abstract class Hold implements Kept {
     this.serial = keeper.add(this);
   }
 
-  abstract readonly lease: Hold & Kept['lease'];
+  /** The claim whose renewals keep this one alive: itself, or its session. */
+  abstract readonly renewer: Claim & Kept['renewer'];
   abstract act(now: number): void;
   abstract linked(): void;
   abstract renew(ttlMs: number, metadata: string): Promise<void>;
-  /** Called when the hold is lost, released or detached. */
+  /** Called when the claim is lost, released or detached. */
   protected abstract stop(): void;
 
   get isOver(): boolean {
@@ -79,11 +81,11 @@ export abstract class Hold implements Kept {
     return refresh((this.#signal ??= lossSignal(() => this.leftMs() === 0 && this.loss)));
   }
 
-  /** Reads the clock, so it finds a loss even before the timer does. 0 if the hold is over. */
+  /** Reads the clock, so it finds a loss even before the timer does. 0 if the claim is over. */
   leftMs(now = this.keeper.host.now()): number {
-    const leftMs = Math.min(this.deadline, this.lease.deadline) - now;
+    const leftMs = Math.min(this.deadline, this.renewer.deadline) - now;
     if (leftMs <= 0) this.lose('expired');
-    if (now >= this.lease.deadline) this.lease.lose('expired');
+    if (now >= this.renewer.deadline) this.renewer.lose('expired');
     if (this.#reason) this.keeper.notifyNow(this);
     return this.isOver ? 0 : leftMs;
   }
@@ -157,7 +159,7 @@ export abstract class Hold implements Kept {
 
   /** Releases in the background, because the service may keep the claim for longer than this client trusts it. */
   abandon(giveUpAt: number): void {
-    const session = this.lease === (this as Hold) ? undefined : this.lease;
+    const session = this.renewer === (this as Claim) ? undefined : this.renewer;
     // The end of a session releases all its locks.
     if (session?.isReleased) return;
     this.keeper.connection.abandon(this.releaseOp, this.name, this.token, giveUpAt, session);
@@ -166,13 +168,13 @@ export abstract class Hold implements Kept {
 
 /** A release, or a last renewal if the lock is kept. */
 class Releasing extends FinalCall {
-  readonly #hold: Hold;
+  readonly #claim: Claim;
   #resolve!: (result?: Promise<never>) => void;
   readonly result = new Promise<void>((resolve) => (this.#resolve = resolve));
 
-  constructor(hold: Hold, op: number, giveUpAt: number) {
-    super(op, hold.name, hold.token, giveUpAt);
-    this.#hold = hold;
+  constructor(claim: Claim, op: number, giveUpAt: number) {
+    super(op, claim.name, claim.token, giveUpAt);
+    this.#claim = claim;
   }
 
   override responded(response: OpResponse): void {
@@ -185,7 +187,7 @@ class Releasing extends FinalCall {
   override failed(error: HoldfastError): void {
     this.#resolve(located(error));
     this.result.catch(() => undefined);
-    if (error.retryable && this.op !== Op.renew) this.#hold.abandon(this.#hold.lease.deadline);
+    if (error.retryable && this.op !== Op.renew) this.#claim.abandon(this.#claim.renewer.deadline);
   }
 }
 

@@ -15,7 +15,7 @@ from ._call import Call
 _LIMITED = ("acquire", "get", "verify")
 
 
-class Window:
+class FlowControl:
     def __init__(self) -> None:
         # By id, the oldest first.
         self.backlog: OrderedDict[int, Call] = OrderedDict()

@@ -1,5 +1,5 @@
 /**
- * A session's lease, and the locks that are its members. A member has the deadline of its grant until a keep-alive
+ * A session, and the locks that are its members. A member has the deadline of its grant until a keep-alive
  * has renewed it. From then on it has only the session's, and neither the timer nor a keep-alive visits it.
  */
 import { Queue } from '../collections/heap.ts';
@@ -9,17 +9,17 @@ import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import { BackgroundCall, type Call } from '../transport/call.ts';
 import { deadlineOf } from './deadline.ts';
-import { Hold } from './hold.ts';
-import { Lease } from './lease.ts';
+import { Claim } from './claim.ts';
+import { RenewingClaim } from './renewing-claim.ts';
 
-export class SessionLease extends Lease {
+export class SessionClaim extends RenewingClaim {
   override readonly renewOp = Op.sessionKeepAlive;
   protected override readonly releaseOp = Op.sessionEnd;
-  readonly members = new Set<Member>();
+  readonly members = new Set<BoundClaim>();
   /** The members that no keep-alive has renewed yet, with the times of their grants. */
-  readonly recent = new Map<Member, number>();
+  readonly recent = new Map<BoundClaim, number>();
   /** The members that get no events, in the order in which they are checked for a forced release. */
-  readonly unverified = new Queue<Member>();
+  readonly unverified = new Queue<BoundClaim>();
   /** The open acquires that had to wait in the client. */
   readonly deferred = new Set<Call>();
 
@@ -57,15 +57,15 @@ export class SessionLease extends Lease {
   }
 }
 
-export class Member extends Hold {
-  readonly lease: SessionLease;
+export class BoundClaim extends Claim {
+  readonly renewer: SessionClaim;
   readonly needsNoRelease: boolean;
 
-  constructor(session: SessionLease, call: Call, { receivedAt, waitedMs, expiresInMs }: OpResponse) {
+  constructor(session: SessionClaim, call: Call, { receivedAt, waitedMs, expiresInMs }: OpResponse) {
     super(session.keeper, call);
-    this.lease = session;
+    this.renewer = session;
     // Unlike a release, the end of the session would start the lock delay.
-    this.needsNoRelease = call.terms.lockDelayMs === 0;
+    this.needsNoRelease = call.params.lockDelayMs === 0;
     session.members.add(this);
     session.recent.set(this, receivedAt);
     if (!this.keeper.hasEvents) session.unverified.set(this);
@@ -81,12 +81,12 @@ export class Member extends Hold {
   act(now: number): void {
     this.lose('expired');
     // Deadlines that differ only by latency count as one, so that a session's locks end together.
-    if (this.lease.deadline - now <= GRID * this.lease.trustedTtlMs) this.lease.lose('expired');
+    if (this.renewer.deadline - now <= GRID * this.renewer.trustedTtlMs) this.renewer.lose('expired');
   }
 
   /** A keep-alive does not subscribe a new connection to the members' events. */
   linked(): void {
-    this.lease.unverified.set(this);
+    this.renewer.unverified.set(this);
   }
 
   /** The service rejects this, and its reason tells whether the claim is still held. */
@@ -95,8 +95,8 @@ export class Member extends Hold {
   }
 
   protected stop(): void {
-    this.lease.members.delete(this);
-    this.lease.recent.delete(this);
-    this.lease.unverified.delete(this);
+    this.renewer.members.delete(this);
+    this.renewer.recent.delete(this);
+    this.renewer.unverified.delete(this);
   }
 }

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// localQueue has the waits for one lock that the service's queue has no room for, in the order of their
+// longQueue has the waits for one lock that the service's queue has no room for, in the order of their
 // calls. docs/guides/clients.md describes it. Its methods need the mutex.
 //
 //	pausing ─► a round is open ─ all were accepted ─► the next round, of twice the size
 //	   ▲              └─ one was rejected ─┐
 //	   └───────────────────────────────────┘          It ends when it is empty and no round is open.
-type localQueue struct {
+type longQueue struct {
 	client    *Client
 	name      string
 	waiting   minHeap[*acquiring]
@@ -24,15 +24,15 @@ type localQueue struct {
 }
 
 // queueWasFull makes later waits for the lock stay in the client.
-func (c *Client) queueWasFull(name string, rejection *message) *localQueue {
+func (c *Client) queueWasFull(name string, rejection *message) *longQueue {
 	if c.queues[name] == nil {
-		c.queues[name] = &localQueue{client: c, name: name, pause: queuePauseMin}
+		c.queues[name] = &longQueue{client: c, name: name, pause: queuePauseMin}
 	}
 	c.queues[name].rejection = rejection
 	return c.queues[name]
 }
 
-func (q *localQueue) add(a *acquiring) {
+func (q *longQueue) add(a *acquiring) {
 	a.queue = q
 	q.waiting.set(a, a.order)
 	a.park(a.waitUntil, func() { a.end(errorOf(q.rejection)) })
@@ -40,7 +40,7 @@ func (q *localQueue) add(a *acquiring) {
 }
 
 // remove takes a wait out of the queue or its round. The caller must then call advance.
-func (q *localQueue) remove(a *acquiring, how firstResponse) {
+func (q *longQueue) remove(a *acquiring, how firstResponse) {
 	a.queue = nil
 	if !a.isInRound {
 		q.waiting.remove(a)
@@ -56,7 +56,7 @@ func (q *localQueue) remove(a *acquiring, how firstResponse) {
 	}
 }
 
-func (q *localQueue) advance() {
+func (q *longQueue) advance() {
 	switch {
 	case q.open > 0:
 	case len(q.waiting) == 0:
@@ -75,12 +75,12 @@ func (q *localQueue) advance() {
 	}
 }
 
-func (q *localQueue) endPause() {
+func (q *longQueue) endPause() {
 	q.timer, q.roundSize, q.pause = nil, 1, min(2*q.pause, queuePauseMax)
 	q.advance()
 }
 
-func (q *localQueue) sendRound() {
+func (q *longQueue) sendRound() {
 	for ; q.open < q.roundSize && len(q.waiting) > 0; q.open++ {
 		a := q.waiting[0]
 		q.waiting.remove(a)

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// gathering acquires the locks of a group: one lead alone, and then the others in batches that don't wait.
+// groupAcquiring acquires the locks of a group: one lead alone, and then the others in batches that don't wait.
 // The first name that is rejected becomes the next lead. docs/guides/clients.md explains why.
-type gathering struct {
+type groupAcquiring struct {
 	client *Client
-	terms  terms
+	params params
 	names  []string // sorted
 	locks  []*Lock  // by the index of their names; nil: missing
 }
 
 // inOrder gathers with a wait. While it waits for a lock, it holds only those that sort before it.
-func (g *gathering) inOrder(ctx context.Context) error {
-	waitUntil := time.Now().Add(g.terms.wait)
+func (g *groupAcquiring) inOrder(ctx context.Context) error {
+	waitUntil := time.Now().Add(g.params.wait)
 	for next, size := 0, len(g.names); next < len(g.names); {
 		if err := g.lead(ctx, next, max(time.Millisecond, time.Until(waitUntil))); err != nil {
 			return err
@@ -55,7 +55,7 @@ func (g *gathering) inOrder(ctx context.Context) error {
 
 // atOnce gathers without a wait. It gives up on a lock that it finds held while it holds nothing itself,
 // so overlapping groups don't all fail.
-func (g *gathering) atOnce(ctx context.Context) error {
+func (g *groupAcquiring) atOnce(ctx context.Context) error {
 	giveUpAt := time.Now().Add(g.client.conn.timeout)
 	for lead, conflicts := 0, 1; ; conflicts++ {
 		err := g.lead(ctx, lead, 0)
@@ -81,7 +81,7 @@ func (g *gathering) atOnce(ctx context.Context) error {
 
 // others acquires all missing locks, or returns the first rejection and its index. Throttling only makes
 // the batches smaller.
-func (g *gathering) others(ctx context.Context) (int, error) {
+func (g *groupAcquiring) others(ctx context.Context) (int, error) {
 	for next, size := g.firstMissing(0), len(g.names); next < len(g.names); next = g.firstMissing(next) {
 		end := min(next+size, len(g.names))
 		rejections, err := g.batch(ctx, next, end)
@@ -100,31 +100,31 @@ func (g *gathering) others(ctx context.Context) (int, error) {
 	return 0, nil
 }
 
-func (g *gathering) firstMissing(from int) int {
+func (g *groupAcquiring) firstMissing(from int) int {
 	for from < len(g.locks) && g.locks[from] != nil {
 		from++
 	}
 	return from
 }
 
-func (g *gathering) lead(ctx context.Context, i int, wait time.Duration) (err error) {
-	t := g.terms
-	t.wait = wait
-	g.locks[i], err = g.client.claim(ctx, g.client.newAcquire(g.names[i], t))
+func (g *groupAcquiring) lead(ctx context.Context, i int, wait time.Duration) (err error) {
+	p := g.params
+	p.wait = wait
+	g.locks[i], err = g.client.claim(ctx, g.client.newAcquire(g.names[i], p))
 	return err
 }
 
 // batch requests the missing locks of a range, and starts no more after a rejection. It returns the
 // rejections by index, or the error of ctx. Only the first request is retried if it is throttled.
-func (g *gathering) batch(ctx context.Context, first, end int) (map[int]*Error, error) {
-	t, values, next := g.terms, context.WithoutCancel(ctx), first
-	t.wait = 0
+func (g *groupAcquiring) batch(ctx context.Context, first, end int) (map[int]*Error, error) {
+	p, values, next := g.params, context.WithoutCancel(ctx), first
+	p.wait = 0
 	open, rejections := map[int]*acquiring{}, map[int]*Error{}
 	var fill func(finish func(*Error))
 	fill = func(finish func(*Error)) {
 		// The bound gives each acquire its own timeout, however large the group is.
 		for next = g.firstMissing(next); next < end && len(open) < unreadMax && len(rejections) == 0; {
-			i, a := next, g.client.newAcquire(g.names[next], t)
+			i, a := next, g.client.newAcquire(g.names[next], p)
 			open[i], a.isPipelined, next = a, i > first, g.firstMissing(i+1)
 			a.begin(g.client, values, func(err *Error) {
 				if g.locks[i] = a.lock; err != nil {
@@ -151,7 +151,7 @@ func (g *gathering) batch(ctx context.Context, first, end int) (map[int]*Error, 
 }
 
 // release begins to release the locks of a range, and returns where the results will be.
-func (g *gathering) release(first, end int) (results []<-chan *Error) {
+func (g *groupAcquiring) release(first, end int) (results []<-chan *Error) {
 	for i := first; i < end; i++ {
 		if g.locks[i] != nil {
 			results = append(results, g.locks[i].beginRelease(0))
