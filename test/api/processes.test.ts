@@ -231,7 +231,9 @@ describe('peers', () => {
     rigs.push(one, two);
     mayLog(/not connected to a peer|rejected a link/);
     introduce(one, two);
-    await sleep(300);
+    // Each has dialled the other, and has been turned away.
+    for (const rig of [one, two]) await until(() => rig.logged.includes('not connected to a peer'));
+    expect([...one.logged, ...two.logged]).toContain('rejected a link from another process');
     expect([linksOf(one), linksOf(two)].flat()).not.toContain('up');
     const request = `GET /v1/peer HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n`;
     const { text } = await raw(one.port, `${request}Origin: http://x\r\n\r\n`);
