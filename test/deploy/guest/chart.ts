@@ -68,9 +68,24 @@ export class Chart {
 
   /** Starts the pod `client`, and returns when it holds the lock `kept`. */
   async startClient(): Promise<void> {
+    await this.settled();
     await this.shell(`k run client --image ${IMAGE} --restart Never --labels app.kubernetes.io/name=client \\
       --env HOLDFAST_URL=http://holdfast:7420 --env HOLDFAST_API_KEY=${this.apiKey} -- run kept --ttl 30s -- sleep infinity`);
-    this.keptToken = await until(async () => (await this.lock('kept')).holders[0].fencingToken, SLOWLY);
+    const tokenOnceHeld = async (): Promise<number | false> => {
+      expect(await this.clientPhase(), "the client's pod has ended").toMatch(/^(Pending|Running)$/);
+      return (await this.lock('kept')).holders[0]?.fencingToken ?? false;
+    };
+    this.keptToken = await until(tokenOnceHeld, { ...SLOWLY, failFast: true });
+  }
+
+  /** In an emulated guest, terms can keep ending for minutes after all pods are ready. */
+  private async settled(): Promise<void> {
+    await this.shell(`k exec deployment/holdfast -- node /holdfast/dist/cli/main.js wait \\
+      --url http://holdfast:7420 --api-key ${this.apiKey} --timeout ${SLOWLY.timeout}ms`);
+  }
+
+  private clientPhase(): Promise<string> {
+    return this.shell('k get pod client --output jsonpath={.status.phase}');
   }
 
   /** Returns the pods' names once they are ready, and none is left of `replaced`, not even a terminating one. */
@@ -99,6 +114,6 @@ export class Chart {
       return leftMs > beforeMs;
     };
     await until(isRenewed, { ...SLOWLY, failFast: true });
-    expect(await this.shell('k get pod client --output jsonpath={.status.phase}')).toBe('Running');
+    expect(await this.clientPhase()).toBe('Running');
   }
 }

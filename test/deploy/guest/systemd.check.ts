@@ -84,14 +84,20 @@ it("installs the release's tarball", async () => {
 });
 
 it(`keeps a lock through the upgrade from ${LATEST_RELEASE}`, async () => {
-  const version = async (): Promise<string> => (await guest.request(`${LOCAL}/v1/cluster`)).process.version;
+  // Until the version is raised for the next release, only the commit tells the two builds apart.
+  const build = async (): Promise<object> => {
+    const { version, commit } = (await guest.request(`${LOCAL}/v1/cluster`)).process;
+    return { version, commit };
+  };
+  const current = await build();
+  expect(current).toMatchObject({ version: VERSION });
   await guest.run(`systemctl stop holdfast; rm -r /var/lib/holdfast
     mv /opt/holdfast /opt/first; mv /opt/older /opt/holdfast
     systemctl daemon-reload; systemctl start holdfast; ADDRESS=127.0.0.1; ${AWAIT_READY}`);
-  expect(await version()).not.toBe(VERSION);
+  expect(await build()).not.toEqual(current);
   const { fencingToken } = await guest.request(`${LOCAL}/v1/locks/kept`, LONG);
   await guest.run(`ADDRESS=127.0.0.1\n${SWITCH}`);
-  expect(await version()).toBe(VERSION);
+  expect(await build()).toEqual(current);
   expect(await guest.request(`${LOCAL}/v1/locks/kept`)).toMatchObject({ holders: [{ fencingToken }] });
 });
 
